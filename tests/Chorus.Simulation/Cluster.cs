@@ -69,8 +69,7 @@ internal sealed class Cluster
     /// <summary>The leader of the highest term; null when nobody leads.</summary>
     public SimulatedNode? Leader => _nodes
         .Where(node => node.Process is { IsUp: true } && node.IsLeader)
-        .OrderByDescending(node => node.Process!.Replica.Node.Term)
-        .FirstOrDefault();
+        .MaxBy(node => node.Process!.Replica.Node.Term);
 
     public bool IsClient(string machine) => Find(machine) is null;
 

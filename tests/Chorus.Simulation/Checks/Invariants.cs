@@ -17,7 +17,7 @@ internal sealed class Invariants(LeasePromises leases)
     private readonly Dictionary<ulong, string> _leaders = [];
 
     // The last life of every data directory, dead or alive, ordered: checks must not depend on hash order.
-    private readonly SortedDictionary<(string Id, ulong Incarnation), NodeWatch> _watches = [];
+    private readonly List<NodeWatch> _watches = [];
 
     /// <summary>What has been committed.</summary>
     public CommittedLog Committed { get; } = new();
@@ -67,8 +67,9 @@ internal sealed class Invariants(LeasePromises leases)
         watch.Mirror.Follow(watch.Log, (_, _) => { });
         ulong lastTerm = recovered.Log.Terms.Count == 0 ? 0 : recovered.Log.Terms[^1].Term.Value;
         Promises.Recovered(watch.Id, watch.Incarnation, recovered.HardState, lastTerm);
-        if (_watches.TryGetValue((watch.Id, watch.Incarnation), out NodeWatch? before))
+        if (_watches.Find(other => other.Id == watch.Id && other.Incarnation == watch.Incarnation) is { } before)
         {
+            _watches.Remove(before);
             LogEntry durable = before.Mirror.At(before.Durable);
             bool isShorter = before.Durable > 0 && !IsReplaced(before, watch)
                 && !watch.Mirror.Agrees(before.Durable, durable);
@@ -82,7 +83,7 @@ internal sealed class Invariants(LeasePromises leases)
                     $"{watch.Id} had {before.Durable} durable and comes back with {watch.Mirror.Last}");
             }
         }
-        _watches[(watch.Id, watch.Incarnation)] = watch;
+        _watches.Add(watch);
         Situations.NoteIf(watch.Node.Configuration.Previous is not null, Situation.RestartInJointConfiguration);
         AfterStep(watch);
     }
@@ -218,9 +219,9 @@ internal sealed class Invariants(LeasePromises leases)
         ulong match = peer.Match.Value;
         // What its own log no longer has is committed.
         LogEntry entry = match < leader.Mirror.Base ? Committed.At(match) : leader.Mirror.At(match);
-        foreach (((string id, ulong own), NodeWatch other) in _watches)
+        foreach (NodeWatch other in _watches)
         {
-            if (id == peer.Id.Value && (incarnation == 0 || incarnation == own)
+            if ((incarnation == 0 || incarnation == other.Incarnation) && other.Id == peer.Id.Value
                 && (other.Node.Term > leader.Node.Term || other.IsOfDamagedDisk
                     || (other.Durable >= match && other.Mirror.Agrees(match, entry))))
                 return true;
@@ -230,7 +231,7 @@ internal sealed class Invariants(LeasePromises leases)
 
     private void RequireNoLease(NodeWatch leader)
     {
-        foreach (NodeWatch other in _watches.Values)
+        foreach (NodeWatch other in _watches)
         {
             if (other != leader && other.Node.Term < leader.Node.Term && other.HasLease)
             {
@@ -243,8 +244,8 @@ internal sealed class Invariants(LeasePromises leases)
     private void CheckChanges(NodeWatch watch)
     {
         // Not by the leader's own commit index: after a restart it has forgotten how much was committed.
-        int uncommitted = watch.Mirror.ConfigurationIndexes.Count(index => index > Committed.Last);
-        Require(uncommitted <= 1, "one configuration change at a time", watch, (ulong)uncommitted);
+        if (watch.Mirror.ConfigurationIndexes is [.., ulong previous, _])
+            Require(previous <= Committed.Last, "one configuration change at a time", watch, previous);
     }
 
     private void CheckCommit(NodeWatch watch, bool asLeader)
@@ -269,7 +270,7 @@ internal sealed class Invariants(LeasePromises leases)
             throw new Violation("committed means durable on a quorum",
                 $"{watch.Id} commits {commit} in term {node.Term} without a quorum of {node.Configuration}");
         }
-        foreach (NodeWatch other in _watches.Values)
+        foreach (NodeWatch other in _watches)
         {
             if (other.Led && other.Term > node.Term.Value)
                 RequireComplete(other, commit);
@@ -299,9 +300,10 @@ internal sealed class Invariants(LeasePromises leases)
 
     private bool IsDurableAt(Chorus.Raft.Member member, ulong index)
     {
-        foreach (((string id, ulong incarnation), NodeWatch watch) in _watches)
+        foreach (NodeWatch watch in _watches)
         {
-            bool isMember = id == member.Id.Value && (member.Incarnation == 0 || member.Incarnation == incarnation);
+            bool isMember = (member.Incarnation == 0 || member.Incarnation == watch.Incarnation)
+                && watch.Id == member.Id.Value;
             if (isMember && (IsDurableAt(watch, index) || WasDurableAt(watch, index)))
                 return true;
         }

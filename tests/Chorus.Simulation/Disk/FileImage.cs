@@ -12,7 +12,7 @@ internal sealed class FileImage
 
     private const int FlipBytesMin = 4_096;
 
-    private readonly SortedSet<int> _dirtySectors = [];
+    private readonly HashSet<int> _dirtySectors = [];
     private byte[] _cached = [];
     private byte[] _durable = [];
     private long _durableLength;
@@ -66,7 +66,7 @@ internal sealed class FileImage
     /// </summary>
     public void LosePower(SeededRandom random, double keepChance)
     {
-        foreach (int sector in _dirtySectors)
+        foreach (int sector in _dirtySectors.Order())
         {
             if (random.Chance(keepChance))
                 KeepSector(sector);

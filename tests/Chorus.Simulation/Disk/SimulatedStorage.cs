@@ -15,6 +15,7 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     private readonly List<Action<SortedDictionary<string, FileImage>>> _unsyncedNames = [];
     private SortedDictionary<string, FileImage> _names = new(StringComparer.Ordinal);
     private SortedDictionary<string, FileImage> _durableNames = new(StringComparer.Ordinal);
+    private FileImage[]? _images;
     private long _operationsLeft = long.MaxValue;
 
     /// <summary>Size of the device.</summary>
@@ -47,7 +48,10 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     // Of every other machine blocks are longer than a sector, so that one which is written again can be torn.
     public int SequentialBytes { get; } = location.Sum(character => character) % 2 == 0 ? 256 : 8_192;
 
-    public long FreeBytes => CapacityBytes - _names.Values.Distinct().Sum(image => image.Length);
+    public long FreeBytes => CapacityBytes - Images.Sum(image => image.Length);
+
+    // After a loss of power one file may have two names.
+    private FileImage[] Images => _images ??= [.. _names.Values.Distinct()];
 
     public IReadOnlyList<string> List()
     {
@@ -69,6 +73,7 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
         if (FreeBytes <= 0)
             throw NoSpace(name);
         FileImage image = new();
+        _images = null;
         _names[name] = image;
         _unsyncedNames.Add(names => names[name] = image);
         return new SimulatedFile(this, image, name, writable: true);
@@ -87,6 +92,7 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
         DieIf(CountOperation());
         if (!_names.Remove(from, out FileImage? image))
             throw new FileNotFoundException($"{from} does not exist", from);
+        _images = null;
         _names[to] = image;
         _unsyncedNames.Add(names =>
         {
@@ -101,6 +107,7 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
         DieIf(CountOperation());
         if (!_names.Remove(name, out FileImage? image))
             throw new FileNotFoundException($"{name} does not exist", name);
+        _images = null;
         _unsyncedNames.Add(names =>
         {
             if (names.TryGetValue(name, out FileImage? there) && there == image)
@@ -141,6 +148,7 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
         foreach (FileImage image in _durableNames.Values.Distinct())
             image.LosePower(random, keepChance);
         _names = new(_durableNames, StringComparer.Ordinal);
+        _images = null;
         Revive();
     }
 
@@ -155,7 +163,7 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     /// <summary>Flips a bit in some file that has contents.</summary>
     public bool FlipBit()
     {
-        List<FileImage> images = [.. _names.Values.Distinct().Where(image => image.Length > 0)];
+        List<FileImage> images = [.. Images.Where(image => image.Length > 0)];
         return images.Count > 0 && random.Pick(images).FlipBit(random);
     }
 

@@ -87,7 +87,7 @@ internal sealed class SimulatedNetwork(EventQueue world, SeededRandom random)
     }
 
     /// <summary>Whether the network lets messages through from one machine to another.</summary>
-    public bool Passes(string from, string to) => !_blocked.Contains((from, to));
+    public bool Passes(string from, string to) => _blocked.Count == 0 || !_blocked.Contains((from, to));
 
     /// <summary>Carries a message between replicas.</summary>
     public void SendBetweenPeers(string from, string address, byte[] first, byte[] second)
@@ -115,7 +115,7 @@ internal sealed class SimulatedNetwork(EventQueue world, SeededRandom random)
             Lost++;
             return;
         }
-        void Arrival() => Arrive(from, sender, address, first, second);
+        void Arrival() => Arrive(from, to, sender, address, first, second);
         if (_held.TryGetValue((from, to), out List<Action>? waiting) && waiting.Count < HeldMax)
             waiting.Add(Arrival);
         else
@@ -134,10 +134,10 @@ internal sealed class SimulatedNetwork(EventQueue world, SeededRandom random)
         return at;
     }
 
-    private void Arrive(string from, string sender, string address, byte[] first, byte[] second)
+    private void Arrive(string from, string to, string sender, string address, byte[] first, byte[] second)
     {
         // A partition kills half of what was already under way: the other half had just passed.
-        bool passes = Passes(from, MachineOf(address)) || random.Chance(0.5);
+        bool passes = Passes(from, to) || random.Chance(0.5);
         if (passes && _endpoints.TryGetValue(address, out IEndpoint? endpoint))
             endpoint.Arrive(sender, first, second);
         else

@@ -56,7 +56,8 @@ internal sealed class Process : IMachineProcess
         _published = new FeedWatch(node.Name, context.ClusterId);
         _shown = new ExtentWatch(node.Name, _view);
         _clock = new StoppingClock(context, node, () => _hasEnded);
-        _loop = new SimulatedThread(context, node, random, lagMicros: 30) { Work = () => Guard(Work) };
+        Action work = Work;
+        _loop = new SimulatedThread(context, node, random, lagMicros: 30) { Work = () => Guard(work) };
         Action<CrashException> crashed = crash => Guard(() => throw crash);
         _checkpoints = new SimulatedDisk(context.Events, random.Fork(), node.Pace, () => { }) { Crashed = crashed };
         _snapshots = new SimulatedDisk(context.Events, random.Fork(), node.Pace, _loop.Wake)

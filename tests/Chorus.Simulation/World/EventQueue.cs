@@ -5,7 +5,7 @@ namespace Chorus.Simulation.World;
 /// </summary>
 internal sealed class EventQueue
 {
-    private readonly PriorityQueue<Action, (long At, long Sequence)> _events = new();
+    private readonly PriorityQueue<Action, Turn> _events = new();
     private long _sequence;
 
     /// <summary>True time of the world in microseconds since the simulation began.</summary>
@@ -16,7 +16,7 @@ internal sealed class EventQueue
 
     /// <summary>Schedules something at a time, or now when that time is past.</summary>
     public void At(long micros, Action action) =>
-        _events.Enqueue(action, (Math.Max(micros, Now), _sequence++));
+        _events.Enqueue(action, new Turn(Math.Max(micros, Now), _sequence++));
 
     /// <summary>Schedules something after a delay.</summary>
     public void After(long micros, Action action) => At(Now + micros, action);
@@ -26,7 +26,7 @@ internal sealed class EventQueue
     /// </summary>
     public bool RunNext(long until)
     {
-        if (!_events.TryPeek(out _, out (long At, long Sequence) key) || key.At >= until)
+        if (!_events.TryPeek(out _, out Turn key) || key.At >= until)
         {
             Now = Math.Max(Now, until);
             return false;
@@ -36,5 +36,11 @@ internal sealed class EventQueue
         Executed++;
         action();
         return true;
+    }
+
+    private readonly record struct Turn(long At, long Sequence) : IComparable<Turn>
+    {
+        public int CompareTo(Turn other) =>
+            At != other.At ? At.CompareTo(other.At) : Sequence.CompareTo(other.Sequence);
     }
 }
