@@ -92,7 +92,19 @@ internal sealed record ClusterAccess : IAsyncDisposable
     public ValueTask<ClientResult> IncrementAsync(ReadOnlyMemory<byte> key, long delta) =>
         Send(true, KvClient.EncodeIncrement(key, delta));
 
-    public ValueTask<ClientResult> EditAsync(KeyEdit edit) => Send(true, KvClient.EncodeEdits([edit]));
+    public ValueTask<ClientResult> EditAsync(params IReadOnlyList<KeyEdit> edits) =>
+        Send(true, KvClient.EncodeEdits(edits));
+
+    /// <summary>Reads a <see cref="KvEntry"/>. A cluster that counts no versions yet begins to.</summary>
+    public async ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> key)
+    {
+        byte[] query = KvClient.Encode(KvCommand.Types.Operation.Read, key, default);
+        ClientResult result = await Send(false, query).ConfigureAwait(false);
+        if (!result.IsOk || KeyEntry.Of(result) is not { Version: 0 })
+            return result;
+        ClientResult begun = await EditAsync(new KeyEdit(key, KvEdit.Check)).ConfigureAwait(false);
+        return begun.IsOk ? await Send(false, query).ConfigureAwait(false) : begun;
+    }
 
     /// <summary>Goes through the keys that begin with some bytes, in no order.</summary>
     /// <exception cref="ChorusException">The cluster has not answered.</exception>

@@ -28,15 +28,17 @@ internal sealed class KeyCommands
         var key = new Argument<string?>("KEY") { Description = _key.Description, Arity = ArgumentArity.ZeroOrOne };
         FlagOption<string?> prefix = Flag.Text(
             "prefix", "TEXT", "instead of KEY: print all keys that begin so, with their values, a line each");
+        FlagOption<bool> details = Flag.Switch("details", "print version, flags and expiry of KEY, too");
         return new Command(
             "get", "Prints the value of a key and a newline. The read is linearizable: it sees every write that was "
                 + "acknowledged before it began, unless -reads stale is given. Exit code 1 if the key does not exist.")
         {
             key,
         }
-        .WithFlags([.. _context.ClusterFlags, .. _context.Reads.All, _context.Hex, prefix])
+        .WithFlags([.. _context.ClusterFlags, .. _context.Reads.All, _context.Hex, prefix, details])
         .WithExamples(
             new("Client get greeting", "print it"),
+            new("Client get greeting -details", "with its version, for a condition of txn"),
             new("Client get -prefix user/", "all that begin so"),
             new("Client get greeting -servers :11000,:11001,:11002 -o json", "for programs"),
             new("Client get -hex 00ff", "a binary key"),
@@ -45,7 +47,10 @@ internal sealed class KeyCommands
                 + "data"))
         .Does((parsed, stop) => (parsed.GetValue(key), parsed.GetValue(prefix)) switch
         {
-            ({ } one, _) => RunAsync(parsed, stop, keys => keys.GetAsync(one)),
+            ({ } one, _) => RunAsync(
+                parsed, stop, keys => parsed.GetValue(details) ? keys.DescribeAsync(one) : keys.GetAsync(one)),
+            (null, not null) when parsed.GetValue(details) => throw ChorusException.Usage(
+                "-details is for one KEY", "For several keys write Client get -prefix TEXT -o json."),
             (null, { } some) => RunAsync(parsed, stop, keys => keys.ListAsync(some, withValues: true)),
             _ => throw ChorusException.Usage("KEY is missing", "Write Client get KEY, or Client get -prefix TEXT."),
         });

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Google.Protobuf;
 
 namespace Chorus.Client.Commands;
 
@@ -22,8 +23,7 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         if (after is not null)
             await after.ConfigureAwait(false);
         if (result.Code == Code.NotFound)
-            return answer.Fail(new ChorusException(
-                ExitCodes.Failed, "not_found", $"there is no key '{text.Show(keyBytes)}'"));
+            return NotFound(keyBytes);
         if (!result.IsSuccess)
             return answer.Fail(result);
         if (answer.IsJson)
@@ -34,6 +34,24 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         }
         else
             WriteValue(result.Payload.Span);
+        return ExitCodes.Ok;
+    }
+
+    /// <summary>Prints a value with its version, flags and expiry.</summary>
+    public async Task<int> DescribeAsync(string key)
+    {
+        byte[] keyBytes = text.ReadKey(key);
+        ClientResult result = await cluster.ReadAsync(keyBytes).ConfigureAwait(false);
+        if (!result.IsOk)
+            return result.Code == Code.NotFound ? NotFound(keyBytes) : answer.Fail(result);
+        KvEntry entry = KvEntry.Parser.ParseFrom(result.Payload.Span);
+        entry.Key = ByteString.CopyFrom(keyBytes);
+        JsonObject node = EntryJson.Of(entry, text, withValue: true);
+        var table = new TextTable("KEY", "VERSION", "FLAGS", "EXPIRES", "VALUE");
+        table.Add(
+            text.OneLine(keyBytes), node["version"]?.ToString() ?? "-", node["flags"]?.ToString() ?? "0",
+            node["expires"]?.ToString() ?? "never", text.OneLine(entry.Value.Span));
+        answer.Tell(table.ToString(), () => node);
         return ExitCodes.Ok;
     }
 
@@ -69,9 +87,9 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
             if (answer.IsJson)
                 terminal.Out.Write(Answer.Line(EntryJson.Of(entry, text, withValues)) + "\n");
             else if (withValues)
-                terminal.Out.Write($"{OneLine(key)} {OneLine(entry.Value.Span)}\n");
+                terminal.Out.Write($"{text.OneLine(key)} {text.OneLine(entry.Value.Span)}\n");
             else
-                terminal.Out.Write($"{OneLine(key)}\n");
+                terminal.Out.Write($"{text.OneLine(key)}\n");
         }
         terminal.Out.Flush();
         return ExitCodes.Ok;
@@ -155,6 +173,9 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         return ExitCodes.Ok;
     }
 
+    private int NotFound(byte[] key) =>
+        answer.Fail(ChorusException.Failed("not_found", $"there is no key '{text.Show(key)}'"));
+
     private int FailedCondition(byte[] key, string what) => answer.Fail(new ChorusException(
         ExitCodes.Failed, "condition_failed", $"nothing was changed: '{text.Show(key)}' {what}",
         "Read the key, and decide again"));
@@ -165,10 +186,6 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         text.Add(node, "key", key);
         return node;
     }
-
-    // A key a line, whatever somebody stored.
-    private string OneLine(ReadOnlySpan<byte> bytes) =>
-        string.Concat(text.Show(bytes).Select(letter => char.IsControl(letter) ? '\ufffd' : letter));
 
     private void WriteValue(ReadOnlySpan<byte> value)
     {

@@ -43,6 +43,13 @@ internal sealed class KeyText(bool hex)
     public string Show(ReadOnlySpan<byte> bytes) =>
         hex ? Convert.ToHexStringLower(bytes) : ByteText.Show(ByteText.Decode(bytes));
 
+    /// <summary>The same without control characters, which would break a line or command a terminal.</summary>
+    public string OneLine(ReadOnlySpan<byte> bytes) => Printable(Show(bytes));
+
+    /// <summary>Replaces the control characters of a text.</summary>
+    public static string Printable(string text) =>
+        string.Concat(ByteText.Show(text).Select(letter => char.IsControl(letter) ? '\ufffd' : letter));
+
     /// <summary>Whether <see cref="Show"/> loses nothing.</summary>
     public bool IsExact(ReadOnlySpan<byte> bytes) => hex || System.Text.Unicode.Utf8.IsValid(bytes);
 

@@ -16,6 +16,7 @@ internal sealed class Repl(
 {
     private const string Help = """
         get KEY            print a value
+        get KEY -details   with version, flags and expiry
         set KEY VALUE      set a key
         delete KEY         remove a key
         ls [PREFIX]        print the keys that begin so
@@ -152,6 +153,8 @@ internal sealed class Repl(
         {
             case ["get", string key]:
                 return _keys.GetAsync(key);
+            case ["get", string key, "-details"]:
+                return _keys.DescribeAsync(key);
             case ["ls"]:
                 return _keys.ListAsync("", withValues: false);
             case ["ls", string prefix]:

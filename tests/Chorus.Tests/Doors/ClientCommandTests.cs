@@ -1,5 +1,6 @@
 using Chorus.Client.Commands;
 using Chorus.Tests.ClientProgram;
+using Chorus.Tests.Web;
 
 namespace Chorus.Tests.Doors;
 
@@ -38,6 +39,17 @@ public sealed class ClientCommandTests(DoorServers servers) : IDisposable
             Enumerable.Range(0, 300).Select(i => $"set pipe/{i % 100} {i}\nget pipe/{i % 100}\n"));
         string expected = string.Concat(Enumerable.Range(0, 300).Select(i => $"OK\n{i}\n"));
         Assert.Equal(expected, Run(lines, "repl"));
+    }
+
+    [Fact]
+    public async Task Details_have_a_version_even_if_nobody_has_asked_for_one_before()
+    {
+        using var fresh = new RunningServer();
+        await fresh.AwaitAsync("readyz");
+        string lines = "set a x\nget a -details\nget b -details\n";
+        Assert.Equal(1, _program.RunWithInput(lines, "repl", "-servers", fresh.ClientAddress));
+        Assert.Matches(@"^OK\nKEY +VERSION +FLAGS +EXPIRES +VALUE\na +[1-9]\d* +0 +never +x\n$", _program.Out);
+        Assert.Contains("there is no key 'b'", _program.Error, StringComparison.Ordinal);
     }
 
     private string Run(string input, params string[] args)
