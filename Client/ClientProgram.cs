@@ -32,6 +32,7 @@ internal static class ClientProgram
         Command[] commands =
         [
             .. KeyCommands.All(context),
+            TransactionCommand.Create(context),
             .. ExportCommands.All(context),
             .. ClusterCommands.All(context),
             TopCommand.Create(context),

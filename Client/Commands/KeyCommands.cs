@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Globalization;
 using Chorus.Client.CommandLine;
 using Chorus.Common.Hosting;
 
@@ -83,13 +82,8 @@ internal sealed class KeyCommands
             Arity = ArgumentArity.ZeroOrOne,
         };
         FlagOption<string?> file = Flag.Path("file", "FILE", "take the value from this file, byte by byte");
-        FlagOption<double?> lifetime = Flag.Value<double?>(
-            "ttl", "SECONDS", "remove the key after so long",
-            text => double.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double time)
-                && time is > 0 and < 1e10
-                ? time
-                : throw ChorusException.Usage($"-ttl: '{text}' is no number of seconds", "Write -ttl 60, or -ttl 0.5"),
-            null, null);
+        FlagOption<TimeSpan?> lifetime = Flag.Value<TimeSpan?>(
+            "ttl", "SECONDS", "remove the key after so long", text => KeyText.ReadLifetime(text), null, null);
         var command = new Command(
             "set", "Sets a key. If no answer comes, the client sends the write again; its session makes sure that it "
                 + "is applied once. If no answer comes at all, the outcome is unknown: exit code 1. Then read the "
@@ -109,8 +103,7 @@ internal sealed class KeyCommands
                 KeyText text = _context.KeyTextFor(parsed);
                 byte[] key = text.ReadKey(parsed.GetRequiredValue(_key));
                 byte[] bytes = ValueOf(parsed.GetValue(value), parsed.GetValue(file), text);
-                TimeSpan? time = parsed.GetValue(lifetime) is { } seconds ? TimeSpan.FromSeconds(seconds) : null;
-                return RunAsync(parsed, stop, keys => keys.SetAsync(key, bytes, time));
+                return RunAsync(parsed, stop, keys => keys.SetAsync(key, bytes, parsed.GetValue(lifetime)));
             });
         command.Aliases.Add("put");
         return command;

@@ -13,6 +13,9 @@ namespace Chorus.Client.Commands;
 /// </summary>
 internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, Answer answer, KeyText text)
 {
+    // The message of a failed transaction has only the length of a longer value.
+    private const int ShownBytesMax = 200;
+
     /// <summary>Prints the value as it is, and a newline. A key that does not exist is a failure.</summary>
     /// <param name="key">The key.</param>
     /// <param name="after">What is to be printed before; null: nothing.</param>
@@ -159,6 +162,28 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
             node["index"] = result.Index;
             return node;
         });
+        return ExitCodes.Ok;
+    }
+
+    /// <summary>Checks and writes several keys, all or none.</summary>
+    public async Task<int> TransactAsync(IReadOnlyList<KeyEdit> steps)
+    {
+        ClientResult result = await cluster.EditAsync(steps).ConfigureAwait(false);
+        // The answer to a single step names no key, and is NotFound for a missing one.
+        if (result.Code == Code.NotFound && steps[0].Edit == KvEdit.Check)
+            return FailedCondition(steps[0].Key.ToArray(), "does not exist");
+        if (result.Code == Code.ConditionFailed && KeyEntry.Of(result) is { } entry)
+        {
+            string value = entry.Value.Length > ShownBytesMax
+                ? $"a value of {entry.Value.Length} bytes"
+                : $"the value '{text.OneLine(entry.Value.Span)}'";
+            return FailedCondition(
+                (entry.Key.IsEmpty ? steps[0].Key : entry.Key).ToArray(),
+                entry.Version == 0 ? "does not exist" : $"exists with version {entry.Version} and {value}");
+        }
+        if (!result.IsSuccess)
+            return answer.Fail(result);
+        answer.Tell("OK", () => new JsonObject { ["index"] = result.Index });
         return ExitCodes.Ok;
     }
 

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
@@ -38,6 +39,15 @@ internal sealed class KeyText(bool hex)
     public byte[] ReadKey(string text) => Read(text, "key") is { Length: > 0 } key
         ? key
         : throw ChorusException.Usage("the key is empty", "A key has at least one byte.");
+
+    /// <summary>Reads the value of <c>-ttl</c>.</summary>
+    /// <exception cref="ChorusException">It is no number of seconds.</exception>
+    public static TimeSpan ReadLifetime(string text) =>
+        double.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double seconds)
+            && seconds is > 0 and < 1e10
+            ? TimeSpan.FromSeconds(seconds)
+            : throw ChorusException.Usage(
+                $"-ttl: '{ByteText.Show(text)}' is no number of seconds", "Write -ttl 60, or -ttl 0.5");
 
     /// <summary>Text of bytes that are to be shown; of those that are no UTF-8 each as <c>\xfc</c>.</summary>
     public string Show(ReadOnlySpan<byte> bytes) =>

@@ -23,6 +23,9 @@ internal sealed class Repl(
         cas KEY OLD NEW    set a key if its value is OLD ('' is an empty one)
         cas KEY '' NEW -new  set a key if there is none
         incr KEY [DELTA]   add to a number
+        txn                begin a transaction: conditions, then set and delete, then commit or abort
+                           conditions: value(KEY) = VALUE, version(KEY) = NUMBER, exists(KEY), missing(KEY)
+        txn 'LINE' ...     a whole transaction: txn 'missing(a)' 'set a 1' 'delete b'
         status             show all members
         help               this
         exit               leave (or end of input)
@@ -35,11 +38,14 @@ internal sealed class Repl(
     private const int LinesAtOnce = 1_000;
 
     private static readonly string[] Names =
-        ["get", "set", "put", "delete", "del", "ls", "cas", "incr", "status", "help", "exit"];
+        ["get", "set", "put", "delete", "del", "ls", "cas", "incr", "txn", "status", "help", "exit"];
 
     private readonly KeyOperations _keys = new(terminal, cluster, answer, text);
     private readonly HashSet<string> _keysUnderWay = [];
     private readonly List<Task<int>> _linesUnderWay = [];
+
+    // Takes the lines between txn and commit.
+    private TransactionReader? _transaction;
 
     public async Task<int> RunAsync(CancellationToken stop)
     {
@@ -48,18 +54,21 @@ internal sealed class Repl(
         {
             if (terminal.IsInputTerminal)
             {
-                terminal.Error.Write("chorus> ");
+                terminal.Error.Write(_transaction is null ? "chorus> " : "   txn> ");
                 terminal.Error.Flush();
             }
-            // Reading a console cannot be cancelled: on Ctrl-C the read is left behind.
-            string? line = await Task.Run(terminal.In.ReadLine, CancellationToken.None).WaitAsync(stop)
-                .ConfigureAwait(false);
+            string? line = await terminal.ReadLineAsync(stop).ConfigureAwait(false);
             if (line is null || line.Trim() is "exit" or "quit")
                 break;
-            if (!terminal.IsInputTerminal && TryBegin(line))
+            if (!terminal.IsInputTerminal && _transaction is null && TryBegin(line))
                 continue;
             worst = Math.Max(worst, await FinishAsync().ConfigureAwait(false));
             worst = Math.Max(worst, await RunLineAsync(line).ConfigureAwait(false));
+        }
+        if (_transaction is not null)
+        {
+            worst = Math.Max(worst, answer.Fail(ChorusException.Usage(
+                "nothing was changed: the input ends within a transaction", "End it with commit or abort.")));
         }
         return Math.Max(worst, await FinishAsync().ConfigureAwait(false));
     }
@@ -110,6 +119,8 @@ internal sealed class Repl(
     {
         try
         {
+            if (_transaction is not null)
+                return await ContinueAsync(_transaction, line.Trim()).ConfigureAwait(false);
             if (TextCommand.IsShort(line.TrimStart()))
                 return await RunShortAsync(line.TrimStart()).ConfigureAwait(false);
             if (!WordReader.TryRead(line, out List<string> words, out string? error))
@@ -122,6 +133,15 @@ internal sealed class Repl(
         {
             return answer.Fail(wrong);
         }
+    }
+
+    private Task<int> ContinueAsync(TransactionReader transaction, string line)
+    {
+        if (line is "commit" or "abort")
+            _transaction = null;
+        else
+            transaction.Add(line);
+        return line == "commit" ? _keys.TransactAsync(transaction.Finish()) : Task.FromResult(ExitCodes.Ok);
     }
 
     /// <summary>Runs a command in the text form of the wire protocol, which means here what it means there.</summary>
@@ -171,6 +191,15 @@ internal sealed class Repl(
                 return _keys.IncrementAsync(key, "1");
             case ["incr", string key, string delta]:
                 return _keys.IncrementAsync(key, delta);
+            case ["txn"] or ["txn", ['#', ..], ..]:
+                _transaction = new TransactionReader(text);
+                if (terminal.IsInputTerminal)
+                    terminal.Error.WriteLine("Type conditions, then writes, one a line; then commit or abort.");
+                return Task.FromResult(ExitCodes.Ok);
+            case ["txn", .. var lines]:
+                var transaction = new TransactionReader(text);
+                lines.ForEach(transaction.Add);
+                return _keys.TransactAsync(transaction.Finish());
             case ["status"]:
                 return StatusReport.RunAsync(cluster, answer, servers, only: false, check: false);
             case ["help" or "?"]:

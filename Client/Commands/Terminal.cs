@@ -35,6 +35,10 @@ internal sealed record Terminal
     /// <summary>Folder that relative paths start from.</summary>
     public string Folder { get; init; } = Environment.CurrentDirectory;
 
+    /// <summary>Reads a line. Reading a console cannot be cancelled: on Ctrl-C the read is left behind.</summary>
+    public Task<string?> ReadLineAsync(CancellationToken stop) =>
+        Task.Run(In.ReadLine, CancellationToken.None).WaitAsync(stop);
+
     /// <summary>The console of this process.</summary>
     public static Terminal OfProcess()
     {

@@ -1,0 +1,55 @@
+using System.CommandLine;
+using Chorus.Client.CommandLine;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Commands;
+
+/// <summary><c>txn</c>.</summary>
+internal static class TransactionCommand
+{
+    public static Command Create(CommandContext context)
+    {
+        var lines = new Argument<string[]>("LINE")
+        {
+            Description = "a condition or a write, in quotes; without any, the lines of standard input",
+            Arity = ArgumentArity.ZeroOrMore,
+        };
+        return new Command(
+            "txn", "Writes several keys, all or none, if all conditions hold. Conditions come first: value(KEY) = "
+                + "VALUE, version(KEY) = NUMBER, exists(KEY), missing(KEY). Writes follow: set KEY VALUE [-ttl "
+                + $"SECONDS], delete KEY. Together they are at most {TransactionReader.StepsMax}. If a condition "
+                + "fails, it changes nothing, shows that key, and ends with exit code 1.")
+        {
+            lines,
+        }
+            .WithFlags([.. context.ClusterFlags, context.Hex])
+            .WithExamples(
+                new("Client txn 'value(alice) = 10' 'missing(bob)' 'set alice 7' 'set bob 3'", "both or neither"),
+                new("Client txn 'version(lock) = 12' 'delete lock'", "'get lock -details' shows the version"),
+                new("Client txn -o json < lines.txt", "for programs: prints the index in the log"))
+            .Does((parsed, stop) => RunAsync(context, parsed, parsed.GetValue(lines) ?? [], stop));
+    }
+
+    private static async Task<int> RunAsync(
+        CommandContext context, ParseResult parsed, string[] lines, CancellationToken stop)
+    {
+        Terminal terminal = context.Terminal;
+        KeyText text = context.KeyTextFor(parsed);
+        var reader = new TransactionReader(text);
+        foreach (string line in lines)
+            reader.Add(line);
+        if (lines.Length == 0)
+        {
+            if (terminal.IsInputTerminal)
+                terminal.Error.WriteLine("Type conditions, then writes, one a line. Ctrl-D commits, Ctrl-C aborts.");
+            while (await terminal.ReadLineAsync(stop).ConfigureAwait(false) is { } line)
+                reader.Add(line);
+        }
+        stop.ThrowIfCancellationRequested();
+        IReadOnlyList<KeyEdit> steps = reader.Finish();
+        await using ClusterAccess cluster = context.Open(parsed, stop);
+        return await new KeyOperations(terminal, cluster, context.AnswerFor(parsed), text).TransactAsync(steps)
+            .ConfigureAwait(false);
+    }
+}
