@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Chorus.Client.Load;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -108,7 +109,8 @@ internal sealed record ClusterAccess : IAsyncDisposable
 
     /// <summary>Goes through the keys that begin with some bytes, in no order.</summary>
     /// <exception cref="ChorusException">The cluster has not answered.</exception>
-    public async IAsyncEnumerable<KvEntry> ScanAsync(byte[] prefix, bool keysOnly)
+    public async IAsyncEnumerable<KvEntry> ScanAsync(
+        byte[] prefix, bool keysOnly, [EnumeratorCancellation] CancellationToken limit = default)
     {
         var query = new KvCommand
         {
@@ -118,7 +120,8 @@ internal sealed record ClusterAccess : IAsyncDisposable
         };
         do
         {
-            ClientResult result = await Send(false, query.ToByteArray()).ConfigureAwait(false);
+            ClientResult result = await Send(false, query.ToByteArray()).AsTask().WaitAsync(limit)
+                .ConfigureAwait(false);
             // Another replica answers, which has its keys in other places: then some come again.
             bool isElsewhere = result.Code == Code.Refused && query.Cursor != 0;
             if (!isElsewhere && !result.IsOk)

@@ -10,6 +10,8 @@ namespace Chorus.Client.Commands;
 /// </summary>
 internal sealed class KeyText(bool hex)
 {
+    public bool IsHex => hex;
+
     /// <summary>Bytes of what somebody wrote.</summary>
     /// <exception cref="ChorusException">Not hexadecimal, though it should be; or not what was typed.</exception>
     public byte[] Read(string text, string what)

@@ -1,7 +1,9 @@
 using System.Buffers;
 using System.CommandLine;
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using Chorus.Client.CommandLine;
+using Chorus.Client.Prompt;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 
@@ -12,7 +14,8 @@ namespace Chorus.Client.Commands;
 /// ends with the exit code of the worst one.
 /// </summary>
 internal sealed class Repl(
-    Terminal terminal, ClusterAccess cluster, Answer answer, KeyText text, IReadOnlyList<string> servers)
+    Terminal terminal, ClusterAccess cluster, Answer answer, KeyText text, IReadOnlyList<string> servers,
+    LineHistory history)
 {
     private const string Help = """
         get KEY            print a value
@@ -40,6 +43,12 @@ internal sealed class Repl(
     private static readonly string[] Names =
         ["get", "set", "put", "delete", "del", "ls", "cas", "incr", "txn", "status", "help", "exit"];
 
+    private static readonly string[] TransactionNames =
+        ["value(", "version(", "exists(", "missing(", "set", "put", "delete", "del", "commit", "abort"];
+
+    private static readonly TimeSpan CompletionPatience = TimeSpan.FromMilliseconds(500);
+
+    private readonly Completer _completer = new(cluster, text, CompletionPatience);
     private readonly KeyOperations _keys = new(terminal, cluster, answer, text);
     private readonly HashSet<string> _keysUnderWay = [];
     private readonly List<Task<int>> _linesUnderWay = [];
@@ -52,13 +61,8 @@ internal sealed class Repl(
         int worst = ExitCodes.Ok;
         while (!stop.IsCancellationRequested)
         {
-            if (terminal.IsInputTerminal)
-            {
-                terminal.Error.Write(_transaction is null ? "chorus> " : "   txn> ");
-                terminal.Error.Flush();
-            }
-            string? line = await terminal.ReadLineAsync(stop).ConfigureAwait(false);
-            if (line is null || line.Trim() is "exit" or "quit")
+            string? line = await ReadLineAsync(stop).ConfigureAwait(false);
+            if (IsEnd(line))
                 break;
             if (!terminal.IsInputTerminal && _transaction is null && TryBegin(line))
                 continue;
@@ -72,6 +76,29 @@ internal sealed class Repl(
         }
         return Math.Max(worst, await FinishAsync().ConfigureAwait(false));
     }
+
+    private async Task<string?> ReadLineAsync(CancellationToken stop)
+    {
+        (string prompt, string[] names) = _transaction is null ? ("chorus> ", Names) : ("   txn> ", TransactionNames);
+        if (terminal.Keyboard is not { } keyboard)
+        {
+            if (terminal.IsInputTerminal)
+            {
+                terminal.Error.Write(prompt);
+                terminal.Error.Flush();
+            }
+            return await terminal.ReadLineAsync(stop).ConfigureAwait(false);
+        }
+        var editor = new LineEditor(
+            keyboard, new LineView(terminal.Error, keyboard.Columns, prompt), history.Lines,
+            before => _completer.CompleteAsync(before, names));
+        string? line = await Task.Run(editor.ReadAsync, CancellationToken.None).WaitAsync(stop).ConfigureAwait(false);
+        if (!IsEnd(line))
+            history.Add(line);
+        return line;
+    }
+
+    private static bool IsEnd([NotNullWhen(false)] string? line) => line is null || line.Trim() is "exit" or "quit";
 
     // A line whose key no other line that is under way has: they need not wait for each other, only their answers are
     // printed in order.
@@ -220,22 +247,32 @@ internal sealed class Repl(
 /// <summary><c>repl</c>.</summary>
 internal static class ReplCommand
 {
-    public static Command Create(CommandContext context) => new Command(
-        "repl", "Reads commands line by line: get, set, delete, status, help, exit. Without a terminal there is "
-            + "no prompt. The exit code is that of the worst failure.")
-        .WithFlags([.. context.ClusterFlags, .. context.Reads.All, context.Hex])
-        .WithExamples(
-            new("Client repl", "type commands"),
-            new("printf 'set a 1\\nget a\\n' | Client repl", "run two"),
-            new("Client repl -o json < commands.txt", "one line of JSON for each"))
-        .Does((parsed, stop) => RunAsync(context, parsed, stop));
-
-    private static async Task<int> RunAsync(CommandContext context, ParseResult parsed, CancellationToken stop)
+    public static Command Create(CommandContext context)
     {
+        FlagOption<string?> history = Flag.Path(
+            "history", "FILE|off", "where typed lines are kept (default: ~/.local/state/chorus/history)");
+        return new Command(
+            "repl", "Reads commands line by line: get, set, delete, ls, cas, incr, txn, status, help, exit. On a "
+                + "terminal, Tab completes commands and keys, and the arrows bring back earlier lines. Without a "
+                + "terminal there is no prompt. The exit code is that of the worst failure.")
+            .WithFlags([.. context.ClusterFlags, .. context.Reads.All, context.Hex, history])
+            .WithExamples(
+                new("Client repl", "type commands"),
+                new("printf 'set a 1\\nget a\\n' | Client repl", "run two"),
+                new("Client repl -o json < commands.txt", "one line of JSON for each"))
+            .Does((parsed, stop) => RunAsync(context, parsed, parsed.GetValue(history), stop));
+    }
+
+    private static async Task<int> RunAsync(
+        CommandContext context, ParseResult parsed, string? historyFile, CancellationToken stop)
+    {
+        Terminal terminal = context.Terminal;
+        var history = new LineHistory(
+            terminal.Keyboard is null ? null : LineHistory.PathOf(historyFile, terminal.Folder, terminal.Variable));
         Answer answer = context.AnswerFor(parsed);
         IReadOnlyList<string> servers = context.ServersOf(parsed);
         await using ClusterAccess cluster = context.Open(parsed, stop);
-        return await new Repl(context.Terminal, cluster, answer, context.KeyTextFor(parsed), servers)
+        return await new Repl(terminal, cluster, answer, context.KeyTextFor(parsed), servers, history)
             .RunAsync(stop).ConfigureAwait(false);
     }
 }

@@ -1,3 +1,5 @@
+using Chorus.Client.Prompt;
+
 namespace Chorus.Client.Commands;
 
 /// <summary>Where commands read and write, and what they know of their context.</summary>
@@ -25,6 +27,9 @@ internal sealed record Terminal
 
     /// <summary>Whether progress can be redrawn in place.</summary>
     public bool IsErrorTerminal { get; init; }
+
+    /// <summary>Single keys; null where lines cannot be edited.</summary>
+    public Keyboard? Keyboard { get; init; }
 
     /// <summary>Columns of the terminal.</summary>
     public int Width { get; init; } = int.MaxValue;
@@ -56,6 +61,7 @@ internal sealed record Terminal
             IsOutputTerminal = !Console.IsOutputRedirected,
             IsErrorTerminal = !Console.IsErrorRedirected,
             Width = Console.IsErrorRedirected ? int.MaxValue : Console.WindowWidth,
+            Keyboard = Keyboard.OfProcess(),
             Variable = Environment.GetEnvironmentVariable,
         };
     }

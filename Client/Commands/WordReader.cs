@@ -8,6 +8,13 @@ namespace Chorus.Client.Commands;
 /// </summary>
 internal static class WordReader
 {
+    private const string EscapeNames = "\"\\nrt0";
+    private const string Escaped = "\"\\\n\r\t\0";
+
+    /// <summary>Puts a word in double quotes, so that it is read as it is.</summary>
+    public static string Quote(string word) => '"' + string.Concat(word.Select(c =>
+        Escaped.IndexOf(c, StringComparison.Ordinal) is >= 0 and var at ? $"\\{EscapeNames[at]}" : $"{c}")) + '"';
+
     /// <summary>Reads a line.</summary>
     /// <param name="line">What somebody typed.</param>
     /// <param name="words">The words.</param>
@@ -49,10 +56,10 @@ internal static class WordReader
             if (c == '\\' && quote == '"' && at < line.Length)
             {
                 c = line[at++];
-                int escape = "\"\\nrt0".IndexOf(c, StringComparison.Ordinal);
+                int escape = EscapeNames.IndexOf(c, StringComparison.Ordinal);
                 if (escape < 0)
                     return $"'\\{c}' is not known in double quotes; use single quotes to take everything as it is";
-                c = "\"\\\n\r\t\0"[escape];
+                c = Escaped[escape];
             }
             word.Append(c);
         }

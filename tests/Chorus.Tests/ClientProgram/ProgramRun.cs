@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text;
 using Chorus.Client.Commands;
+using Chorus.Client.Prompt;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Tests.ClientProgram;
@@ -19,6 +20,9 @@ internal sealed class ProgramRun : IDisposable
 
     /// <summary>Stands for the ports of the members.</summary>
     public Reach Reach { get; set; } = new();
+
+    /// <summary>Stands for somebody who types.</summary>
+    public Keyboard? Keyboard { get; set; }
 
     /// <summary>Standard output of the last run.</summary>
     public string Out { get; private set; } = "";
@@ -50,6 +54,8 @@ internal sealed class ProgramRun : IDisposable
             In = new StringReader(input),
             InBytes = new MemoryStream(Encoding.UTF8.GetBytes(input)),
             Variable = name => _variables.GetValueOrDefault(name),
+            Keyboard = Keyboard,
+            IsInputTerminal = Keyboard is not null,
             Folder = Folder,
         };
         RootCommand root = Chorus.Client.ClientProgram.Create(new CommandContext(terminal, Connect ?? Cluster.Connect)
