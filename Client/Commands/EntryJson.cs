@@ -10,6 +10,7 @@ namespace Chorus.Client.Commands;
 internal static class EntryJson
 {
     private const string TimeForm = "yyyy-MM-ddTHH:mm:ss.fffZ";
+    private const string AnyTimeForm = "yyyy-MM-ddTHH:mm:ss.FFFFFFFK";
 
     /// <summary>Makes it.</summary>
     public static JsonObject Of(KvEntry entry, KeyText text, bool withValue)
@@ -46,10 +47,11 @@ internal static class EntryJson
                 Expires = expires is null
                     ? null
                     : DateTimeOffset.ParseExact(
-                        expires, TimeForm, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal),
+                        expires, AnyTimeForm, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal),
             };
         }
-        catch (Exception error) when (error is JsonException or FormatException or InvalidOperationException)
+        catch (Exception error)
+            when (error is JsonException or FormatException or InvalidOperationException or ArgumentException)
         {
             return null;
         }

@@ -52,14 +52,17 @@ internal sealed class ExportCommands(CommandContext context)
     {
         var text = new KeyText(hex: false);
         await using ClusterAccess cluster = context.Open(parsed, stop);
+        await using IAsyncEnumerator<KvEntry> entries =
+            cluster.ScanAsync(text.Read(prefix, "prefix"), keysOnly: false).GetAsyncEnumerator(stop);
+        // Before the file is opened: a cluster that does not answer must not cost the last export.
+        bool hasMore = await entries.MoveNextAsync().ConfigureAwait(false);
         await using StreamWriter? file = parsed.GetValue(_file) is { } path
             ? new StreamWriter(Path.Combine(context.Terminal.Folder, path))
             : null;
         TextWriter output = file ?? context.Terminal.Out;
-        await foreach (KvEntry entry in cluster.ScanAsync(text.Read(prefix, "prefix"), keysOnly: false)
-            .ConfigureAwait(false))
+        for (; hasMore; hasMore = await entries.MoveNextAsync().ConfigureAwait(false))
         {
-            string line = Answer.Line(EntryJson.Of(entry, text, withValue: true));
+            string line = Answer.Line(EntryJson.Of(entries.Current, text, withValue: true));
             await output.WriteAsync(line + "\n").ConfigureAwait(false);
         }
         await output.FlushAsync(stop).ConfigureAwait(false);
@@ -69,10 +72,10 @@ internal sealed class ExportCommands(CommandContext context)
     private async Task<int> ImportAsync(ParseResult parsed, CancellationToken stop)
     {
         await using ClusterAccess cluster = context.Open(parsed, stop);
-        using StreamReader? file = parsed.GetValue(_file) is { } path
-            ? new StreamReader(Path.Combine(context.Terminal.Folder, path))
+        await using FileStream? file = parsed.GetValue(_file) is { } path
+            ? File.OpenRead(Path.Combine(context.Terminal.Folder, path))
             : null;
-        TextReader input = file ?? context.Terminal.In;
+        TextReader input = file is null ? context.Terminal.In : new ByteLineReader(file);
         long keys = 0;
         List<ValueTask<ClientResult>> asked = [];
         for (long number = 1; input.ReadLine() is { } line; number++)
@@ -86,7 +89,7 @@ internal sealed class ExportCommands(CommandContext context)
                 throw ChorusException.Failed(
                     "wrong_line", string.Create(
                         CultureInfo.InvariantCulture, $"line {number} is no key with a value; {keys} keys were set"),
-                    """Write lines such as {"key":"a","value":"1"}""");
+                    """Write lines such as {"key":"a","value":"1"}, in UTF-8, and times as 2030-01-31T12:00:00Z""");
             }
             // What has expired meanwhile is not set again; and what is plain, every version of the store knows.
             asked.Add(edit is { Flags: 0, Expires: null }

@@ -1,0 +1,45 @@
+using System.Text;
+using Chorus.Client.Commands;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Tests.ClientProgram;
+
+public sealed class ExportTests
+{
+    [Fact]
+    public void An_export_without_an_answer_leaves_the_last_one_alone()
+    {
+        using var program = new ProgramRun
+        {
+            Connect = (servers, timeout, inline, session, reads, stop) =>
+                new FakeCluster().Connect(servers, timeout, inline, session, reads, stop) with
+                {
+                    Send = (_, _) => throw ChorusException.Failed("silent", "no answer"),
+                },
+        };
+        string path = Path.Combine(program.Folder, "keys");
+        File.WriteAllText(path, "yesterday");
+        Assert.Equal(1, program.Run("export", "-file", path));
+        Assert.Equal("yesterday", File.ReadAllText(path));
+    }
+
+    [Theory]
+    [InlineData("""{"key":"a","key":"b","value":"1"}""")]
+    [InlineData("""{"key":"a","value":"ü in Latin-1"}""")]
+    public void Import_refuses_what_it_would_have_to_guess(string line)
+    {
+        using var program = new ProgramRun();
+        File.WriteAllText(Path.Combine(program.Folder, "keys"), line, Encoding.Latin1);
+        Assert.Equal(1, program.Run("import", "-file", "keys"));
+        Assert.Contains("line 1 is no key", program.Error, StringComparison.Ordinal);
+        Assert.Empty(program.Cluster.Values);
+    }
+
+    [Theory]
+    [InlineData("2030-01-01T00:00:00.000Z")]
+    [InlineData("2030-01-01T00:00:00Z")]
+    [InlineData("2030-01-01T02:00:00+02:00")]
+    public void Import_reads_the_usual_forms_of_a_time(string time) => Assert.Equal(
+        new DateTimeOffset(2030, 1, 1, 0, 0, 0, TimeSpan.Zero),
+        EntryJson.Read($$"""{"key":"a","value":"1","expires":"{{time}}"}""")?.Expires);
+}
