@@ -34,25 +34,59 @@ internal static class CompletionCommand
         _ => throw ChorusException.Usage($"there is no completion for '{shell}'", "Use bash or zsh."),
     };
 
+    // Where the function offers nothing, the shell completes the names of files.
     private static string Bash(RootCommand root)
     {
-        string cases = string.Concat(root.Subcommands.Select(command =>
-        {
-            string names = string.Join('|', command.Aliases.Prepend(command.Name).Distinct());
-            return $"    {names}) words='{WordsOf(command)}' ;;\n";
-        }));
+        (string Path, Command Command)[] all = [.. Below("", root)];
         return $$"""
             _chorus_client() {
-              local words='{{WordsOf(root)}}'
-              case ${COMP_WORDS[1]} in
-            {{cases}}  esac
-              COMPREPLY=($(compgen -W "$words" -- "${COMP_WORDS[COMP_CWORD]}"))
+              local at= words= flags= i word=${COMP_WORDS[COMP_CWORD]} last=${COMP_WORDS[COMP_CWORD-1]}
+              for ((i = 1; i < COMP_CWORD; i++)); do
+                case "$at/${COMP_WORDS[i]}" in
+                  {{string.Join('|', all.Skip(1).Select(one => one.Path))}}) at="$at/${COMP_WORDS[i]}" ;;
+                esac
+              done
+              case "$at" in
+            {{string.Join('\n', all.Select(one => CaseOf(one.Path, one.Command, root)))}}
+              esac
+              case "$word" in
+                --*) words=${flags// -/ --} ;;
+                -*) words=$flags ;;
+              esac
+              COMPREPLY=()
+              [ -z "$words" ] || COMPREPLY=($(compgen -W "$words" -- "$word"))
             }
             complete -o default -F _chorus_client Client
 
             """;
     }
 
-    private static string WordsOf(Command command) => string.Join(
-        ' ', command.Subcommands.Select(one => one.Name).Concat(command.Options.Select(one => one.Name)).Distinct());
+    private static string CaseOf(string path, Command command, RootCommand root)
+    {
+        Option[] flags = [.. command.Options.Union(root.Options.Where(flag => flag.Recursive))];
+        string words = string.Join(' ', command.Subcommands.SelectMany(NamesOf));
+        IEnumerable<string> values =
+            from flag in flags
+            where flag.Arity.MinimumNumberOfValues > 0
+            group $"{flag.Name}|-{flag.Name}" by ChoicesOf(flag) into alike
+            select $"{string.Join('|', alike)}) words='{alike.Key}' ;;";
+        return $"""
+                '{path}')
+                  words='{words}{(command == root ? " help version" : "")}'
+                  flags=' {string.Join(' ', flags.Select(flag => flag.Name))}'
+                  case "$last" in {string.Join(' ', values)} esac ;;
+            """;
+    }
+
+    // The help writes choices as table|json, and placeholders in capitals.
+    private static string ChoicesOf(Option flag) =>
+        flag.HelpName is { } name && name.All(letter => char.IsAsciiLetterLower(letter) || letter == '|')
+            ? name.Replace('|', ' ')
+            : "";
+
+    private static IEnumerable<(string Path, Command Command)> Below(string path, Command command) =>
+        command.Subcommands.SelectMany(sub => NamesOf(sub).SelectMany(name => Below($"{path}/{name}", sub)))
+            .Prepend((path, command));
+
+    private static IEnumerable<string> NamesOf(Command command) => command.Aliases.Prepend(command.Name).Distinct();
 }
