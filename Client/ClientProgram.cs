@@ -10,8 +10,7 @@ internal static class ClientProgram
     /// <summary>What <c>help</c>, <c>help COMMAND</c> and <c>version</c> mean, which many programs know.</summary>
     public static string[] Ordinary(string[] args) => args switch
     {
-        ["help"] => ["-help"],
-        ["help", var command] => [command, "-help"],
+        ["help", .. var command] => [.. command, "-help"],
         ["version"] => ["-version"],
         _ => args,
     };
@@ -39,7 +38,7 @@ internal static class ClientProgram
             WaitCommand.Create(context),
             DoctorCommand.Create(context),
             MemberCommands.Create(context),
-            KeyringCommands.Create(context),
+            KeyCommands.WithListing(context, KeyringCommands.Create(context)),
             BackupCommand.Create(context),
             .. RestoreCommands.All(context),
             WatchCommand.Create(context),

@@ -22,6 +22,31 @@ internal sealed class KeyCommands
         ];
     }
 
+    /// <summary>Lets <c>keys</c>, the command of the keyring, also do what users of redis-cli expect of it.</summary>
+    public static Command WithListing(CommandContext context, Command keyring)
+    {
+        var prefix = new Argument<string?>("PREFIX")
+        {
+            Description = "instead of a command: list the keys of the store, as ls does; a * at the end is dropped",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        keyring.Arguments.Add(prefix);
+        foreach (Command command in keyring.Subcommands)
+        {
+            command.Validators.Add(result =>
+            {
+                if (result.GetResult(prefix) is { Tokens: [var word] })
+                    result.AddError($"unexpected argument '{word.Value}' before '{command.Name}'");
+            });
+        }
+        return keyring.WithFlags([.. context.ClusterFlags, .. context.Reads.All, context.Hex])
+            .Does((parsed, stop) => parsed.GetValue(prefix) is { } pattern
+                ? new KeyCommands(context).RunAsync(parsed, stop, keys => keys.MatchAsync(pattern))
+                : throw ChorusException.Usage(
+                    $"a command is missing: {string.Join(", ", keyring.Subcommands.Select(one => one.Name))}",
+                    "See Client keys -help. Client ls lists the keys of the store."));
+    }
+
     private Command Get()
     {
         var key = new Argument<string?>("KEY") { Description = _key.Description, Arity = ArgumentArity.ZeroOrOne };

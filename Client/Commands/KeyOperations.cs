@@ -98,6 +98,10 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         return ExitCodes.Ok;
     }
 
+    /// <summary>Prints the keys that begin with a text, which may end with a star as in redis-cli.</summary>
+    public Task<int> MatchAsync(string pattern) =>
+        ListAsync(pattern is [.. var prefix, '*'] ? prefix : pattern, withValues: false);
+
     /// <summary>Removes a key. Afterwards it does not exist, so that a key that did not exist is no failure.</summary>
     /// <param name="key">The key.</param>
     /// <param name="after">What is to be printed before; null: nothing.</param>

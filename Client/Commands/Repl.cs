@@ -2,6 +2,7 @@ using System.Buffers;
 using System.CommandLine;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
+using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Prompt;
 using Chorus.Common.Hosting;
@@ -20,9 +21,10 @@ internal sealed class Repl(
     private const string Help = """
         get KEY            print a value
         get KEY -details   with version, flags and expiry
-        set KEY VALUE      set a key
-        delete KEY         remove a key
-        ls [PREFIX]        print the keys that begin so
+        get -prefix TEXT   print the keys that begin so, with their values
+        set KEY VALUE      set a key (or put); with -ttl SECONDS behind it, for so long
+        delete KEY         remove a key (or del)
+        ls [PREFIX]        print the keys that begin so (or keys)
         cas KEY OLD NEW    set a key if its value is OLD ('' is an empty one)
         cas KEY '' NEW -new  set a key if there is none
         incr KEY [DELTA]   add to a number
@@ -30,6 +32,7 @@ internal sealed class Repl(
                            conditions: value(KEY) = VALUE, version(KEY) = NUMBER, exists(KEY), missing(KEY)
         txn 'LINE' ...     a whole transaction: txn 'missing(a)' 'set a 1' 'delete b'
         status             show all members
+        version            of this program
         help               this
         exit               leave (or end of input)
         Quote what has spaces: 'as it stands', or "with \n \t \" \\ \r \0".
@@ -41,7 +44,7 @@ internal sealed class Repl(
     private const int LinesAtOnce = 1_000;
 
     private static readonly string[] Names =
-        ["get", "set", "put", "delete", "del", "ls", "cas", "incr", "txn", "status", "help", "exit"];
+        ["get", "set", "put", "delete", "del", "ls", "keys", "cas", "incr", "txn", "status", "version", "help", "exit"];
 
     private static readonly string[] TransactionNames =
         ["value(", "version(", "exists(", "missing(", "set", "put", "delete", "del", "commit", "abort"];
@@ -202,12 +205,18 @@ internal sealed class Repl(
                 return _keys.GetAsync(key);
             case ["get", string key, "-details"]:
                 return _keys.DescribeAsync(key);
-            case ["ls"]:
+            case ["get", "-prefix", string prefix]:
+                return _keys.ListAsync(prefix, withValues: true);
+            case ["keys", string pattern]:
+                return _keys.MatchAsync(pattern);
+            case ["ls" or "keys"]:
                 return _keys.ListAsync("", withValues: false);
             case ["ls", string prefix]:
                 return _keys.ListAsync(prefix, withValues: false);
             case ["set" or "put", string key, string value]:
                 return _keys.SetAsync(key, value);
+            case ["set" or "put", string key, string value, "-ttl", string seconds]:
+                return _keys.SetAsync(text.ReadKey(key), text.Read(value, "value"), KeyText.ReadLifetime(seconds));
             case ["delete" or "del", string key]:
                 return _keys.DeleteAsync(key);
             case ["cas", string key, _, string value, "-new"]:
@@ -229,6 +238,10 @@ internal sealed class Repl(
                 return _keys.TransactAsync(transaction.Finish());
             case ["status"]:
                 return StatusReport.RunAsync(cluster, answer, servers, only: false, check: false);
+            case ["version"]:
+                answer.Tell(
+                    $"Client {ProgramVersion.Text}", () => new JsonObject { ["version"] = ProgramVersion.Text });
+                return Task.FromResult(ExitCodes.Ok);
             case ["help" or "?"]:
                 terminal.Out.WriteLine(Help);
                 terminal.Out.Flush();

@@ -52,6 +52,26 @@ public sealed class ClientCommandTests(DoorServers servers) : IDisposable
         Assert.Contains("there is no key 'b'", _program.Error, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void Everyday_words_mean_the_same_in_the_repl_and_outside()
+    {
+        Assert.Equal(
+            "OK\nday/a 1\nday/a\n", Run("set day/a 1 -ttl 1000\nget -prefix day/\nkeys day/*\n", "repl"));
+        Assert.Equal("day/a\n", Run("", "keys", "day/"));
+        Assert.Contains("\"expires\"", Run("", "keys", "day*", "-o", "json"), StringComparison.Ordinal);
+        Assert.Equal(2, _program.Run("keys"));
+        Assert.Equal(2, _program.Run("keys", "rotat", "node0"));
+        Assert.Equal(2, _program.Run("keys", "node0", "list"));
+        Assert.StartsWith("Client ", Run("version\n", "repl"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Help_is_understood_before_a_command_of_two_words()
+    {
+        Assert.Equal(0, _program.Run(Chorus.Client.ClientProgram.Ordinary(["help", "members", "add"])));
+        Assert.Contains("members add [flags]", _program.Out, StringComparison.Ordinal);
+    }
+
     private string Run(string input, params string[] args)
     {
         int code = _program.RunWithInput(input, [.. args, "-servers", servers.ClientAddress]);
