@@ -30,7 +30,11 @@ internal sealed class KeyCommands
             Description = "instead of a command: list the keys of the store, as ls does; a * at the end is dropped",
             Arity = ArgumentArity.ZeroOrOne,
         };
+        // With further words the first one is a mistyped command, and the error should name that one.
+        var further = new Argument<string[]>("WORD") { Hidden = true, Arity = ArgumentArity.ZeroOrMore };
+        string[] names = [.. keyring.Subcommands.Select(command => command.Name)];
         keyring.Arguments.Add(prefix);
+        keyring.Arguments.Add(further);
         foreach (Command command in keyring.Subcommands)
         {
             command.Validators.Add(result =>
@@ -40,11 +44,15 @@ internal sealed class KeyCommands
             });
         }
         return keyring.WithFlags([.. context.ClusterFlags, .. context.Reads.All, context.Hex])
-            .Does((parsed, stop) => parsed.GetValue(prefix) is { } pattern
-                ? new KeyCommands(context).RunAsync(parsed, stop, keys => keys.MatchAsync(pattern))
-                : throw ChorusException.Usage(
-                    $"a command is missing: {string.Join(", ", keyring.Subcommands.Select(one => one.Name))}",
-                    "See Client keys -help. Client ls lists the keys of the store."));
+            .Does((parsed, stop) => parsed.GetValue(prefix) switch
+            {
+                null => throw ChorusException.Usage(
+                    $"a command is missing: {string.Join(", ", names)}",
+                    "See Client keys -help. Client ls lists the keys of the store."),
+                var word when parsed.GetValue(further) is [_, ..] =>
+                    throw ChorusException.Usage($"unknown command '{word}'", Nearest.Sentence(word, names, "")),
+                var pattern => new KeyCommands(context).RunAsync(parsed, stop, keys => keys.MatchAsync(pattern)),
+            });
     }
 
     private Command Get()

@@ -83,7 +83,7 @@ public static class CommandHelp
             parts.Add("[flags]");
         if (command.Subcommands.Count > 0)
             parts.Add(command.Action is null ? "COMMAND" : "[COMMAND]");
-        parts.AddRange(command.Arguments.Select(Placeholder));
+        parts.AddRange(command.Arguments.Where(one => !one.Hidden).Select(Placeholder));
         return string.Join(' ', parts);
     }
 
@@ -106,7 +106,7 @@ public static class CommandHelp
             : $"{option.Name} {option.HelpName}";
 
     private static string CommandSynopsis(Command command) =>
-        string.Join(' ', command.Arguments.Select(Placeholder).Prepend(command.Name));
+        string.Join(' ', command.Arguments.Where(one => !one.Hidden).Select(Placeholder).Prepend(command.Name));
 
     // The rest stands in the help of the command itself.
     private static string FirstSentence(string text)

@@ -61,6 +61,7 @@ public sealed class ClientCommandTests(DoorServers servers) : IDisposable
         Assert.Contains("\"expires\"", Run("", "keys", "day*", "-o", "json"), StringComparison.Ordinal);
         Assert.Equal(2, _program.Run("keys"));
         Assert.Equal(2, _program.Run("keys", "rotat", "node0"));
+        Assert.Contains("Did you mean 'rotate'?", _program.Error, StringComparison.Ordinal);
         Assert.Equal(2, _program.Run("keys", "node0", "list"));
         Assert.StartsWith("Client ", Run("version\n", "repl"), StringComparison.Ordinal);
     }
