@@ -95,10 +95,18 @@ internal sealed class Repl(
         var editor = new LineEditor(
             keyboard, new LineView(terminal.Error, keyboard.Columns, prompt), history.Lines,
             before => _completer.CompleteAsync(before, names));
-        string? line = await Task.Run(editor.ReadAsync, CancellationToken.None).WaitAsync(stop).ConfigureAwait(false);
-        if (!IsEnd(line))
-            history.Add(line);
-        return line;
+        try
+        {
+            string? line = await Task.Run(editor.ReadAsync, stop).WaitAsync(stop).ConfigureAwait(false);
+            if (!IsEnd(line))
+                history.Add(line);
+            return line;
+        }
+        catch (OperationCanceledException)
+        {
+            terminal.Error.WriteLine();
+            throw;
+        }
     }
 
     private static bool IsEnd([NotNullWhen(false)] string? line) => line is null || line.Trim() is "exit" or "quit";
