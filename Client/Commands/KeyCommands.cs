@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Globalization;
 using Chorus.Client.CommandLine;
 using Chorus.Common.Hosting;
 
@@ -23,20 +22,55 @@ internal sealed class KeyCommands
         ];
     }
 
+    /// <summary>Lets <c>keys</c>, the command of the keyring, also do what users of redis-cli expect of it.</summary>
+    public static Command WithListing(CommandContext context, Command keyring)
+    {
+        var prefix = new Argument<string?>("PREFIX")
+        {
+            Description = "instead of a command: list the keys of the store, as ls does; a * at the end is dropped",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        // With further words the first one is a mistyped command, and the error should name that one.
+        var further = new Argument<string[]>("WORD") { Hidden = true, Arity = ArgumentArity.ZeroOrMore };
+        string[] names = [.. keyring.Subcommands.Select(command => command.Name)];
+        keyring.Arguments.Add(prefix);
+        keyring.Arguments.Add(further);
+        foreach (Command command in keyring.Subcommands)
+        {
+            command.Validators.Add(result =>
+            {
+                if (result.GetResult(prefix) is { Tokens: [var word] })
+                    result.AddError($"unexpected argument '{word.Value}' before '{command.Name}'");
+            });
+        }
+        return keyring.WithFlags([.. context.ClusterFlags, .. context.Reads.All, context.Hex])
+            .Does((parsed, stop) => parsed.GetValue(prefix) switch
+            {
+                null => throw ChorusException.Usage(
+                    $"a command is missing: {string.Join(", ", names)}",
+                    "See Client keys -help. Client ls lists the keys of the store."),
+                var word when parsed.GetValue(further) is [_, ..] =>
+                    throw ChorusException.Usage($"unknown command '{word}'", Nearest.Sentence(word, names, "")),
+                var pattern => new KeyCommands(context).RunAsync(parsed, stop, keys => keys.MatchAsync(pattern)),
+            });
+    }
+
     private Command Get()
     {
         var key = new Argument<string?>("KEY") { Description = _key.Description, Arity = ArgumentArity.ZeroOrOne };
         FlagOption<string?> prefix = Flag.Text(
             "prefix", "TEXT", "instead of KEY: print all keys that begin so, with their values, a line each");
+        FlagOption<bool> details = Flag.Switch("details", "print version, flags and expiry of KEY, too");
         return new Command(
             "get", "Prints the value of a key and a newline. The read is linearizable: it sees every write that was "
                 + "acknowledged before it began, unless -reads stale is given. Exit code 1 if the key does not exist.")
         {
             key,
         }
-        .WithFlags([.. _context.ClusterFlags, .. _context.Reads.All, _context.Hex, prefix])
+        .WithFlags([.. _context.ClusterFlags, .. _context.Reads.All, _context.Hex, prefix, details])
         .WithExamples(
             new("Client get greeting", "print it"),
+            new("Client get greeting -details", "with its version, for a condition of txn"),
             new("Client get -prefix user/", "all that begin so"),
             new("Client get greeting -servers :11000,:11001,:11002 -o json", "for programs"),
             new("Client get -hex 00ff", "a binary key"),
@@ -45,7 +79,10 @@ internal sealed class KeyCommands
                 + "data"))
         .Does((parsed, stop) => (parsed.GetValue(key), parsed.GetValue(prefix)) switch
         {
-            ({ } one, _) => RunAsync(parsed, stop, keys => keys.GetAsync(one)),
+            ({ } one, _) => RunAsync(
+                parsed, stop, keys => parsed.GetValue(details) ? keys.DescribeAsync(one) : keys.GetAsync(one)),
+            (null, not null) when parsed.GetValue(details) => throw ChorusException.Usage(
+                "-details is for one KEY", "For several keys write Client get -prefix TEXT -o json."),
             (null, { } some) => RunAsync(parsed, stop, keys => keys.ListAsync(some, withValues: true)),
             _ => throw ChorusException.Usage("KEY is missing", "Write Client get KEY, or Client get -prefix TEXT."),
         });
@@ -78,13 +115,8 @@ internal sealed class KeyCommands
             Arity = ArgumentArity.ZeroOrOne,
         };
         FlagOption<string?> file = Flag.Path("file", "FILE", "take the value from this file, byte by byte");
-        FlagOption<double?> lifetime = Flag.Value<double?>(
-            "ttl", "SECONDS", "remove the key after so long",
-            text => double.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double time)
-                && time is > 0 and < 1e10
-                ? time
-                : throw ChorusException.Usage($"-ttl: '{text}' is no number of seconds", "Write -ttl 60, or -ttl 0.5"),
-            null, null);
+        FlagOption<TimeSpan?> lifetime = Flag.Value<TimeSpan?>(
+            "ttl", "SECONDS", "remove the key after so long", text => KeyText.ReadLifetime(text), null, null);
         var command = new Command(
             "set", "Sets a key. If no answer comes, the client sends the write again; its session makes sure that it "
                 + "is applied once. If no answer comes at all, the outcome is unknown: exit code 1. Then read the "
@@ -104,8 +136,7 @@ internal sealed class KeyCommands
                 KeyText text = _context.KeyTextFor(parsed);
                 byte[] key = text.ReadKey(parsed.GetRequiredValue(_key));
                 byte[] bytes = ValueOf(parsed.GetValue(value), parsed.GetValue(file), text);
-                TimeSpan? time = parsed.GetValue(lifetime) is { } seconds ? TimeSpan.FromSeconds(seconds) : null;
-                return RunAsync(parsed, stop, keys => keys.SetAsync(key, bytes, time));
+                return RunAsync(parsed, stop, keys => keys.SetAsync(key, bytes, parsed.GetValue(lifetime)));
             });
         command.Aliases.Add("put");
         return command;

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Google.Protobuf;
 
 namespace Chorus.Client.Commands;
 
@@ -12,6 +13,9 @@ namespace Chorus.Client.Commands;
 /// </summary>
 internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, Answer answer, KeyText text)
 {
+    // The message of a failed transaction has only the length of a longer value.
+    private const int ShownBytesMax = 200;
+
     /// <summary>Prints the value as it is, and a newline. A key that does not exist is a failure.</summary>
     /// <param name="key">The key.</param>
     /// <param name="after">What is to be printed before; null: nothing.</param>
@@ -22,8 +26,7 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         if (after is not null)
             await after.ConfigureAwait(false);
         if (result.Code == Code.NotFound)
-            return answer.Fail(new ChorusException(
-                ExitCodes.Failed, "not_found", $"there is no key '{text.Show(keyBytes)}'"));
+            return NotFound(keyBytes);
         if (!result.IsSuccess)
             return answer.Fail(result);
         if (answer.IsJson)
@@ -34,6 +37,24 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         }
         else
             WriteValue(result.Payload.Span);
+        return ExitCodes.Ok;
+    }
+
+    /// <summary>Prints a value with its version, flags and expiry.</summary>
+    public async Task<int> DescribeAsync(string key)
+    {
+        byte[] keyBytes = text.ReadKey(key);
+        ClientResult result = await cluster.ReadAsync(keyBytes).ConfigureAwait(false);
+        if (!result.IsOk)
+            return result.Code == Code.NotFound ? NotFound(keyBytes) : answer.Fail(result);
+        KvEntry entry = KvEntry.Parser.ParseFrom(result.Payload.Span);
+        entry.Key = ByteString.CopyFrom(keyBytes);
+        JsonObject node = EntryJson.Of(entry, text, withValue: true);
+        var table = new TextTable("KEY", "VERSION", "FLAGS", "EXPIRES", "VALUE");
+        table.Add(
+            text.OneLine(keyBytes), node["version"]?.ToString() ?? "-", node["flags"]?.ToString() ?? "0",
+            node["expires"]?.ToString() ?? "never", text.OneLine(entry.Value.Span));
+        answer.Tell(table.ToString(), () => node);
         return ExitCodes.Ok;
     }
 
@@ -69,13 +90,17 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
             if (answer.IsJson)
                 terminal.Out.Write(Answer.Line(EntryJson.Of(entry, text, withValues)) + "\n");
             else if (withValues)
-                terminal.Out.Write($"{OneLine(key)} {OneLine(entry.Value.Span)}\n");
+                terminal.Out.Write($"{text.OneLine(key)} {text.OneLine(entry.Value.Span)}\n");
             else
-                terminal.Out.Write($"{OneLine(key)}\n");
+                terminal.Out.Write($"{text.OneLine(key)}\n");
         }
         terminal.Out.Flush();
         return ExitCodes.Ok;
     }
+
+    /// <summary>Prints the keys that begin with a text, which may end with a star as in redis-cli.</summary>
+    public Task<int> MatchAsync(string pattern) =>
+        ListAsync(pattern is [.. var prefix, '*'] ? prefix : pattern, withValues: false);
 
     /// <summary>Removes a key. Afterwards it does not exist, so that a key that did not exist is no failure.</summary>
     /// <param name="key">The key.</param>
@@ -144,6 +169,28 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         return ExitCodes.Ok;
     }
 
+    /// <summary>Checks and writes several keys, all or none.</summary>
+    public async Task<int> TransactAsync(IReadOnlyList<KeyEdit> steps)
+    {
+        ClientResult result = await cluster.EditAsync(steps).ConfigureAwait(false);
+        // The answer to a single step names no key, and is NotFound for a missing one.
+        if (result.Code == Code.NotFound && steps[0].Edit == KvEdit.Check)
+            return FailedCondition(steps[0].Key.ToArray(), "does not exist");
+        if (result.Code == Code.ConditionFailed && KeyEntry.Of(result) is { } entry)
+        {
+            string value = entry.Value.Length > ShownBytesMax
+                ? $"a value of {entry.Value.Length} bytes"
+                : $"the value '{text.OneLine(entry.Value.Span)}'";
+            return FailedCondition(
+                (entry.Key.IsEmpty ? steps[0].Key : entry.Key).ToArray(),
+                entry.Version == 0 ? "does not exist" : $"exists with version {entry.Version} and {value}");
+        }
+        if (!result.IsSuccess)
+            return answer.Fail(result);
+        answer.Tell("OK", () => new JsonObject { ["index"] = result.Index });
+        return ExitCodes.Ok;
+    }
+
     private int TellIndex(string words, byte[] key, ClientResult result)
     {
         answer.Tell(words, () =>
@@ -155,8 +202,15 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         return ExitCodes.Ok;
     }
 
+    private int NotFound(byte[] key) =>
+        answer.Fail(ChorusException.Failed("not_found", Harmless($"there is no key '{text.Show(key)}'")));
+
+    // Tab brings keys into a line that somebody else has chosen, with any control characters.
+    private string Harmless(string message) =>
+        terminal.Keyboard is null || answer.IsJson ? message : KeyText.Printable(message);
+
     private int FailedCondition(byte[] key, string what) => answer.Fail(new ChorusException(
-        ExitCodes.Failed, "condition_failed", $"nothing was changed: '{text.Show(key)}' {what}",
+        ExitCodes.Failed, "condition_failed", Harmless($"nothing was changed: '{text.Show(key)}' {what}"),
         "Read the key, and decide again"));
 
     private JsonObject NodeOf(byte[] key)
@@ -165,10 +219,6 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         text.Add(node, "key", key);
         return node;
     }
-
-    // A key a line, whatever somebody stored.
-    private string OneLine(ReadOnlySpan<byte> bytes) =>
-        string.Concat(text.Show(bytes).Select(letter => char.IsControl(letter) ? '\ufffd' : letter));
 
     private void WriteValue(ReadOnlySpan<byte> value)
     {

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
@@ -9,6 +10,8 @@ namespace Chorus.Client.Commands;
 /// </summary>
 internal sealed class KeyText(bool hex)
 {
+    public bool IsHex => hex;
+
     /// <summary>Bytes of what somebody wrote.</summary>
     /// <exception cref="ChorusException">Not hexadecimal, though it should be; or not what was typed.</exception>
     public byte[] Read(string text, string what)
@@ -39,9 +42,25 @@ internal sealed class KeyText(bool hex)
         ? key
         : throw ChorusException.Usage("the key is empty", "A key has at least one byte.");
 
+    /// <summary>Reads the value of <c>-ttl</c>.</summary>
+    /// <exception cref="ChorusException">It is no number of seconds.</exception>
+    public static TimeSpan ReadLifetime(string text) =>
+        double.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double seconds)
+            && seconds is > 0 and < 1e10
+            ? TimeSpan.FromSeconds(seconds)
+            : throw ChorusException.Usage(
+                $"-ttl: '{ByteText.Show(text)}' is no number of seconds", "Write -ttl 60, or -ttl 0.5");
+
     /// <summary>Text of bytes that are to be shown; of those that are no UTF-8 each as <c>\xfc</c>.</summary>
     public string Show(ReadOnlySpan<byte> bytes) =>
         hex ? Convert.ToHexStringLower(bytes) : ByteText.Show(ByteText.Decode(bytes));
+
+    /// <summary>The same without control characters, which would break a line or command a terminal.</summary>
+    public string OneLine(ReadOnlySpan<byte> bytes) => Printable(Show(bytes));
+
+    /// <summary>Replaces the control characters of a text.</summary>
+    public static string Printable(string text) =>
+        string.Concat(ByteText.Show(text).Select(letter => char.IsControl(letter) ? '\ufffd' : letter));
 
     /// <summary>Whether <see cref="Show"/> loses nothing.</summary>
     public bool IsExact(ReadOnlySpan<byte> bytes) => hex || System.Text.Unicode.Utf8.IsValid(bytes);

@@ -1,7 +1,10 @@
 using System.Buffers;
 using System.CommandLine;
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
+using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
+using Chorus.Client.Prompt;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 
@@ -12,17 +15,24 @@ namespace Chorus.Client.Commands;
 /// ends with the exit code of the worst one.
 /// </summary>
 internal sealed class Repl(
-    Terminal terminal, ClusterAccess cluster, Answer answer, KeyText text, IReadOnlyList<string> servers)
+    Terminal terminal, ClusterAccess cluster, Answer answer, KeyText text, IReadOnlyList<string> servers,
+    LineHistory history)
 {
     private const string Help = """
         get KEY            print a value
-        set KEY VALUE      set a key
-        delete KEY         remove a key
-        ls [PREFIX]        print the keys that begin so
+        get KEY -details   with version, flags and expiry
+        get -prefix TEXT   print the keys that begin so, with their values
+        set KEY VALUE      set a key (or put); with -ttl SECONDS behind it, for so long
+        delete KEY         remove a key (or del)
+        ls [PREFIX]        print the keys that begin so (or keys)
         cas KEY OLD NEW    set a key if its value is OLD ('' is an empty one)
         cas KEY '' NEW -new  set a key if there is none
         incr KEY [DELTA]   add to a number
+        txn                begin a transaction: conditions, then set and delete, then commit or abort
+                           conditions: value(KEY) = VALUE, version(KEY) = NUMBER, exists(KEY), missing(KEY)
+        txn 'LINE' ...     a whole transaction: txn 'missing(a)' 'set a 1' 'delete b'
         status             show all members
+        version            of this program
         help               this
         exit               leave (or end of input)
         Quote what has spaces: 'as it stands', or "with \n \t \" \\ \r \0".
@@ -34,34 +44,72 @@ internal sealed class Repl(
     private const int LinesAtOnce = 1_000;
 
     private static readonly string[] Names =
-        ["get", "set", "put", "delete", "del", "ls", "cas", "incr", "status", "help", "exit"];
+        ["get", "set", "put", "delete", "del", "ls", "keys", "cas", "incr", "txn", "status", "version", "help", "exit"];
 
+    private static readonly string[] TransactionNames =
+        ["value(", "version(", "exists(", "missing(", "set", "put", "delete", "del", "commit", "abort"];
+
+    private static readonly TimeSpan CompletionPatience = TimeSpan.FromMilliseconds(500);
+
+    private readonly Completer _completer = new(cluster, text, CompletionPatience);
     private readonly KeyOperations _keys = new(terminal, cluster, answer, text);
     private readonly HashSet<string> _keysUnderWay = [];
     private readonly List<Task<int>> _linesUnderWay = [];
+
+    // Takes the lines between txn and commit.
+    private TransactionReader? _transaction;
 
     public async Task<int> RunAsync(CancellationToken stop)
     {
         int worst = ExitCodes.Ok;
         while (!stop.IsCancellationRequested)
         {
-            if (terminal.IsInputTerminal)
-            {
-                terminal.Error.Write("chorus> ");
-                terminal.Error.Flush();
-            }
-            // Reading a console cannot be cancelled: on Ctrl-C the read is left behind.
-            string? line = await Task.Run(terminal.In.ReadLine, CancellationToken.None).WaitAsync(stop)
-                .ConfigureAwait(false);
-            if (line is null || line.Trim() is "exit" or "quit")
+            string? line = await ReadLineAsync(stop).ConfigureAwait(false);
+            if (IsEnd(line))
                 break;
-            if (!terminal.IsInputTerminal && TryBegin(line))
+            if (!terminal.IsInputTerminal && _transaction is null && TryBegin(line))
                 continue;
             worst = Math.Max(worst, await FinishAsync().ConfigureAwait(false));
             worst = Math.Max(worst, await RunLineAsync(line).ConfigureAwait(false));
         }
+        if (_transaction is not null)
+        {
+            worst = Math.Max(worst, answer.Fail(ChorusException.Usage(
+                "nothing was changed: the input ends within a transaction", "End it with commit or abort.")));
+        }
         return Math.Max(worst, await FinishAsync().ConfigureAwait(false));
     }
+
+    private async Task<string?> ReadLineAsync(CancellationToken stop)
+    {
+        (string prompt, string[] names) = _transaction is null ? ("chorus> ", Names) : ("   txn> ", TransactionNames);
+        if (terminal.Keyboard is not { } keyboard)
+        {
+            if (terminal.IsInputTerminal)
+            {
+                terminal.Error.Write(prompt);
+                terminal.Error.Flush();
+            }
+            return await terminal.ReadLineAsync(stop).ConfigureAwait(false);
+        }
+        var editor = new LineEditor(
+            keyboard, new LineView(terminal.Error, keyboard.Columns, prompt), history.Lines,
+            before => _completer.CompleteAsync(before, names));
+        try
+        {
+            string? line = await Task.Run(editor.ReadAsync, stop).WaitAsync(stop).ConfigureAwait(false);
+            if (!IsEnd(line))
+                history.Add(line);
+            return line;
+        }
+        catch (OperationCanceledException)
+        {
+            terminal.Error.WriteLine();
+            throw;
+        }
+    }
+
+    private static bool IsEnd([NotNullWhen(false)] string? line) => line is null || line.Trim() is "exit" or "quit";
 
     // A line whose key no other line that is under way has: they need not wait for each other, only their answers are
     // printed in order.
@@ -109,6 +157,8 @@ internal sealed class Repl(
     {
         try
         {
+            if (_transaction is not null)
+                return await ContinueAsync(_transaction, line.Trim()).ConfigureAwait(false);
             if (TextCommand.IsShort(line.TrimStart()))
                 return await RunShortAsync(line.TrimStart()).ConfigureAwait(false);
             if (!WordReader.TryRead(line, out List<string> words, out string? error))
@@ -121,6 +171,15 @@ internal sealed class Repl(
         {
             return answer.Fail(wrong);
         }
+    }
+
+    private Task<int> ContinueAsync(TransactionReader transaction, string line)
+    {
+        if (line is "commit" or "abort")
+            _transaction = null;
+        else
+            transaction.Add(line);
+        return line == "commit" ? _keys.TransactAsync(transaction.Finish()) : Task.FromResult(ExitCodes.Ok);
     }
 
     /// <summary>Runs a command in the text form of the wire protocol, which means here what it means there.</summary>
@@ -152,12 +211,20 @@ internal sealed class Repl(
         {
             case ["get", string key]:
                 return _keys.GetAsync(key);
-            case ["ls"]:
+            case ["get", string key, "-details"]:
+                return _keys.DescribeAsync(key);
+            case ["get", "-prefix", string prefix]:
+                return _keys.ListAsync(prefix, withValues: true);
+            case ["keys", string pattern]:
+                return _keys.MatchAsync(pattern);
+            case ["ls" or "keys"]:
                 return _keys.ListAsync("", withValues: false);
             case ["ls", string prefix]:
                 return _keys.ListAsync(prefix, withValues: false);
             case ["set" or "put", string key, string value]:
                 return _keys.SetAsync(key, value);
+            case ["set" or "put", string key, string value, "-ttl", string seconds]:
+                return _keys.SetAsync(text.ReadKey(key), text.Read(value, "value"), KeyText.ReadLifetime(seconds));
             case ["delete" or "del", string key]:
                 return _keys.DeleteAsync(key);
             case ["cas", string key, _, string value, "-new"]:
@@ -168,8 +235,21 @@ internal sealed class Repl(
                 return _keys.IncrementAsync(key, "1");
             case ["incr", string key, string delta]:
                 return _keys.IncrementAsync(key, delta);
+            case ["txn"] or ["txn", ['#', ..], ..]:
+                _transaction = new TransactionReader(text);
+                if (terminal.IsInputTerminal)
+                    terminal.Error.WriteLine("Type conditions, then writes, one a line; then commit or abort.");
+                return Task.FromResult(ExitCodes.Ok);
+            case ["txn", .. var lines]:
+                var transaction = new TransactionReader(text);
+                lines.ForEach(transaction.Add);
+                return _keys.TransactAsync(transaction.Finish());
             case ["status"]:
                 return StatusReport.RunAsync(cluster, answer, servers, only: false, check: false);
+            case ["version"]:
+                answer.Tell(
+                    $"Client {ProgramVersion.Text}", () => new JsonObject { ["version"] = ProgramVersion.Text });
+                return Task.FromResult(ExitCodes.Ok);
             case ["help" or "?"]:
                 terminal.Out.WriteLine(Help);
                 terminal.Out.Flush();
@@ -188,22 +268,32 @@ internal sealed class Repl(
 /// <summary><c>repl</c>.</summary>
 internal static class ReplCommand
 {
-    public static Command Create(CommandContext context) => new Command(
-        "repl", "Reads commands line by line: get, set, delete, status, help, exit. Without a terminal there is "
-            + "no prompt. The exit code is that of the worst failure.")
-        .WithFlags([.. context.ClusterFlags, .. context.Reads.All, context.Hex])
-        .WithExamples(
-            new("Client repl", "type commands"),
-            new("printf 'set a 1\\nget a\\n' | Client repl", "run two"),
-            new("Client repl -o json < commands.txt", "one line of JSON for each"))
-        .Does((parsed, stop) => RunAsync(context, parsed, stop));
-
-    private static async Task<int> RunAsync(CommandContext context, ParseResult parsed, CancellationToken stop)
+    public static Command Create(CommandContext context)
     {
+        FlagOption<string?> history = Flag.Path(
+            "history", "FILE|off", "where typed lines are kept (default: ~/.local/state/chorus/history)");
+        return new Command(
+            "repl", "Reads commands line by line: get, set, delete, ls, cas, incr, txn, status, help, exit. On a "
+                + "terminal, Tab completes commands and keys, and the arrows bring back earlier lines. Without a "
+                + "terminal there is no prompt. The exit code is that of the worst failure.")
+            .WithFlags([.. context.ClusterFlags, .. context.Reads.All, context.Hex, history])
+            .WithExamples(
+                new("Client repl", "type commands"),
+                new("printf 'set a 1\\nget a\\n' | Client repl", "run two"),
+                new("Client repl -o json < commands.txt", "one line of JSON for each"))
+            .Does((parsed, stop) => RunAsync(context, parsed, parsed.GetValue(history), stop));
+    }
+
+    private static async Task<int> RunAsync(
+        CommandContext context, ParseResult parsed, string? historyFile, CancellationToken stop)
+    {
+        Terminal terminal = context.Terminal;
+        var history = new LineHistory(
+            terminal.Keyboard is null ? null : LineHistory.PathOf(historyFile, terminal.Folder, terminal.Variable));
         Answer answer = context.AnswerFor(parsed);
         IReadOnlyList<string> servers = context.ServersOf(parsed);
         await using ClusterAccess cluster = context.Open(parsed, stop);
-        return await new Repl(context.Terminal, cluster, answer, context.KeyTextFor(parsed), servers)
+        return await new Repl(terminal, cluster, answer, context.KeyTextFor(parsed), servers, history)
             .RunAsync(stop).ConfigureAwait(false);
     }
 }

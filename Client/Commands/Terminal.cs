@@ -1,3 +1,5 @@
+using Chorus.Client.Prompt;
+
 namespace Chorus.Client.Commands;
 
 /// <summary>Where commands read and write, and what they know of their context.</summary>
@@ -26,6 +28,9 @@ internal sealed record Terminal
     /// <summary>Whether progress can be redrawn in place.</summary>
     public bool IsErrorTerminal { get; init; }
 
+    /// <summary>Single keys; null where lines cannot be edited.</summary>
+    public Keyboard? Keyboard { get; init; }
+
     /// <summary>Columns of the terminal.</summary>
     public int Width { get; init; } = int.MaxValue;
 
@@ -34,6 +39,10 @@ internal sealed record Terminal
 
     /// <summary>Folder that relative paths start from.</summary>
     public string Folder { get; init; } = Environment.CurrentDirectory;
+
+    /// <summary>Reads a line. Reading a console cannot be cancelled: on Ctrl-C the read is left behind.</summary>
+    public Task<string?> ReadLineAsync(CancellationToken stop) =>
+        Task.Run(In.ReadLine, CancellationToken.None).WaitAsync(stop);
 
     /// <summary>The console of this process.</summary>
     public static Terminal OfProcess()
@@ -52,6 +61,7 @@ internal sealed record Terminal
             IsOutputTerminal = !Console.IsOutputRedirected,
             IsErrorTerminal = !Console.IsErrorRedirected,
             Width = Console.IsErrorRedirected ? int.MaxValue : Console.WindowWidth,
+            Keyboard = Keyboard.OfProcess(),
             Variable = Environment.GetEnvironmentVariable,
         };
     }

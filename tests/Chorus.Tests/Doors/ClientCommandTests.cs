@@ -1,5 +1,6 @@
 using Chorus.Client.Commands;
 using Chorus.Tests.ClientProgram;
+using Chorus.Tests.Web;
 
 namespace Chorus.Tests.Doors;
 
@@ -38,6 +39,38 @@ public sealed class ClientCommandTests(DoorServers servers) : IDisposable
             Enumerable.Range(0, 300).Select(i => $"set pipe/{i % 100} {i}\nget pipe/{i % 100}\n"));
         string expected = string.Concat(Enumerable.Range(0, 300).Select(i => $"OK\n{i}\n"));
         Assert.Equal(expected, Run(lines, "repl"));
+    }
+
+    [Fact]
+    public async Task Details_have_a_version_even_if_nobody_has_asked_for_one_before()
+    {
+        using var fresh = new RunningServer();
+        await fresh.AwaitAsync("readyz");
+        string lines = "set a x\nget a -details\nget b -details\n";
+        Assert.Equal(1, _program.RunWithInput(lines, "repl", "-servers", fresh.ClientAddress));
+        Assert.Matches(@"^OK\nKEY +VERSION +FLAGS +EXPIRES +VALUE\na +[1-9]\d* +0 +never +x\n$", _program.Out);
+        Assert.Contains("there is no key 'b'", _program.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Everyday_words_mean_the_same_in_the_repl_and_outside()
+    {
+        Assert.Equal(
+            "OK\nday/a 1\nday/a\n", Run("set day/a 1 -ttl 1000\nget -prefix day/\nkeys day/*\n", "repl"));
+        Assert.Equal("day/a\n", Run("", "keys", "day/"));
+        Assert.Contains("\"expires\"", Run("", "keys", "day*", "-o", "json"), StringComparison.Ordinal);
+        Assert.Equal(2, _program.Run("keys"));
+        Assert.Equal(2, _program.Run("keys", "rotat", "node0"));
+        Assert.Contains("Did you mean 'rotate'?", _program.Error, StringComparison.Ordinal);
+        Assert.Equal(2, _program.Run("keys", "node0", "list"));
+        Assert.StartsWith("Client ", Run("version\n", "repl"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Help_is_understood_before_a_command_of_two_words()
+    {
+        Assert.Equal(0, _program.Run(Chorus.Client.ClientProgram.Ordinary(["help", "members", "add"])));
+        Assert.Contains("members add [flags]", _program.Out, StringComparison.Ordinal);
     }
 
     private string Run(string input, params string[] args)
