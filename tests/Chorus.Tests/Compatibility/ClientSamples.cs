@@ -32,6 +32,7 @@ internal static class ClientSamples
         Of("client/session-opened", new SessionOpened { Session = 300, TimeoutMs = 60_000, SequencesMax = 4096 },
             SessionOpened.Parser),
         Of("client/status", StatusOf(), Status.Parser),
+        Of("client/entries", new KvEntries { Entries = { EntryOf() }, Next = 9 }, KvEntries.Parser),
         Of("join/request", new JoinRequest
         {
             ProtocolVersion = 1,
@@ -76,6 +77,13 @@ internal static class ClientSamples
             ByteString get = ByteString.CopyFrom(KvClient.Encode(Operation.Get, key, default));
             yield return ($"get-{mode}", new Request { Id = 1, Read = get, Reads = mode });
         }
+        foreach (Operation operation in (Operation[])[Operation.Read, Operation.Scan])
+        {
+            var query = new KvCommand { Operation = operation, Key = ByteString.CopyFrom(key) };
+            if (operation == Operation.Scan)
+                (query.Cursor, query.KeysOnly) = (9, true);
+            yield return ($"query-{operation}", new Request { Id = 1, Read = query.ToByteString() });
+        }
         yield return ("status-request", new Request { Id = 1, Status = new StatusRequest() });
         yield return ("remove-member", new Request { Id = 1, RemoveMember = new RemoveMember { Id = "node1" } });
         foreach (Action action in Enum.GetValues<Action>())
@@ -102,6 +110,16 @@ internal static class ClientSamples
         Session = 300,
         Sequence = 7,
         AcknowledgedBelow = 6,
+    };
+
+    private static KvEntry EntryOf() => new()
+    {
+        Key = ByteString.CopyFromUtf8("a"),
+        Value = ByteString.CopyFromUtf8("b"),
+        Version = 5,
+        Flags = 7,
+        ExpiresMs = 1_790_000_060_000,
+        LeftMs = 60_000,
     };
 
     private static Response ResponseOf(Code code) => new()

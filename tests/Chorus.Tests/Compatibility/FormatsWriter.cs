@@ -9,6 +9,7 @@ using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Chorus.Tests.Log;
+using Google.Protobuf;
 using Member = Chorus.Raft.Member;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
@@ -20,9 +21,11 @@ internal static class FormatsWriter
     public const string Founder = "node0";
     public const string Observer = "log0";
     public const ulong Session = 3;
-    public const int SnapshotIndex = 16;
+    public const int SnapshotIndex = 28;
     public const ulong HundredYearsMicros = 3_155_760_000_000_000;
 
+    // The first set ends here, before the first edit.
+    private const int FirstSetRecords = 24;
     private const ulong Incarnation = 0x0123_4567_89AB_CDEF;
     private const long StartMicros = 1_790_000_000_000_000;
     private const string StateBase = "";
@@ -30,16 +33,19 @@ internal static class FormatsWriter
     /// <summary>Records of every kind, at the index of their place, from 1 on.</summary>
     public static IReadOnlyList<(ulong Term, RecordKind Kind, byte[] Payload)> History { get; } = MakeHistory();
 
-    /// <summary>Writes everything below a folder.</summary>
-    public static void Write(string folder)
+    /// <summary>Where the snapshot of a set stands.</summary>
+    public static int SnapshotIndexOf(int set) => set == 1 ? 16 : SnapshotIndex;
+
+    /// <summary>Writes as much of the history as a set has, below a folder.</summary>
+    public static void Write(string folder, int set = StoredFormats.Newest)
     {
+        (int snapshot, int count) = (SnapshotIndexOf(set), set == 1 ? FirstSetRecords : History.Count);
         RecordHeader last = WriteDirectory(
-            Path.Combine(folder, "replica"), Founder, isObserver: false, withSnapshot: true, from: 1);
-        WriteDirectory(Path.Combine(folder, "observer"), Observer, isObserver: true, withSnapshot: false, from: 1);
-        WriteDirectory(
-            Path.Combine(folder, "backup"), "backup", isObserver: true, withSnapshot: true, from: SnapshotIndex + 1);
+            Path.Combine(folder, "replica"), Founder, isObserver: false, snapshot, from: 1, count);
+        WriteDirectory(Path.Combine(folder, "observer"), Observer, isObserver: true, snapshot: 0, from: 1, count);
+        WriteDirectory(Path.Combine(folder, "backup"), "backup", isObserver: true, snapshot, snapshot + 1, count);
         (ulong slots, ulong slotsSessions) = SlotFormats.Write(Path.Combine(folder, SlotFormats.Directory));
-        ReplicatedState state = StateAt(History.Count);
+        ReplicatedState state = StateAt(count);
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
             $"last {last.Index}\nchain {last.Chain:x16}\nstate {state.Machine.Digest:x16}\n"
@@ -61,7 +67,8 @@ internal static class FormatsWriter
             (ulong term, RecordKind kind, byte[] payload) = History[index - 1];
             byte[] record = new byte[RecordHeader.SizeBytes + payload.Length];
             chain = RecordCodec.Encode(
-                record, new LogIndex((ulong)index), new Term(term), chain, TimeOf(index), kind, payload);
+                record, new LogIndex((ulong)index), new Term(term), chain, TimeOf(index), kind,
+                VersionOf(kind, payload), payload);
             if (index >= from)
                 bytes.AddRange(record);
         }
@@ -69,7 +76,7 @@ internal static class FormatsWriter
     }
 
     private static RecordHeader WriteDirectory(
-        string path, string id, bool isObserver, bool withSnapshot, int from)
+        string path, string id, bool isObserver, int snapshot, int from, int count)
     {
         Directory.CreateDirectory(path);
         var identity = new NodeIdentity(
@@ -77,17 +84,17 @@ internal static class FormatsWriter
             new DateTime(2026, 11, 28, 12, 0, 0, DateTimeKind.Utc), isObserver);
         File.WriteAllText(Path.Combine(path, NodeDirectory.IdentityName), identity.Encode());
         var storage = new PosixStorage(path);
-        if (withSnapshot)
-            WriteSnapshot(storage);
-        RecordHeader before = from == 1 ? default : SnapshotHeader.Mark(HeaderAt(SnapshotIndex));
+        if (snapshot > 0)
+            WriteSnapshot(storage, snapshot);
+        RecordHeader before = from == 1 ? default : SnapshotHeader.Mark(HeaderAt(snapshot));
         RecordHeader last;
         using (var driver = new LogDriver(storage, LogTestOptions.Small, before))
         {
             driver.Log.SaveHardState(new HardState(new Term(2), new NodeId(isObserver ? "" : id), LogIndex.Zero));
-            for (int index = from; index <= History.Count; index++)
+            for (int index = from; index <= count; index++)
             {
                 (ulong term, RecordKind kind, byte[] payload) = History[index - 1];
-                driver.Log.Append(new Term(term), kind, TimeOf(index), payload);
+                driver.Log.Append(new Term(term), kind, VersionOf(kind, payload), TimeOf(index), payload);
                 if (index % 3 == 0)
                     Assert.True(driver.Settle());
             }
@@ -102,13 +109,13 @@ internal static class FormatsWriter
         return last;
     }
 
-    private static void WriteSnapshot(PosixStorage storage)
+    private static void WriteSnapshot(PosixStorage storage, int index)
     {
-        ReplicatedState state = StateAt(SnapshotIndex);
+        ReplicatedState state = StateAt(index);
         var header = new SnapshotHeader
         {
             ClusterId = LogTestOptions.Cluster,
-            Last = SnapshotHeader.Mark(HeaderAt(SnapshotIndex)),
+            Last = SnapshotHeader.Mark(HeaderAt(index)),
             Maker = Incarnation,
             Configuration = new ConfigurationEntry(new LogIndex(10), Alone()),
             StateBase = StateBase,
@@ -121,7 +128,7 @@ internal static class FormatsWriter
             piece.ResetWrittenCount();
             more = entries.TryWrite(piece, 64);
             if (piece.WrittenCount > 0)
-                writer.Add(SnapshotSection.State, piece.WrittenSpan);
+                writer.Add(entries.Section, piece.WrittenSpan);
         }
         piece.ResetWrittenCount();
         state.Sessions.Encode(piece);
@@ -142,6 +149,13 @@ internal static class FormatsWriter
     }
 
     private static RecordHeader HeaderAt(int index) => RecordCodec.Header(Records(index, index + 1));
+
+    private static byte VersionOf(RecordKind kind, byte[] payload) => kind switch
+    {
+        RecordKind.Command => new KvStateMachine().VersionOf(payload),
+        RecordKind.SessionCommand => new KvStateMachine().VersionOf(payload.AsSpan(SessionEnvelope.SizeBytes)),
+        _ => 0,
+    };
 
     private static long TimeOf(int index) => StartMicros + index * 1_000_000L;
 
@@ -182,7 +196,47 @@ internal static class FormatsWriter
         };
         for (int i = 0; i < 6; i++)
             history.Add((2, RecordKind.Command, Set($"large/{i}", new string((char)('a' + i), 3000))));
+        history.AddRange(Edits().Select(record => (2ul, record.Kind, record.Payload)));
         return history;
+    }
+
+    // From index 25 on: every step and every condition, and what came of them.
+    private static (RecordKind Kind, byte[] Payload)[] Edits()
+    {
+        static KeyEdit Step(KvEdit edit, string key, string value = "") =>
+            new(Bytes(key), edit) { Value = Bytes(value) };
+        static (RecordKind, byte[]) Edit(params KeyEdit[] steps) => (RecordKind.Command, KvClient.EncodeEdits(steps));
+        static CommandOutcome Applied(ulong index, long sum = 0) => new() { Index = index, Applied = true, Sum = sum };
+        var far = new DateTimeOffset(2200, 1, 1, 0, 0, 0, TimeSpan.Zero);
+        var outcomes = new CommandOutcomes
+        {
+            From = 25,
+            Until = 36,
+            Outcomes =
+            {
+                Applied(25), Applied(26), Applied(27), Applied(28, 10), Applied(29, 2), Applied(30, 3), Applied(31, 7),
+                Applied(32), new CommandOutcome { Index = 33 }, Applied(34), Applied(35, 1),
+            },
+        };
+        return
+        [
+            Edit(Step(KvEdit.Put, "text", "b") with { Flags = 7, Presence = KvPresence.Absent }),
+            Edit(Step(KvEdit.Put, "kept", "k") with { Flags = uint.MaxValue, Expires = far }),
+            Edit(Step(KvEdit.Put, "brief", "x") with { Lifetime = TimeSpan.FromSeconds(5) }, Step(KvEdit.Put, "old")),
+            Edit(Step(KvEdit.Add, "number", "10") with { Delta = 1 }),
+            // The snapshot stands here.
+            Edit(Step(KvEdit.Append, "text", "c") with { Version = 25 }),
+            Edit(Step(KvEdit.Prepend, "text", "a") with { Presence = KvPresence.Present }),
+            (RecordKind.SessionCommand, InSession(
+                Session, 4, 2, KvClient.EncodeEdits([Step(KvEdit.Subtract, "number") with { Delta = 3 }]))),
+            Edit(Step(KvEdit.Touch, "number") with { Lifetime = TimeSpan.FromDays(36_525) }),
+            Edit(Step(KvEdit.Put, "text", "refused") with { Version = 25 }),
+            Edit(
+                Step(KvEdit.Check, "a") with { Expected = Bytes("two") }, Step(KvEdit.Delete, "old"),
+                Step(KvEdit.Put, "new", "n") with { Flags = 1 }),
+            Edit(Step(KvEdit.Expire, "brief"), Step(KvEdit.Expire, "kept")),
+            (RecordKind.NoOp, outcomes.ToByteArray()),
+        ];
     }
 
     private static byte[] Set(string key, string value) => KvClient.Encode(Operation.Set, Bytes(key), Bytes(value));

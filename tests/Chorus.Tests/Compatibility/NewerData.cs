@@ -27,7 +27,7 @@ internal static class NewerData
                 "segment-", "kind 6", "up to 5"),
             ["kind of the last record"] = (folder => ChangeRecord(folder, FormatsWriter.History.Count,
                 record => record[40] = 6), "segment-", "kind 6", "up to 5"),
-            ["parts of a record"] = (folder => ChangeRecord(folder, 20, record => record[42] = 1),
+            ["parts of a record"] = (folder => ChangeRecord(folder, 30, record => record[42] = 1),
                 "segment-", "parts", "does not know"),
             ["configuration"] = (AppendConfiguration, "segment-", "version 4", "up to 3"),
             ["snapshot"] = (folder => ChangeSnapshot(folder, header => header[8] = 2, null),

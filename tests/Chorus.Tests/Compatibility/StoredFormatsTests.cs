@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Text;
 using Chorus.Common.Backup;
 using Chorus.Common.Client;
@@ -39,6 +40,42 @@ public sealed class StoredFormatsTests : IDisposable
         }
     }
 
+    [Fact]
+    public void A_history_without_edits_is_still_written_as_the_first_release_reads_it()
+    {
+        FormatsWriter.Write(_folder.Path, set: 1);
+        SortedDictionary<string, byte[]> now = StoredFormats.Files(_folder.Path);
+        Assert.All(
+            StoredFormats.Files(StoredFormats.Folder(1)).Where(file => file.Key != StoredFormats.MessagesName),
+            file => Assert.Equal(file.Value, now[file.Key]));
+    }
+
+    [Theory]
+    [InlineData("replica")]
+    [InlineData("observer")]
+    [InlineData("backup")]
+    public void Every_stored_value_has_its_version_its_flags_and_its_expiry(string directory)
+    {
+        ReplayedState state = StateReplay.Run(
+            StoredFormats.Copy(2, directory, _folder.Path), null, withUncommitted: false, default);
+        var answer = new ArrayBufferWriter<byte>();
+        state.Store.Query(KvClient.Encode(KvCommand.Types.Operation.Scan, default, default), answer, out _);
+        (string Key, string Value, ulong Version, uint Flags, ulong ExpiresMs)[] expected =
+        [
+            ("a", "two", 25, 0, 0),
+            ("count", "5", 25, 0, 0),
+            ("kept", "k", 26, uint.MaxValue, 7_258_118_400_000),
+            .. Enumerable.Range(0, 6).Select(i => ($"large/{i}", new string((char)('a' + i), 3000), 25ul, 0u, 0ul)),
+            ("new", "n", 34, 1, 0),
+            ("number", "7", 31, 0, 4_945_760_032_000),
+            ("text", "abc", 30, 7, 0),
+        ];
+        Assert.Equal(expected.Length, state.Store.Count);
+        Assert.Equal(expected, KvEntries.Parser.ParseFrom(answer.WrittenSpan).Entries
+            .OrderBy(one => one.Key.ToStringUtf8(), StringComparer.Ordinal)
+            .Select(one => (one.Key.ToStringUtf8(), one.Value.ToStringUtf8(), one.Version, one.Flags, one.ExpiresMs)));
+    }
+
     [Theory]
     [MemberData(nameof(Stored))]
     public async Task A_replica_starts_from_what_is_stored_and_has_its_state(int number)
@@ -59,7 +96,7 @@ public sealed class StoredFormatsTests : IDisposable
             Assert.True((await store.SetAsync("b"u8.ToArray(), "later"u8.ToArray())).IsSuccess);
         }
         ReplayedState state = StateReplay.Run(data, null, withUncommitted: true, default);
-        Assert.Equal(9, state.Store.Count);
+        Assert.Equal(number == 1 ? 9 : 13, state.Store.Count);
     }
 
     [Theory]
@@ -74,7 +111,8 @@ public sealed class StoredFormatsTests : IDisposable
             Assert.Equal(StoredFormats.Expected(number, "chain"), $"{state.Last.Chain:x16}");
             Assert.Equal(StoredFormats.Expected(number, "state"), $"{state.Store.Digest:x16}");
             Assert.Equal(StoredFormats.Expected(number, "sessions"), $"{state.Sessions.Digest:x16}");
-            Assert.Equal(directory == "observer" ? 0ul : FormatsWriter.SnapshotIndex, state.Snapshot.Value);
+            Assert.Equal(directory == "observer" ? 0 : FormatsWriter.SnapshotIndexOf(number),
+                (int)state.Snapshot.Value);
             var again = new SessionEnvelope(FormatsWriter.Session, 2, 1);
             state.Sessions.Find(again, state.Last.TimeMicros, out KeptAnswer kept);
             Assert.Equal((Code.Ok, 6ul), (kept.Code, kept.Index.Value));
