@@ -14,10 +14,10 @@ namespace Chorus.Doors;
 /// </remarks>
 internal sealed class DoorConnection(Socket socket, DoorCounters counters, CancellationToken stop) : IDisposable
 {
-    /// <summary>Most bytes of values that all connections of a door together may be receiving.</summary>
+    /// <summary>Most bytes of values and long lines that all connections of a door may be receiving.</summary>
     public const long ReceivingBytesMax = 256 << 20;
 
-    /// <summary>From so many bytes of values that wait for their clients on, a door reads no more.</summary>
+    /// <summary>From so many bytes of values that wait for their clients on, a door sends only small ones.</summary>
     public const long SendingBytesMax = 256 << 20;
 
     /// <summary>How long a client may be silent within a request, or not read.</summary>
@@ -27,20 +27,24 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Cance
     private const int SentBytes = 64 << 10;
     private const int KeptBytes = 256 << 10;
 
+    // What any connection may hold, whatever the others do.
+    private const int SmallBytes = 16 << 10;
+
     private byte[] _buffer = new byte[FirstBytes];
     private int _start;
     private int _end;
+    private int _reservedBytes;
     private ArrayBufferWriter<byte> _answers = new();
     private CancellationTokenSource? _patience;
 
-    /// <summary>Where answers go.</summary>
-    public ArrayBufferWriter<byte> Answers => _answers;
+    /// <summary>Whether so much waits for the clients of this door that only small values are sent.</summary>
+    public bool IsCrowded => Interlocked.Read(ref counters.SendingBytes) > SendingBytesMax;
 
-    /// <summary>Whether there is another whole line.</summary>
-    public bool HasLine => _buffer.AsSpan(_start, _end - _start).Contains((byte)'\n');
+    /// <summary>Whether a value of some length may be added to the answers.</summary>
+    public bool HasRoomFor(int length) => length <= SmallBytes || !IsCrowded;
 
-    /// <summary>Adds to the answers.</summary>
-    public void Write(string text) => Encoding.ASCII.GetBytes(text, _answers);
+    /// <summary>Adds to the answers, one byte for each character.</summary>
+    public void Write(string text) => Encoding.Latin1.GetBytes(text, _answers);
 
     /// <summary>Adds to the answers.</summary>
     public void Write(ReadOnlySpan<byte> bytes) => _answers.Write(bytes);
@@ -65,7 +69,6 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Cance
             seen = _end - _start;
             if (seen > 0 && seen >= lengthMax(_buffer.AsMemory(_start, seen)))
                 return null;
-            await FlushAsync().ConfigureAwait(false);
             if (!await FillAsync(mayIdle: seen == 0).ConfigureAwait(false))
                 return null;
         }
@@ -91,7 +94,7 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Cance
                 {
                     int grown = Math.Min(length, 4 * block.Length);
                     reserved += grown;
-                    if (Interlocked.Add(ref counters.ReceivingBytes, grown) > ReceivingBytesMax)
+                    if (Interlocked.Add(ref counters.ReceivingBytes, grown) > ReceivingBytesMax && grown > SmallBytes)
                     {
                         await SkipAsync(length - filled + 2).ConfigureAwait(false);
                         throw new InsufficientMemoryException();
@@ -138,20 +141,35 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Cance
         if (_answers.WrittenCount == 0)
             return;
         ReadOnlyMemory<byte> left = _answers.WrittenMemory;
-        while (left.Length > 0)
+        int capacity = _answers.Capacity;
+        Interlocked.Add(ref counters.SendingBytes, capacity);
+        try
         {
-            // In parts: who reads slowly, but reads, has time.
-            ReadOnlyMemory<byte> part = left[..Math.Min(left.Length, SentBytes)];
-            left = left[await socket.SendAsync(part, SocketFlags.None, Wait()).ConfigureAwait(false)..];
+            while (left.Length > 0)
+            {
+                // In parts: who reads slowly, but reads, has time.
+                ReadOnlyMemory<byte> part = left[..Math.Min(left.Length, SentBytes)];
+                left = left[await socket.SendAsync(part, SocketFlags.None, Wait()).ConfigureAwait(false)..];
+            }
         }
-        if (_answers.Capacity > KeptBytes)
+        finally
+        {
+            Interlocked.Add(ref counters.SendingBytes, -capacity);
+        }
+        Interlocked.Add(ref counters.WrittenBytes, _answers.WrittenCount);
+        if (capacity > KeptBytes)
             _answers = new ArrayBufferWriter<byte>();
         else
             _answers.ResetWrittenCount();
     }
 
     /// <inheritdoc/>
-    public void Dispose() => _patience?.Dispose();
+    public void Dispose()
+    {
+        _patience?.Dispose();
+        Interlocked.Add(ref counters.ReceivingBytes, -_reservedBytes);
+        _reservedBytes = 0;
+    }
 
     private async ValueTask<int> ReadAsync(Memory<byte> into)
     {
@@ -164,24 +182,38 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Cance
         }
         await FlushAsync().ConfigureAwait(false);
         some = await socket.ReceiveAsync(into, SocketFlags.None, Wait()).ConfigureAwait(false);
+        Interlocked.Add(ref counters.ReadBytes, some);
         return some > 0 ? some : throw new IOException("the client has gone");
     }
 
     private async ValueTask<bool> FillAsync(bool mayIdle)
     {
+        // The client may wait for an answer before it sends more.
+        await FlushAsync().ConfigureAwait(false);
         if (_start > 0)
         {
             _buffer.AsSpan(_start, _end - _start).CopyTo(_buffer);
             (_start, _end) = (0, _end - _start);
         }
         if (_end == _buffer.Length)
-            Array.Resize(ref _buffer, 4 * _buffer.Length);
-        else if (_end == 0 && _buffer.Length > KeptBytes)
-            _buffer = new byte[FirstBytes];
+            Resize(4 * _buffer.Length);
+        else if (_end == 0 && _buffer.Length > SmallBytes)
+            Resize(FirstBytes);
         int some = await socket.ReceiveAsync(_buffer.AsMemory(_end), SocketFlags.None, mayIdle ? stop : Wait())
             .ConfigureAwait(false);
+        Interlocked.Add(ref counters.ReadBytes, some);
         _end += some;
         return some > 0;
+    }
+
+    private void Resize(int length)
+    {
+        int reserved = length > SmallBytes ? length : 0;
+        long all = Interlocked.Add(ref counters.ReceivingBytes, reserved - _reservedBytes);
+        _reservedBytes = reserved;
+        if (reserved > 0 && all > ReceivingBytesMax)
+            throw new IOException("too many long lines are being received");
+        Array.Resize(ref _buffer, length);
     }
 
     private CancellationToken Wait()

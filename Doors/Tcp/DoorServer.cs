@@ -156,7 +156,13 @@ internal sealed class DoorCounters
     /// <summary>Writes without an answer that were not made, or of which nobody knows.</summary>
     public long LostWrites;
 
-    /// <summary>Bytes of values that are being received.</summary>
+    /// <summary>Bytes that clients have sent.</summary>
+    public long ReadBytes;
+
+    /// <summary>Bytes that were sent to clients.</summary>
+    public long WrittenBytes;
+
+    /// <summary>Bytes of values and long lines that are being received.</summary>
     public long ReceivingBytes;
 
     /// <summary>Bytes of values that wait for clients to read them.</summary>
