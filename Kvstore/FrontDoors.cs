@@ -20,7 +20,7 @@ internal sealed class FrontDoors : IDisposable
     /// <summary>Opens those that the command line names.</summary>
     /// <returns>Ends with the process; null where there are none.</returns>
     /// <exception cref="ChorusException">A port is in use, or a host is not one of this machine.</exception>
-    public static FrontDoors? Open(KvstoreOptions options, ReplicaSurroundings replica)
+    public static FrontDoors? Open(KvstoreOptions options, ReplicaSurroundings replica, Func<int> countKeys)
     {
         if (options is { Process.Http: null, Memcached: null, Cs733: null })
             return null;
@@ -32,7 +32,7 @@ internal sealed class FrontDoors : IDisposable
             if (ReplicaWeb.Start(replica, routes => KeyRoutes.Map(routes, store, replica)) is { } web)
                 doors._open.Add(web);
             if (options.Memcached is { } memcached)
-                doors._open.Add(Memcached.Start(memcached, store, replica.Loggers));
+                doors._open.Add(Memcached.Start(memcached with { CountKeys = countKeys }, store, replica.Loggers));
             if (options.Cs733 is { } classroom)
             {
                 doors._open.Add(Cs733.Start(

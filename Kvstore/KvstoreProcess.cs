@@ -8,19 +8,32 @@ internal static class KvstoreProcess
 {
     /// <summary>Runs until stopped.</summary>
     /// <returns>The exit code.</returns>
-    public static int Run(KvstoreOptions options, CancellationToken stop) => ReplicaProcess.Run(
-        options.Process with { Beside = replica => FrontDoors.Open(options, replica) },
-        setting =>
-        {
-            if (options.Discards)
-                return new HostedState(new DiscardingStateMachine());
-            if (setting.Restored is { } restored)
-                return new HostedState(restored);
-            var store = new KvStateMachine(options.Limits);
-            if (!setting.HasSnapshot)
-                options.Preload.Fill(store);
-            return new HostedState(store);
-        },
-        stop,
-        makeState: () => new KvStateMachine(options.Limits));
+    public static int Run(KvstoreOptions options, CancellationToken stop)
+    {
+        // Weak, so that a state that is being replaced can leave memory.
+        var present = new WeakReference(null);
+        int CountKeys() => (present.Target as KvStateMachine)?.Count ?? 0;
+        return ReplicaProcess.Run(
+            options.Process with { Beside = replica => FrontDoors.Open(options, replica, CountKeys) },
+            setting =>
+            {
+                HostedState state = Open(options, setting);
+                present.Target = state.Machine;
+                return state;
+            },
+            stop,
+            makeState: () => new KvStateMachine(options.Limits));
+    }
+
+    private static HostedState Open(KvstoreOptions options, StateSetting setting)
+    {
+        if (options.Discards)
+            return new HostedState(new DiscardingStateMachine());
+        if (setting.Restored is { } restored)
+            return new HostedState(restored);
+        var store = new KvStateMachine(options.Limits);
+        if (!setting.HasSnapshot)
+            options.Preload.Fill(store);
+        return new HostedState(store);
+    }
 }

@@ -36,7 +36,10 @@ public static class Cs733
         {
             while (await connection.ReadLineAsync(_ => LineBytesMax).ConfigureAwait(false) is { } line)
             {
-                await DoAsync(Words.Of(line)).ConfigureAwait(false);
+                Words words = Words.Of(line);
+                if (words.IsHttp)
+                    break;
+                await DoAsync(words).ConfigureAwait(false);
                 await connection.FlushMuchAsync().ConfigureAwait(false);
             }
             await connection.FlushAsync().ConfigureAwait(false);
@@ -52,8 +55,9 @@ public static class Cs733
                     await StoreAsync(words, command == "cas").ConfigureAwait(false);
                     break;
                 case "get" or "getm" when isKey && words.Count == 2:
+                    bool withVersion = command == "getm";
                     if (!Redirects())
-                        Tell(await store.ReadAsync(words.Copy(1)).ConfigureAwait(false), command == "getm");
+                        Tell(await store.ReadAsync(words.Copy(1), withVersion).ConfigureAwait(false), withVersion);
                     break;
                 case "delete" when isKey && words.Count == 2:
                     if (!Redirects())
@@ -133,7 +137,12 @@ public static class Cs733
                 Answer(result, "");
                 return;
             }
-            long left = entry.Left is { } time ? (long)Math.Ceiling(time.TotalSeconds) : 0;
+            if (!connection.HasRoomFor(entry.Value.Length))
+            {
+                connection.Write("ERR_INTERNAL\r\n");
+                return;
+            }
+            long left = Exptime.SecondsLeftOf(entry) ?? 0;
             connection.Write(withVersion
                 ? string.Create(
                     CultureInfo.InvariantCulture, $"VALUE {entry.Version} {left} {entry.Value.Length}\r\n")

@@ -14,13 +14,14 @@ public static class Memcached
     public static IDisposable Start(MemcachedOptions options, KeyDoor door, ILoggerFactory loggers)
     {
         ILogger logger = loggers.CreateLogger("memcached");
+        var reads = new RecentReads();
         DoorServer? server = null;
         // A connection may come before the next line has ended.
         var started = new TaskCompletionSource<DoorCounters>(TaskCreationOptions.RunContinuationsAsynchronously);
         server = DoorServer.Start("-memcached", options.Endpoint, logger, async connection =>
         {
             DoorCounters counters = await started.Task.ConfigureAwait(false);
-            await new MemcachedSession(connection, door.Store, options, counters, logger).RunAsync()
+            await new MemcachedSession(connection, door.Store, options, counters, reads, logger).RunAsync()
                 .ConfigureAwait(false);
         });
         started.SetResult(server.Counters);

@@ -12,4 +12,7 @@ public sealed record MemcachedOptions
     /// Whether <c>flush_all</c> may remove keys: it removes all, whoever has written them. Default false.
     /// </summary>
     public bool AllowsFlush { get; init; }
+
+    /// <summary>Tells any thread how many keys the replica has, for <c>stats</c>; null: that is left out.</summary>
+    public Func<int>? CountKeys { get; init; }
 }

@@ -11,7 +11,7 @@ namespace Chorus.Doors;
 internal sealed class MemcachedSession
 {
     /// <summary>What clients take the server for: libmemcached wants three numbers, the first not 0.</summary>
-    public const string Version = "1.6.40-chorus";
+    public const string Version = "1.6.40";
 
     /// <summary>Longest key.</summary>
     public const int KeyBytesMax = 250;
@@ -22,6 +22,7 @@ internal sealed class MemcachedSession
     private const int LineBytesMax = 2_048;
     // Some thousand keys at once.
     private const int GetLineBytesMax = 1 << 20;
+    private const byte BinaryMagic = 0x80;
     private const string BadFormat = "CLIENT_ERROR bad command line format\r\n";
 
     private readonly DoorConnection _connection;
@@ -33,9 +34,10 @@ internal sealed class MemcachedSession
     private readonly ServerCommands _server;
 
     public MemcachedSession(
-        DoorConnection connection, KvClient store, MemcachedOptions options, DoorCounters counters, ILogger logger)
+        DoorConnection connection, KvClient store, MemcachedOptions options, DoorCounters counters, RecentReads reads,
+        ILogger logger)
     {
-        (_connection, _store, _counters, _logger) = (connection, store, counters, logger);
+        (_connection, _store, _counters, Reads, _logger) = (connection, store, counters, reads, logger);
         _storage = new StorageCommands(this);
         _meta = new MetaCommands(this);
         _server = new ServerCommands(this, options);
@@ -49,6 +51,9 @@ internal sealed class MemcachedSession
 
     /// <summary>What the door has counted.</summary>
     public DoorCounters Counters => _counters;
+
+    /// <summary>What the clients of the door have read.</summary>
+    public RecentReads Reads { get; }
 
     /// <summary>Whether the connection is to end.</summary>
     public bool IsOver { get; set; }
@@ -77,32 +82,35 @@ internal sealed class MemcachedSession
         string why = isUnknown ? "outcome unknown"
             : result.Code == Code.TooLarge ? "object too large for cache"
             : OneLine($"{result.Message}. {result.Cure}");
-        IsOver |= isUnknown || isQuiet;
+        IsOver |= isUnknown;
+        AnswerFailure($"SERVER_ERROR {why}", isQuiet);
+    }
+
+    /// <summary>The same for a sound request that the door itself refuses.</summary>
+    public void AnswerFailure(string line, bool isQuiet)
+    {
         if (isQuiet)
         {
+            IsOver = true;
             Interlocked.Increment(ref _counters.LostWrites);
-            _logger.WriteLost("-memcached", why);
+            _logger.WriteLost("-memcached", line);
         }
         else
-            _connection.Write($"SERVER_ERROR {why}\r\n");
+            _connection.Write($"{line}\r\n");
     }
 
     private static string OneLine(string text) =>
         string.Concat(text.Select(letter => letter is >= ' ' and <= '~' ? letter : '?')).Trim();
 
+    // A client of the binary protocol never ends its line: it fails at once, not by a time-out.
     private static int LengthMaxOf(ReadOnlyMemory<byte> line) =>
-        line.Span.StartsWith("get "u8) || line.Span.StartsWith("gets "u8) || line.Span.StartsWith("gat"u8)
+        line.Span[0] == BinaryMagic ? 0
+        : line.Span.StartsWith("get "u8) || line.Span.StartsWith("gets "u8) || line.Span.StartsWith("gat"u8)
             ? GetLineBytesMax
             : LineBytesMax;
 
     private ValueTask DoAsync(Words words)
     {
-        // A browser was sent here, perhaps by a page that means harm.
-        if (words.Count > 2 && words[words.Count - 1].StartsWith("HTTP/"u8))
-        {
-            IsOver = true;
-            return ValueTask.CompletedTask;
-        }
         if (words.Count == 0)
         {
             AnswerBadFormat();
@@ -111,7 +119,7 @@ internal sealed class MemcachedSession
         string command = words[0].Length <= 16 ? Encoding.ASCII.GetString(words[0]) : "";
         return command switch
         {
-            "get" or "gets" => _storage.GetAsync(words, 1, withVersion: command == "gets"),
+            "get" or "gets" => _storage.GetAsync(words, withVersion: command == "gets"),
             "gat" or "gats" => _storage.GetAndTouchAsync(words, withVersion: command == "gats"),
             "set" or "add" or "replace" or "append" or "prepend" or "cas" => _storage.StoreAsync(command, words),
             "delete" => _storage.DeleteAsync(words),

@@ -6,8 +6,8 @@ using Chorus.Common.Protocol;
 namespace Chorus.Doors;
 
 /// <summary>
-/// The meta commands. Flags that need a state of their own in memcached are refused: win and stale tokens, the time of
-/// the last access, and versions that a client chooses.
+/// The meta commands. Flags that would need more replicated state are refused: win and stale tokens, and versions that
+/// a client chooses.
 /// </summary>
 internal sealed class MetaCommands(MemcachedSession session)
 {
@@ -18,21 +18,12 @@ internal sealed class MetaCommands(MemcachedSession session)
     /// <summary><c>mg KEY FLAG...</c></summary>
     public async ValueTask GetAsync(Words words)
     {
-        MetaFlags flags = MetaFlags.Read(words, 2, "cfstvTC", "TC");
+        MetaFlags flags = MetaFlags.Read(words, 2, "ENR");
         if (Refuses(flags))
             return;
-        if (flags.Has('T'))
-        {
-            ClientResult touched = await session.Store.EditAsync(
-                flags.ExpiryOf('T').For(new KeyEdit(flags.Key, KvEdit.Touch))).ConfigureAwait(false);
-            if (!touched.IsSuccess)
-            {
-                session.AnswerFailure(touched, isQuiet: false);
-                return;
-            }
-        }
-        bool needsVersion = flags.Has('c') || flags.Has('C');
-        ClientResult result = await session.Store.ReadAsync(flags.Key, needsVersion).ConfigureAwait(false);
+        ClientResult result = flags.Has('T')
+            ? await _storage.ReadAndTouchAsync(flags.Key, flags.ExpiryOf('T')).ConfigureAwait(false)
+            : await session.Store.ReadAsync(flags.Key, needsVersion: "cChl".Any(flags.Has)).ConfigureAwait(false);
         if (!result.IsSuccess)
         {
             session.AnswerFailure(result, isQuiet: false);
@@ -42,11 +33,25 @@ internal sealed class MetaCommands(MemcachedSession session)
         if (KeyEntry.Of(result) is not { } entry)
         {
             if (!flags.IsQuiet)
-                Connection.Write($"EN{flags.Echo(null)}\r\n");
+                Connection.Write($"EN{flags.Echo()}\r\n");
             return;
         }
         Interlocked.Increment(ref session.Counters.Hits);
-        Tell(flags, entry, flags.Has('v') && flags.NumberOf('C') != entry.Version);
+        long? unreadSeconds = session.Reads.SecondsSince(flags.Key, entry.Version, Environment.TickCount64);
+        if (!flags.Has('u'))
+            session.Reads.Add(flags.Key, entry.Version, Environment.TickCount64);
+        if (flags.HasBefore('T', 't'))
+            entry = entry with { Expires = null, Left = flags.ExpiryOf('T').Left };
+        Tell(entry.Value.Span, flags.Has('v') && flags.NumberOf('C') != entry.Version, flags.Echo(flag => flag switch
+        {
+            'c' => (long)entry.Version,
+            'f' => entry.Flags,
+            's' => entry.Value.Length,
+            't' => SecondsLeft(entry),
+            'h' => unreadSeconds is null ? 0 : 1,
+            'l' => unreadSeconds ?? 0,
+            _ => null,
+        }));
     }
 
     /// <summary><c>ms KEY BYTES FLAG...</c> and the value.</summary>
@@ -57,7 +62,7 @@ internal sealed class MetaCommands(MemcachedSession session)
             session.AnswerBadFormat();
             return;
         }
-        MetaFlags flags = MetaFlags.Read(words, 3, "cCFTMN", "CFTN");
+        MetaFlags flags = MetaFlags.Read(words, 3, "EI");
         string mode = (flags.TokenOf('M') ?? "S").ToUpperInvariant();
         string? objection = flags.Objection
             ?? (mode is "E" or "A" or "P" or "R" or "S" ? null : "invalid mode for ms M token");
@@ -75,33 +80,45 @@ internal sealed class MetaCommands(MemcachedSession session)
         KeyEdit edit = new(flags.Key, mode == "A" ? KvEdit.Append : mode == "P" ? KvEdit.Prepend : KvEdit.Put)
         {
             Value = value,
-            Version = flags.NumberOf('C'),
+            Version = mode == "E" ? null : flags.NumberOf('C'),
             Flags = (uint)(flags.NumberOf('F') ?? 0),
             Presence = mode == "E" ? KvPresence.Absent
                 : mode == "R" || (isPart && !flags.Has('N')) ? KvPresence.Present : KvPresence.Any,
         };
-        ClientResult result = await session.Store.EditAsync(flags.ExpiryOf(isPart ? 'N' : 'T').For(edit))
-            .ConfigureAwait(false);
-        Answer(flags, result, flags.Has('C') ? "NF" : "NS", flags.Has('C') ? "EX" : "NS");
+        ClientResult result = isPart
+            ? await ChangeOrMakeAsync(flags, flags.ExpiryOf('N').For(edit)).ConfigureAwait(false)
+            : await session.Store.EditAsync(flags.ExpiryOf('T').For(edit)).ConfigureAwait(false);
+        bool isCas = edit.Version is not null;
+        Answer(flags, result, isCas && !isPart ? "NF" : "NS", isCas ? "EX" : "NS", flag => flag switch
+        {
+            // The version of what was written is the place of the command.
+            'c' => result.IsOk ? (long)result.Index : 0,
+            's' => result.IsOk && isPart ? result.Number : value.Length,
+            _ => null,
+        });
     }
 
     /// <summary><c>md KEY FLAG...</c></summary>
     public async ValueTask DeleteAsync(Words words)
     {
-        MetaFlags flags = MetaFlags.Read(words, 2, "C", "C");
+        MetaFlags flags = MetaFlags.Read(words, 2, "EI");
         if (Refuses(flags))
             return;
-        ClientResult result = await session.Store.EditAsync(
-            new KeyEdit(flags.Key, KvEdit.Delete) { Version = flags.NumberOf('C') }).ConfigureAwait(false);
+        KeyEdit edit = flags.Has('x')
+            ? flags.ExpiryOf('T').For(
+                new KeyEdit(flags.Key) { Presence = KvPresence.Present, Flags = (uint)(flags.NumberOf('F') ?? 0) })
+            : new KeyEdit(flags.Key, KvEdit.Delete);
+        ClientResult result = await session.Store.EditAsync(edit with { Version = flags.NumberOf('C') })
+            .ConfigureAwait(false);
         Answer(flags, result, "NF", "EX");
     }
 
     /// <summary><c>ma KEY FLAG...</c></summary>
     public async ValueTask CountAsync(Words words)
     {
-        MetaFlags flags = MetaFlags.Read(words, 2, "cCtTvMNJD", "CTNJD");
+        MetaFlags flags = MetaFlags.Read(words, 2, "E");
         string mode = flags.TokenOf('M') ?? "I";
-        if (flags.Objection is "invalid flag" or "duplicate flag")
+        if (flags.Objection is "invalid flag" or "duplicate flag" or "bad token in command line format")
         {
             Connection.Write("CLIENT_ERROR invalid or duplicate flag\r\n");
             return;
@@ -123,15 +140,17 @@ internal sealed class MetaCommands(MemcachedSession session)
             string first = (flags.NumberOf('J') ?? 0).ToString(CultureInfo.InvariantCulture);
             edit = flags.ExpiryOf('N').For(edit with { Value = Encoding.ASCII.GetBytes(first) });
         }
-        ClientResult result = await session.Store.EditAsync(edit).ConfigureAwait(false);
+        ClientResult result = await ChangeOrMakeAsync(flags, edit).ConfigureAwait(false);
         if (result.IsOk && flags.Has('T'))
         {
-            ClientResult touched = await session.Store.EditAsync(
-                flags.ExpiryOf('T').For(new KeyEdit(flags.Key, KvEdit.Touch))).ConfigureAwait(false);
-            if (!touched.IsSuccess)
-                result = touched;
+            // A value that somebody has written meanwhile must not get this expiry.
+            var touch = new KeyEdit(flags.Key, KvEdit.Touch) { Version = result.Index };
+            ClientResult touched = await session.Store.EditAsync(flags.ExpiryOf('T').For(touch)).ConfigureAwait(false);
+            // Any other error would say that nothing was counted.
+            if (!touched.IsAnswer)
+                result = touched with { Code = Code.OutcomeUnknown };
         }
-        bool isOtherVersion = flags.NumberOf('C') is { } version && KeyEntry.Of(result)?.Version != version;
+        bool isOtherVersion = edit.Version > 0 && KeyEntry.Of(result)?.Version != edit.Version;
         if (result.IsConditionFailed && !isOtherVersion)
             Connection.Write("CLIENT_ERROR cannot increment or decrement non-numeric value\r\n");
         else if (result.IsOk)
@@ -143,7 +162,7 @@ internal sealed class MetaCommands(MemcachedSession session)
     /// <summary><c>me KEY</c></summary>
     public async ValueTask DescribeAsync(Words words)
     {
-        MetaFlags flags = MetaFlags.Read(words, 2, "", "");
+        MetaFlags flags = MetaFlags.Read(words, 2, "");
         if (Refuses(flags))
             return;
         ClientResult result = await session.Store.ReadAsync(flags.Key).ConfigureAwait(false);
@@ -151,10 +170,12 @@ internal sealed class MetaCommands(MemcachedSession session)
             session.AnswerFailure(result, isQuiet: false);
         else if (KeyEntry.Of(result) is { } entry)
         {
+            long? unreadSeconds = session.Reads.SecondsSince(flags.Key, entry.Version, Environment.TickCount64);
             Connection.Write(string.Create(
                 CultureInfo.InvariantCulture,
-                $"ME {Encoding.Latin1.GetString(words[1])} exp={MetaFlags.SecondsLeft(entry)} la=0 cas={entry.Version} "
-                    + $"fetch=yes cls=1 size={entry.Value.Length}\r\n"));
+                $"ME {Encoding.Latin1.GetString(words[1])} exp={SecondsLeft(entry)} la={unreadSeconds ?? 0} "
+                    + $"cas={entry.Version} fetch={(unreadSeconds is null ? "no" : "yes")} cls=1 "
+                    + $"size={entry.Value.Length}\r\n"));
         }
         else
             Connection.Write("EN\r\n");
@@ -175,42 +196,54 @@ internal sealed class MetaCommands(MemcachedSession session)
         return true;
     }
 
-    private void Answer(MetaFlags flags, in ClientResult result, string absent, string refused)
+    private static long SecondsLeft(KeyEntry entry) => Exptime.SecondsLeftOf(entry) ?? -1;
+
+    // For parts and numbers, version 0 is any version, and N makes a missing value whatever version was asked for.
+    private async ValueTask<ClientResult> ChangeOrMakeAsync(MetaFlags flags, KeyEdit edit)
+    {
+        ClientResult result = await session.Store.EditAsync(edit.Version == 0 ? edit with { Version = null } : edit)
+            .ConfigureAwait(false);
+        if (!result.IsNotFound || !flags.Has('N'))
+            return result;
+        return await session.Store.EditAsync(edit with { Version = null, Presence = KvPresence.Absent })
+            .ConfigureAwait(false);
+    }
+
+    private void Answer(
+        MetaFlags flags, in ClientResult result, string absent, string refused, Func<char, long?>? numberOf = null)
     {
         if (!result.IsAnswer)
             session.AnswerFailure(result, isQuiet: false);
         else if (!result.IsOk)
-            Connection.Write($"{(result.IsNotFound ? absent : refused)}{Refusal(flags)}\r\n");
+            Connection.Write($"{(result.IsNotFound ? absent : refused)}{flags.Echo(numberOf)}\r\n");
         else if (!flags.IsQuiet)
-            Connection.Write($"HD{flags.Echo(Written(result, default))}\r\n");
+            Connection.Write($"HD{flags.Echo(numberOf)}\r\n");
     }
-
-    private static string Refusal(MetaFlags flags) => flags.Echo(null) + (flags.Has('c') ? " c0" : "");
-
-    // The version of what was written is the place of the command.
-    private static KeyEntry Written(in ClientResult result, ReadOnlyMemory<byte> value) =>
-        new(default, value, result.Index, 0, null, null);
 
     private async ValueTask TellNumberAsync(MetaFlags flags, ClientResult result)
     {
         if (flags.IsQuiet)
             return;
-        KeyEntry entry = Written(result, result.Payload);
-        if (flags.Has('t') && KeyEntry.Of(await session.Store.ReadAsync(flags.Key).ConfigureAwait(false)) is { } now)
-            entry = entry with { Left = now.Left };
-        Tell(flags, entry, flags.Has('v'));
+        KeyEntry? now = flags.Has('t')
+            ? KeyEntry.Of(await session.Store.ReadAsync(flags.Key).ConfigureAwait(false))
+            : null;
+        Tell(result.Payload.Span, flags.Has('v'), flags.Echo(flag => flag switch
+        {
+            'c' => (long)result.Index,
+            't' => now is null ? 0 : SecondsLeft(now),
+            _ => null,
+        }));
     }
 
-    private void Tell(MetaFlags flags, KeyEntry entry, bool withValue)
+    private void Tell(ReadOnlySpan<byte> value, bool withValue, string echo)
     {
         if (!withValue)
+            Connection.Write($"HD{echo}\r\n");
+        else if (_storage.HasRoomFor(value.Length))
         {
-            Connection.Write($"HD{flags.Echo(entry)}\r\n");
-            return;
+            Connection.Write(string.Create(CultureInfo.InvariantCulture, $"VA {value.Length}{echo}\r\n"));
+            Connection.Write(value);
+            Connection.Write("\r\n"u8);
         }
-        Connection.Write(
-            string.Create(CultureInfo.InvariantCulture, $"VA {entry.Value.Length}{flags.Echo(entry)}\r\n"));
-        Connection.Write(entry.Value.Span);
-        Connection.Write("\r\n"u8);
     }
 }

@@ -1,7 +1,6 @@
 using System.Buffers.Text;
 using System.Globalization;
 using System.Text;
-using Chorus.Common.Client;
 
 namespace Chorus.Doors;
 
@@ -11,8 +10,8 @@ internal sealed class MetaFlags
     private const int CountMax = 20;
     private const int OpaqueBytesMax = 32;
 
-    // What proxies read, and what an access does not change here.
-    private const string Ignored = "PLu";
+    // As in memcached, a command ignores the flags of other commands, and P and L, which proxies read.
+    private const string Known = "bcfhklqstuvxCDEFIJLMNOPRT";
 
     private readonly List<(char Flag, string Token)> _all = [];
     private string _keyText = "";
@@ -29,12 +28,11 @@ internal sealed class MetaFlags
     /// <summary>Reads them.</summary>
     /// <param name="words">The line; the key is its second word.</param>
     /// <param name="from">Place of the first flag.</param>
-    /// <param name="known">The flags that the command has, besides those of all.</param>
-    /// <param name="numbers">Those whose token is a number.</param>
-    public static MetaFlags Read(Words words, int from, string known, string numbers)
+    /// <param name="refused">The flags that this command has in memcached, and not here.</param>
+    public static MetaFlags Read(Words words, int from, string refused)
     {
         var flags = new MetaFlags();
-        flags.Objection = flags.Take(words, from, known, numbers);
+        flags.Objection = flags.Take(words, from, refused);
         return flags;
     }
 
@@ -52,9 +50,13 @@ internal sealed class MetaFlags
     public Exptime ExpiryOf(char flag) =>
         new(TokenOf(flag) is { } token ? long.Parse(token, CultureInfo.InvariantCulture) : 0);
 
+    /// <summary>Whether a flag was given, and before another one: they take effect in their order.</summary>
+    public bool HasBefore(char flag, char other) =>
+        Has(flag) && _all.FindIndex(one => one.Flag == flag) < _all.FindIndex(one => one.Flag == other);
+
     /// <summary>What is sent back, in the order in which it was asked for.</summary>
-    /// <param name="entry">What is known of the value; null: there is none.</param>
-    public string Echo(KeyEntry? entry)
+    /// <param name="numberOf">What the command answers to a flag besides key and opaque; null: nothing.</param>
+    public string Echo(Func<char, long?>? numberOf = null)
     {
         var text = new StringBuilder();
         foreach ((char flag, string token) in _all)
@@ -63,40 +65,43 @@ internal sealed class MetaFlags
             {
                 'O' => token,
                 'k' => Has('b') ? $"{_keyText} b" : _keyText,
-                'c' => (entry?.Version ?? 0).ToString(CultureInfo.InvariantCulture),
-                'f' when entry is not null => entry.Flags.ToString(CultureInfo.InvariantCulture),
-                's' when entry is not null => entry.Value.Length.ToString(CultureInfo.InvariantCulture),
-                't' when entry is not null => SecondsLeft(entry),
-                _ => null,
+                _ => numberOf?.Invoke(flag)?.ToString(CultureInfo.InvariantCulture),
             };
-            if (told is not null && (entry is not null || flag is 'O' or 'k'))
+            if (told is not null)
                 text.Append(' ').Append(flag).Append(told);
         }
         return text.ToString();
     }
 
-    /// <summary>Seconds that a value has left; -1: it never expires.</summary>
-    public static string SecondsLeft(KeyEntry entry) =>
-        (entry.Left is { } left ? (long)Math.Ceiling(left.TotalSeconds) : -1).ToString(CultureInfo.InvariantCulture);
+    private static bool IsSound(char flag, string token) => flag switch
+    {
+        'T' or 'N' or 'R' => long.TryParse(token, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out _),
+        'C' or 'D' or 'J' => ulong.TryParse(token, NumberStyles.None, CultureInfo.InvariantCulture, out _),
+        'F' => uint.TryParse(token, NumberStyles.None, CultureInfo.InvariantCulture, out _),
+        _ => true,
+    };
 
-    private string? Take(Words words, int from, string known, string numbers)
+    private string? Take(Words words, int from, string refused)
     {
         if (words.Count - from > CountMax)
             return "options flags are too long";
         for (int i = from; i < words.Count; i++)
         {
             char flag = (char)words[i][0];
-            string token = Encoding.UTF8.GetString(words[i][1..]);
-            if (!known.Contains(flag, StringComparison.Ordinal) && !(Ignored + "bkOq").Contains(flag))
+            string token = Encoding.Latin1.GetString(words[i][1..]);
+            if (!Known.Contains(flag, StringComparison.Ordinal))
                 return "invalid flag";
+            if (refused.Contains(flag, StringComparison.Ordinal))
+            {
+                return flag == 'E'
+                    ? "invalid flag E: Chorus chooses all versions. Leave it out"
+                    : $"invalid flag {flag}: Chorus keeps no stale or win tokens. Leave it out, or lock with add";
+            }
             if (Has(flag))
                 return "duplicate flag";
             if (flag == 'O' && token.Length > OpaqueBytesMax)
                 return "opaque token too long";
-            bool isExpiry = flag is 'T' or 'N';
-            if (numbers.Contains(flag, StringComparison.Ordinal)
-                && !(isExpiry ? long.TryParse(token, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out _)
-                    : ulong.TryParse(token, NumberStyles.None, CultureInfo.InvariantCulture, out _)))
+            if (!IsSound(flag, token))
                 return "bad token in command line format";
             _all.Add((flag, token));
         }

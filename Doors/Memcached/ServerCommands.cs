@@ -21,7 +21,7 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
         switch (command)
         {
             case "version":
-                Connection.Write($"VERSION {MemcachedSession.Version}\r\n");
+                Connection.Write($"VERSION {MemcachedSession.Version}-chorus\r\n");
                 break;
             case "quit":
                 session.IsOver = true;
@@ -34,6 +34,9 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
                 break;
             case "flush_all":
                 await FlushAsync(words).ConfigureAwait(false);
+                break;
+            case var _ when words.IsHttp:
+                session.IsOver = true;
                 break;
             default:
                 Connection.Write("ERROR\r\n"u8);
@@ -60,6 +63,12 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
         }
         if (about == "reset")
         {
+            Interlocked.Exchange(ref session.Counters.ConnectionsTotal, 0);
+            Interlocked.Exchange(ref session.Counters.Gets, 0);
+            Interlocked.Exchange(ref session.Counters.Hits, 0);
+            Interlocked.Exchange(ref session.Counters.Sets, 0);
+            Interlocked.Exchange(ref session.Counters.ReadBytes, 0);
+            Interlocked.Exchange(ref session.Counters.WrittenBytes, 0);
             Connection.Write("RESET\r\n");
             return;
         }
@@ -83,6 +92,7 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
         Stat("pid", Environment.ProcessId);
         Stat("uptime", (long)Stopwatch.GetElapsedTime(StartedAt).TotalSeconds);
         Stat("time", DateTimeOffset.UtcNow.ToUnixTimeSeconds());
+        // Without a suffix: EnyimMemcached reads it as a System.Version.
         Stat("version", MemcachedSession.Version);
         Stat("pointer_size", 8 * IntPtr.Size);
         Stat("rusage_user", process.UserProcessorTime.TotalSeconds.ToString("F6", CultureInfo.InvariantCulture));
@@ -90,14 +100,19 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
             process.PrivilegedProcessorTime.TotalSeconds.ToString("F6", CultureInfo.InvariantCulture));
         Stat("curr_connections", Interlocked.Read(ref counters.Connections));
         Stat("total_connections", Interlocked.Read(ref counters.ConnectionsTotal));
+        Stat("connection_structures", Interlocked.Read(ref counters.Connections));
+        Stat("bytes_read", Interlocked.Read(ref counters.ReadBytes));
+        Stat("bytes_written", Interlocked.Read(ref counters.WrittenBytes));
         long gets = Interlocked.Read(ref counters.Gets);
         long hits = Interlocked.Read(ref counters.Hits);
         long sets = Interlocked.Read(ref counters.Sets);
         Stat("cmd_get", gets);
         Stat("cmd_set", sets);
         Stat("get_hits", hits);
-        Stat("get_misses", gets - hits);
+        Stat("get_misses", Math.Max(0, gets - hits));
         Stat("lost_noreply", Interlocked.Read(ref counters.LostWrites));
+        if (options.CountKeys is { } countKeys)
+            Stat("curr_items", countKeys());
         Stat("total_items", sets);
         Stat("bytes", process.WorkingSet64);
         Stat("evictions", 0);
@@ -117,7 +132,12 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
         long delay = 0;
         string? refusal = count > 2 ? "ERROR\r\n"
             : count == 2 && !words.TrySigned(1, out delay) ? "CLIENT_ERROR invalid exptime argument\r\n"
-            : options.AllowsFlush ? null : "CLIENT_ERROR flush_all not allowed\r\n";
+            : null;
+        if (refusal is null && !options.AllowsFlush)
+        {
+            session.AnswerFailure("CLIENT_ERROR flush_all not allowed", isQuiet);
+            return;
+        }
         if (refusal is null)
         {
             ClientResult result = await FlushAsync(delay).ConfigureAwait(false);
@@ -161,10 +181,10 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
     {
         if (delaySeconds <= 0)
             return new KeyEdit(entry.Key, KvEdit.Delete) { Version = entry.Version };
-        var lifetime = TimeSpan.FromSeconds(Math.Min(delaySeconds, int.MaxValue));
-        return entry.Left < lifetime
+        var delay = new Exptime(delaySeconds);
+        return entry.Left < delay.Left
             ? null
-            : new KeyEdit(entry.Key, KvEdit.Touch) { Version = entry.Version, Lifetime = lifetime };
+            : delay.For(new KeyEdit(entry.Key, KvEdit.Touch) { Version = entry.Version });
     }
 
     private static async ValueTask<ClientResult> WaitAsync(List<ValueTask<ClientResult>> removed, ClientResult result)

@@ -10,65 +10,37 @@ internal sealed class StorageCommands(MemcachedSession session)
     // So many values are asked for at once, and are in memory then.
     private const int GetsAtOnce = 16;
 
+    // Then a value that others keep changing is touched in whatever version it has.
+    private const int TouchTries = 8;
+
     private DoorConnection Connection => session.Connection;
 
     /// <summary><c>get KEY...</c>, <c>gets KEY...</c></summary>
-    /// <param name="words">The line.</param>
-    /// <param name="from">Place of the first key.</param>
-    /// <param name="withVersion">Whether the answer names the version.</param>
-    public async ValueTask GetAsync(Words words, int from, bool withVersion)
-    {
-        if (words.Count <= from)
-        {
-            Connection.Write("ERROR\r\n");
-            return;
-        }
-        byte[][] keys = [.. Enumerable.Range(from, words.Count - from).Select(words.Copy)];
-        if (Array.Exists(keys, key => !IsKey(key)))
-        {
-            session.AnswerBadFormat();
-            return;
-        }
-        foreach (byte[][] some in keys.Chunk(GetsAtOnce))
-        {
-            if (!await TryTellAsync(some, withVersion).ConfigureAwait(false))
-                return;
-        }
-        Connection.Write("END\r\n"u8);
-    }
+    public ValueTask GetAsync(Words words, bool withVersion) =>
+        TellAllAsync(words, 1, withVersion, key => session.Store.ReadAsync(key, withVersion).AsTask());
 
     /// <summary><c>gat EXPTIME KEY...</c>, <c>gats EXPTIME KEY...</c></summary>
-    public async ValueTask GetAndTouchAsync(Words words, bool withVersion)
+    public ValueTask GetAndTouchAsync(Words words, bool withVersion)
     {
-        if (words.Count < 3)
+        if (words.TrySigned(1, out long seconds))
+            return TellAllAsync(words, 2, withVersion, key => ReadAndTouchAsync(key, new Exptime(seconds)));
+        Connection.Write(words.Count < 2 ? "ERROR\r\n" : "CLIENT_ERROR invalid exptime argument\r\n");
+        return ValueTask.CompletedTask;
+    }
+
+    /// <summary>Gives a value another expiry, and tells that value as it was before.</summary>
+    public async Task<ClientResult> ReadAndTouchAsync(byte[] key, Exptime expiry)
+    {
+        ClientResult seen = await session.Store.ReadAsync(key).ConfigureAwait(false);
+        for (int tries = 0; KeyEntry.Of(seen) is { } entry; tries++)
         {
-            Connection.Write("ERROR\r\n");
-            return;
+            var touch = new KeyEdit(key, KvEdit.Touch) { Version = tries < TouchTries ? entry.Version : null };
+            ClientResult touched = await session.Store.EditAsync(expiry.For(touch)).ConfigureAwait(false);
+            if (touched.IsOk)
+                return seen with { Code = Code.Ok };
+            seen = touched;
         }
-        if (!words.TrySigned(1, out long seconds))
-        {
-            Connection.Write("CLIENT_ERROR invalid exptime argument\r\n");
-            return;
-        }
-        for (int i = 2; i < words.Count; i++)
-        {
-            if (!IsKey(words[i]))
-            {
-                session.AnswerBadFormat();
-                return;
-            }
-        }
-        for (int i = 2; i < words.Count; i++)
-        {
-            ClientResult touched = await session.Store.EditAsync(
-                new Exptime(seconds).For(new KeyEdit(words.Copy(i), KvEdit.Touch))).ConfigureAwait(false);
-            if (!touched.IsSuccess)
-            {
-                session.AnswerFailure(touched, isQuiet: false);
-                return;
-            }
-        }
-        await GetAsync(words, 2, withVersion).ConfigureAwait(false);
+        return seen;
     }
 
     /// <summary><c>set KEY FLAGS EXPTIME BYTES [noreply]</c> and its like; <c>cas</c> has the version behind BYTES.
@@ -89,9 +61,10 @@ internal sealed class StorageCommands(MemcachedSession session)
             & words.TrySigned(3, out long seconds) & IsKey(words[1]) & (!isCas || words.TryNumber(5, out version));
         if (!isSound || length > MemcachedSession.ValueBytesMax)
         {
-            Refuse(
-                isSound ? "SERVER_ERROR object too large for cache\r\n" : "CLIENT_ERROR bad command line format\r\n",
-                isQuiet);
+            if (isSound)
+                session.AnswerFailure("SERVER_ERROR object too large for cache", isQuiet);
+            else
+                Refuse("CLIENT_ERROR bad command line format\r\n", isQuiet);
             await Connection.SkipAsync((long)length + 2).ConfigureAwait(false);
             return;
         }
@@ -184,7 +157,7 @@ internal sealed class StorageCommands(MemcachedSession session)
         }
         catch (InsufficientMemoryException)
         {
-            Refuse("SERVER_ERROR out of memory storing object\r\n", isQuiet);
+            session.AnswerFailure("SERVER_ERROR out of memory storing object", isQuiet);
             return null;
         }
     }
@@ -196,16 +169,45 @@ internal sealed class StorageCommands(MemcachedSession session)
             Connection.Write(answer);
     }
 
-    // Values wait here until their client has read those before: so their memory is limited for all together.
-    private async ValueTask<bool> TryTellAsync(byte[][] keys, bool withVersion)
+    /// <summary>Whether a value may be sent; answers where it may not.</summary>
+    public bool HasRoomFor(int length)
     {
-        if (Interlocked.Read(ref session.Counters.SendingBytes) > DoorConnection.SendingBytesMax)
+        if (Connection.HasRoomFor(length))
+            return true;
+        Connection.Write("SERVER_ERROR out of memory writing get response\r\n");
+        return false;
+    }
+
+    private async ValueTask TellAllAsync(
+        Words words, int from, bool withVersion, Func<byte[], Task<ClientResult>> read)
+    {
+        if (words.Count < 2)
         {
-            Connection.Write("SERVER_ERROR out of memory writing get response\r\n");
-            return false;
+            Connection.Write("ERROR\r\n");
+            return;
         }
-        ClientResult[] results = await Task.WhenAll(keys.Select(
-            key => session.Store.ReadAsync(key, needsVersion: withVersion).AsTask())).ConfigureAwait(false);
+        if (Enumerable.Range(from, words.Count - from).Any(place => !IsKey(words[place])))
+        {
+            session.AnswerBadFormat();
+            return;
+        }
+        while (from < words.Count)
+        {
+            int count = Math.Min(words.Count - from, Connection.IsCrowded ? 1 : GetsAtOnce);
+            byte[][] keys = [.. Enumerable.Range(from, count).Select(words.Copy)];
+            ClientResult[] results = await Task.WhenAll(keys.Select(read)).ConfigureAwait(false);
+            if (!await TryTellAsync(keys, results, withVersion).ConfigureAwait(false))
+                return;
+            from += count;
+        }
+        Connection.Write("END\r\n"u8);
+    }
+
+    // Values wait here until their client has read those before: so their memory is limited for all together.
+    private async ValueTask<bool> TryTellAsync(byte[][] keys, ClientResult[] results, bool withVersion)
+    {
+        if (!HasRoomFor(results.Max(result => result.Payload.Length)))
+            return false;
         long bytes = results.Sum(result => (long)result.Payload.Length);
         Interlocked.Add(ref session.Counters.SendingBytes, bytes);
         try
@@ -252,6 +254,7 @@ internal sealed class StorageCommands(MemcachedSession session)
         if (KeyEntry.Of(result) is not { } entry)
             return;
         Interlocked.Increment(ref session.Counters.Hits);
+        session.Reads.Add(key, entry.Version, Environment.TickCount64);
         Connection.Write("VALUE "u8);
         Connection.Write(key);
         Connection.Write(withVersion

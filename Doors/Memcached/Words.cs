@@ -12,6 +12,9 @@ internal readonly struct Words
     /// <summary>How many there are.</summary>
     public int Count => _all.Count;
 
+    /// <summary>Whether it begins a request of HTTP. Any web page can have a browser send one, with any body.</summary>
+    public bool IsHttp => Count > 2 && this[Count - 1].StartsWith("HTTP/"u8);
+
     /// <summary>A word; empty where there is none.</summary>
     public ReadOnlySpan<byte> this[int place] => place < _all.Count ? _all[place].Span : default;
 

@@ -116,7 +116,7 @@ public sealed class MemcachedTests(DoorServers servers)
         using TextLine line = servers.Memcached();
         line.Ask("mg m v\r\n", "EN\r\n");
         line.Ask("ms m 2 F7 T100\r\nab\r\n", "HD\r\n");
-        line.Ask("mg m s v f k t O12\r\n", "VA 2 s2 f7 km t100 O12\r\nab\r\n");
+        line.Ask("mg m s v f k O12\r\n", "VA 2 s2 f7 km O12\r\nab\r\n");
         line.Ask("mg m\r\n", "HD\r\n");
         line.Ask("mg bQ== b k v\r\n", "VA 2 kbQ== b\r\nab\r\n");
         line.Ask("ms m 1 ME\r\nx\r\n", "NS\r\n");
@@ -128,11 +128,92 @@ public sealed class MemcachedTests(DoorServers servers)
         line.Ask("ma c N0 J5 v\r\n", "VA 1\r\n5\r\n");
         line.Ask("ma c D2 v\r\n", "VA 1\r\n7\r\n");
         line.Ask("ma c MD D9 v\r\n", "VA 1\r\n0\r\n");
-        line.Ask("mg c E5\r\n", "CLIENT_ERROR invalid flag\r\n");
+        line.Ask("mg c y\r\n", "CLIENT_ERROR invalid flag\r\n");
         line.Ask("mg c v v\r\n", "CLIENT_ERROR duplicate flag\r\n");
         line.Ask("ms c 1 Tx\r\nx\r\n", "CLIENT_ERROR bad token in command line format\r\n");
         line.Ask("ms c 1 MX\r\nx\r\n", "CLIENT_ERROR invalid mode for ms M token\r\n");
         Assert.StartsWith("ME c exp=-1 la=0 cas=", line.Ask("me c\r\n"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_read_tells_whether_its_value_was_read_before()
+    {
+        using TextLine line = servers.Memcached();
+        line.Ask("ms seen 1 T0\r\nx\r\nmg seen h u\r\n", "HD\r\nHD h0\r\n");
+        // The flags of every read of meta-memcache.
+        line.Ask("mg seen f v t l h\r\n", "VA 1 f0 t-1 l0 h0\r\nx\r\n");
+        line.Ask("mg seen h\r\n", "HD h1\r\n");
+        line.Ask("ms seen 1\r\ny\r\nmg seen h u\r\n", "HD\r\nHD h0\r\n");
+        line.Ask("get seen\r\nmg seen h\r\n", "VALUE seen 0 1\r\ny\r\nEND\r\nHD h1\r\n");
+    }
+
+    [Theory]
+    [InlineData("ms K 1 F3|x|md K x|mg K v f|md K x C1|", "HD|HD|VA 0 f0||EX|")]
+    [InlineData("md K x|mg K|", "NF|EN|")]
+    [InlineData("ms K 1|x|md K T5|mg K|", "HD|HD|EN|")]
+    [InlineData("ms K 2 s|ab|ms K 1 MA s|c|ms K 1 ME c O1|x|", "HD s2|HD s3|NS c0 O1|")]
+    [InlineData("ms K 1 MA C1|x|ms K 1 ME C1|x|", "NS|HD|")]
+    [InlineData("ms K 1 F4294967296|x|", "CLIENT_ERROR bad token in command line format|")]
+    [InlineData("ma K c|ma K C1 N0 J4 v|ma K C0 v|ma K C1|", "NF|VA 1|4|VA 1|5|EX|")]
+    [InlineData("mg gr\u00c3\u00bcn k O\u00ff|", "EN kgr\u00c3\u00bcn O\u00ff|")]
+    [InlineData("set K 0 0 1|x|gat -1 K|get K|", "STORED|VALUE K 0 1|x|END|END|")]
+    [InlineData("ms K 1|x|mg K t T500|mg K T900 t|mg K T-1 v|mg K|", "HD|HD t-1|HD t900|VA 1|x|EN|")]
+    [InlineData("get K HTTP/2|", "END|")]
+    [InlineData("set K 0 0 2000000|", "SERVER_ERROR object too large for cache|")]
+    [InlineData("set K 0 0 1|x|flush_all 2592001|get K|", "STORED|OK|END|")]
+    [InlineData("mg K N9|mg K|",
+        "CLIENT_ERROR invalid flag N: Chorus keeps no stale or win tokens. Leave it out, or lock with add|EN|")]
+    [InlineData("ms K 1 E9|x|mg K|", "CLIENT_ERROR invalid flag E: Chorus chooses all versions. Leave it out|EN|")]
+    public void Rare_requests_are_answered_exactly(string requests, string answers)
+    {
+        string key = $" {Guid.NewGuid():n}";
+        string Lines(string text) => text.Replace(" K", key).Replace("|", "\r\n");
+        using TextLine line = servers.Memcached();
+        line.Ask(Lines(requests), Lines(answers));
+    }
+
+    [Fact]
+    public async Task The_time_that_a_value_has_left_falls_while_nobody_writes()
+    {
+        using TextLine line = servers.Memcached();
+        line.Ask("ms falls 1 T1000\r\nx\r\n", "HD\r\n");
+        await Waiting.UntilAsync(
+            () => Task.FromResult(line.Ask("mg falls t\r\n").StartsWith("HD t9")), "less time is left");
+    }
+
+    [Fact]
+    public void A_client_that_cannot_be_told_of_a_failure_loses_its_connection()
+    {
+        using TextLine quiet = servers.Memcached(), binary = servers.Memcached();
+        quiet.Send($"set lost 0 0 1048577 noreply\r\n{new string('x', 1048577)}\r\nmn\r\n");
+        quiet.ExpectEnd();
+        binary.Send("\u0080\u000b".PadRight(24, '\0'));
+        binary.ExpectEnd();
+    }
+
+    [Fact]
+    public void Statistics_count_the_keys_and_can_be_reset()
+    {
+        using TextLine line = servers.Memcached();
+        line.Ask("flush_all\r\nms one 0\r\n\r\nstats reset\r\nmg one\r\n", "OK\r\nHD\r\nRESET\r\nHD\r\n");
+        List<string> stats = [line.Ask("stats\r\n")];
+        while (stats[^1].StartsWith("STAT "))
+            stats.Add(line.Ask(""));
+        Assert.Contains("STAT curr_items 1", stats);
+        Assert.Contains("STAT cmd_get 1", stats);
+    }
+
+    [Theory]
+    [InlineData("set")]
+    [InlineData("get")]
+    [InlineData("mget")]
+    [Trait("Needs", "memcached-clients")]
+    public void Memslap_runs_its_load(string test)
+    {
+        (int code, string output) = Run(
+            "memcslap", "-s", $"127.0.0.1:{servers.MemcachedPort}", "-t", test, "-c", "2", "-e", "20");
+        Assert.True(code == 0, output);
+        Assert.Matches($"Time to {test} +40 keys by +2 threads", output);
     }
 
     [Fact]
