@@ -1,8 +1,10 @@
 using System.Globalization;
 using System.Text;
+using System.Web;
 using Chorus.Common.Protocol;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
+using Microsoft.AspNetCore.WebUtilities;
 using Microsoft.Extensions.Primitives;
 
 namespace Chorus.Doors;
@@ -21,8 +23,8 @@ internal static class KeyRequest
     /// </summary>
     public static byte[] KeyOf(HttpContext context)
     {
-        if (context.Request.Query.TryGetValue("key", out StringValues named))
-            return Encoding.UTF8.GetBytes(named.ToString());
+        if (BytesOf(context, "key") is { Length: > 0 } named)
+            return named;
         string target = context.Features.Get<IHttpRequestFeature>()!.RawTarget;
         int end = target.IndexOf('?', StringComparison.Ordinal);
         if (end >= 0)
@@ -36,20 +38,33 @@ internal static class KeyRequest
                 "Write /key/KEY or /key?key=KEY"));
     }
 
-    /// <summary>The whole body.</summary>
-    public static async Task<byte[]> BodyOfAsync(HttpContext context)
+    /// <summary>The bytes of a parameter, which need not be text; none where it is not given.</summary>
+    public static byte[] BytesOf(HttpContext context, string name)
     {
+        var query = new QueryStringEnumerable(context.Request.QueryString.Value);
+        foreach (QueryStringEnumerable.EncodedNameValuePair pair in query)
+        {
+            if (pair.DecodeName().Span.Equals(name, StringComparison.OrdinalIgnoreCase))
+                return HttpUtility.UrlDecodeToBytes(pair.EncodedValue.ToString());
+        }
+        return [];
+    }
+
+    /// <summary>Bytes as they stand in a parameter.</summary>
+    public static string Escape(ReadOnlyMemory<byte> bytes) => string.Concat(bytes.ToArray().Select(
+        one => Ascii.IsValid(one) ? Uri.EscapeDataString($"{(char)one}") : Uri.HexEscape((char)one)));
+
+    /// <summary>The whole body.</summary>
+    public static async Task<byte[]> BodyOfAsync(HttpContext context, BodyBudget budget)
+    {
+        RefuseLong(context.Request.ContentLength ?? 0);
         using var body = new MemoryStream();
         byte[] part = new byte[16 << 10];
         int read;
         while ((read = await context.Request.Body.ReadAsync(part, context.RequestAborted).ConfigureAwait(false)) > 0)
         {
-            if (body.Length + read > BodyBytesMax)
-            {
-                throw new ProblemException(new Problem(
-                    StatusCodes.Status413PayloadTooLarge, "too_large", "The body is too long",
-                    $"a request has at most {BodyBytesMax} bytes", "Split it"));
-            }
+            RefuseLong(body.Length + read);
+            budget.Hold(context, body.Length + read);
             body.Write(part, 0, read);
         }
         return body.ToArray();
@@ -104,6 +119,23 @@ internal static class KeyRequest
                 versions.Add(0);
         }
         return versions;
+    }
+
+    /// <summary>Whether a header of conditions names the value that is there.</summary>
+    /// <param name="tags">The header.</param>
+    /// <param name="version">Of the value; null: there is none.</param>
+    public static bool Names(StringValues tags, ulong? version) =>
+        version is { } present && VersionsOf(tags, out bool isAny) is { } named
+        && (isAny || (present > 0 && named.Contains(present)));
+
+    private static void RefuseLong(long length)
+    {
+        if (length > BodyBytesMax)
+        {
+            throw new ProblemException(new Problem(
+                StatusCodes.Status413PayloadTooLarge, "too_large", "The body is too long",
+                $"a request has at most {BodyBytesMax} bytes", "Split it"));
+        }
     }
 
     private static byte[]? Decode(string text)

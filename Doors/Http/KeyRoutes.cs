@@ -24,6 +24,7 @@ public sealed class KeyRoutes
     private readonly KvClient _store;
     private readonly ReplicaProcessOptions _options;
     private readonly KeyWatchRoute _watch;
+    private readonly BodyBudget _budget = new();
 
     private KeyRoutes(KeyDoor door, ReplicaSurroundings replica)
     {
@@ -35,10 +36,11 @@ public sealed class KeyRoutes
     public static void Map(IEndpointRouteBuilder routes, KeyDoor door, ReplicaSurroundings replica)
     {
         var own = new KeyRoutes(door, replica);
-        routes.MapGet("/key/{**key}", own.Guard(own.GetAsync));
+        routes.MapMethods("/key/{**key}", [HttpMethods.Get, HttpMethods.Head], own.Guard(own.GetAsync));
         routes.MapPut("/key/{**key}", own.Guard(own.PutAsync));
         routes.MapDelete("/key/{**key}", own.Guard(own.DeleteAsync));
         routes.MapPost("/key", own.Guard(own.PostAsync));
+        routes.MapMethods("/key/{**key}", [HttpMethods.Post, HttpMethods.Patch], own.Guard(RefuseMethod));
         routes.MapPost("/join", own.Guard(own.JoinAsync));
         routes.MapGet("/watch", own.Guard(own._watch.AnswerAsync));
         routes.MapGet("/openapi.json", OpenApi.AnswerAsync);
@@ -61,7 +63,19 @@ public sealed class KeyRoutes
         {
             await Problem.Of(failed.Result).AnswerAsync(context, _store.Client.Leader).ConfigureAwait(false);
         }
+        finally
+        {
+            _budget.Hold(context, 0);
+        }
     };
+
+    private static Task RefuseMethod(HttpContext context)
+    {
+        context.Response.Headers.Allow = "GET, HEAD, PUT, DELETE";
+        throw new ProblemException(new Problem(
+            StatusCodes.Status405MethodNotAllowed, "method_not_allowed", "A key does not take this method",
+            $"{context.Request.Method} does nothing here", "Write with PUT /key/KEY, or with POST /key and JSON"));
+    }
 
     // Pages of others must not read and write here by way of somebody's browser.
     private Problem? Objection(HttpRequest request)
@@ -73,8 +87,8 @@ public sealed class KeyRoutes
                 $"-http listens at {endpoint}, which other machines reach, and keys are not protected",
                 "Start the replica with -insecure if the network is trusted, or let -http listen on this machine only");
         }
-        if (request.Headers["Sec-Fetch-Site"] == "cross-site")
-            return Forbidden("a page of another site has sent this request", "");
+        if (IsOfOtherSite(request))
+            return Forbidden("a page of another site has sent this request", "Send it from that site's server");
         string host = request.Host.Host.Trim('[', ']');
         bool isKnown = host.Length == 0 || IPAddress.TryParse(host, out _) || host == endpoint.Host
             || host == _options.Host.AdvertisedHost
@@ -84,6 +98,19 @@ public sealed class KeyRoutes
             : Forbidden($"the request was sent to '{host}', which is no name of this server",
                 "Use localhost; a proxy in front sets the header Host");
     }
+
+    // Without TLS, browsers send Sec-Fetch-Site to their own machine only; Origin comes with every write.
+    private static bool IsOfOtherSite(HttpRequest request)
+    {
+        if (request.Headers["Sec-Fetch-Site"] is { Count: > 0 } site)
+            return site == "cross-site";
+        return request.Headers.Origin.Count > 0
+            && !(Uri.TryCreate(request.Headers.Origin, UriKind.Absolute, out Uri? origin)
+                && string.Equals(origin.Host, request.Host.Host, StringComparison.OrdinalIgnoreCase));
+    }
+
+    private static ProblemException ConditionFailed() =>
+        new(Problem.Of(new ClientResult(Code.ConditionFailed, default, 0, "", "")));
 
     private static Problem Forbidden(string detail, string cure) =>
         new(StatusCodes.Status403Forbidden, "forbidden", "The server does not answer this", detail, cure);
@@ -98,16 +125,17 @@ public sealed class KeyRoutes
             return;
         }
         byte[] key = KeyRequest.KeyOf(context);
-        KeyEntry? entry = await ReadAsync(key, KeyRequest.ReadsOf(context), context.RequestAborted)
-            .ConfigureAwait(false);
+        ReadMode mode = KeyRequest.ReadsOf(context);
+        KeyEntry? entry = await ReadAsync(key, mode, context.RequestAborted).ConfigureAwait(false);
+        // To begin with versions is a write, and a stale read must not wait for a leader.
+        if (entry is { Version: 0 } && mode != ReadMode.Stale && await _door.HasVersionsAsync().ConfigureAwait(false))
+            entry = await ReadAsync(key, ReadMode.Index, context.RequestAborted).ConfigureAwait(false);
         if (entry is null)
             throw new ProblemException(Problem.Of(new ClientResult(Code.NotFound, default, 0, "", "")));
-        if (entry.Version > 0 || !await _door.HasVersionsAsync().ConfigureAwait(false))
-            Tag(context, entry.Version);
-        else if (await ReadAsync(key, ReadMode.Index, context.RequestAborted).ConfigureAwait(false) is { } again)
-            Tag(context, (entry = again).Version);
-        if (KeyRequest.VersionsOf(request.Headers.IfNoneMatch, out bool isAny) is { } known
-            && (isAny || (entry.Version > 0 && known.Contains(entry.Version))))
+        Tag(context, entry.Version);
+        if (request.Headers.IfMatch.Count > 0 && !KeyRequest.Names(request.Headers.IfMatch, entry.Version))
+            throw ConditionFailed();
+        if (KeyRequest.Names(request.Headers.IfNoneMatch, entry.Version))
         {
             context.Response.StatusCode = StatusCodes.Status304NotModified;
             return;
@@ -123,6 +151,7 @@ public sealed class KeyRoutes
             KeyJson.WritePair(json, key, entry.Value.Span);
             json.WriteEndObject();
         });
+        _budget.Hold(context, body.Length);
         context.Response.ContentLength = body.Length;
         await context.Response.Body.WriteAsync(body, context.RequestAborted).ConfigureAwait(false);
     }
@@ -135,43 +164,36 @@ public sealed class KeyRoutes
             query["limit"].FirstOrDefault() ?? "1000", NumberStyles.None, CultureInfo.InvariantCulture, out int most)
             ? Math.Clamp(most, 1, ListMax)
             : throw new ProblemException(Problem.BadRequest("limit is no number", "Write ?limit=100"));
-        byte[] prefix = Encoding.UTF8.GetBytes(query["prefix"].ToString());
-        byte[] after = Encoding.UTF8.GetBytes(query["after"].ToString());
-        // The first ones by their order; more are never held.
-        var first = new SortedDictionary<byte[], KeyEntry>(ByteOrder.Instance);
-        bool isWhole = true;
+        byte[] prefix = KeyRequest.BytesOf(context, "prefix");
+        byte[] after = KeyRequest.BytesOf(context, "after");
+        bool withDetails = query.ContainsKey("details");
+        if (withDetails)
+            await _door.HasVersionsAsync().ConfigureAwait(false);
+        var page = new KeyPage(limit);
         await foreach (KeyEntry entry in _store.ScanAsync(prefix, keysOnly, context.RequestAborted)
             .ConfigureAwait(false))
         {
-            byte[] key = entry.Key.ToArray();
-            if (after.Length > 0 && ByteOrder.Instance.Compare(key, after) <= 0)
-                continue;
-            first[key] = entry;
-            if (first.Count <= limit)
-                continue;
-            first.Remove(first.Keys.Last());
-            isWhole = false;
+            if (entry.Key.Span.SequenceCompareTo(after) > 0)
+                page.Add(entry);
+            _budget.Hold(context, page.Bytes);
         }
-        if (!isWhole)
-        {
-            string last = Encoding.UTF8.GetString(first.Keys.Last());
-            context.Response.Headers["X-Chorus-More"] = Uri.EscapeDataString(last);
-        }
-        byte[] body = KeyJson.Make(json => WriteList(json, first, keysOnly, query.ContainsKey("details")));
+        byte[] body = KeyJson.Make(json => WriteList(json, page.Entries, keysOnly, withDetails));
+        _budget.Hold(context, page.Bytes + body.Length);
+        if (page.MoreAfter is { } last)
+            context.Response.Headers["X-Chorus-More"] = KeyRequest.Escape(last.Key);
         context.Response.ContentType = "application/json; charset=utf-8";
         await context.Response.Body.WriteAsync(body, context.RequestAborted).ConfigureAwait(false);
     }
 
-    private static void WriteList(
-        Utf8JsonWriter json, SortedDictionary<byte[], KeyEntry> entries, bool keysOnly, bool withDetails)
+    private static void WriteList(Utf8JsonWriter json, IEnumerable<KeyEntry> entries, bool keysOnly, bool withDetails)
     {
         if (keysOnly || withDetails)
         {
             json.WriteStartArray();
-            foreach ((byte[] key, KeyEntry entry) in entries)
+            foreach (KeyEntry entry in entries)
             {
                 if (keysOnly)
-                    json.WriteStringValue(Encoding.UTF8.GetString(key));
+                    json.WriteStringValue(Encoding.UTF8.GetString(entry.Key.Span));
                 else
                     KeyJson.WriteEntry(json, entry);
             }
@@ -179,8 +201,8 @@ public sealed class KeyRoutes
             return;
         }
         json.WriteStartObject();
-        foreach ((byte[] key, KeyEntry entry) in entries)
-            KeyJson.WritePair(json, key, entry.Value.Span);
+        foreach (KeyEntry entry in entries)
+            KeyJson.WritePair(json, entry.Key.Span, entry.Value.Span);
         json.WriteEndObject();
     }
 
@@ -190,7 +212,7 @@ public sealed class KeyRoutes
         var edit = new KeyEdit(KeyRequest.KeyOf(context))
         {
             Lifetime = KeyRequest.LifetimeOf(context),
-            Value = await KeyRequest.BodyOfAsync(context).ConfigureAwait(false),
+            Value = await KeyRequest.BodyOfAsync(context, _budget).ConfigureAwait(false),
         };
         bool hasVersions = await _door.HasVersionsAsync().ConfigureAwait(false);
         ClientResult result = await WriteAsync(context, edit).ConfigureAwait(false);
@@ -206,7 +228,9 @@ public sealed class KeyRoutes
     // POST /key {"KEY": "VALUE", ...}: all at once. The type that curl -d gives the body does not matter.
     private async Task PostAsync(HttpContext context)
     {
-        byte[] body = await KeyRequest.BodyOfAsync(context).ConfigureAwait(false);
+        if (context.Request.Headers.IfMatch.Count + context.Request.Headers.IfNoneMatch.Count > 0)
+            throw new ProblemException(Problem.BadRequest("POST /key takes no conditions", "Use PUT /key/KEY"));
+        byte[] body = await KeyRequest.BodyOfAsync(context, _budget).ConfigureAwait(false);
         TimeSpan? lifetime = KeyRequest.LifetimeOf(context);
         List<KeyEdit> edits = [];
         foreach (JsonProperty pair in Parse(body).EnumerateObject())
@@ -240,7 +264,7 @@ public sealed class KeyRoutes
     // POST /join {"id": "node3", "addr": "host:port"}: names a node that is then started with -join.
     private async Task JoinAsync(HttpContext context)
     {
-        JsonElement json = Parse(await KeyRequest.BodyOfAsync(context).ConfigureAwait(false));
+        JsonElement json = Parse(await KeyRequest.BodyOfAsync(context, _budget).ConfigureAwait(false));
         if (TextOf(json, "id") is not { } id || TextOf(json, "addr") is not { } address)
         {
             throw new ProblemException(Problem.BadRequest(
@@ -263,41 +287,47 @@ public sealed class KeyRoutes
     {
         try
         {
+            // A document finds out that a string is no Unicode only when somebody reads it.
+            for (var reader = new Utf8JsonReader(body); reader.Read();)
+            {
+                if (reader.TokenType is JsonTokenType.String or JsonTokenType.PropertyName)
+                    _ = reader.GetString();
+            }
             using JsonDocument document = JsonDocument.Parse(body);
             if (document.RootElement.ValueKind == JsonValueKind.Object)
                 return document.RootElement.Clone();
         }
-        catch (JsonException)
+        catch (Exception error) when (error is JsonException or InvalidOperationException)
         {
         }
         throw new ProblemException(Problem.BadRequest(
-            "the body is no JSON object", """Send one such as {"foo": "bar"}"""));
+            "the body is no JSON object in UTF-8", """Send one such as {"foo": "bar"}"""));
     }
 
     private async Task<ClientResult> WriteAsync(HttpContext context, KeyEdit edit)
     {
         List<ulong>? match = KeyRequest.VersionsOf(context.Request.Headers.IfMatch, out bool mustExist);
         List<ulong>? none = KeyRequest.VersionsOf(context.Request.Headers.IfNoneMatch, out bool mustNotExist);
-        if (match is { Count: > 1 } || none is { Count: > 1 })
-            throw new ProblemException(Problem.BadRequest("a write can depend on one version only", ""));
         if (match is null && none is null && edit.Lifetime is null)
         {
             return Answered(edit.Edit == KvEdit.Put
                 ? await _store.SetAsync(edit.Key, edit.Value).ConfigureAwait(false)
                 : await _store.DeleteAsync(edit.Key).ConfigureAwait(false), isConditional: false);
         }
-        edit = edit with
+        if (none is null ? match is not { Count: > 1 } : mustNotExist && match is null)
         {
-            Version = match is [var version] ? version : null,
-            Presence = mustExist ? KvPresence.Present : mustNotExist ? KvPresence.Absent : KvPresence.Any,
-        };
-        if (none is not [var unwanted])
-            return Answered(await _store.EditAsync(edit).ConfigureAwait(false));
-        // Any version but one: the one that is there is taken for the condition.
+            return Answered(await _store.EditAsync(edit with
+            {
+                Version = match is [var version] ? version : null,
+                Presence = mustExist ? KvPresence.Present : mustNotExist ? KvPresence.Absent : KvPresence.Any,
+            }).ConfigureAwait(false));
+        }
+        // An edit has no such condition. So it is judged here, and the edit depends on the version that was judged.
         for (int i = 0; i < ConditionTries; i++)
         {
-            KeyEntry? entry = await ReadAsync(edit.Key.ToArray(), ReadMode.Server, default).ConfigureAwait(false);
-            if (entry?.Version == unwanted)
+            KeyEntry? entry = await ReadAsync(edit.Key.ToArray(), ReadMode.Index, default).ConfigureAwait(false);
+            if ((match is not null && !KeyRequest.Names(context.Request.Headers.IfMatch, entry?.Version))
+                || KeyRequest.Names(context.Request.Headers.IfNoneMatch, entry?.Version))
                 break;
             ClientResult result = await _store.EditAsync(entry is null
                 ? edit with { Presence = KvPresence.Absent }
@@ -305,7 +335,7 @@ public sealed class KeyRoutes
             if (!result.IsConditionFailed && !(entry is not null && result.IsNotFound))
                 return Answered(result);
         }
-        throw new ProblemException(Problem.Of(new ClientResult(Code.ConditionFailed, default, 0, "", "")));
+        throw ConditionFailed();
     }
 
     // To remove what is not there succeeds, as hraftd has it; a condition on what is not there does not hold.
@@ -330,12 +360,4 @@ public sealed class KeyRoutes
         if (version > 0)
             context.Response.Headers.ETag = string.Create(CultureInfo.InvariantCulture, $"\"{version}\"");
     }
-}
-
-/// <summary>Keys by their bytes.</summary>
-internal sealed class ByteOrder : IComparer<byte[]>
-{
-    public static readonly ByteOrder Instance = new();
-
-    public int Compare(byte[]? x, byte[]? y) => x.AsSpan().SequenceCompareTo(y);
 }

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Globalization;
 using System.Text;
 using Chorus.Common.Client;
@@ -28,7 +29,7 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
 
     public async Task AnswerAsync(HttpContext context)
     {
-        byte[] prefix = Encoding.UTF8.GetBytes(context.Request.Query["prefix"].ToString());
+        byte[] prefix = KeyRequest.BytesOf(context, "prefix");
         ulong? from = IndexOf(context.Request.Headers["Last-Event-ID"].FirstOrDefault())
             ?? IndexOf(context.Request.Query["from"].FirstOrDefault());
         if (Interlocked.Increment(ref _streams) > StreamsMax)
@@ -46,6 +47,11 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
             await new Stream(context.Response, store, new KeyChangeLog(_own, replica.Loggers), prefix)
                 .RunAsync(from, stop.Token).ConfigureAwait(false);
         }
+        catch (ClientException)
+        {
+            // A browser comes back after a stream that ends, but never after another status than 200.
+            await context.Response.WriteAsync(": the cluster has no leader; connect again\n\n").ConfigureAwait(false);
+        }
         finally
         {
             Interlocked.Decrement(ref _streams);
@@ -61,6 +67,7 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
     {
         private ulong _last;
         private ulong _told;
+        private long _sentAt;
 
         public async Task RunAsync(ulong? from, CancellationToken stop)
         {
@@ -68,8 +75,9 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
             response.Headers.CacheControl = "no-store";
             // Or nginx keeps the events for minutes.
             response.Headers["X-Accel-Buffering"] = "no";
-            await SendAsync(": changes of keys\n\n", stop).ConfigureAwait(false);
+            // Before the first byte: a client that sees the stream open misses no later change, also after a break.
             _last = _told = from ?? await NowAsync(stop).ConfigureAwait(false);
+            await SendAsync($": changes of keys\nid: {_told}\n\n", stop).ConfigureAwait(false);
             IAsyncEnumerable<KeyChange> changes = log.ReadFromAsync(_last + 1, stop);
             while (true)
             {
@@ -97,26 +105,53 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
 
         private async Task TellAllAsync(IAsyncEnumerable<KeyChange> changes, CancellationToken stop)
         {
-            await using IAsyncEnumerator<KeyChange> each = changes.GetAsyncEnumerator(stop);
-            while (true)
+            using var ended = CancellationTokenSource.CreateLinkedTokenSource(stop);
+            await using IAsyncEnumerator<KeyChange> each = changes.GetAsyncEnumerator(ended.Token);
+            Task<bool> next = each.MoveNextAsync().AsTask();
+            try
             {
-                Task<bool> next = each.MoveNextAsync().AsTask();
-                while (!next.IsCompleted
-                    && await Task.WhenAny(next, Task.Delay(Quiet, stop)).ConfigureAwait(false) != next)
+                for (ulong sent = 0; await KeepAliveUntilAsync(next, stop).ConfigureAwait(false);)
                 {
-                    stop.ThrowIfCancellationRequested();
+                    KeyChange change = each.Current;
+                    if (change.Key.Span.StartsWith(prefix))
+                    {
+                        await TellAsync(change, stop).ConfigureAwait(false);
+                        sent = change.Index;
+                    }
+                    if (!change.HasMore)
+                        _last = change.Index;
+                    // The last change of the command was not for this client, so none of its events had an id.
+                    if (sent == _last && _told != _last)
+                        await SendAsync($"id: {_told = _last}\n\n", stop).ConfigureAwait(false);
+                    next = each.MoveNextAsync().AsTask();
+                }
+            }
+            finally
+            {
+                // An enumerator cannot be disposed while it moves.
+                await ended.CancelAsync().ConfigureAwait(false);
+                await ((Task)next).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+
+        // Silence counts from what was sent last: changes of other keys do not keep a proxy's connection open.
+        private async Task<bool> KeepAliveUntilAsync(Task<bool> next, CancellationToken stop)
+        {
+            do
+            {
+                stop.ThrowIfCancellationRequested();
+                TimeSpan left = Quiet - Stopwatch.GetElapsedTime(_sentAt);
+                if (left > TimeSpan.FromSeconds(1))
+                    await ((Task)next).WaitAsync(left, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                else
+                {
                     // An event without data only moves the place from which a client goes on.
                     await SendAsync(_told == _last ? ":\n\n" : $":\nid: {_told = _last}\n\n", stop)
                         .ConfigureAwait(false);
                 }
-                if (!await next.ConfigureAwait(false))
-                    return;
-                KeyChange change = each.Current;
-                if (change.Key.Span.StartsWith(prefix))
-                    await TellAsync(change, stop).ConfigureAwait(false);
-                if (!change.HasMore)
-                    _last = change.Index;
             }
+            while (!next.IsCompleted);
+            return await next.ConfigureAwait(false);
         }
 
         private Task TellAsync(KeyChange change, CancellationToken stop)
@@ -183,6 +218,7 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
         {
             await response.WriteAsync(text, stop).ConfigureAwait(false);
             await response.Body.FlushAsync(stop).ConfigureAwait(false);
+            _sentAt = Stopwatch.GetTimestamp();
         }
     }
 }

@@ -37,7 +37,14 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
             Common.Protocol.Code.Refused => (409, "refused", "Not in the present state of the cluster"),
             _ => (500, "internal", "The server has a defect"),
         };
-        return new Problem(status, code, title, result.Message.Length > 0 ? result.Message : title, result.Cure)
+        string cure = result.Cure.Length > 0 ? result.Cure : status switch
+        {
+            404 => "Write it with PUT; GET /key?keys lists those that exist",
+            412 => "Read the key again, and use its ETag",
+            413 => "Send a shorter one",
+            _ => "",
+        };
+        return new Problem(status, code, title, result.Message.Length > 0 ? result.Message : title, cure)
         {
             Version = KeyEntry.Of(result)?.Version ?? 0,
         };

@@ -87,11 +87,70 @@ public sealed class KeyRouteTests(DoorServers servers)
     }
 
     [Fact]
+    public async Task A_watch_names_its_place_at_once_and_behind_each_command()
+    {
+        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(20));
+        using var reader = new StreamReader(await servers.Http.GetStreamAsync("watch?prefix=place/", patience.Token));
+        await SendAsync(HttpMethod.Post, "key", """{"place/1": "x", "elsewhere": "y"}""");
+        await SendAsync(HttpMethod.Put, "key/place/2?ttl=0.001", "z");
+        string text = "";
+        while (!text.Contains("event: expire"))
+            text += (await reader.ReadLineAsync(patience.Token) ?? throw new EndOfStreamException(text)) + "\n";
+        Assert.Matches(@"^:.*\nid: \d+\n\nevent: set\ndata: .*""index"":(\d+).*\n\nid: \1\n\nevent: set\n", text);
+    }
+
+    [Fact]
+    public async Task No_condition_is_ignored()
+    {
+        string tag = (await SendAsync(HttpMethod.Put, "key/both", "1")).Headers.ETag!.ToString();
+        async Task<int> AskAsync(HttpMethod method, string path, string match, string? none = null)
+        {
+            using var request = new HttpRequestMessage(method, path) { Content = new StringContent("""{"a":"2"}""") };
+            request.Headers.Add("If-Match", match);
+            if (none is not null)
+                request.Headers.Add("If-None-Match", none);
+            return (int)(await servers.Http.SendAsync(request)).StatusCode;
+        }
+        Assert.Equal(412, await AskAsync(HttpMethod.Put, "key/both", "\"1\"", "\"2\""));
+        Assert.Equal(412, await AskAsync(HttpMethod.Put, "key/both", "*", "*"));
+        Assert.Equal(412, await AskAsync(HttpMethod.Get, "key/both", "\"1\""));
+        Assert.Equal(304, await AskAsync(HttpMethod.Head, "key/both", tag, tag));
+        Assert.Equal(400, await AskAsync(HttpMethod.Post, "key", tag));
+        Assert.Equal(200, await AskAsync(HttpMethod.Put, "key/both", $"\"1\", {tag}"));
+        Assert.Equal(412, await AskAsync(HttpMethod.Delete, "key/both", $"\"1\", {tag}"));
+    }
+
+    [Theory]
+    [InlineData("POST", "key", """{"half": "\ud800"}""", 400)]
+    [InlineData("POST", "key/foo", "bar", 405)]
+    [InlineData("PUT", "key?key=", "x", 400)]
+    [InlineData("GET", "key/missing", null, 404)]
+    public async Task A_problem_names_its_cure(string method, string path, string? body, int status)
+    {
+        HttpResponseMessage answer = await SendAsync(new HttpMethod(method), path, body);
+        Assert.Equal(status, (int)answer.StatusCode);
+        Assert.NotNull(JsonNode.Parse(await answer.Content.ReadAsStringAsync())!["cure"]);
+    }
+
+    [Fact]
+    public async Task A_list_goes_on_behind_a_key_that_is_no_text()
+    {
+        await SendAsync(HttpMethod.Put, "key/bytes/%80", "first");
+        await SendAsync(HttpMethod.Put, "key?key=bytes/%81", "second");
+        HttpResponseMessage first = await SendAsync(HttpMethod.Get, "key?prefix=bytes/&limit=1");
+        string last = Assert.Single(first.Headers.GetValues("X-Chorus-More"));
+        JsonNode rest = JsonNode.Parse(await servers.Http.GetStringAsync($"key?prefix=bytes/&details&after={last}"))!;
+        Assert.Equal("second", (string?)Assert.Single(rest.AsArray())!["value"]);
+    }
+
+    [Fact]
     public async Task Pages_of_other_sites_are_refused()
     {
         using var request = new HttpRequestMessage(HttpMethod.Post, "key") { Content = new StringContent("{}") };
         request.Headers.Add("Sec-Fetch-Site", "cross-site");
         Assert.Equal(HttpStatusCode.Forbidden, (await servers.Http.SendAsync(request)).StatusCode);
+        Assert.Equal(HttpStatusCode.Forbidden, (await PutAsync("key/o", "", "Origin", "http://a.example")).StatusCode);
+        Assert.Equal(HttpStatusCode.OK, (await PutAsync("key/o", "", "Origin", "http://127.0.0.1")).StatusCode);
         using var other = new HttpRequestMessage(HttpMethod.Get, "key/foo");
         other.Headers.Host = "rebound.example";
         Assert.Equal(HttpStatusCode.Forbidden, (await servers.Http.SendAsync(other)).StatusCode);

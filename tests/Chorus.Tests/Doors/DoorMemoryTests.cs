@@ -1,0 +1,69 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using Chorus.Common.Client;
+using Chorus.Doors;
+using Microsoft.AspNetCore.Http;
+
+namespace Chorus.Tests.Doors;
+
+/// <summary>What the doors hold for their clients is limited, and small requests pass at the limit.</summary>
+public sealed class DoorMemoryTests
+{
+    [Fact]
+    public async Task A_full_door_takes_short_lines_and_values_and_no_long_ones()
+    {
+        using var listener = new TcpListener(IPAddress.Loopback, 0);
+        listener.Start();
+        using var client = new TextLine(((IPEndPoint)listener.LocalEndpoint).Port);
+        using Socket socket = await listener.AcceptSocketAsync();
+        var counters = new DoorCounters
+        {
+            ReceivingBytes = DoorConnection.ReceivingBytesMax,
+            SendingBytes = DoorConnection.SendingBytesMax + 1,
+        };
+        using (var connection = new DoorConnection(socket, counters, default))
+        {
+            client.Send($"get a\r\n{new string('v', 5_000)}\r\nget {new string('k', 9_000)}\r\n");
+            Assert.Equal(5, (await connection.ReadLineAsync(_ => 1 << 20))?.Length);
+            Assert.NotNull(await connection.ReadBlockAsync(5_000));
+            await Assert.ThrowsAsync<IOException>(() => connection.ReadLineAsync(_ => 1 << 20).AsTask());
+            Assert.Equal((true, false), (connection.HasRoomFor(5_000), connection.HasRoomFor(1 << 20)));
+        }
+        Assert.Equal(DoorConnection.ReceivingBytesMax, counters.ReceivingBytes);
+    }
+
+    [Fact]
+    public void Large_bodies_are_refused_until_others_have_ended()
+    {
+        var budget = new BodyBudget(1 << 20);
+        DefaultHttpContext slow = new(), other = new();
+        budget.Hold(slow, 1 << 20);
+        budget.Hold(other, 100);
+        Assert.Equal(503, Assert.Throws<ProblemException>(() => budget.Hold(other, 1 << 19)).Problem.Status);
+        budget.Hold(other, 0);
+        budget.Hold(slow, 0);
+        budget.Hold(other, 1 << 20);
+    }
+
+    [Fact]
+    public void A_page_ends_before_the_first_entry_that_does_not_fit()
+    {
+        var page = new KeyPage(countMax: 10, bytesMax: 100);
+        foreach ((string key, int length) in new[] { ("c", 60), ("a", 60), ("d", 1), ("b", 1), ("a", 60) })
+            page.Add(new KeyEntry(Encoding.UTF8.GetBytes(key), new byte[length], 1, 0, null, null));
+        Assert.Equal(["a", "b"], page.Entries.Select(entry => Encoding.UTF8.GetString(entry.Key.Span)));
+        Assert.Same(page.Entries.Last(), page.MoreAfter);
+    }
+
+    [Fact]
+    public void A_read_is_remembered_until_others_displace_it()
+    {
+        var reads = new RecentReads();
+        reads.Add("a"u8, 5, nowMs: 1_000);
+        Assert.Equal(7, reads.SecondsSince("a"u8, 5, nowMs: 8_500));
+        for (int i = 0; i < 1_000_000; i++)
+            reads.Add(BitConverter.GetBytes(i), 5, nowMs: 9_000);
+        Assert.Null(reads.SecondsSince("a"u8, 5, nowMs: 9_000));
+    }
+}
