@@ -31,7 +31,7 @@ namespace Chorus.Web;
 public sealed class WebServer : IDisposable
 {
     /// <summary>Most connections at the same time; more are closed at once.</summary>
-    public const int ConnectionsMax = 4096;
+    public const int ConnectionsMax = 10_000;
 
     private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(2);
 
