@@ -38,9 +38,7 @@ while (!stop.IsCancellationRequested && await ReadLineAsync() is { } line && lin
 {
     string[] words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
     if (words is ["/nick", var name])
-    {
         nick = name;
-    }
     else if (words is ["/join", var other, .. var from])
     {
         listening.Cancel();
@@ -48,13 +46,9 @@ while (!stop.IsCancellationRequested && await ReadLineAsync() is { } line && lin
         listening = Join(from.FirstOrDefault("0"));
     }
     else if (line.StartsWith('/'))
-    {
         Console.WriteLine("commands: /join ROOM [INDEX], /nick NAME, /quit");
-    }
     else if (words.Length > 0 && await rooms.SayAsync(room, nick, line, stop.Token) is { } error)
-    {
         Console.WriteLine($"not said: {error}");
-    }
 }
 if (port != 0 && Console.IsInputRedirected)
     await page;
@@ -74,7 +68,7 @@ async Task PrintAsync(string where, ulong from, CancellationToken left)
     try
     {
         await foreach (Line line in rooms.ListenAsync(where, from, left))
-            Console.WriteLine($"{line.Index,8} {line.Time:HH:mm} <{line.Nick}> {Printable(line.Text)}");
+            Console.WriteLine(Printable($"{line.Index,8} {line.Time:HH:mm} <{line.Nick}> {line.Text}"));
     }
     catch (OperationCanceledException)
     {

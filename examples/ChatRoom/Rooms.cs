@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
 using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 
 namespace Chorus.Examples.ChatRoom;
 
@@ -44,6 +45,11 @@ internal sealed class Rooms(string servers) : IAsyncDisposable
                 {
                     // Clusters forget old history; the chat begins where theirs does.
                     from = gap.KeptFrom;
+                    break;
+                }
+                catch (UnknownOutcomeException unknown)
+                {
+                    from = unknown.Change.Index + 1; // another program's conditional write, never a line
                     break;
                 }
                 KeyChange change = changes.Current;
