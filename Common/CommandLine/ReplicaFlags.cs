@@ -56,6 +56,8 @@ public sealed class ReplicaFlags
             + "same on every replica", 300, ElectionMsMin, 60_000);
     private readonly FlagOption<int> _heartbeat = Flag.Integer(
         "heartbeat", "MS", "a leader is heard at least this often; at most a third of -election", 50, TickMs, 20_000);
+    private readonly FlagOption<int> _batchWait = Flag.Integer(
+        "batch-wait", "MS", "longest that a write waits for others that are expected; 0: none waits", 4, 0, TickMs);
     private readonly FlagOption<string?> _advertise = Flag.Text(
         "advertise", "HOST", "host name under which other machines reach this one, if -port and -raft do not name it");
     private readonly FlagOption<bool> _insecure = Flag.Switch(
@@ -87,8 +89,8 @@ public sealed class ReplicaFlags
             root.Add(option);
         foreach (Option option in new Option[]
             {
-                _reads, _snapshot, _keep, _keepSeconds, _priority, _election, _heartbeat, _advertise, _insecure, _http,
-                _chaos, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet,
+                _reads, _snapshot, _keep, _keepSeconds, _priority, _election, _heartbeat, _batchWait, _advertise,
+                _insecure, _http, _chaos, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet,
             })
         {
             root.Add(option);
@@ -150,6 +152,7 @@ public sealed class ReplicaFlags
             Insecure = parsed.GetValue(_insecure),
             Chaos = parsed.GetValue(_chaos),
             Priority = parsed.GetValue(_priority),
+            BatchWaitMicros = parsed.GetValue(_batchWait) * 1_000L,
             Reads = ReadModes.ParseForServer(parsed.GetValue(_reads)),
             AppliesOnThread = logFolder is not null,
             Snapshots = SnapshotsOf(parsed),

@@ -270,6 +270,7 @@ public sealed class ReplicaHost(
         Raft = options.Raft,
         Snapshots = options.Snapshots,
         ApplyBytesPerRound = options.ApplyBytesPerRound,
+        BatchWaitMicros = options.BatchWaitMicros,
         StateBase = options.StateBase,
         IsDurable = !options.InMemory,
         Reads = options.Reads,

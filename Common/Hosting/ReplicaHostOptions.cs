@@ -116,6 +116,12 @@ public sealed record ReplicaHostOptions
     /// </summary>
     public long ApplyBytesPerRound { get; init; } = 4 << 20;
 
+    /// <summary>
+    /// Longest that a write waits at the leader for others to join its batch, in microseconds; 0: none waits. Default
+    /// 4,000.
+    /// </summary>
+    public long BatchWaitMicros { get; init; } = 4_000;
+
     /// <summary>Settings of the core.</summary>
     public RaftOptions Raft { get; init; } = new();
 

@@ -104,6 +104,9 @@ internal sealed class NodeState
 
     public Configuration Configuration => Configurations.Active.Configuration;
 
+    /// <summary>First entry that a leader does not stream yet; null: it streams all.</summary>
+    public LogIndex? HeldFrom { get; set; }
+
     /// <summary>Whether entries wait in the effects to be taken.</summary>
     public bool HasUntakenAppend => Effects.AppendUntil > Effects.AppendFrom;
 

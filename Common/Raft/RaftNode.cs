@@ -382,6 +382,12 @@ public sealed class RaftNode
             _leader.AddEntryMessages();
     }
 
+    /// <summary>
+    /// Has a leader stream no entries from an index on, while its owner fills a batch; null ends that. To the
+    /// followers it is a delay of the network.
+    /// </summary>
+    internal void HoldEntries(LogIndex? from) => _state.HeldFrom = from;
+
     /// <summary>Term of an entry, or of the one before the first; 0 at index 0; null elsewhere.</summary>
     public Term? TermAt(LogIndex index) => _state.Log.TermAt(index);
 

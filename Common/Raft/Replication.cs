@@ -283,6 +283,8 @@ internal sealed class Replication(NodeState state)
         bool told = false;
         LogIndex windowEnd = peer.Match.Next + (ulong)state.Options.WindowEntries;
         LogIndex end = LogIndex.Min(EndFor(peer), windowEnd);
+        if (state.HeldFrom is { } held)
+            end = LogIndex.Min(end, held);
         while (peer.Next < end)
         {
             bool isAtHand = state.Sizes.IsAtHand(peer.Next);

@@ -26,6 +26,7 @@ public sealed class Replica
     private readonly IClock _clock;
     private readonly LogClock _time;
     private readonly WriteTimes _times;
+    private readonly BatchWait _batch;
     private readonly ILogger _logger;
     private readonly EventLines _lines;
     private readonly ReplicaPorts _ports;
@@ -79,6 +80,7 @@ public sealed class Replica
         _ports = ports;
         _view = ports.View;
         _times = new WriteTimes(clock);
+        _batch = new BatchWait(options.BatchWaitMicros);
         Counters = new ReplicaCounters { WriteTimes = _times };
         _time = new LogClock(options.Id, clock, log, logger);
         RecoveredState recovered = Recover(options, log, ports.Snapshots, out long hardStates);
@@ -151,6 +153,9 @@ public sealed class Replica
     /// <summary>Which processes it lets speak for the members, for looking at.</summary>
     internal ProcessGate Processes => _intake.Processes;
 
+    /// <summary>Whether entries wait for others to join their batch, for looking at.</summary>
+    internal bool HoldsBatch => _batch.IsHolding;
+
     /// <summary>What has been counted.</summary>
     public ReplicaCounters Counters { get; }
 
@@ -209,9 +214,10 @@ public sealed class Replica
         _due.Work();
         _requests.Operate();
         _operators.Work();
+        FillBatch();
         CarryInTime();
-        _times.Reach(WriteStage.Sent, _log.LastIndex);
-        _log.Flush();
+        _times.Reach(WriteStage.Sent, _batch.Released);
+        Flush();
         _responder.NowMicros = _clock.MonotonicMicros;
         _commits.Work(_responder.NowMicros);
         worked |= _applier.Apply(_node.Commit, _options.ApplyBytesPerRound, _link.ClientAddressOf(_node.Leader));
@@ -229,6 +235,7 @@ public sealed class Replica
         bool left = peersLeft || clientsLeft || _catchUp is { HasMore: true } || _feed is { HasMore: true }
             || _applier.HasWork(_node.Commit);
         long due = Math.Min(_feed?.NextWorkMicros ?? long.MaxValue, _snapshots?.NextWorkMicros ?? long.MaxValue);
+        due = Math.Min(due, _batch.NextWorkMicros);
         NextWorkMicros = left ? _clock.MonotonicMicros : Math.Min(_nextTickMicros, due);
         return worked;
     }
@@ -268,6 +275,27 @@ public sealed class Replica
                 configuration)]), isFirstStart);
     }
 
+    private void FillBatch()
+    {
+        if (_node.Role == Role.Leader)
+        {
+            long bytes = _log.BytesBetween(_batch.Released.Next, _log.LastIndex.Next);
+            _batch.Lead(_clock.MonotonicMicros, _node.LastIndex, _node.Commit, bytes);
+        }
+        else
+        {
+            _batch.Follow(_node.LastIndex);
+        }
+        _node.HoldEntries(_batch.IsHolding ? _batch.Released.Next : null);
+    }
+
+    private void Flush()
+    {
+        // Entries that were released while the disk was busy must not wait for the next batch, too.
+        if (!_batch.IsHolding || _log.DurableIndex < _batch.Released)
+            _log.Flush();
+    }
+
     private bool TakeDiskCompletions()
     {
         bool worked = false;
@@ -288,7 +316,7 @@ public sealed class Replica
         }
         if (worked)
         {
-            _log.Flush();
+            Flush();
             ApplyEffects(default);
             _times.Reach(WriteStage.Confirmed, _log.DurableIndex);
         }
@@ -426,7 +454,7 @@ public sealed class Replica
         _survey.Work();
         _log.MaintainRoom(now);
         _lines.NoteWait(_log.WaitsFor);
-        _log.Flush();
+        Flush();
         return true;
     }
 

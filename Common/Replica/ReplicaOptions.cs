@@ -96,6 +96,11 @@ public sealed record ReplicaOptions
     public long ApplyBytesPerRound { get; init; } = 4 << 20;
 
     /// <summary>
+    /// Longest that a write waits at the leader for others to join its batch, in microseconds. Default 0: none waits.
+    /// </summary>
+    public long BatchWaitMicros { get; init; }
+
+    /// <summary>
     /// A follower that lags by more entries than this, and is not brought nearer by its leader, fetches them by
     /// Transfer where <see cref="ReplicaPorts.Fetch"/> is given. Default 256.
     /// </summary>

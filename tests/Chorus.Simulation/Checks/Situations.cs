@@ -20,6 +20,7 @@ internal enum Situation : byte
     LinkFlapped,
     ObserverDeafInOneDirection,
     SeveralMembersChangedUnderLoss,
+    LeaderLostWhileBatchWaits,
 }
 
 /// <summary>Counts how often situations occurred.</summary>

@@ -24,6 +24,9 @@ internal sealed class Plan
     /// <summary>Seeds behind this one may have <see cref="Faults.LateVoter"/>, too.</summary>
     public const ulong LastSeedWithoutLateVoter = 11_000;
 
+    /// <summary>In seeds behind this one most leaders let writes wait for each other.</summary>
+    public const ulong LastSeedWithoutBatchWait = 12_000;
+
     public Plan(SeededRandom random, ulong seed)
     {
         Voters = random.Pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]);
@@ -75,6 +78,8 @@ internal sealed class Plan
         Log = Log with { RemovedBytesPerSecond = random.Pick([16L << 10, 1L << 30]) };
         FoundersMeet = StartsFixed && random.Chance(0.5);
         Workload.EditShare = State.KnowsEdits ? random.Pick([0.0, 0.3, 1.0]) : 0;
+        if (seed > LastSeedWithoutBatchWait)
+            BatchWaitMicros = random.Pick([0, 500, TickMicros, TickMicros]);
         HasLateVoter = seed > LastSeedWithoutLateVoter && Snapshots.CutsLog;
         if (!HasLateVoter)
             return;
@@ -158,6 +163,8 @@ internal sealed class Plan
     public RaftOptions Raft { get; }
 
     public LogOptions Log { get; }
+
+    public long BatchWaitMicros { get; }
 
     public int FramesPerRound { get; }
 

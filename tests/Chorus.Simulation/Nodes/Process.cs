@@ -264,6 +264,7 @@ internal sealed class Process : IMachineProcess
         Bootstrap = _node.Bootstrap,
         Raft = plan.Raft,
         TickMicros = plan.TickMicros,
+        BatchWaitMicros = plan.BatchWaitMicros,
         FramesPerRound = plan.FramesPerRound,
         ApplyBytesPerRound = plan.ApplyBytesPerRound,
         OutstandingRequestsMax = plan.OutstandingRequestsMax,
@@ -331,7 +332,10 @@ internal sealed class Process : IMachineProcess
         if (_watch is null)
             return;
         _clock.BeginRound();
+        bool heldBatch = Replica.HoldsBatch;
         Replica.DoWork();
+        _context.Invariants.Situations.NoteIf(
+            heldBatch && Replica.Node.Role != Role.Leader, Situation.LeaderLostWhileBatchWaits);
         if (Replica.Installed is not null)
         {
             _context.Invariants.Installed++;

@@ -5,5 +5,6 @@ public sealed class SecondSweepTests
 {
     [Theory]
     [MemberData(nameof(Seeds.SecondHalf), MemberType = typeof(Seeds))]
+    [MemberData(nameof(Seeds.Newest), MemberType = typeof(Seeds))]
     public void A_cluster_under_faults_keeps_every_promise(int first, int last) => Seeds.AssertClean(first, last);
 }

@@ -11,6 +11,9 @@ public static class Seeds
 
     public static TheoryData<int, int> SecondHalf => Ranges(251, 400);
 
+    /// <summary>Seeds with all kinds of faults, more voters, and batches that wait.</summary>
+    public static TheoryData<int, int> Newest => Ranges(12_001, 12_025);
+
     public static void AssertClean(int first, int last)
     {
         for (int seed = first; seed <= last; seed++)
