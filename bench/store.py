@@ -9,7 +9,7 @@ import time
 from replicas import ROOT, at_most
 
 
-MEASURED = ["Common", "Kvstore", "DiskStorage", "Logger", "Recovery", "Client", "Web", "Directory.Packages.props"]
+MEASURED = ["Common", "Kvstore", "DiskStorage", "Logger", "Recovery", "Client", "Web", "Doors", "Directory.Packages.props"]
 
 
 class Store:

@@ -6,24 +6,25 @@ using Chorus.Common.Client;
 
 // DoorsBench SECONDS CONNECTIONS NAME=ADDRESS...: each connection has one write outstanding, of 128 bytes to a key of
 // its own. NAME is zeromq, memcached, http, or anything else for another server that speaks memcached's protocol. One
-// line of JSON for each; "share" is the throughput as a part of the first one's.
+// row of a Markdown table for each.
 CultureInfo.CurrentCulture = CultureInfo.InvariantCulture;
 (double seconds, int connections) = (double.Parse(args[0]), int.Parse(args[1]));
 byte[] value = new byte[128];
 value.AsSpan().Fill((byte)'x');
 double first = 0;
+Console.WriteLine("| by | writes/s | ratio to the first | p50 µs | p99 µs |\n|---|--:|--:|--:|--:|");
 foreach (string[] door in args[2..].Select(text => text.Split('=')))
 {
     (Func<int, Task<Func<Task>>> open, IAsyncDisposable? owner) = Open(door[0], door[1]);
     Func<Task>[] writers = await Task.WhenAll(Enumerable.Range(0, connections).Select(open));
-    await RunAsync(writers, 1);
+    await RunAsync(writers, seconds);
     List<double> micros = await RunAsync(writers, seconds);
     micros.Sort();
     double rate = micros.Count / seconds;
     first = first == 0 ? rate : first;
     Console.WriteLine(
-        $"{{\"door\": \"{door[0]}\", \"ops_s\": {rate:F0}, \"share\": {rate / first:F2}, "
-        + $"\"p50_us\": {micros[micros.Count / 2]:F0}, \"p99_us\": {micros[micros.Count * 99 / 100]:F0}}}");
+        $"| {door[0]} | {rate:N0} | {rate / first:F2} "
+        + $"| {micros[micros.Count / 2]:N0} | {micros[micros.Count * 99 / 100]:N0} |");
     if (owner is not null)
         await owner.DisposeAsync();
 }
