@@ -14,8 +14,10 @@ namespace Chorus.Simulation;
 internal sealed class SimulatedRun
 {
     private const long ConvergenceMicros = 60_000_000;
-    private const long ServiceMicros = 10_000_000;
     private const long EventsMax = 4_000_000;
+
+    // Longer than a member waits for a dead leader's answer to what it has passed on.
+    private const long ServiceMicros = 15_000_000;
 
     private readonly ulong _seed;
     private readonly SimulationContext _context;

@@ -7,5 +7,7 @@ public sealed class KeptSeedTests
     // observers again and again, because the first ones were due anew before the last one had been asked.
     [Theory]
     [InlineData(10_496)]
+    // A node that takes two requests at a time has passed two on to a leader that died. The check gave up before it.
+    [InlineData(12_552)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
 }
