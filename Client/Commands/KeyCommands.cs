@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Chorus.Client.CommandLine;
 using Chorus.Common.Hosting;
+using Chorus.Common.Toml;
 
 namespace Chorus.Client.Commands;
 
@@ -51,8 +52,15 @@ internal sealed class KeyCommands
                     "See Client keys -help. Client ls lists the keys of the store."),
                 var word when parsed.GetValue(further) is [_, ..] =>
                     throw ChorusException.Usage($"unknown command '{word}'", Nearest.Sentence(word, names, "")),
-                var pattern => new KeyCommands(context).RunAsync(parsed, stop, keys => keys.MatchAsync(pattern)),
+                var pattern => List(pattern, parsed, stop),
             });
+
+        Task<int> List(string pattern, ParseResult parsed, CancellationToken stop)
+        {
+            if (NearestName.Find(pattern, names) is { } nearest)
+                context.Terminal.Error.WriteLine($"This lists keys of the store. Did you mean 'keys {nearest}'?");
+            return new KeyCommands(context).RunAsync(parsed, stop, keys => keys.MatchAsync(pattern));
+        }
     }
 
     private Command Get()

@@ -126,7 +126,7 @@ internal sealed class Repl(
             ["delete" or "del", string key] => () => _keys.DeleteAsync(key, before),
             _ => null,
         };
-        if (run is null || !_keysUnderWay.Add(words[1]))
+        if (run is null || !_keysUnderWay.Add(text.IsHex ? words[1].ToLowerInvariant() : words[1]))
             return false;
         _linesUnderWay.Add(GuardAsync(run, before));
         return true;
@@ -159,6 +159,8 @@ internal sealed class Repl(
         {
             if (_transaction is not null)
                 return await ContinueAsync(_transaction, line.Trim()).ConfigureAwait(false);
+            if (TryOpenTransaction(line.Trim()))
+                return ExitCodes.Ok;
             if (TextCommand.IsShort(line.TrimStart()))
                 return await RunShortAsync(line.TrimStart()).ConfigureAwait(false);
             if (!WordReader.TryRead(line, out List<string> words, out string? error))
@@ -173,13 +175,30 @@ internal sealed class Repl(
         }
     }
 
+    // A condition opens one, too: after a mistyped first line its writes must not run without it.
+    private bool TryOpenTransaction(string line)
+    {
+        bool isCondition = TransactionReader.IsCondition(line);
+        if (!isCondition && WithoutComment(line) != "txn")
+            return false;
+        _transaction = new TransactionReader(text);
+        if (isCondition)
+            _transaction.Add(line);
+        if (terminal.IsInputTerminal)
+            terminal.Error.WriteLine("Type conditions, then writes, one a line; then commit or abort.");
+        return true;
+    }
+
+    private static string WithoutComment(string line) => line.Split('#', 2)[0].TrimEnd();
+
     private Task<int> ContinueAsync(TransactionReader transaction, string line)
     {
-        if (line is "commit" or "abort")
+        string word = WithoutComment(line);
+        if (word is "commit" or "abort")
             _transaction = null;
         else
             transaction.Add(line);
-        return line == "commit" ? _keys.TransactAsync(transaction.Finish()) : Task.FromResult(ExitCodes.Ok);
+        return word == "commit" ? _keys.TransactAsync(transaction.Finish()) : Task.FromResult(ExitCodes.Ok);
     }
 
     /// <summary>Runs a command in the text form of the wire protocol, which means here what it means there.</summary>
@@ -235,11 +254,6 @@ internal sealed class Repl(
                 return _keys.IncrementAsync(key, "1");
             case ["incr", string key, string delta]:
                 return _keys.IncrementAsync(key, delta);
-            case ["txn"] or ["txn", ['#', ..], ..]:
-                _transaction = new TransactionReader(text);
-                if (terminal.IsInputTerminal)
-                    terminal.Error.WriteLine("Type conditions, then writes, one a line; then commit or abort.");
-                return Task.FromResult(ExitCodes.Ok);
             case ["txn", .. var lines]:
                 var transaction = new TransactionReader(text);
                 lines.ForEach(transaction.Add);

@@ -24,6 +24,11 @@ internal sealed partial class TransactionReader(KeyText text)
 
     private bool HasWrites => _steps is [.., { Edit: not KvEdit.Check }];
 
+    /// <summary>Whether a line has the form of a condition. A call such as <c>get(a)</c> has not.</summary>
+    public static bool IsCondition(string line) =>
+        ConditionPattern().Match(line).Groups["name"].Value
+            is "value" or "val" or "version" or "ver" or "mod" or "create" or "exists" or "missing";
+
     /// <summary>
     /// Takes a line. A mistake waits for <see cref="Finish"/>, so that a REPL does not run the lines behind it as
     /// commands without their conditions.

@@ -81,6 +81,9 @@ public sealed class ClientTransactionTests(DoorServers servers) : IDisposable
     [InlineData("txn 'value(block) = old' 'set block new'", 0, "new")]
     [InlineData("txn\nvalue(block) = old\nset block new\ncommit", 0, "new")]
     [InlineData("txn # once\nmissing(block)\nset block new\ncommit", 1, "old")]
+    [InlineData("txn # don't\nmissing(block)\nset block new\ncommit", 1, "old")]
+    [InlineData("txn begin\nmissing(block)\nset block new\ncommit", 2, "old")]
+    [InlineData("txn\nset block new\ncommit # go", 0, "new")]
     [InlineData("txn\nmising(block)\nset block new\ncommit", 2, "old")]
     [InlineData("txn\nset block new\nabort", 0, "old")]
     [InlineData("txn\nset block new", 2, "old")]
@@ -89,6 +92,20 @@ public sealed class ClientTransactionTests(DoorServers servers) : IDisposable
         Assert.Equal(code, Run($"set block old\n{lines}\n", "repl"));
         Run("", "get", "block");
         Assert.Equal(value + "\n", _program.Out);
+    }
+
+    [Fact]
+    public void A_piped_read_sees_the_write_of_its_key_in_other_letters()
+    {
+        Assert.Equal(0, Run("set ABCD 01\nget abcd\n", "repl", "-hex"));
+        Assert.Equal("OK\n01\n", _program.Out);
+    }
+
+    [Fact]
+    public void A_prefix_that_is_nearly_a_command_of_the_keyring_is_pointed_out()
+    {
+        Assert.Equal(0, Run("", "keys", "rotat"));
+        Assert.Contains("keys rotate", _program.Error, StringComparison.Ordinal);
     }
 
     private int Run(string input, params string[] args) =>
