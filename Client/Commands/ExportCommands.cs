@@ -56,16 +56,17 @@ internal sealed class ExportCommands(CommandContext context)
             cluster.ScanAsync(text.Read(prefix, "prefix"), keysOnly: false).GetAsyncEnumerator(stop);
         // Before the file is opened: a cluster that does not answer must not cost the last export.
         bool hasMore = await entries.MoveNextAsync().ConfigureAwait(false);
-        await using StreamWriter? file = parsed.GetValue(_file) is { } path
-            ? new StreamWriter(Path.Combine(context.Terminal.Folder, path))
+        using WholeFile? file = parsed.GetValue(_file) is { } path
+            ? new WholeFile(Path.Combine(context.Terminal.Folder, path))
             : null;
-        TextWriter output = file ?? context.Terminal.Out;
+        TextWriter output = file?.Writer ?? context.Terminal.Out;
         for (; hasMore; hasMore = await entries.MoveNextAsync().ConfigureAwait(false))
         {
             string line = Answer.Line(EntryJson.Of(entries.Current, text, withValue: true));
             await output.WriteAsync(line + "\n").ConfigureAwait(false);
         }
         await output.FlushAsync(stop).ConfigureAwait(false);
+        file?.Complete();
         return ExitCodes.Ok;
     }
 

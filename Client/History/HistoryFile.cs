@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Client.Commands;
 
 namespace Chorus.Client.History;
 
@@ -16,16 +17,12 @@ internal static class HistoryFile
     /// <param name="entries">All operations.</param>
     public static void Write(string path, IReadOnlyCollection<HistoryEntry> entries)
     {
-        string temporary = path + ".part";
-        using (StreamWriter writer = new(temporary))
-        {
-            writer.NewLine = "\n";
-            writer.WriteLine(string.Create(CultureInfo.InvariantCulture, $"chorus-history {Version}"));
-            foreach (HistoryEntry entry in entries.OrderBy(entry => entry.CalledMicros))
-                writer.WriteLine(Line(entry));
-            writer.WriteLine(string.Create(CultureInfo.InvariantCulture, $"end {entries.Count}"));
-        }
-        File.Move(temporary, path, overwrite: true);
+        using var file = new WholeFile(path);
+        file.Writer.WriteLine(string.Create(CultureInfo.InvariantCulture, $"chorus-history {Version}"));
+        foreach (HistoryEntry entry in entries.OrderBy(entry => entry.CalledMicros))
+            file.Writer.WriteLine(Line(entry));
+        file.Writer.WriteLine(string.Create(CultureInfo.InvariantCulture, $"end {entries.Count}"));
+        file.Complete();
     }
 
     private static string Line(HistoryEntry entry) => string.Create(

@@ -24,6 +24,23 @@ public sealed class ExportTests
     }
 
     [Theory]
+    [InlineData(false, "yesterday")]
+    [InlineData(true, "today")]
+    public void Only_a_complete_file_replaces_the_last_one(bool isComplete, string content)
+    {
+        using var program = new ProgramRun();
+        string path = Path.Combine(program.Folder, "keys");
+        File.WriteAllText(path, "yesterday");
+        using (var file = new WholeFile(path))
+        {
+            file.Writer.Write("today");
+            if (isComplete)
+                file.Complete();
+        }
+        Assert.Equal(content, File.ReadAllText(Assert.Single(Directory.GetFiles(program.Folder, "keys*"))));
+    }
+
+    [Theory]
     [InlineData("""{"key":"a","key":"b","value":"1"}""")]
     [InlineData("""{"key":"a","value":"ü in Latin-1"}""")]
     public void Import_refuses_what_it_would_have_to_guess(string line)
