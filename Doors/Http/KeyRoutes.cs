@@ -177,6 +177,12 @@ public sealed class KeyRoutes
                 page.Add(entry);
             _budget.Hold(context, page.Bytes);
         }
+        if ((keysOnly || !withDetails) && page.Entries.Any(entry => !Utf8.IsValid(entry.Key.Span)))
+        {
+            throw new ProblemException(Problem.BadRequest(
+                "one of these keys is no text, so this form of the list cannot name it",
+                "Ask with &details and without &keys: such a key comes as key_base64"));
+        }
         byte[] body = KeyJson.Make(json => WriteList(json, page.Entries, keysOnly, withDetails));
         _budget.Hold(context, page.Bytes + body.Length);
         if (page.MoreAfter is { } last)

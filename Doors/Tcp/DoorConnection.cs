@@ -190,6 +190,8 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Cance
     {
         // The client may wait for an answer before it sends more.
         await FlushAsync().ConfigureAwait(false);
+        if (mayIdle && _answers.Capacity > SmallBytes)
+            _answers = new ArrayBufferWriter<byte>();
         if (_start > 0)
         {
             _buffer.AsSpan(_start, _end - _start).CopyTo(_buffer);

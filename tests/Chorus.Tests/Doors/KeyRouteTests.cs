@@ -137,7 +137,9 @@ public sealed class KeyRouteTests(DoorServers servers)
     {
         await SendAsync(HttpMethod.Put, "key/bytes/%80", "first");
         await SendAsync(HttpMethod.Put, "key?key=bytes/%81", "second");
-        HttpResponseMessage first = await SendAsync(HttpMethod.Get, "key?prefix=bytes/&limit=1");
+        // As text both would have the same name.
+        Assert.Equal(HttpStatusCode.BadRequest, (await SendAsync(HttpMethod.Get, "key?prefix=bytes/")).StatusCode);
+        HttpResponseMessage first = await SendAsync(HttpMethod.Get, "key?prefix=bytes/&details&limit=1");
         string last = Assert.Single(first.Headers.GetValues("X-Chorus-More"));
         JsonNode rest = JsonNode.Parse(await servers.Http.GetStringAsync($"key?prefix=bytes/&details&after={last}"))!;
         Assert.Equal("second", (string?)Assert.Single(rest.AsArray())!["value"]);
