@@ -45,6 +45,9 @@ internal sealed record HistoryEntry
     /// <summary>How a call ended that is not done.</summary>
     public Code Code { get; init; }
 
+    /// <summary>Whether it failed because no server could be reached.</summary>
+    public bool IsUnreachable { get; init; }
+
     /// <summary>What was read, is set, stood there instead of what was expected, or the sum.</summary>
     public int Value { get; init; }
 

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Chorus.Client.Commands;
 using Chorus.Client.Measure;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
@@ -28,20 +29,16 @@ internal static class HistoryLines
             entries.Select(entry => (entry.CalledMicros, entry, false));
         IEnumerable<(long At, HistoryEntry Entry, bool IsEnd)> ends =
             entries.Where(entry => entry.ReturnedMicros >= 0).Select(entry => (entry.ReturnedMicros, entry, true));
-        string temporary = path + ".part";
-        using (StreamWriter writer = new(temporary))
+        using var file = new WholeFile(path);
+        // Of one caller the end of a call stands before the next one, also at the same moment.
+        foreach ((long at, HistoryEntry entry, bool isEnd) in calls.Concat(ends)
+            .OrderBy(line => line.At).ThenBy(line => line.Entry.Number).ThenBy(line => line.IsEnd))
         {
-            writer.NewLine = "\n";
-            // Of one caller the end of a call stands before the next one, also at the same moment.
-            foreach ((long at, HistoryEntry entry, bool isEnd) in calls.Concat(ends)
-                .OrderBy(line => line.At).ThenBy(line => line.Entry.Number).ThenBy(line => line.IsEnd))
-            {
-                JsonObject line = isEnd ? End(entry) : Call(entry);
-                line["time"] = (at + epochMicros) * NanosecondsPerMicro;
-                writer.WriteLine(line.ToJsonString(Plain));
-            }
+            JsonObject line = isEnd ? End(entry) : Call(entry);
+            line["time"] = (at + epochMicros) * NanosecondsPerMicro;
+            file.Writer.WriteLine(line.ToJsonString(Plain));
         }
-        File.Move(temporary, path, overwrite: true);
+        file.Complete();
     }
 
     private static JsonObject Call(HistoryEntry entry) => Line(entry, "invoke", entry.Operation switch
@@ -57,7 +54,7 @@ internal static class HistoryLines
         if (entry.Outcome != HistoryOutcome.Done)
         {
             JsonObject failed = Line(entry, entry.Outcome == HistoryOutcome.Refused ? "fail" : "info", null);
-            failed["error"] = CodeNames.Of(entry.Code).ToLowerInvariant();
+            failed["error"] = entry.IsUnreachable ? "no_connection" : CodeNames.Of(entry.Code).ToLowerInvariant();
             return failed;
         }
         JsonObject line = Line(entry, "ok", entry.Operation switch

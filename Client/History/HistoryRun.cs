@@ -133,6 +133,7 @@ internal sealed class HistoryRun(HistoryPlan plan, IReadOnlyList<ClusterAccess> 
         {
             ReturnedMicros = NowMicros(),
             Code = result.Code,
+            IsUnreachable = result.IsUnreachable,
             Outcome = result.Code switch
             {
                 _ when result.IsAnswer => HistoryOutcome.Done,

@@ -40,23 +40,26 @@ internal sealed class HistoryVerdict(IReadOnlyList<HistoryOperation> operations,
         get
         {
             HistoryOperation[] done = [.. operations.Where(operation => operation.Outcome == HistoryOutcome.Done)];
-            HashSet<string> bad = [.. Bad.Select(key => key.Key)];
+            HashSet<string> good =
+                [.. verdicts.Where(key => key.Result == Linearizability.Linearizable).Select(key => key.Key)];
             yield return ("operations", Operations);
             yield return ("succeeded", done.Length);
-            yield return ("of them on keys whose answers are all correct", done.Count(one => !bad.Contains(one.Key)));
+            yield return ("of them on keys whose answers are all correct", done.Count(one => good.Contains(one.Key)));
             yield return ("reads of a key that did not exist", done.Count(
                 one => one is { Action: HistoryAction.Read, Result: null }));
             yield return ("unknown outcome: no answer came, so a write may or may not have happened", Unknown);
             yield return ("did not happen", Refused);
-            foreach (IGrouping<string?, HistoryOperation> why in operations.Where(one => one.Error is not null)
-                .GroupBy(one => one.Error).OrderByDescending(why => why.Count()))
-                yield return ($"of those without success: {Meaning(why.Key!)}", why.Count());
+            ILookup<string, string> errors = operations.Select(one => one.Error).OfType<string>().ToLookup(why => why);
+            foreach (string why in errors.Select(same => same.Key).Union(["no_connection", "not_leader"])
+                .OrderByDescending(why => errors[why].Count()))
+                yield return ($"of those without success: {Meaning(why)}", errors[why].Count());
         }
     }
 
     private static string Meaning(string error) => error switch
     {
-        "not_leader" => "no leader was reached before the deadline, after retries",
+        "no_connection" => "no connection to any server",
+        "not_leader" => "gave up after retries, because no leader was reached before the deadline",
         "outcome_unknown" => "the connection broke or the deadline passed after the request was sent",
         _ => error,
     };

@@ -38,6 +38,9 @@ public readonly record struct ClientResult(
     /// <summary>Whether nobody knows if the write was applied: read the key before it is sent again.</summary>
     public bool IsOutcomeUnknown => Code == Code.OutcomeUnknown;
 
+    /// <summary>Whether there was no connection to any server at the deadline; nothing was done.</summary>
+    public bool IsUnreachable { get; internal init; }
+
     /// <summary>The payload as text in UTF-8.</summary>
     public string Text => Encoding.UTF8.GetString(Payload.Span);
 

@@ -102,9 +102,10 @@ internal sealed class Outcomes(Connections connections, LeaderSearch search, Tim
             return NotLeader($"{wrong.Message}; nothing was done", wrong.Cure);
         if (connected == 0)
         {
-            return UnknownNames(connections.All) ?? NotLeader(
+            ClientResult result = UnknownNames(connections.All) ?? NotLeader(
                 $"no server could be reached within {time} s ({servers}); nothing was done",
                 "Check that the replicas run and that these are their client addresses");
+            return result with { IsUnreachable = true };
         }
 
         if (search.CanSend(long.MaxValue))

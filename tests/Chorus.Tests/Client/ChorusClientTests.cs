@@ -114,6 +114,7 @@ public sealed class ChorusClientTests
         ClientResult result = await client.WriteAsync(Command);
         Assert.Equal(Code.NotLeader, result.Code);
         Assert.Contains("no server could be reached within 0.2 s (127.0.0.1:1); nothing was done", result.Message);
+        Assert.True(result.IsUnreachable);
         Assert.NotEmpty(result.Cure);
     }
 
