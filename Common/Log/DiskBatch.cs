@@ -17,6 +17,9 @@ internal sealed class DiskBatch(SegmentWriter writer, HardStateFile hardState) :
     /// <summary>Hard states saved since the start, behind this batch.</summary>
     public long HardStates { get; set; }
 
+    /// <summary>Number of the newest hard state in its file; to be read once the batch has ended.</summary>
+    public ulong HardStateNumber => hardState.Sequence;
+
     /// <summary>Bytes of records in it.</summary>
     public long Bytes { get; set; }
 

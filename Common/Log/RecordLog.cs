@@ -53,7 +53,7 @@ public sealed class RecordLog : ILogSizes, IDisposable
         _tail = new MemoryTail(options, recovery.Last.Index.Next);
         _cold = new ColdReader(catalog, options.ChunkBytes);
         Recovered = new RecoveredState(hardState.Recovered, recovery.Entries, Before: recovery.Base.Term);
-        HardStateNumber = hardState.Sequence;
+        HardStateNumber = DurableHardStateNumber = hardState.Sequence;
         RecoveryNotes = recovery.Notes;
     }
 
@@ -111,6 +111,9 @@ public sealed class RecordLog : ILogSizes, IDisposable
     /// saved.
     /// </summary>
     public ulong HardStateNumber { get; }
+
+    /// <summary>Number of the newest hard state that is durable. Each new segment raises it, too.</summary>
+    internal ulong DurableHardStateNumber { get; private set; }
 
     /// <summary>Sentences about what recovery found, such as a torn last write, for the node's log of events.</summary>
     public IReadOnlyList<string> RecoveryNotes { get; }
@@ -310,6 +313,7 @@ public sealed class RecordLog : ILogSizes, IDisposable
             {
                 _durable = _cut is { } cut && cut.Index < _batch.Last.Index ? cut : _batch.Last;
                 _hardStatesDurable = _batch.HardStates;
+                DurableHardStateNumber = _batch.HardStateNumber;
             }
             _cut = null;
         }

@@ -238,8 +238,7 @@ internal sealed class PeerLink
     {
         if (message is AppendRequest || _hardStatesDurable == 0)
             return default;
-        ulong found = _log.HardStateNumber;
-        new ProcessMark(Process, found, found + (ulong)_hardStatesDurable).Encode(_mark);
+        new ProcessMark(Process, _log.HardStateNumber, _log.DurableHardStateNumber).Encode(_mark);
         return _mark;
     }
 

@@ -215,7 +215,9 @@ internal sealed class Nemesis
                 && !(node.Process is { IsUp: true } process
                     && process.Replica.Processes.KnowsNewer(id, victim.Incarnation, state))))
             return;
-        victim.BringCopyBack();
+        victim.BringCopyBack(number => _cluster.Nodes.All(node => node == victim || node.IsRetired
+            || node.Process is not { IsUp: true } process
+            || process.Replica.Processes.KnowsNewer(id, victim.Incarnation, number)));
         Restart(victim);
     }
 

@@ -14,6 +14,7 @@ internal abstract class Machine
     private int _directories;
     private long? _stopInRoundMicros;
     private SimulatedStorage? _copy;
+    private Func<ulong, bool>? _isKnownAsOld;
 
     protected Machine(SimulationContext context, string name)
     {
@@ -78,6 +79,9 @@ internal abstract class Machine
     /// <summary>Starts the process, unless one runs.</summary>
     public void Start()
     {
+        // Each start raises the number of a copy, until nobody can tell it from the newest state (docs/operations.md).
+        if (Running is null && IsOldCopy && !IsCorrupt && !_isKnownAsOld!(StateOf(Storage)))
+            GiveCopyUp();
         if (Running is not null || IsRetired || IsCorrupt)
             return;
         PausedUntil = 0;
@@ -154,20 +158,13 @@ internal abstract class Machine
     /// <summary>
     /// Number of the newest hard state in the copy; null where there is no copy, or it never began.
     /// </summary>
-    public ulong? CopiedState
-    {
-        get
-        {
-            if (_copy is null || !_copy.Exists(HardStateFile.Name))
-                return null;
-            using HardStateFile file = HardStateFile.Open(_copy.Clone(), out _);
-            return file.Sequence;
-        }
-    }
+    public ulong? CopiedState => _copy is not null && _copy.Exists(HardStateFile.Name) ? StateOf(_copy) : null;
 
     /// <summary>The node ends, and the copy takes the place of its data directory.</summary>
-    public void BringCopyBack()
+    /// <param name="isKnownAsOld">Whether the others have heard of a newer state than one.</param>
+    public void BringCopyBack(Func<ulong, bool> isKnownAsOld)
     {
+        _isKnownAsOld = isKnownAsOld;
         Kill();
         Context.Trace.Add(Name, "gets an older copy of its data");
         Storage = _copy!;
@@ -233,6 +230,12 @@ internal abstract class Machine
 
     /// <summary>Makes a process, which is booted next.</summary>
     protected abstract IMachineProcess Launch(SeededRandom random);
+
+    private static ulong StateOf(SimulatedStorage storage)
+    {
+        using HardStateFile file = HardStateFile.Open(storage.Clone(), out _);
+        return file.Sequence;
+    }
 
     private void End()
     {

@@ -9,5 +9,7 @@ public sealed class KeptSeedTests
     [InlineData(10_496)]
     // A node that takes two requests at a time has passed two on to a leader that died. The check gave up before it.
     [InlineData(12_552)]
+    // A member told a number that left its new segments out. So a copy that was eight terms old could vote.
+    [InlineData(2_675)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
 }

@@ -13,11 +13,13 @@ public sealed class PeerLinkTests : IDisposable
     private static readonly NodeId Other = new("b");
 
     private readonly RecordingPeers _peers = new();
-    private readonly LogDriver _driver = new(new MemoryStorage());
+    private readonly MemoryStorage _storage = new();
+    private readonly LogDriver _driver;
     private readonly PeerLink _link;
 
     public PeerLinkTests()
     {
+        _driver = new LogDriver(_storage);
         var options = new ReplicaOptions
         {
             Id = Self,
@@ -46,6 +48,23 @@ public sealed class PeerLinkTests : IDisposable
         _link.HardStatesDurable(1);
         AppendRequest sent = Assert.IsType<AppendRequest>(Assert.Single(_peers.Sent));
         Assert.Equal(new LogIndex(2), sent.Entries.Until);
+    }
+
+    [Fact]
+    public void Others_are_told_the_number_that_a_copy_of_the_directory_would_find()
+    {
+        _driver.Save(1);
+        for (int i = 0; i < 100; i++)
+        {
+            _driver.Append(1, new string('x', 1000));
+            _driver.Settle();
+        }
+        _link.HardStatesDurable(1);
+        Hold(new HeartbeatResponse(Self, 1, Other, new Term(1), 1, LogIndex.Zero));
+
+        using HardStateFile found = HardStateFile.Open(_storage, out _);
+        Assert.True(found.Sequence > _peers.Mark.Found + 5, "new segments raise the number");
+        Assert.Equal(found.Sequence, _peers.Mark.Newest);
     }
 
     [Fact]
@@ -104,6 +123,8 @@ public sealed class PeerLinkTests : IDisposable
 
         public List<string> Addresses { get; } = [];
 
+        public ProcessMark Mark { get; private set; }
+
         public long DroppedTotal => 0;
 
         public bool TryReceive(out PeerFrame frame)
@@ -115,6 +136,8 @@ public sealed class PeerLinkTests : IDisposable
         public void Send(string address, ReadOnlySpan<byte> header, ReadOnlySpan<byte> records)
         {
             Assert.True(PeerCodec.TryDecode(header, records, out PeerMessage message, out string? error), error);
+            if (ProcessMark.TryDecode(records, out ProcessMark mark))
+                Mark = mark;
             Addresses.Add(address);
             Sent.Add(message.Message!);
         }
