@@ -34,7 +34,7 @@ internal sealed class LeasePromises(long promisedMicros)
         if (decoded.Message is HeartbeatRequest beat)
             voter.Asked = (beat.From, beat.Term, beat.Round, clock.MonotonicMicros);
         else if (decoded.Message is VoteRequest { ByTransfer: true } vote)
-            voter.Released = (vote.From, vote.Term);
+            voter.Released.Add((vote.From, vote.Term));
     }
 
     /// <summary>A node sends a message.</summary>
@@ -80,10 +80,11 @@ internal sealed class LeasePromises(long promisedMicros)
 
         public long HeardAt { get; set; } = long.MinValue / 2;
 
-        public (NodeId Candidate, Term Term) Released { get; set; }
+        // All of them: a late or false request may come between the true one and its answer.
+        public HashSet<(NodeId Candidate, Term Term)> Released { get; } = [];
 
         // The leader itself, who came after it (and was heard, though the answer may not have left), whom it sends.
         public bool MayElect(NodeId candidate, Term term) =>
-            candidate == Leader || Led.GetValueOrDefault(candidate) > Term || Released == (candidate, term);
+            candidate == Leader || Led.GetValueOrDefault(candidate) > Term || Released.Contains((candidate, term));
     }
 }
