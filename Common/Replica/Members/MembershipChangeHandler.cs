@@ -24,8 +24,8 @@ internal sealed class MembershipChangeHandler(
     // where a member is down, in an election timeout.
     private readonly List<Action> _postponed = [];
 
-    // Joint configurations that are committed, and who is to be told when they are left.
-    private readonly List<Action<OperatorAnswer>> _leaving = [];
+    // Who is to be told what when the joint configuration is left.
+    private readonly List<(OperatorAnswer Answer, Action<OperatorAnswer> Done)> _leaving = [];
 
     /// <summary>Adds a node as a learner or an observer, or finds that it is a member already.</summary>
     /// <param name="wanted">The node as it describes itself: a learner or an observer.</param>
@@ -126,7 +126,11 @@ internal sealed class MembershipChangeHandler(
     {
         if (_rules.Apply(asked, out Configuration next) is { } refusal)
         {
-            WhenCommitted(refusal, done);
+            // To whoever asks again for a removal, "no member" means "done".
+            if (refusal.Code == Code.NotFound)
+                WhenSettled(refusal, done);
+            else
+                WhenCommitted(refusal, done);
             return;
         }
         if (node.Configuration.Members.SequenceEqual(next.Members) && !node.Configuration.IsJoint)
@@ -170,10 +174,15 @@ internal sealed class MembershipChangeHandler(
         }
         if (_leaving.Count == 0 || (node.Role == Role.Leader && node.Configuration.IsJoint))
             return;
-        Action<OperatorAnswer>[] leaving = [.. _leaving];
+        (OperatorAnswer, Action<OperatorAnswer>)[] leaving = [.. _leaving];
         _leaving.Clear();
-        foreach (Action<OperatorAnswer> done in leaving)
-            WhenCommitted(Done(), done);
+        foreach ((OperatorAnswer answer, Action<OperatorAnswer> done) in leaving)
+        {
+            if (node.Role == Role.Leader)
+                WhenCommitted(answer, done);
+            else
+                done(Replaced);
+        }
     }
 
     /// <summary>
@@ -248,15 +257,22 @@ internal sealed class MembershipChangeHandler(
         return false;
     }
 
-    // Behind a joint configuration the change is certain, but only when it is left are those that go without a vote.
     private void Committed(bool committed, Action<OperatorAnswer> done)
     {
-        if (!committed)
-            done(Replaced);
-        else if (node.Configuration.IsJoint)
-            _leaving.Add(done);
+        if (committed)
+            WhenSettled(Done(), done);
         else
-            WhenCommitted(Done(), done);
+            done(Replaced);
+    }
+
+    // Behind a joint configuration the change is certain, but those that go are needed until it is left. An operator
+    // who hears of their removal before that, and switches them off, leaves the cluster without a quorum.
+    private void WhenSettled(OperatorAnswer answer, Action<OperatorAnswer> done)
+    {
+        if (node.Configuration.IsJoint)
+            _leaving.Add((answer, done));
+        else
+            WhenCommitted(answer, done);
     }
 
     private OperatorAnswer NoQuorum(Configuration next)

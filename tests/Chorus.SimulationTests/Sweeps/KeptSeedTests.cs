@@ -11,5 +11,9 @@ public sealed class KeptSeedTests
     [InlineData(12_552)]
     // A member told a number that left its new segments out. So a copy that was eight terms old could vote.
     [InlineData(2_675)]
+    // The check forgot that a leader had sent a candidate, because another request came before the vote left.
+    [InlineData(16_892)]
+    // Two voters were called removed while the joint configuration still needed them. The operator switched them off.
+    [InlineData(16_741)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
 }
