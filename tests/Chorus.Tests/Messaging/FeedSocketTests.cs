@@ -204,6 +204,8 @@ public sealed class FeedSocketTests : IDisposable
 
     private static long ResidentBytes()
     {
+        // What NetMQ has dropped is garbage, and how much of that lies about depends on the tests before.
+        GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
         using Process self = Process.GetCurrentProcess();
         return self.WorkingSet64;
     }
