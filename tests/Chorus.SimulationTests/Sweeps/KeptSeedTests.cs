@@ -15,5 +15,7 @@ public sealed class KeptSeedTests
     [InlineData(16_892)]
     // Two voters were called removed while the joint configuration still needed them. The operator switched them off.
     [InlineData(16_741)]
+    // The simulated operator wiped one of two voters, because the change to those two was not committed yet.
+    [InlineData(17_159)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
 }
