@@ -15,10 +15,10 @@ namespace Chorus.Simulation.Nodes;
 /// </summary>
 internal sealed class Plan
 {
-    /// <summary>
-    /// Seeds up to this one keep their runs, because tests and mutants name them. Those behind it have more voters, and
-    /// the faults of <see cref="Faults.LinkFaults"/>.
-    /// </summary>
+    /// <summary>Seeds up to this one keep their runs, because tests and mutants name them.</summary>
+    public const ulong LastMutantSeed = 1_500;
+
+    /// <summary>Seeds behind this one have more voters, and the faults of <see cref="Faults.LinkFaults"/>.</summary>
     public const ulong LastOldSeed = 10_000;
 
     /// <summary>Seeds behind this one may have <see cref="Faults.LateVoter"/>, too.</summary>

@@ -13,7 +13,7 @@ internal sealed class SimulationContext
         Random = new SeededRandom(seed * 0x9E3779B97F4A7C15 + 0x1234567);
         Events = new EventQueue();
         Trace = new Trace(Events, live);
-        Network = new SimulatedNetwork(Events, Random.Fork()) { RenamesConnections = seed > Plan.LastOldSeed };
+        Network = new SimulatedNetwork(Events, Random.Fork()) { RenamesConnections = seed > Plan.LastMutantSeed };
         Plan = new Plan(Random.Fork(), seed);
         Invariants = new Invariants(new LeasePromises(Plan.PromiseMicros));
         History = new History(Events, Invariants.Committed);

@@ -17,5 +17,7 @@ public sealed class KeptSeedTests
     [InlineData(16_741)]
     // The simulated operator wiped one of two voters, because the change to those two was not committed yet.
     [InlineData(17_159)]
+    // The simulated network carried a dead stream's signs of life over a new connection, which ZeroMQ never does.
+    [InlineData(6_127)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
 }
