@@ -122,17 +122,28 @@ public sealed record ClusterPicture
             LagEntries = leads ? 0 : lag?.LagEntries,
             LagSeconds = leads ? 0 : SecondsOf(lag),
         };
+        string[] unheard = Unheard(status, node);
         return node.Status is not { } state ? picture with { State = "no answer" } : picture with
         {
             State = leads ? "leader" : isLearner ? "learner" : state.Role.ToLowerInvariant(),
             Follows = leads ? "" : state.Leader,
             Last = state.LastIndex,
             Applied = state.AppliedIndex,
-            Trouble = state.DiskFull ? "its disk is full: make room" : state.Repair,
+            Trouble = state.DiskFull ? "its disk is full: make room"
+                : state.Repair.Length > 0 || unheard.Length == 0 ? state.Repair
+                : $"does not hear {string.Join(", ", unheard)}",
+            Unheard = unheard,
             Snapshots = state.Counters.GetValueOrDefault("chorus_snapshots_total"),
             Refusals = RefusalsOf(state),
         };
     }
+
+    // That nobody hears a voter that is down goes without saying.
+    private static string[] Unheard(ClusterStatus status, NodeStatus node) =>
+    [
+        .. (node.Status?.Members ?? []).Where(member => member.SilentMs > 0).Select(member => member.Member.Id)
+            .Where(id => status.Answered.Any(other => other.Id == id)),
+    ];
 
     private static IEnumerable<PictureNode> Observers(ClusterStatus status)
     {
@@ -218,6 +229,9 @@ public sealed record PictureNode
 
     /// <summary>Messages and connections that it has refused since its start.</summary>
     public ulong Refusals { get; init; }
+
+    /// <summary>Voters that run, and that it does not hear.</summary>
+    internal IReadOnlyList<string> Unheard { get; init; } = [];
 }
 
 /// <summary>Something that has happened in a cluster.</summary>

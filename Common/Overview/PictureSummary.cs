@@ -17,6 +17,8 @@ public sealed record PictureSummary(string Kind, string Text, string Detail)
         int majority = (voters.Length / 2) + 1;
         if (voters.Length == 0)
             return new("bad", "No member of the cluster is known yet.", "A Logger learns them when it joins.");
+        if (answering >= majority && voters.Any(node => node.Unheard.Count > 0))
+            return OfBrokenNetwork(picture.Leader, voters);
         if (picture.Leader.Length == 0)
         {
             return answering < majority
@@ -40,6 +42,17 @@ public sealed record PictureSummary(string Kind, string Text, string Detail)
             ? new("good", $"{picture.Leader} leads alone.", "With one voter, every failure stops the cluster.")
             : new("good", Say($"{picture.Leader} leads, and all {voters.Length} voters answer."),
                 Say($"The cluster survives the failure of {Count(voters.Length - majority)}."));
+    }
+
+    private static PictureSummary OfBrokenNetwork(string leader, PictureNode[] voters)
+    {
+        string detail = string.Concat(voters.Select(node =>
+            !node.Answers ? $"{node.Id} does not answer. "
+            : node.Unheard.Count > 0 ? $"{node.Id} does not hear {string.Join(", ", node.Unheard)}. "
+            : "")) + "Check the network between them.";
+        return leader.Length == 0
+            ? new("bad", "Nobody leads: voters do not hear each other.", detail)
+            : new("warn", $"{leader} leads, but not all voters hear each other.", detail);
     }
 
     private static string Names(PictureNode[] nodes) => string.Join(" and ", nodes.Select(node => node.Id));

@@ -26,6 +26,22 @@ public sealed class PictureTests
             (stopped.Kind, stopped.Text, stopped.Detail));
     }
 
+    [Theory]
+    [InlineData("b", "abc", "warn", "b does not hear a. Check the network")]
+    [InlineData("", "abc", "bad", "b does not hear a. Check the network")]
+    [InlineData("b", "bc", "warn", "The cluster works, but one more failure stops it")]
+    public void A_picture_says_who_does_not_hear_a_voter_that_runs(
+        string leader, string answering, string kind, string detail)
+    {
+        ClusterStatus status = Status(leader, answering);
+        status.Nodes[1].Status!.Members[0].SilentMs = 3_000;
+
+        PictureSummary summary = ClusterPicture.Of(status, null, Start).Summary;
+
+        Assert.Equal(kind, summary.Kind);
+        Assert.StartsWith(detail, summary.Detail, StringComparison.Ordinal);
+    }
+
     [Fact]
     public void What_differs_between_two_pictures_is_told_as_events()
     {
