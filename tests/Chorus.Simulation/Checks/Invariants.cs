@@ -19,6 +19,8 @@ internal sealed class Invariants(LeasePromises leases)
     // The last life of every data directory, dead or alive, ordered: checks must not depend on hash order.
     private readonly List<NodeWatch> _watches = [];
 
+    private (ulong Term, Configuration Members) _newest = (0, Configuration.Empty);
+
     /// <summary>What has been committed.</summary>
     public CommittedLog Committed { get; } = new();
 
@@ -30,6 +32,9 @@ internal sealed class Invariants(LeasePromises leases)
 
     /// <summary>Whether the node that led last has a joint configuration.</summary>
     public bool IsJoint { get; private set; }
+
+    /// <summary>The members by the newest leader, dead or alive. A paused one may know older ones.</summary>
+    public Configuration Members => _newest.Members;
 
     /// <summary>Elections that somebody won.</summary>
     public int Elections => _leaders.Count;
@@ -184,6 +189,8 @@ internal sealed class Invariants(LeasePromises leases)
             RequireComplete(watch, Committed.LastBefore(term));
             RequireNoLease(watch);
         }
+        if (term >= _newest.Term)
+            _newest = (term, watch.Node.Configuration);
         CheckTime(watch, isNew);
         StepsWithLease += watch.HasLease ? 1 : 0;
         foreach (PeerStatus peer in watch.Node.Peers)

@@ -191,6 +191,7 @@ internal sealed class Nemesis
     {
         if (_cluster.Nodes.Any(node => node.HasFlippedBits) || !_operator.IsIdle
             || _cluster.Leader is not { } leader || leader.Process!.Replica.Node is not { } core
+            || _context.Invariants.Members.Voters.Count < 3
             || core.Configuration.Voters.Count < 3 || core.ConfigurationIndex > core.Commit
             || core.Configuration.Find(new NodeId(victim.Name)) is null || IsNeededByFollowers(victim))
             return;

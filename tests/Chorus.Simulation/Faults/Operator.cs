@@ -164,7 +164,7 @@ internal sealed class Operator
         RaftNode core = leader.Process!.Replica.Node;
         Configuration members = core.ConfigurationAt(core.Commit).Configuration;
         return !members.IsJoint && members.Voters.Count >= 3
-            && core.Configuration is { IsJoint: false, Voters.Count: >= 3 }
+            && _context.Invariants.Members is { IsJoint: false, Voters.Count: >= 3 }
             && members.Find(new NodeId(node.Name))?.Incarnation == node.Incarnation && !node.IsLeader
             && members.Voters.All(id => members.Find(id)!.Incarnation != 0)
             && !_cluster.Nodes.Any(other => other != node && other.HasFlippedBits);

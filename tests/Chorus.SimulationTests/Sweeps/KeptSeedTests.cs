@@ -17,6 +17,8 @@ public sealed class KeptSeedTests
     [InlineData(16_741)]
     // The simulated operator wiped one of two voters, because the change to those two was not committed yet.
     [InlineData(17_159)]
+    // The same, because it believed a leader that had slept through the change.
+    [InlineData(18_966)]
     // The simulated network carried a dead stream's signs of life over a new connection, which ZeroMQ never does.
     [InlineData(6_127)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
