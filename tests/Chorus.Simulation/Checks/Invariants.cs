@@ -76,7 +76,9 @@ internal sealed class Invariants(LeasePromises leases)
         {
             _watches.Remove(before);
             LogEntry durable = before.Mirror.At(before.Durable);
-            bool isShorter = before.Durable > 0 && !IsReplaced(before, watch)
+            // The core takes a founder's first entry as given before it is written. No commit rests on it.
+            bool wasWritten = before.Durable > 1 || before.Log.DurableIndex > LogIndex.Zero;
+            bool isShorter = before.Durable > 0 && wasWritten && !IsReplaced(before, watch)
                 && !watch.Mirror.Agrees(before.Durable, durable);
             if (watch.IsOfDamagedDisk && watch.Node.HasLostEntries)
                 (watch.Owed, watch.OwedUntil) = before.Owed is { } owed && before.Node.HasLostEntries
@@ -343,7 +345,8 @@ internal sealed class Invariants(LeasePromises leases)
     {
         Dropped++;
         watch.Matched = Math.Min(watch.Matched, index - 1);
-        if (index <= Committed.Last && Committed.At(index) == entry)
+        // A node that still obeys an older leader was not of the quorum that committed in a later term.
+        if (index <= Committed.LastBefore(watch.Node.Term.Value + 1) && Committed.At(index) == entry)
             throw new Violation("committed entries stay", $"{watch.Id} drops entry {index}, which is committed");
     }
 

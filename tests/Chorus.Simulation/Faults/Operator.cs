@@ -132,7 +132,7 @@ internal sealed class Operator
                 Begin(() => Replace(node));
             else if (member is null && !node.IsRetired)
                 Begin(() => Add(node, Finish));
-            else if (member is not null && node.IsRetired)
+            else if (member is not null && (node.IsRetired || IsOfLostDirectory(member, node)))
                 Begin(() => Remove(node, Finish));
             else if (member is { IsHeld: true })
                 Begin(() => _admin.Change([Of(Action.Promote, node)], _ => Finish()));
@@ -169,6 +169,10 @@ internal sealed class Operator
             && members.Voters.All(id => members.Find(id)!.Incarnation != 0)
             && !_cluster.Nodes.Any(other => other != node && other.HasFlippedBits);
     }
+
+    // A request to join that was long on its way makes a member of a data directory that is gone by now.
+    private static bool IsOfLostDirectory(Member member, SimulatedNode node) =>
+        member.Incarnation != 0 && member.Incarnation != node.Incarnation;
 
     private bool MayChangeSeveral =>
         IsIdle && _cluster.Leader is not null && !_cluster.Nodes.Any(other => other.IsCorrupt || other.HasFlippedBits);

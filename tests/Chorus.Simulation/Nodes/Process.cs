@@ -338,6 +338,8 @@ internal sealed class Process : IMachineProcess
             heldBatch && Replica.Node.Role != Role.Leader, Situation.LeaderLostWhileBatchWaits);
         if (Replica.Installed is not null)
         {
+            // In its last round, too, it may have acknowledged entries.
+            _watch.Durable = Math.Min(Replica.Node.DurableIndex.Value, _watch.Mirror.Last);
             _context.Invariants.Installed++;
             Configuration members = Replica.Node.Configuration;
             _context.Invariants.Situations.NoteIf(

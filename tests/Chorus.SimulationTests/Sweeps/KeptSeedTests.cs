@@ -21,5 +21,13 @@ public sealed class KeptSeedTests
     [InlineData(18_966)]
     // The simulated network carried a dead stream's signs of life over a new connection, which ZeroMQ never does.
     [InlineData(6_127)]
+    // The check missed what became durable in the round in which a snapshot was installed.
+    [InlineData(20_115)]
+    // A late request made a member of a wiped directory, and the simulated operator did not remove it.
+    [InlineData(20_313)]
+    // A wiped founder with a full disk never wrote its first entry, which the check took for durable.
+    [InlineData(25_955)]
+    // A paused node obeyed the leader of term 10 and dropped entries that others had committed in term 11.
+    [InlineData(29_136)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
 }
