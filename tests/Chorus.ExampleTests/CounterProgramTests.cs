@@ -78,7 +78,7 @@ public sealed class CounterProgramTests : IDisposable
         {
             return (await _http.GetAsync($"http://127.0.0.1:{_web[i]}/healthz")).IsSuccessStatusCode;
         }
-        catch (HttpRequestException)
+        catch (Exception error) when (error is HttpRequestException or TaskCanceledException)
         {
             return false;
         }

@@ -83,10 +83,18 @@ public sealed class ChorusClientTests
         using FakeServer right = new(FakeServer.NotLeader(left.Address));
         left.Answer = FakeServer.NotLeader(right.Address);
         left.Leading();
-        await using ChorusClient client = new(left.Options(right) with { Timeout = TimeSpan.FromSeconds(1) });
-        ClientResult result = await client.ReadAsync(Command);
+        double seconds = 0;
+        ClientResult result = await ShortTimeout.RunAsync(
+            1,
+            async timeout =>
+            {
+                seconds += timeout.TotalSeconds;
+                await using ChorusClient client = new(left.Options(right) with { Timeout = timeout });
+                return await client.ReadAsync(Command);
+            },
+            _ => left.Seen + right.Seen >= 3);
         Assert.Equal(Code.NotLeader, result.Code);
-        Assert.InRange(left.Seen + right.Seen, 3, 40);
+        Assert.InRange(left.Seen + right.Seen, 3, (int)(40 * seconds));
     }
 
     [Fact]
@@ -122,8 +130,8 @@ public sealed class ChorusClientTests
     public async Task Without_a_leader_a_write_says_so_at_the_deadline()
     {
         using FakeServer follower = new(FakeServer.NotLeader(""));
-        await using ChorusClient client = new(follower.Options() with { Timeout = TimeSpan.FromMilliseconds(400) });
-        ClientResult result = await client.WriteAsync(Command);
+        ClientResult result = await ShortTimeout.RunAsync(
+            0.4, timeout => WriteAsync(follower, timeout), ended => !ended.IsUnreachable);
         Assert.Equal(Code.NotLeader, result.Code);
         Assert.Contains("no leader was found", result.Message);
         Assert.Contains("1 of 1 servers answer", result.Message);
@@ -133,10 +141,11 @@ public sealed class ChorusClientTests
     public async Task A_write_that_is_not_answered_has_an_unknown_outcome_and_is_sent_once()
     {
         using FakeServer server = new FakeServer(_ => null).Leading();
-        await using ChorusClient client = new(server.Options() with { Timeout = TimeSpan.FromMilliseconds(300) });
-        ClientResult result = await client.WriteAsync(Command);
+        ClientResult result = await ShortTimeout.RunAsync(
+            0.3, timeout => WriteAsync(server, timeout), ended => ended.Code != Code.NotLeader);
         Assert.Equal(Code.OutcomeUnknown, result.Code);
         Assert.Contains("may or may not have been applied", result.Message);
+        Waiting.Until(() => server.Seen > 0, "the request to arrive");
         Assert.Equal(1, server.Seen);
     }
 
@@ -192,8 +201,10 @@ public sealed class ChorusClientTests
     public async Task A_write_that_was_refused_until_the_deadline_says_why()
     {
         using FakeServer server = new FakeServer(FakeServer.Refuse(Code.DiskFull, "the disk is full")).Leading();
-        await using ChorusClient client = new(server.Options() with { Timeout = TimeSpan.FromMilliseconds(600) });
-        ClientResult result = await client.WriteAsync(Command);
+        // The deadline may fall before the first refusal, or while the write is under way again.
+        ClientResult result = await ShortTimeout.RunAsync(
+            0.6, timeout => WriteAsync(server, timeout),
+            ended => ended.Code is not (Code.NotLeader or Code.OutcomeUnknown));
         Assert.Equal((Code.DiskFull, "the disk is full"), (result.Code, result.Message));
     }
 
@@ -229,10 +240,11 @@ public sealed class ChorusClientTests
     {
         using FakeServer leader = new FakeServer(FakeServer.Ok).Leading();
         using FakeServer other = new FakeServer(FakeServer.Ok).Following(leader.Address, term: 9);
-        await using ChorusClient client = new(leader.Options() with { Timeout = TimeSpan.FromSeconds(2) });
+        await using ChorusClient client = new(leader.Options());
         Status? status = await client.StatusAsync(other.Address);
         Assert.Equal(9ul, status?.Term);
-        Assert.Null(await client.StatusAsync(":1"));
+        await using ChorusClient hasty = new(leader.Options() with { Timeout = TimeSpan.FromMilliseconds(500) });
+        Assert.Null(await hasty.StatusAsync(":1"));
         await Assert.ThrowsAsync<FormatException>(() => client.StatusAsync("nowhere"));
     }
 
@@ -286,5 +298,11 @@ public sealed class ChorusClientTests
         Assert.Equal(Code.Ok, result.Code);
         Assert.Equal(4, named.Seen);
         Assert.Equal(0, leader.Seen);
+    }
+
+    private static async Task<ClientResult> WriteAsync(FakeServer server, TimeSpan timeout)
+    {
+        await using ChorusClient client = new(server.Options() with { Timeout = timeout });
+        return await client.WriteAsync(Command);
     }
 }

@@ -45,7 +45,8 @@ public sealed class ClientLoadTests(ITestOutputHelper output)
             largest = Math.Max(largest, r.CalculateSize());
             return FakeServer.Ok(r);
         }).Leading();
-        await using ChorusClient client = new(server.Options() with { OutstandingMax = 1_000 });
+        await using ChorusClient client = new(
+            server.Options() with { OutstandingMax = 1_000, Timeout = TimeSpan.FromSeconds(60) });
         ClientResult[] results = await Task.WhenAll(
             Enumerable.Range(0, 20_000).Select(i => client.WriteAsync(new byte[i % 5_000]).AsTask()));
         Assert.All(results, r => Assert.Equal(Code.Ok, r.Code));

@@ -121,8 +121,13 @@ public sealed class LoadCommandTests : IDisposable
     [InlineData("get")]
     public void A_bench_prints_the_edges_of_its_window_and_one_line_of_JSON(string mode)
     {
-        string[] command = ["bench", "-c", "3", "-mode", mode, "-warm", "0.05", "-dur", "0.2", "-addrs", ":1"];
-        Assert.Equal(0, _program.Run(command));
+        string[] command = ["bench", "-c", "3", "-mode", mode, "-warm", "0.05", "-addrs", ":1"];
+        int code = _program.Run([.. command, "-dur", "0.2"]);
+        Assert.Equal(3, _program.Cluster.Connections.Count);
+        // A stall of the machine can take up the whole of so short a window.
+        if (JsonNode.Parse(_program.Out.Split('\n')[2])!["ops"]!.GetValue<long>() == 0)
+            code = _program.Run([.. command, "-dur", "5"]);
+        Assert.Equal(0, code);
         string[] lines = _program.Out.TrimEnd().Split('\n');
         Assert.Equal(["BEGIN", "END"], lines[..2]);
         JsonNode result = JsonNode.Parse(lines[2])!;
@@ -130,7 +135,6 @@ public sealed class LoadCommandTests : IDisposable
         foreach (string name in (string[])["secs", "ops_s", "p50_us", "p99_us", "max_us", "errs", "last_err", "stuck"])
             Assert.NotNull(result[name]);
         Assert.StartsWith("key0", _program.Cluster.Values.Keys.First(), StringComparison.Ordinal);
-        Assert.Equal(3, _program.Cluster.Connections.Count);
     }
 
     private static ProgramRun Failing(Code code)

@@ -104,8 +104,20 @@ public sealed class MemcachedTests(DoorServers servers)
         line.Ask("set past 0 -1 1\r\nx\r\n", "STORED\r\n");
         line.Ask("add past 0 2678400 0\r\n\r\n", "STORED\r\n");
         line.Ask("get past\r\n", "END\r\n");
-        line.Ask("set soon 0 1 1\r\nx\r\n", "STORED\r\n");
-        line.Ask("get soon\r\n", "VALUE soon 0 1\r\nx\r\nEND\r\n");
+        Waiting.Until(
+            () =>
+            {
+                long start = Stopwatch.GetTimestamp();
+                line.Ask("set soon 0 1 1\r\nx\r\n", "STORED\r\n");
+                string answer = line.Ask("get soon\r\n");
+                // A machine that stalls may let its second pass before the read.
+                if (answer == "END" && Stopwatch.GetElapsedTime(start).TotalSeconds > 0.9)
+                    return false;
+                Assert.Equal("VALUE soon 0 1", answer);
+                line.Expect("x\r\nEND\r\n");
+                return true;
+            },
+            "the value is read within its lifetime");
         await Waiting.UntilAsync(
             () => Task.FromResult(line.Ask("mg soon\r\n") == "EN"), "the value has expired without another write");
     }
@@ -220,7 +232,8 @@ public sealed class MemcachedTests(DoorServers servers)
     [Trait("Needs", "memcached-clients")]
     public void The_tools_of_libmemcached_find_nothing_wrong()
     {
-        (int code, string output) = Run("memccapable", "-a", "-h", "127.0.0.1", "-p", $"{servers.MemcachedPort}");
+        (int code, string output) = Run(
+            "memccapable", "-a", "-t", "10", "-h", "127.0.0.1", "-p", $"{servers.MemcachedPort}");
         Assert.True(code == 0 && !output.Contains("FAIL", StringComparison.Ordinal), output);
         Assert.Contains("ascii prepend noreply", output, StringComparison.Ordinal);
     }

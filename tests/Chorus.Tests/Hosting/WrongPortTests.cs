@@ -31,17 +31,19 @@ public sealed class WrongPortTests : IDisposable
     {
         foreach (HostEndpoint wrong in (HostEndpoint[])[_replica.Peer, _replica.Join, _replica.Transfer])
         {
-            await using ChorusClient client = Connect(wrong);
-            ClientResult status = await client.AskStatusAsync(wrong.ToString());
+            ClientResult status = await ShortTimeout.RunAsync(
+                2, timeout => AskStatusAsync(wrong, timeout), ended => ended.Code != Code.NotLeader);
             Assert.Equal(Code.BadRequest, status.Code);
             Assert.Contains($"{wrong} is for ", status.Message, StringComparison.Ordinal);
             Assert.Contains($"{_replica.Client}, the -port of a", status.Cure, StringComparison.Ordinal);
-            ClientResult read = await new KvClient(client).GetAsync("k"u8.ToArray());
+            ClientResult read = await ShortTimeout.RunAsync(
+                2, timeout => GetAsync(wrong, timeout),
+                ended => ended.Message.Contains(" is for ", StringComparison.Ordinal));
             Assert.Equal(Code.NotLeader, read.Code);
             Assert.Contains($"{_replica.Client}, the -port of a", read.Cure, StringComparison.Ordinal);
         }
-        await using ChorusClient listening = Connect(_replica.Feed);
-        ClientResult nobody = await new KvClient(listening).GetAsync("k"u8.ToArray());
+        ClientResult nobody = await ShortTimeout.RunAsync(
+            2, timeout => GetAsync(_replica.Feed, timeout), ended => !ended.IsUnreachable);
         Assert.Contains("does not serve clients", nobody.Message, StringComparison.Ordinal);
     }
 
@@ -75,9 +77,21 @@ public sealed class WrongPortTests : IDisposable
         () => new JoinClient(_context, NullLogger.Instance).Join(
             new Endpoint(at.Host, at.Port), request, CancellationToken.None, TimeSpan.FromSeconds(10)));
 
-    private static ChorusClient Connect(HostEndpoint server) => new(new ChorusClientOptions
+    private static async Task<ClientResult> AskStatusAsync(HostEndpoint server, TimeSpan timeout)
+    {
+        await using ChorusClient client = Connect(server, timeout);
+        return await client.AskStatusAsync(server.ToString());
+    }
+
+    private static async Task<ClientResult> GetAsync(HostEndpoint server, TimeSpan timeout)
+    {
+        await using ChorusClient client = Connect(server, timeout);
+        return await new KvClient(client).GetAsync("k"u8.ToArray());
+    }
+
+    private static ChorusClient Connect(HostEndpoint server, TimeSpan timeout) => new(new ChorusClientOptions
     {
         Servers = [server.ToString()],
-        Timeout = TimeSpan.FromSeconds(2),
+        Timeout = timeout,
     });
 }

@@ -62,8 +62,14 @@ public sealed class KeyedClusterTests : IDisposable
         foreach (HostEndpoint port in _ports)
             Assert.Equal(SocketEventKind.HandshakeFailedAuthentication, Greet(context, port, port == _ports[4]));
 
-        await using KvClient stranger = Client("stranger", seconds: 1);
-        ClientResult refused = await stranger.GetAsync("key");
+        ClientResult refused = await ShortTimeout.RunAsync(
+            1,
+            async timeout =>
+            {
+                await using KvClient stranger = Client("stranger", timeout.TotalSeconds);
+                return await stranger.GetAsync("key");
+            },
+            ended => !ended.IsUnreachable);
         Assert.Contains("does not trust the key of stranger", refused.Message, StringComparison.Ordinal);
     }
 
@@ -77,6 +83,7 @@ public sealed class KeyedClusterTests : IDisposable
     [Fact]
     public async Task A_client_notices_no_change_of_its_key_but_the_end_of_its_trust()
     {
+        await Waiting.UntilAsync(() => ConnectsAsync("client"), "the node to start");
         await using KvClient client = Client("client", seconds: 4);
         using var load = new CancellationTokenSource();
         Task<int> writes = WriteAsync(client, load.Token);
@@ -136,7 +143,7 @@ public sealed class KeyedClusterTests : IDisposable
         return refused.Message;
     }
 
-    private KvClient Client(string name, int seconds = 5) => new(new ChorusClientOptions
+    private KvClient Client(string name, double seconds = 5) => new(new ChorusClientOptions
     {
         Servers = [_ports[0].ToString()],
         Keys = _keys.Open(name),

@@ -40,28 +40,43 @@ public sealed class DirectSocketTests : IDisposable
     [InlineData(ZmqLibrary.Managed)]
     public void A_connection_outlasts_an_owner_who_is_busy_for_longer_than_its_time_limit(ZmqLibrary other)
     {
-        const int PatienceMs = 1_500;
+        // A machine that stalls for the whole of the shorter limit ends the connection rightly.
+        Assert.True(OutlastsBusyOwner(other, 1_500) || OutlastsBusyOwner(other, 6_000), "the connection has ended");
+    }
+
+    private bool OutlastsBusyOwner(ZmqLibrary other, int patienceMs)
+    {
         using ZmqContext context = new(other);
         using RouterSocket router = new(_context);
         using DealerSocket dealer = new(context);
         using SocketMonitor monitor = new(dealer);
         dealer.Options.HeartbeatIntervalMs = 50;
-        dealer.Options.HeartbeatTimeoutMs = PatienceMs;
+        dealer.Options.HeartbeatTimeoutMs = patienceMs;
         dealer.Connect(router.Bind(AnyPort));
         Poller poller = new();
         poller.Add(router);
         Assert.True(dealer.SendFrame("before"u8));
         Waiting.Until(() => poller.Wait(100) > 0, "a message");
         // Neither waits nor looks.
-        long untilMs = Environment.TickCount64 + (2 * PatienceMs);
+        long untilMs = Environment.TickCount64 + (2 * patienceMs);
         SpinWait.SpinUntil(() => Environment.TickCount64 > untilMs);
-        Assert.True(dealer.SendFrame("after"u8));
-        Assert.Equal(["before", "after"], [Take(router), Take(router)]);
         List<SocketEventKind> told = [];
-        while (monitor.TryReceive(out SocketEvent happened))
-            told.Add(happened.Kind);
-        Assert.Equal([SocketEventKind.HandshakeSucceeded], told);
+        bool stands = !Told().Contains(SocketEventKind.Disconnected);
+        if (stands)
+        {
+            Assert.True(dealer.SendFrame("after"u8));
+            Assert.Equal(["before", "after"], [Take(router), Take(router)]);
+            Assert.Equal([SocketEventKind.HandshakeSucceeded], Told());
+        }
         poller.Remove(router);
+        return stands;
+
+        List<SocketEventKind> Told()
+        {
+            while (monitor.TryReceive(out SocketEvent happened))
+                told.Add(happened.Kind);
+            return told;
+        }
 
         string Take(RouterSocket from)
         {

@@ -116,13 +116,17 @@ internal sealed class RawSubscriber : IDisposable
         for (int i = 0; i < pings.Length; i += pingBytes)
             ping.CopyTo(pings, i);
         _stream.Write(pings);
-        _stream.ReadTimeout = 1_000;
+        _stream.ReadTimeout = 10_000;
         byte[] buffer = new byte[1 << 16];
         long answered = 0;
         try
         {
             while (_stream.Read(buffer) is > 0 and int read)
+            {
                 answered += read;
+                // Silence means the end only after the first answer.
+                _stream.ReadTimeout = 1_000;
+            }
         }
         catch (IOException)
         {
