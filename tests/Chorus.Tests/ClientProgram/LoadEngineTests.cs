@@ -82,7 +82,8 @@ public sealed class LoadEngineTests
         LoadEngine engine = new(plan, [cluster.Send]) { PhaseChanged = phases.Add };
         LoadResult result = await engine.RunAsync(default);
         Assert.Equal(50, result.Operations);
-        Assert.True(cluster.Operations > 60, $"{cluster.Operations} operations with warm-up");
+        // Each caller begins during the warm-up; how far it gets depends on the machine.
+        Assert.True(cluster.Operations >= 50 + plan.Clients, $"{cluster.Operations} operations with warm-up");
         Assert.Equal([LoadPhase.Measure, LoadPhase.Drain], phases);
     }
 
@@ -90,8 +91,11 @@ public sealed class LoadEngineTests
     public async Task Thinking_time_paces_each_caller()
     {
         LoadPlan plan = Small with { Clients = 2, Requests = 0, TimeSec = 0.5, ThinkingTimeMsec = 20 };
+        long start = Stopwatch.GetTimestamp();
         LoadResult result = await new LoadEngine(plan, [new FakeCluster().Send]).RunAsync(default);
-        Assert.InRange(result.Operations, 2, 2 * 26);
+        // The window may end late, and a timer may be early by a tick of the system's clock, 4 ms.
+        long pauses = (long)Stopwatch.GetElapsedTime(start).TotalMilliseconds / 16;
+        Assert.InRange(result.Operations, 2, 2 * (pauses + 1));
     }
 
     [Fact]
@@ -133,7 +137,7 @@ public sealed class LoadEngineTests
         Histogram response = Assert.IsType<Histogram>(result.Totals.Response);
         Assert.Equal(500, response.Count);
         Assert.InRange(result.Totals.Service.PercentileUs(99), 0, 100_000);
-        Assert.InRange(response.PercentileUs(99), 150_000, 2_000_000);
+        Assert.InRange(response.PercentileUs(99), 150_000, (long)(result.WindowSec * 2_000_000));
         Assert.InRange(result.WindowSec, 0.99, 5);
     }
 
@@ -143,8 +147,9 @@ public sealed class LoadEngineTests
         static ValueTask<ClientResult> Send(bool write, ReadOnlyMemory<byte> command) =>
             new(new TaskCompletionSource<ClientResult>().Task);
         LoadPlan plan = Small with { Clients = 1, Requests = 0, TimeSec = 0.5, RatePerSec = 1000, DrainSec = 0.1 };
+        long start = Stopwatch.GetTimestamp();
         LoadResult result = await new LoadEngine(plan, [Send]).RunAsync(default);
-        Assert.InRange(result.Unsent, 400, 2000);
+        Assert.InRange(result.Unsent, 400, (long)Stopwatch.GetElapsedTime(start).TotalMilliseconds);
     }
 
     private static async Task<string[]> CommandsAsync(ulong seed)

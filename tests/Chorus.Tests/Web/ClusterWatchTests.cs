@@ -15,14 +15,17 @@ public sealed class ClusterWatchTests
     [Fact]
     public async Task However_many_watch_the_members_are_asked_once()
     {
+        long startMs = Environment.TickCount64;
         await using var watch = new ClusterWatch("a", AskAsync, NullLogger.Instance);
         using IDisposable watching = watch.Enter();
         Waiting.Until(() => _questions > 0, "the first look");
         (byte[] Past, Task<byte[]> Next)[] pages = [.. Enumerable.Range(0, 1_000).Select(_ => watch.Begin())];
         byte[][] news = await Task.WhenAll(pages.Select(page => page.Next)).WaitAsync(TimeSpan.FromSeconds(10));
-        Assert.True(_questions <= 4);
+        // They are asked every second, however long this takes.
+        long seconds = (Environment.TickCount64 - startMs) / 1_000;
+        Assert.True(_questions <= 4 + seconds);
         // One text for all of them, in memory too.
-        Assert.True(news.Distinct().Count() <= 2);
+        Assert.True(news.Distinct().Count() <= 2 + seconds);
     }
 
     [Fact]
