@@ -69,6 +69,9 @@ public sealed class ChorusClientTests
         using FakeServer second = new FakeServer(FakeServer.Ok).Following(first.Address);
         await using ChorusClient client = new(first.Options(second));
         Assert.Equal(Code.Ok, (await client.WriteAsync(Command)).Code);
+        // Behind the client's own questions: a late answer to one of them would give the move away.
+        Assert.NotNull(await client.StatusAsync(first.Address));
+        Assert.NotNull(await client.StatusAsync(second.Address));
         first.Answer = FakeServer.NotLeader(second.Address);
         first.Following(second.Address, term: 2);
         second.Leading(term: 2);
@@ -159,8 +162,8 @@ public sealed class ChorusClientTests
         Task<ClientResult> write = client.WriteAsync(Command).AsTask();
         Task<ClientResult> read = client.ReadAsync(Command).AsTask();
         Waiting.Until(() => dying.Seen == 2, "both requests to arrive");
-        next.Leading(term: 2);
         dying.Dispose();
+        next.Leading(term: 2);
         ClientResult lost = await write.WaitAsync(TimeSpan.FromSeconds(10));
         Assert.Equal(Code.OutcomeUnknown, lost.Code);
         Assert.Contains("broke before it answered", lost.Message);

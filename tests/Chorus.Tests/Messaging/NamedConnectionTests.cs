@@ -139,8 +139,8 @@ public sealed class NamedConnectionTests : IDisposable
         _names["many"] = [First, Second];
         HostName many = _context.Names.Use("many");
         Waiting.Until(() => many.Addresses.Count == 2, "the first answer");
-        _names["many"] = [First];
         int before = Volatile.Read(ref _lookUps);
+        _names["many"] = [First];
         Waiting.Until(() => !many.Has(Second), "the answers that no longer name it");
         Assert.InRange(Volatile.Read(ref _lookUps) - before, 2, int.MaxValue);
         Assert.True(many.Has(First));

@@ -56,9 +56,11 @@ public sealed class KilledReplicaTests : IDisposable
             Assert.True(read.IsSuccess, read.Message);
             Assert.Equal(Key(i), read.Payload.ToArray());
         }
-        Status other = await client.UntilStatusAsync(a, status => status.AppliedIndex > 160, "a has applied all");
-        await client.UntilStatusAsync(
-            c, status => status.AppliedIndex == other.AppliedIndex && status.Digest == other.Digest,
+        await client.UntilStatusAsync(a, status => status.AppliedIndex > 160, "a has applied all");
+        // Both are asked each time: an election adds an entry.
+        await Waiting.UntilAsync(
+            async () => await client.StatusAsync(a.Client) is { } ofA && await client.StatusAsync(c.Client) is { } ofC
+                && ofA.AppliedIndex == ofC.AppliedIndex && ofA.Digest == ofC.Digest,
             "both hold the same");
     }
 

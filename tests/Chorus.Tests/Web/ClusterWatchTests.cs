@@ -53,6 +53,8 @@ public sealed class ClusterWatchTests
 
     private Task<ClusterStatus> AskAsync()
     {
+        // Read first: a test changes the leader as soon as the question is counted.
+        string leader = _leader;
         Interlocked.Increment(ref _questions);
         return Task.FromResult(new ClusterStatus
         {
@@ -62,8 +64,8 @@ public sealed class ClusterWatchTests
                    select new NodeStatus(id, $"{id}:1", new Status
                    {
                        Id = id,
-                       Role = id == _leader ? "leader" : "follower",
-                       Leader = _leader,
+                       Role = id == leader ? "leader" : "follower",
+                       Leader = leader,
                        Term = 1,
                    }),
             ],
