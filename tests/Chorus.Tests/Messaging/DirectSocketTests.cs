@@ -208,7 +208,7 @@ public sealed class DirectSocketTests : IDisposable
         listener.Start();
         using DealerSocket dealer = new(_context);
         dealer.Connect(AnyPort with { Port = ((IPEndPoint)listener.LocalEndpoint).Port });
-        SayMuchAndGo(listener, dealer);
+        Assert.True(TrySayMuchAndGo(listener, dealer));
         Assert.True(dealer.SendFrame("kept"u8));
         Assert.True(dealer.ReceiveFrame(_message));
         using TcpClient second = Greet(listener);
@@ -226,7 +226,8 @@ public sealed class DirectSocketTests : IDisposable
         dealer.Options.HeartbeatIntervalMs = 20;
         dealer.Options.HeartbeatTimeoutMs = 50;
         dealer.Connect(AnyPort with { Port = ((IPEndPoint)listener.LocalEndpoint).Port });
-        SayMuchAndGo(listener, dealer);
+        // A side that is held up before it has said it all is given up as silent, and connected to again.
+        Waiting.Until(() => TrySayMuchAndGo(listener, dealer), "a whole message");
         Waiting.Until(listener.Pending, "another connection");
     }
 
@@ -324,14 +325,24 @@ public sealed class DirectSocketTests : IDisposable
     }
 
     // So much that the socket reads no further, and does not come to the end.
-    private static void SayMuchAndGo(TcpListener listener, DealerSocket to)
+    private static bool TrySayMuchAndGo(TcpListener listener, DealerSocket to)
     {
         using TcpClient client = Greet(listener);
         byte[] header = new byte[FrameFormat.HeaderBytesMax];
         FrameFormat.WriteHeader(header, 0, 300_000);
-        client.GetStream().Write([.. header, .. new byte[300_000]]);
-        Waiting.Until(to.HasMessage, "a message");
+        byte[] much = [.. header, .. new byte[300_000]];
+        try
+        {
+            client.GetStream().Write(much);
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+
+        Waiting.Until(() => to.HasMessage() || listener.Pending(), "a message, or another connection");
         client.LingerState = new LingerOption(true, 0);
+        return to.HasMessage();
     }
 
     // A ROUTER by hand.
