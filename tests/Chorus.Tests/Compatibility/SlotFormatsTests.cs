@@ -14,7 +14,7 @@ public sealed class SlotFormatsTests : IDisposable
 {
     private const string Journal = "slots.journal0";
 
-    private readonly TemporaryDirectory _folder = new();
+    private readonly TemporaryDirectory _folder = TemporaryDirectory.OnDisk();
 
     public static IEnumerable<object[]> Stored => StoredFormatsTests.Stored;
 

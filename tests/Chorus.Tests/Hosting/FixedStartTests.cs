@@ -49,16 +49,18 @@ public sealed class FixedStartTests : IDisposable
     {
         Start("a");
         Start("b");
-        await using var client = new ChorusClient(
-            new ChorusClientOptions { Servers = [Address("a"), Address("b")], Timeout = TimeSpan.FromSeconds(3) });
-        Assert.False((await new KvClient(client).SetAsync("key"u8.ToArray(), "value"u8.ToArray())).IsSuccess);
+        var options = new ChorusClientOptions { Servers = [Address("a"), Address("b")] };
+        await using (var early = new KvClient(options with { Timeout = TimeSpan.FromSeconds(2) }))
+            Assert.False((await early.SetAsync("key"u8.ToArray(), "value"u8.ToArray())).IsSuccess);
         Start("c");
+        await using var client = new ChorusClient(options);
         Waiting.Until(() => Members(client).All(member => member.Incarnation != 0), "everybody to be pinned");
         Assert.True((await new KvClient(client).SetAsync("key"u8.ToArray(), "value"u8.ToArray())).IsSuccess);
     }
 
     private IReadOnlyList<Chorus.Common.Protocol.Member> Members(ChorusClient client)
     {
+        Assert.All(_failures.ToArray(), Assert.Null);
         Status? status = client.StatusAsync(Address("a")).Result;
         return [.. status?.Members.Select(member => member.Member) ?? [new Chorus.Common.Protocol.Member()]];
     }

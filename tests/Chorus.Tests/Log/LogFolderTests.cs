@@ -5,7 +5,7 @@ namespace Chorus.Tests.Log;
 
 public sealed class LogFolderTests : IDisposable
 {
-    private readonly TemporaryDirectory _directory = new();
+    private readonly TemporaryDirectory _directory = TemporaryDirectory.OnDisk();
 
     public void Dispose() => _directory.Dispose();
 

@@ -13,7 +13,7 @@ public sealed class LogReaderThreadTests
     [InlineData(false)]
     public void A_reader_on_another_thread_sees_what_is_committed_while_the_writer_goes_on(bool inMemory)
     {
-        using var directory = new TemporaryDirectory();
+        using var directory = TemporaryDirectory.OnDisk();
         IStorage storage = inMemory ? new MemoryStorage() : new PosixStorage(directory.Path);
         var view = new LogView();
         Exception? failure = null;

@@ -6,7 +6,7 @@ namespace Chorus.Tests.Log;
 
 public sealed class PosixStorageTests : IDisposable
 {
-    private readonly TemporaryDirectory _temporary = new();
+    private readonly TemporaryDirectory _temporary = TemporaryDirectory.OnDisk();
 
     public void Dispose() => _temporary.Dispose();
 

@@ -84,7 +84,7 @@ public sealed class SegmentWriterTests
     [Fact]
     public void A_real_disk_gives_back_what_went_past_the_cache()
     {
-        using var folder = new TemporaryDirectory();
+        using var folder = TemporaryDirectory.OnDisk();
         var storage = new PosixStorage(folder.Path);
         var payloads = new List<string>();
         using (LogDriver driver = Begin(storage))

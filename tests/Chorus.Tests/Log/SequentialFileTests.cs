@@ -8,7 +8,7 @@ public sealed class SequentialFileTests : IDisposable
     private const int Block = IStorage.UncachedBlockBytes;
     private const int Staging = 256 << 10;
 
-    private readonly TemporaryDirectory _folder = new();
+    private readonly TemporaryDirectory _folder = TemporaryDirectory.OnDisk();
     private readonly PosixStorage _posix;
 
     public SequentialFileTests() => _posix = new PosixStorage(_folder.Path);

@@ -12,10 +12,13 @@ namespace Chorus.Tests.LoggerProgram;
 /// <summary>A cluster of one replica, in this process, that takes joins.</summary>
 internal sealed class RunningCluster : IDisposable
 {
-    private const int FirstPort = 12_000;
-    private const int PortCount = 18_000;
+    // A member may also listen 2,000 and 4,000 above its port: those are not given out.
+    private const int PortCount = 2_000;
 
-    private static int _lastPort = Random.Shared.Next(PortCount);
+    // All of them lie above the programs' defaults, and below 32,768, where the ports of outgoing connections begin.
+    private static readonly int FirstPort = Random.Shared.Next(17_000, 32_768 - (3 * PortCount));
+
+    private static int _lastPort;
 
     private readonly CancellationTokenSource _stop = new();
     private readonly Thread _loop;
@@ -63,16 +66,16 @@ internal sealed class RunningCluster : IDisposable
         while (true)
         {
             int port = FirstPort + (int)((uint)Interlocked.Increment(ref _lastPort) % PortCount);
-            using var listener = new TcpListener(IPAddress.Loopback, port);
-            try
-            {
-                listener.Start();
+            if (IsFree(port) && IsFree(port + PortCount) && IsFree(port + (2 * PortCount)))
                 return port;
-            }
-            catch (SocketException)
-            {
-            }
         }
+    }
+
+    // Does not listen: a process that another test is starting would hold the port until it has loaded its program.
+    private static bool IsFree(int port)
+    {
+        using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+        return Record.Exception(() => socket.Bind(new IPEndPoint(IPAddress.Loopback, port))) is not SocketException;
     }
 
     /// <summary>Sets keys, many at a time, and waits until all are committed.</summary>

@@ -11,7 +11,7 @@ public sealed class DataDirectoryWriterTests : IDisposable
 {
     private const string StateBase = "preload 3,4";
 
-    private readonly TemporaryDirectory _folder = new();
+    private readonly TemporaryDirectory _folder = TemporaryDirectory.OnDisk();
 
     private string Path => System.IO.Path.Combine(_folder.Path, "node7");
 
