@@ -14,18 +14,20 @@ internal sealed class Outcomes(Connections connections, LeaderSearch search, Tim
     internal ClientResult AtDeadline(Operation operation)
     {
         string time = timeout.TotalSeconds.ToString("0.###", CultureInfo.InvariantCulture);
+        // The deadline may fall into any attempt; what held up the earlier ones is the cause all the same.
+        string cause = operation.Refusal is { Code: not Code.Ok, Message.Length: > 0 } refusal
+            ? $" (the answer to an earlier attempt: {refusal.Message})"
+            : "";
         if (operation is { State: OperationState.Sent, IsWrite: true })
-        {
-            return Unknown($"{operation.Connection!.Endpoint} did not answer within {time} s: {UnknownMeaning}");
-        }
+            return Unknown($"{operation.Connection!.Endpoint} did not answer within {time} s{cause}: {UnknownMeaning}");
 
         if (operation.MayBeApplied)
-            return Unknown($"no answer came within {time} s, nor when it was sent again: {UnknownMeaning}");
+            return Unknown($"no answer came within {time} s, nor when it was sent again{cause}: {UnknownMeaning}");
 
         if (operation.State == OperationState.Sent)
         {
             return NotLeader(
-                $"{operation.Connection!.Endpoint} did not answer within {time} s",
+                $"{operation.Connection!.Endpoint} did not answer within {time} s{cause}",
                 "Check that a majority of the replicas runs; Client status shows each of them");
         }
 

@@ -82,15 +82,26 @@ public sealed class ClientSessionTests
         Assert.NotEmpty(result.Cure);
     }
 
-    [Fact]
-    public async Task A_write_that_was_perhaps_applied_and_is_then_refused_has_an_unknown_outcome()
+    [Theory]
+    [InlineData(int.MaxValue)]
+    // The deadline comes while the write is under way once more.
+    [InlineData(2)]
+    public async Task A_write_that_was_perhaps_applied_and_is_then_refused_has_an_unknown_outcome(int answers)
     {
         int asked = 0;
-        using FakeServer server = Server(request => Interlocked.Increment(ref asked) == 1
-            ? new Response { Id = request.Id, Code = Code.OutcomeUnknown }
-            : new Response { Id = request.Id, Code = Code.Overloaded, Message = "busy" }).Leading();
-        await using ChorusClient client = new(server.Options() with { Timeout = TimeSpan.FromSeconds(1) });
-        ClientResult result = await client.WriteAsync("a"u8.ToArray());
+        ClientResult result = await ShortTimeout.RunAsync(
+            1,
+            async timeout =>
+            {
+                asked = 0;
+                using FakeServer server = Server(request =>
+                    ++asked == 1 ? new Response { Id = request.Id, Code = Code.OutcomeUnknown }
+                    : asked <= answers ? new Response { Id = request.Id, Code = Code.Overloaded, Message = "busy" }
+                    : null).Leading();
+                await using ChorusClient client = new(server.Options() with { Timeout = timeout });
+                return await client.WriteAsync("a"u8.ToArray());
+            },
+            _ => asked > 2);
         Assert.Equal(Code.OutcomeUnknown, result.Code);
         Assert.Contains("busy", result.Message, StringComparison.Ordinal);
     }
