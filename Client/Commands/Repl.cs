@@ -58,6 +58,7 @@ internal sealed class Repl(
 
     // Takes the lines between txn and commit.
     private TransactionReader? _transaction;
+    private string _openedBy = "";
 
     public async Task<int> RunAsync(CancellationToken stop)
     {
@@ -75,7 +76,8 @@ internal sealed class Repl(
         if (_transaction is not null)
         {
             worst = Math.Max(worst, answer.Fail(ChorusException.Usage(
-                "nothing was changed: the input ends within a transaction", "End it with commit or abort.")));
+                $"the input ends within a transaction: no line from '{KeyText.Printable(_openedBy)}' on was run",
+                "End it with commit or abort.")));
         }
         return Math.Max(worst, await FinishAsync().ConfigureAwait(false));
     }
@@ -175,15 +177,21 @@ internal sealed class Repl(
         }
     }
 
-    // A condition opens one, too: after a mistyped first line its writes must not run without it.
+    // Whatever may be meant as a first line opens one: the writes behind it must not run without their conditions.
     private bool TryOpenTransaction(string line)
     {
-        bool isCondition = TransactionReader.IsCondition(line);
-        if (!isCondition && WithoutComment(line) != "txn")
+        bool isReadable = WordReader.TryRead(line, out List<string> words, out _);
+        List<string>? first =
+            TransactionReader.IsCondition(line) ? [line]
+            : WithoutComment(line) == "txn" ? []
+            : words is not ["txn", ..] ? null
+            : !isReadable ? [line]
+            : words.Exists(TransactionReader.IsWrite) ? null
+            : words[1..];
+        if (first is null)
             return false;
-        _transaction = new TransactionReader(text);
-        if (isCondition)
-            _transaction.Add(line);
+        (_transaction, _openedBy) = (new TransactionReader(text), line);
+        first.ForEach(_transaction.Add);
         if (terminal.IsInputTerminal)
             terminal.Error.WriteLine("Type conditions, then writes, one a line; then commit or abort.");
         return true;

@@ -29,6 +29,10 @@ internal sealed partial class TransactionReader(KeyText text)
         ConditionPattern().Match(line).Groups["name"].Value
             is "value" or "val" or "version" or "ver" or "mod" or "create" or "exists" or "missing";
 
+    /// <summary>Whether a line begins like a write.</summary>
+    public static bool IsWrite(string line) =>
+        line.Split([' ', '\t'], 2, StringSplitOptions.RemoveEmptyEntries) is ["set" or "put" or "delete" or "del", _];
+
     /// <summary>
     /// Takes a line. A mistake waits for <see cref="Finish"/>, so that a REPL does not run the lines behind it as
     /// commands without their conditions.
