@@ -24,20 +24,37 @@ public sealed class ExportTests
     }
 
     [Theory]
-    [InlineData(false, "yesterday")]
-    [InlineData(true, "today")]
-    public void Only_a_complete_file_replaces_the_last_one(bool isComplete, string content)
+    [InlineData("yesterday", false, "yesterday")]
+    [InlineData("yesterday", true, "today")]
+    [InlineData("", false, "")]
+    [InlineData("", true, "today")]
+    public void Only_a_complete_file_replaces_the_last_one(string before, bool isComplete, string content)
     {
         using var program = new ProgramRun();
         string path = Path.Combine(program.Folder, "keys");
-        File.WriteAllText(path, "yesterday");
+        File.WriteAllText(path, before);
         using (var file = new WholeFile(path))
         {
             file.Writer.Write("today");
+            file.Writer.Flush();
             if (isComplete)
                 file.Complete();
         }
         Assert.Equal(content, File.ReadAllText(Assert.Single(Directory.GetFiles(program.Folder, "keys*"))));
+    }
+
+    [Fact]
+    public void Two_exports_to_one_file_do_not_mix()
+    {
+        using var program = new ProgramRun();
+        string path = Path.Combine(program.Folder, "keys");
+        using var first = new WholeFile(path);
+        using var second = new WholeFile(path);
+        first.Writer.Write("first");
+        second.Writer.Write("the second");
+        second.Writer.Flush();
+        first.Complete();
+        Assert.Equal("first", File.ReadAllText(path));
     }
 
     [Theory]
