@@ -90,7 +90,7 @@ internal static class StatusReport
 
     private static IEnumerable<string> Deaf(ClusterStatus status) =>
         from node in status.Answered
-        let silent = node.Status!.Members.Where(member => member.SilentMs > 0).Select(member => member.Member.Id)
+        let silent = status.UnheardBy(node)
         where silent.Any()
         orderby node.Id
         select $"{node.Id} does not hear {string.Join(", ", silent)}";

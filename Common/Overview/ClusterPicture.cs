@@ -140,10 +140,7 @@ public sealed record ClusterPicture
 
     // That nobody hears a voter that is down goes without saying.
     private static string[] Unheard(ClusterStatus status, NodeStatus node) =>
-    [
-        .. (node.Status?.Members ?? []).Where(member => member.SilentMs > 0).Select(member => member.Member.Id)
-            .Where(id => status.Answered.Any(other => other.Id == id)),
-    ];
+        [.. status.UnheardBy(node).Where(id => status.Answered.Any(other => other.Id == id))];
 
     private static IEnumerable<PictureNode> Observers(ClusterStatus status)
     {
