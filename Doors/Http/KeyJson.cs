@@ -13,6 +13,8 @@ namespace Chorus.Doors;
 /// </summary>
 internal static class KeyJson
 {
+    private const string BinarySuffix = "_base64";
+
     /// <summary>Makes a document.</summary>
     public static byte[] Make(Action<Utf8JsonWriter> write)
     {
@@ -26,6 +28,11 @@ internal static class KeyJson
     /// <summary>Writes <c>"KEY":"VALUE"</c>.</summary>
     public static void WritePair(Utf8JsonWriter json, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
         Write(json, Encoding.UTF8.GetString(key), value);
+
+    /// <summary>Whether <see cref="WritePair"/> gives each entry a name of its own.</summary>
+    public static bool HaveDistinctNames(IEnumerable<KeyEntry> entries) => entries
+        .Select(entry => Encoding.UTF8.GetString(entry.Key.Span) + (Utf8.IsValid(entry.Value.Span) ? "" : BinarySuffix))
+        .All(new HashSet<string>().Add);
 
     /// <summary>Writes an entry with all that belongs to it.</summary>
     public static void WriteEntry(Utf8JsonWriter json, KeyEntry entry)
@@ -47,7 +54,7 @@ internal static class KeyJson
         if (Utf8.IsValid(bytes))
             json.WriteString(name, bytes);
         else
-            json.WriteBase64String(name + "_base64", bytes);
+            json.WriteBase64String(name + BinarySuffix, bytes);
     }
 
     /// <summary>A time as text.</summary>

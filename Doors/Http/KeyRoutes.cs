@@ -183,6 +183,12 @@ public sealed class KeyRoutes
                 "one of these keys is no text, so this form of the list cannot name it",
                 "Ask with &details and without &keys: such a key comes as key_base64"));
         }
+        if (!keysOnly && !withDetails && !KeyJson.HaveDistinctNames(page.Entries))
+        {
+            throw new ProblemException(Problem.BadRequest(
+                "a value that is no text would be listed as KEY_base64, and another key has that name",
+                "Ask with &details"));
+        }
         byte[] body = KeyJson.Make(json => WriteList(json, page.Entries, keysOnly, withDetails));
         _budget.Hold(context, page.Bytes + body.Length);
         if (page.MoreAfter is { } last)

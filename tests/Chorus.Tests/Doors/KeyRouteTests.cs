@@ -44,6 +44,16 @@ public sealed class KeyRouteTests(DoorServers servers)
     }
 
     [Fact]
+    public async Task A_list_gives_no_two_keys_one_name()
+    {
+        (await servers.Http.PutAsync("key/twin", new ByteArrayContent([0xFF]))).EnsureSuccessStatusCode();
+        Assert.Equal(HttpStatusCode.OK, (await SendAsync(HttpMethod.Get, "key?prefix=twin")).StatusCode);
+        await PutAsync("key/twin_base64", "x", "X", "x");
+        Assert.Equal(HttpStatusCode.BadRequest, (await SendAsync(HttpMethod.Get, "key?prefix=twin")).StatusCode);
+        Assert.Equal(HttpStatusCode.OK, (await SendAsync(HttpMethod.Get, "key?prefix=twin&details")).StatusCode);
+    }
+
+    [Fact]
     public async Task Any_bytes_are_a_key_and_a_value()
     {
         await PutAsync("key/a%2Fb%01%FF", "x", "X", "x");
