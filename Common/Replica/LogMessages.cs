@@ -98,8 +98,8 @@ internal static partial class LogMessages
 
     [LoggerMessage(22, LogLevel.Warning,
         "refuses a process of {Member} at {Address}: another process, at {Other}, has a newer state of its data "
-            + "directory. The refused one runs on a copy or on an older state that was restored, and is told to "
-            + "stop")]
+            + "directory. The refused one runs on a copy or on an older state that was restored; a leader tells it "
+            + "to stop. Do not restart it: it could pass for the member, and acknowledged writes could be lost")]
     public static partial void CopyRefused(
         this ILogger logger, NodeId node, NodeId member, string address, string other);
 
