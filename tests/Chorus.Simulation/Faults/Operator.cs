@@ -172,7 +172,7 @@ internal sealed class Operator
 
     // A request to join that was long on its way makes a member of a data directory that is gone by now.
     private static bool IsOfLostDirectory(Member member, SimulatedNode node) =>
-        member.Incarnation != 0 && member.Incarnation != node.Incarnation;
+        member is { Kind: MemberKind.Learner, Incarnation: not 0 } && member.Incarnation != node.Incarnation;
 
     private bool MayChangeSeveral =>
         IsIdle && _cluster.Leader is not null && !_cluster.Nodes.Any(other => other.IsCorrupt || other.HasFlippedBits);
