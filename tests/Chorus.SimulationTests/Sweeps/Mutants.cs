@@ -26,7 +26,7 @@ internal static class Mutants
         ["FollowerReadBeforeApplied"] = 2,
         ["FollowerReadByOldAnswer"] = 208,
         ["SubscriberRewinds"] = 11,
-        ["FoundersNotAwaited"] = 71,
+        ["FoundersNotAwaited"] = 196,
         ["GapAccepted"] = 6,
         ["HeartbeatWithoutCommit"] = 5,
         ["IncarnationIgnored"] = 9,
