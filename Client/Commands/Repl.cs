@@ -186,7 +186,7 @@ internal sealed class Repl(
             : WithoutComment(line) == "txn" ? []
             : words is not ["txn", ..] ? null
             : !isReadable ? [line]
-            : words.Exists(TransactionReader.IsWrite) ? null
+            : TransactionReader.IsWrite(words[^1]) && words[^2] is not ("=" or "==") ? null
             : words[1..];
         if (first is null)
             return false;

@@ -90,6 +90,7 @@ public sealed class ClientTransactionTests(DoorServers servers) : IDisposable
     [InlineData("txn exists(block)\nset block new\ncommit", 0, "new")]
     [InlineData("txn begin\nset block new\nabort", 0, "old")]
     [InlineData("txn value(block) = other\nexists(block)\nset block new\ncommit", 2, "old")]
+    [InlineData("txn value(block) = 'delete it'\nset block new\ncommit", 2, "old")]
     [InlineData("txn 'missing(block)\nset block new\ncommit", 2, "old")]
     [InlineData("txn\nset block new", 2, "old")]
     public void The_repl_runs_no_line_of_a_transaction_by_itself(string lines, int code, string value)
