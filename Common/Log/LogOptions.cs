@@ -15,6 +15,9 @@ public sealed record LogOptions
     /// </summary>
     public int FilledBatchBytesMax { get; init; } = 24 << 10;
 
+    /// <summary>Zeros that are written between two batches; whole blocks.</summary>
+    internal int FillStepBytes { get; init; } = 128 << 10;
+
     /// <summary>Memory for the newest records, from which followers and feeds are served. Default 64 MiB.</summary>
     public long CacheBytes { get; init; } = 64L << 20;
 

@@ -181,12 +181,13 @@ public sealed class RecordLog : ILogSizes, IDisposable
     /// <summary>Size of a segment, reserved before it is written to.</summary>
     public long SegmentBytes => _options.SegmentSizeBytes;
 
-    /// <summary>To be called now and then: where the disk was full, looks once a second for room.</summary>
+    /// <summary>To be called now and then: prepares the next segment, and looks for room on a full disk.</summary>
     /// <param name="nowMicros">Any clock that does not fall.</param>
     public void MaintainRoom(long nowMicros)
     {
         if (_failed)
             return;
+        _preparer.Tick(nowMicros);
         _preparer.Retry(nowMicros);
         _remover.Work(nowMicros, IsDiskFull);
         Pump();

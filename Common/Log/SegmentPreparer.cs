@@ -2,8 +2,8 @@ namespace Chorus.Common.Log;
 
 /// <summary>
 /// Keeps one file ready for the next segment: allocated and durable, so that a later write cannot run out of room; and
-/// full of zeros where batches are short, so that it changes no metadata either. Made in small steps between batches,
-/// so that no batch waits for long.
+/// full of zeros where batches are short, so that it changes no metadata either. The zeros are written in small steps,
+/// at the pace of the log or while it rests, so that no batch waits for long.
 /// </summary>
 /// <remarks>Owned by the loop's thread; the steps run on the executor, one at a time.</remarks>
 internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, LogOptions options) : IDisposable
@@ -12,6 +12,9 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
     private const long FirstBytes = 4 << 20;
     private const long RetryMicros = 1_000_000;
     private const double BatchesCounted = 64;
+    // The next file is full of zeros when this one is half full. Behind the small first one it gets only some.
+    private const int ZerosPerByte = 2;
+    private const long RestMicros = 100_000;
 
     private readonly PrepareJob _job = new(storage);
     private bool _working;
@@ -19,6 +22,10 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
     private long _retryAtMicros;
     // Running average: a single long batch does not decide.
     private double _batchBytes;
+    private long _zerosDue;
+    // When the log was first seen without a newer batch; null: there is one.
+    private long? _quietSinceMicros;
+    private bool _rests;
 
     /// <summary>Bytes of the file that is ready; 0 when there is none.</summary>
     public long ReadyBytes { get; private set; }
@@ -50,27 +57,35 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
     }
 
     /// <summary>A batch of records goes to the disk: the next file is made as suits batches like it.</summary>
-    public void Note(long batchBytes) => _batchBytes += (batchBytes - _batchBytes) / BatchesCounted;
+    public void Note(long batchBytes)
+    {
+        _batchBytes += (batchBytes - _batchBytes) / BatchesCounted;
+        _zerosDue += ZerosPerByte * batchBytes;
+        (_quietSinceMicros, _rests) = (null, false);
+    }
+
+    /// <summary>Time passes: a log that gets no batches leaves the disk to the zeros.</summary>
+    public void Tick(long nowMicros) => _rests = nowMicros - (_quietSinceMicros ??= nowMicros) >= RestMicros;
 
     /// <summary>Looks for the end of a step and begins the next one. True when something has changed.</summary>
-    /// <param name="urgent">Whether a batch waits for the file: then the rest is made in one step.</param>
+    /// <param name="urgent">Whether a batch waits for the file: then it gets it with the zeros that it has.</param>
     public bool Work(bool urgent)
     {
         bool changed = _working && _job.IsFinished;
         if (changed)
             Finish();
-        if (_working || ReadyBytes > 0 || IsFull || Error is not null)
+        if (_working || ReadyBytes > 0 || (IsFull && !_job.IsUnderWay) || Error is not null)
             return changed;
         if (!_job.IsUnderWay)
-        {
-            long bytes = _started
-                ? options.SegmentSizeBytes
-                : Math.Min(options.SegmentSizeBytes, Math.Max(FirstBytes, SmallestBytes(options)));
-            _started = true;
-            _job.Begin(bytes, fills: _batchBytes < options.FilledBatchBytesMax);
-        }
+            Begin();
+        else if (urgent || IsFull)
+            _job.StopFilling();
+        else if (_zerosDue >= options.FillStepBytes)
+            _zerosDue -= options.FillStepBytes;
+        else if (!_rests)
+            return changed;
         _working = true;
-        _job.NextStep(urgent);
+        _job.NextStep();
         executor.Post(_job);
         return changed;
     }
@@ -105,6 +120,17 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
 
     public void Dispose() => _job.Dispose();
 
+    private void Begin()
+    {
+        long bytes = _started
+            ? options.SegmentSizeBytes
+            : Math.Min(options.SegmentSizeBytes, Math.Max(FirstBytes, SmallestBytes(options)));
+        _job.Begin(bytes, _started ? options.FillStepBytes : bytes);
+        if (_batchBytes >= options.FilledBatchBytesMax)
+            _job.StopFilling();
+        (_started, _zerosDue) = (true, 0);
+    }
+
     private void Finish()
     {
         _working = false;
@@ -120,15 +146,14 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
 /// <summary>A step in making a file for the next segment. Reused for all steps and files.</summary>
 internal sealed class PrepareJob(IStorage storage) : IDiskJob, IDisposable
 {
-    private const int StepBytes = 1 << 20;
     private const int WriteBytes = 256 << 10;
     private static readonly byte[] Zeros = UncachedFile.Allocate(WriteBytes, out ZerosStart);
     private static readonly int ZerosStart;
 
     private IStorageFile? _file;
-    private bool _fills;
+    private long _stepBytes;
     private long _written;
-    private long _stepEnd;
+    private long _fillEnd;
     private volatile bool _finished;
 
     /// <summary>Length of the file.</summary>
@@ -145,22 +170,21 @@ internal sealed class PrepareJob(IStorage storage) : IDiskJob, IDisposable
 
     /// <summary>Begins another file.</summary>
     /// <param name="bytes">Its length.</param>
-    /// <param name="fills">Whether zeros are written; otherwise its space is reserved, in one step.</param>
-    public void Begin(long bytes, bool fills)
+    /// <param name="stepBytes">Zeros that one step writes.</param>
+    public void Begin(long bytes, long stepBytes)
     {
-        Bytes = bytes;
-        _fills = fills;
+        Bytes = _fillEnd = bytes;
+        _stepBytes = stepBytes;
         _written = 0;
         Error = null;
         IsUnderWay = true;
     }
 
-    /// <summary>Says how far the next step goes.</summary>
-    public void NextStep(bool all)
-    {
-        _stepEnd = all ? Bytes : Math.Min(Bytes, _written + StepBytes);
-        _finished = false;
-    }
+    /// <summary>The next step is the last one, and leaves the rest of the file only reserved.</summary>
+    public void StopFilling() => _fillEnd = _written;
+
+    /// <summary>A step is about to be posted.</summary>
+    public void NextStep() => _finished = false;
 
     /// <inheritdoc/>
     public void Write()
@@ -172,12 +196,11 @@ internal sealed class PrepareJob(IStorage storage) : IDiskJob, IDisposable
             if (storage.Exists(SegmentHeader.SpareTempName))
                 storage.Delete(SegmentHeader.SpareTempName);
             _file = Create();
-            if (!_fills)
-                _written = Bytes;
         }
-        while (_written < _stepEnd)
+        long stepEnd = Math.Min(_fillEnd, _written + _stepBytes);
+        while (_written < stepEnd)
         {
-            int bytes = (int)Math.Min(WriteBytes, _stepEnd - _written);
+            int bytes = (int)Math.Min(WriteBytes, stepEnd - _written);
             _file!.Write(_written, Zeros.AsSpan(ZerosStart, bytes));
             _written += bytes;
         }
@@ -187,7 +210,7 @@ internal sealed class PrepareJob(IStorage storage) : IDiskJob, IDisposable
     public void Sync()
     {
         _file!.Sync();
-        if (_written == Bytes)
+        if (_written == _fillEnd)
         {
             _file.Dispose();
             _file = null;
@@ -226,10 +249,14 @@ internal sealed class PrepareJob(IStorage storage) : IDiskJob, IDisposable
     // records themselves.
     private IStorageFile Create()
     {
-        if (!_fills)
-            return storage.CreateReserved(SegmentHeader.SpareTempName, Bytes);
-        return Bytes % IStorage.UncachedBlockBytes == 0
-            ? storage.CreateUncached(SegmentHeader.SpareTempName)
-            : storage.Create(SegmentHeader.SpareTempName);
+        const string Name = SegmentHeader.SpareTempName;
+        bool isUncached = Bytes % IStorage.UncachedBlockBytes == 0;
+        if (_fillEnd == 0)
+            return storage.CreateReserved(Name, Bytes);
+        if (_stepBytes >= Bytes)
+            return isUncached ? storage.CreateUncached(Name) : storage.Create(Name);
+        // All room is taken now: a full disk must show while the present segment still has some.
+        storage.CreateReserved(Name, Bytes).Dispose();
+        return isUncached ? storage.OpenUncached(Name) : storage.Open(Name, writable: true);
     }
 }

@@ -18,6 +18,7 @@ public sealed class RecordLogFile : IDisposable
     private readonly DiskThread _disk;
     private readonly AutoResetEvent _diskDone = new(false);
     private readonly RecordLog _log;
+    private readonly IStorage _storage;
     private readonly string _path;
     private Term _term;
     private long _hardStatesDurable;
@@ -30,7 +31,7 @@ public sealed class RecordLogFile : IDisposable
     /// <exception cref="LogCorruptionException">What stands there is damaged.</exception>
     public RecordLogFile(string path, IStorage storage, Guid clusterId, RecordHeader? snapshot = null)
     {
-        _path = path;
+        (_path, _storage) = (path, storage);
         _disk = new DiskThread("disk", () => _diskDone.Set());
         try
         {
@@ -78,6 +79,9 @@ public sealed class RecordLogFile : IDisposable
         _disk.Dispose();
         _log.Dispose();
         _diskDone.Dispose();
+        // The unfinished next segment has its whole size already, which a small backup would carry around.
+        if (_storage.Exists(SegmentHeader.SpareTempName))
+            _storage.Delete(SegmentHeader.SpareTempName);
     }
 
     private void WaitFor(Func<bool> condition)

@@ -27,6 +27,9 @@ internal sealed class Plan
     /// <summary>In seeds behind this one most leaders let writes wait for each other.</summary>
     public const ulong LastSeedWithoutBatchWait = 12_000;
 
+    /// <summary>In seeds behind this one segments are filled with zeros in several steps.</summary>
+    public const ulong LastSeedWithoutFillSteps = 30_000;
+
     public Plan(SeededRandom random, ulong seed)
     {
         Voters = random.Pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]);
@@ -80,6 +83,8 @@ internal sealed class Plan
         Workload.EditShare = State.KnowsEdits ? random.Pick([0.0, 0.3, 1.0]) : 0;
         if (seed > LastSeedWithoutBatchWait)
             BatchWaitMicros = random.Pick([0, 500, TickMicros, TickMicros]);
+        if (seed > LastSeedWithoutFillSteps)
+            Log = Log with { FillStepBytes = 4 << 10 };
         HasLateVoter = seed > LastSeedWithoutLateVoter && Snapshots.CutsLog;
         if (!HasLateVoter)
             return;
