@@ -2,6 +2,7 @@
 import json
 import os
 import platform
+import shlex
 import subprocess
 import sys
 import time
@@ -29,7 +30,7 @@ class Store:
         about = os.path.join(self.folder, "run.json")
         if begin or not os.path.exists(about):
             with open(about, "w") as f:
-                json.dump(surroundings(), f, indent=2)
+                json.dump({**surroundings(), "arguments": sys.argv[1:]}, f, indent=2)
         with open(about) as f:
             self.about = json.load(f)
 
@@ -66,6 +67,10 @@ class Store:
         """(name, error) of what failed."""
         return [(" ".join(str(value) for value in r["key"].values()), r["error"])
                 for r in self.records.values() if "error" in r and matches(r, key)]
+
+    def command(self):
+        """The command line that has measured last."""
+        return shlex.join([os.path.relpath(sys.argv[0], ROOT), *self.about.get("arguments", [])])
 
     def machine(self):
         """A sentence on where and when."""

@@ -5,8 +5,8 @@ using System.Text;
 using Chorus.Common.Client;
 
 // DoorsBench SECONDS CONNECTIONS NAME=ADDRESS...: each connection has one write outstanding, of 128 bytes to a key of
-// its own. NAME is zeromq, memcached, http, or anything else for another server that speaks memcached's protocol. One
-// row of a Markdown table for each.
+// its own. NAME is zeromq, zeromq-shared (all callers share one client), memcached, http, or anything else for another
+// server that speaks memcached's protocol. One row of a Markdown table for each.
 CultureInfo.CurrentCulture = CultureInfo.InvariantCulture;
 (double seconds, int connections) = (double.Parse(args[0]), int.Parse(args[1]));
 byte[] value = new byte[128];
@@ -15,7 +15,8 @@ double first = 0;
 Console.WriteLine("| by | writes/s | ratio to the first | p50 µs | p99 µs |\n|---|--:|--:|--:|--:|");
 foreach (string[] door in args[2..].Select(text => text.Split('=')))
 {
-    (Func<int, Task<Func<Task>>> open, IAsyncDisposable? owner) = Open(door[0], door[1]);
+    List<KvClient> clients = [];
+    Func<int, Task<Func<Task>>> open = Open(door[0], door[1], clients);
     Func<Task>[] writers = await Task.WhenAll(Enumerable.Range(0, connections).Select(open));
     await RunAsync(writers, seconds);
     List<double> micros = await RunAsync(writers, seconds);
@@ -25,32 +26,34 @@ foreach (string[] door in args[2..].Select(text => text.Split('=')))
     Console.WriteLine(
         $"| {door[0]} | {rate:N0} | {rate / first:F2} "
         + $"| {micros[micros.Count / 2]:N0} | {micros[micros.Count * 99 / 100]:N0} |");
-    if (owner is not null)
-        await owner.DisposeAsync();
+    foreach (KvClient client in clients)
+        await client.DisposeAsync();
 }
 
-(Func<int, Task<Func<Task>>> Open, IAsyncDisposable? Owner) Open(string name, string address)
+Func<int, Task<Func<Task>>> Open(string name, string address, List<KvClient> clients)
 {
-    if (name == "zeromq")
+    if (name is "zeromq" or "zeromq-shared")
     {
-        var client = new KvClient(address);
-        return (i =>
+        return i =>
         {
+            if (name == "zeromq" || i == 0)
+                clients.Add(new KvClient(address));
+            KvClient client = clients[^1];
             byte[] key = Encoding.ASCII.GetBytes($"bench/{i}");
             return Task.FromResult<Func<Task>>(async () => (await client.SetAsync(key, value)).EnsureAnswered());
-        }, client);
+        };
     }
     if (name == "http")
     {
         var http = new HttpClient(new SocketsHttpHandler { MaxConnectionsPerServer = connections });
-        return (i => Task.FromResult<Func<Task>>(async () =>
+        return i => Task.FromResult<Func<Task>>(async () =>
         {
             using var body = new ByteArrayContent(value);
             using HttpResponseMessage answer = await http.PutAsync($"http://{address}/key/bench/{i}", body);
             answer.EnsureSuccessStatusCode();
-        }), null);
+        });
     }
-    return (async i =>
+    return async i =>
     {
         var client = new TcpClient { NoDelay = true };
         await client.ConnectAsync(address.Split(':')[0], int.Parse(address.Split(':')[1]));
@@ -65,7 +68,7 @@ foreach (string[] door in args[2..].Select(text => text.Split('=')))
             if (!answer.AsSpan().SequenceEqual("STORED\r\n"u8))
                 throw new IOException($"{name} answers '{Encoding.ASCII.GetString(answer)}'");
         };
-    }, null);
+    };
 }
 
 static async Task<List<double>> RunAsync(Func<Task>[] writers, double seconds)
