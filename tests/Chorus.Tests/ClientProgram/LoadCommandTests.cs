@@ -93,6 +93,8 @@ public sealed class LoadCommandTests : IDisposable
         Assert.Equal(0, _program.Run("load", "-acked", "acked.txt"));
         string first = File.ReadAllText(Path.Combine(_program.Folder, "acked.txt"));
         Assert.Equal("", _program.Error);
+        // The key that is lost below must be one that the second load has written.
+        _program.Cluster.Values.Clear();
         Assert.Equal(0, _program.Run("load", "-acked", "acked.txt"));
         Assert.Contains("an earlier load is now in acked.txt.old", _program.Error, StringComparison.Ordinal);
         Assert.Equal(first, File.ReadAllText(Path.Combine(_program.Folder, "acked.txt.old")));
