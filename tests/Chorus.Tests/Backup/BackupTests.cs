@@ -225,10 +225,11 @@ public sealed class BackupTests : IDisposable
         await using ChorusClient client = ClientOf(replica);
         var store = new KvClient(client);
         Status? status;
+        long deadline = Environment.TickCount64 + 60_000;
         for (int i = 0; (status = await StatusOf(client, replica))?.Counters["chorus_log_cuts_total"] is not { } count
             || count < (ulong)cuts; i++)
         {
-            Assert.True(i < 20_000, $"{status}");
+            Assert.True(Environment.TickCount64 < deadline, $"{status}");
             await store.SetAsync(Key(i % 30), Value);
         }
     }

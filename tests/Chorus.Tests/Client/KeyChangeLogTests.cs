@@ -81,9 +81,10 @@ public sealed class KeyChangeLogTests : IDisposable
         await using var kv = new KvClient(replica.Client.ToString());
         var expected = new Dictionary<string, string>();
         string filling = new('v', 20_000);
+        long deadline = Environment.TickCount64 + 60_000;
         for (int i = 0; await CutsAsync() == 0; i++)
         {
-            Assert.True(i < 20_000, "the log is never cut");
+            Assert.True(Environment.TickCount64 < deadline, "the log is never cut");
             await WriteAsync($"key{i % 7}", $"{i} {filling}");
         }
         var log = new KeyChangeLog(replica.Client.ToString());

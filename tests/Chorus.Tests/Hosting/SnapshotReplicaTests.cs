@@ -132,9 +132,10 @@ public sealed class SnapshotReplicaTests
     private static async Task<string> FillUntilCut(ChorusClient client, RunningReplica replica)
     {
         var store = new KvClient(client);
+        long deadline = Environment.TickCount64 + 60_000;
         for (int i = 0; (await StatusOf(client, replica))?.Counters["chorus_log_cuts_total"] is not > 0; i++)
         {
-            Assert.True(i < 20_000, "the log is cut");
+            Assert.True(Environment.TickCount64 < deadline, "the log is cut");
             await store.SetAsync(Key(i), Value);
         }
         return (await StatusOf(client, replica))!.Digest;

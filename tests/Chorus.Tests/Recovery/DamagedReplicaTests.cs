@@ -22,7 +22,13 @@ public sealed class DamagedReplicaTests : IDisposable
         var b = new RunningReplica("b", Folder("b"), a);
         var c = new RunningReplica("c", Folder("c"), a);
         await UntilAsync(a, status => status.Members.Count(IsVoter) == 3, "all three vote");
-        await WriteAsync(a, Keys);
+        // In several batches: damage in the last one would count as a torn write.
+        for (int i = 0; i < 4; i++)
+        {
+            await WriteAsync(a, Keys / 4);
+            ulong last = (await UntilAsync(a, _ => true, "a answers")).CommitIndex;
+            await UntilAsync(c, status => status.DurableIndex >= last, "c has it on its disk");
+        }
         await UntilAsync(c, status => status.AppliedIndex > Keys, "c has applied it");
         foreach (RunningReplica replica in new[] { c, b, a })
             replica.Dispose();

@@ -36,7 +36,13 @@ public sealed class KilledReplicaTests : IDisposable
             a, status => status.Members.Count(IsVoter) == 3 && status.Members.All(m => m.WaitsFor.Length == 0),
             "all three vote");
         var store = new KvClient(client);
-        await WriteAsync(store, 0, 100);
+        // In several batches: damage in the last one would count as a torn write.
+        for (int i = 0; i < 100; i += 25)
+        {
+            await WriteAsync(store, i, i + 25);
+            ulong last = (await client.UntilStatusAsync(a, _ => true, "a answers")).CommitIndex;
+            await client.UntilStatusAsync(c, status => status.DurableIndex >= last, "c has it on its disk");
+        }
         Task under = WriteAsync(store, 100, 150);
         c.Kill();
         await under;
