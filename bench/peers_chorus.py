@@ -27,7 +27,7 @@ def peer(base, *flags, keys=False):
             self.wait(lambda: self.find_leader(addresses, ring), "no three voters")
             self.load = ["bench", "-addrs", ",".join(addresses), "-keys", "10000", *ring]
 
-        def find_leader(self, addresses, ring):
+        def find_leader(self, addresses, ring=()):
             for i, address in enumerate(addresses):
                 s = status(address, ring)
                 members = s["members"] if s else []
