@@ -60,7 +60,7 @@ internal sealed class StreamLink
         {
             if (State != TransferStreamState.Open)
                 return long.MaxValue;
-            long silent = _mayStillCome > 0 ? _heardMicros + _options.SilenceMicros : long.MaxValue;
+            long silent = IsAwaited ? _heardMicros + _options.SilenceMicros : long.MaxValue;
             long say = MustSay ? _retryMicros : Math.Max(_retryMicros, _saidMicros + _options.KeepAliveMicros);
             return Math.Min(silent, say);
         }
@@ -71,6 +71,9 @@ internal sealed class StreamLink
 
     // Each chunk at once: a source with limits of its own may be waiting for this very one.
     private bool MustSay => !_isAsked || _toGive > 0;
+
+    // Credit that cannot be sent counts, too: a source may die while the caller holds the whole window.
+    private bool IsAwaited => _mayStillCome > 0 || _toGive > 0;
 
     public void Open(string address, in TransferHeader request, long nowMicros)
     {
@@ -157,9 +160,12 @@ internal sealed class StreamLink
         if (State != TransferStreamState.Open)
             return;
         Check.That(chunks >= 0 && chunks <= _withCaller, "only chunks that were handed out are given back");
+        if (!IsAwaited)
+            _heardMicros = nowMicros;
         _withCaller -= chunks;
         _toGive += chunks;
-        Poll(nowMicros);
+        // Silence is not judged here: what came while the caller was busy has not been read yet.
+        SayWhatIsDue(nowMicros);
     }
 
     /// <summary>The source lies, or is broken.</summary>
@@ -174,16 +180,22 @@ internal sealed class StreamLink
     {
         if (State != TransferStreamState.Open)
             return;
-        if (_mayStillCome > 0 && nowMicros - _heardMicros >= _options.SilenceMicros)
+        if (IsAwaited && nowMicros - _heardMicros >= _options.SilenceMicros)
         {
             Close();
             State = TransferStreamState.Silent;
-            if (_isAsked)
+            bool couldSend = _isAsked && _mayStillCome > 0;
+            if (couldSend)
                 _quarterings = Math.Min(_quarterings + 1, QuarteringsMax);
-            string missed = _isAsked ? "send" : "take a request";
+            string missed = couldSend ? "send" : "take a request";
             Reason = $"{Address} did not {missed} for {_options.SilenceMicros / 1000} ms.";
             return;
         }
+        SayWhatIsDue(nowMicros);
+    }
+
+    private void SayWhatIsDue(long nowMicros)
+    {
         if (nowMicros < _retryMicros || !(MustSay || nowMicros - _saidMicros >= _options.KeepAliveMicros))
             return;
         if (_isAsked ? TryGive(nowMicros) : TryAsk())

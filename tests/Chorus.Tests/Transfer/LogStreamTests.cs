@@ -117,6 +117,35 @@ public sealed class LogStreamTests
     }
 
     [Fact]
+    public void A_source_that_dies_while_the_caller_holds_the_whole_window_is_silent()
+    {
+        Open(0, 0);
+        for (ulong i = 1; i <= 4; i++)
+            Assert.True(Chunk(i, i + 1));
+        _transport.IsConnected = false;
+        _now += 5 * Second;
+        _stream.Release(_now);
+        _now += 2 * Second - 1;
+        _stream.Release(_now);
+        Assert.Equal(TransferStreamState.Open, _stream.State);
+        _stream.Poll(++_now);
+        Assert.Equal(TransferStreamState.Silent, _stream.State);
+        Assert.Equal($"{Source} did not take a request for 2000 ms.", _stream.Reason);
+    }
+
+    [Fact]
+    public void A_caller_that_takes_long_over_a_chunk_gets_what_came_meanwhile()
+    {
+        Open(0, 0);
+        Assert.True(Chunk(1, 2));
+        _now += 5 * Second;
+        _stream.Release(_now);
+        Assert.True(Chunk(2, 3));
+        _stream.Poll(_now);
+        Assert.Equal(TransferStreamState.Open, _stream.State);
+    }
+
+    [Fact]
     public void What_does_not_come_in_time_is_asked_for_in_smaller_chunks()
     {
         var stream = new LogStream(_transport);
