@@ -71,6 +71,9 @@ public sealed class SnapshotDownload(
             IsOver = _stream.State == TransferStreamState.Complete;
         }
         _stream.Poll(clock.MonotonicMicros);
+        // This source has another snapshot than the one that broke off.
+        if (_stream is { Position: > 0, Refusal: TransferRefusal.NoLongerKept or TransferRefusal.NotYetThere })
+            _stream.Open(_stream.Address, clusterId, atLeast, clock.MonotonicMicros);
         if (_stream.State is TransferStreamState.Refused or TransferStreamState.Silent or TransferStreamState.Untrue)
         {
             IsOver = true;

@@ -20,6 +20,9 @@ internal sealed class SnapshotFetch(
     // A snapshot that is newer than what the leader has named committed is so for a heartbeat or two.
     private const long OfferMicros = 10_000_000;
 
+    // Beyond the time that a source may take for a newer snapshot. Its signs of life go on while its writer hangs.
+    private const long StuckMicros = 60_000_000;
+
     private readonly SnapshotStream _stream = new(transport, lane: 1, options.CatchUpStream);
     private readonly SnapshotFetchJob _job = port.Files.Add(new SnapshotFetchJob(
         port.Store.Storage, header => Foreign(options, header) is null ? port.MakeState?.Invoke() : null));
@@ -29,6 +32,7 @@ internal sealed class SnapshotFetch(
     private long _comingAt;
     private long _nextWriteAt;
     private long _offerUntil;
+    private long _awaitedSince;
 
     private Stage _stage;
 
@@ -92,7 +96,7 @@ internal sealed class SnapshotFetch(
         }
         // What came of an earlier stream is owed to nobody.
         _comingChunks = 0;
-        _nextWriteAt = nowMicros;
+        _nextWriteAt = _awaitedSince = nowMicros;
     }
 
     /// <summary>Gives up; what has come so far may be gone on with.</summary>
@@ -163,8 +167,12 @@ internal sealed class SnapshotFetch(
             _comingChunks++;
         }
         _stream.Poll(nowMicros);
+        if (WaitingBytes > 0 || _stream.State != TransferStreamState.Open)
+            _awaitedSince = nowMicros;
         if (_stream.State is TransferStreamState.Refused or TransferStreamState.Silent or TransferStreamState.Untrue)
             Fail(_stream.Reason);
+        else if (nowMicros - _awaitedSince - StuckMicros >= options.Snapshots.NewerMicrosMax)
+            Fail("its snapshot makes no progress");
         return worked;
     }
 
@@ -271,12 +279,15 @@ internal sealed class SnapshotFetch(
         port.Executor.Post(_job);
     }
 
-    // What came is whole up to where it broke off: another source may have the rest.
+    // What came is whole up to where it broke off: another source may have the rest. Where that has another
+    // snapshot, older or newer, it must do: the first source may never come back.
     private void Fail(string why)
     {
         _stage = Stage.Idle;
-        Failure = why;
-        if (_stream.State == TransferStreamState.Untrue || _stream.Refusal == TransferRefusal.NoLongerKept)
+        bool hasAnother = _stream.Refusal is TransferRefusal.NoLongerKept or TransferRefusal.NotYetThere;
+        // With a known length only the rest was asked for, and to lack that is no fault.
+        Failure = hasAnother && _stream.Length > 0 ? "" : why;
+        if (_stream.State == TransferStreamState.Untrue || hasAnother)
             _stream.Forget();
         CloseStream();
     }

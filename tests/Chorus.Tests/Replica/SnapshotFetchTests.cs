@@ -86,6 +86,47 @@ public sealed class SnapshotFetchTests : IDisposable
         Finish(fetch);
     }
 
+    [Theory]
+    [InlineData(7)]
+    [InlineData(12)]
+    public void A_source_that_dies_for_good_is_replaced_by_one_with_another_snapshot(ulong index)
+    {
+        const string Mortal = "b:1";
+        using var mortal = new TestSource(_pair.Listen(Mortal), "b");
+        mortal.Append(20);
+        mortal.Source.Snapshots!.Show(SnapshotWork.Write(mortal.Storage, index, new byte[20 * ChunkBytes]));
+        ShowOwn();
+        SnapshotFetch fetch = Make(Options);
+        fetch.Begin(Mortal, _now);
+        mortal.Server.DoWork();
+        _pair.Kill(Mortal);
+        Turn(fetch, 2_100);
+        Assert.Contains("did not", fetch.Failure, StringComparison.Ordinal);
+
+        // The heir is first asked for the rest, which it does not have. That is not held against it.
+        fetch.Begin(Here, _now);
+        Turn(fetch, 1);
+        Assert.Equal("", fetch.Failure);
+        fetch.Begin(Here, _now);
+        RunToOffer(fetch);
+    }
+
+    [Fact]
+    public void A_source_that_only_gives_signs_of_life_is_left_in_the_end()
+    {
+        _source.Source.Snapshots!.BeginTaking();
+        SnapshotFetch fetch = Make(Options);
+        fetch.Begin(Here, _now);
+        int seconds = 0;
+        for (; seconds < 1_000 && fetch.IsActive; seconds++)
+        {
+            _now += 1_000_000;
+            _source.MonotonicMicros += 1_000_000;
+            Turn(fetch, 1);
+        }
+        Assert.Equal(("its snapshot makes no progress", 660), (fetch.Failure, seconds));
+    }
+
     // An election, or a leader whose log is enough after all, may come at any stage.
     [Theory]
     [InlineData("Verifying")]
