@@ -25,6 +25,9 @@ internal sealed class FetchSource(string address)
     /// <summary>What kind of trouble that was.</summary>
     public FetchFailureKind TroubleKind { get; private set; } = FetchFailureKind.Unreachable;
 
+    /// <summary>Whether it has failed since it last brought something.</summary>
+    public bool HasFailed => _failures > 0;
+
     /// <summary>Whether it is not asked any more.</summary>
     public bool IsExcluded { get; private set; }
 
@@ -42,6 +45,13 @@ internal sealed class FetchSource(string address)
 
     /// <summary>The same for those who asked for the fetch.</summary>
     public FetchSourceReport Report => new(Address, Bytes, Trouble, IsExcluded);
+
+    /// <summary>
+    /// Those first that failed least. The pause of one dead source is over before a second is found silent, so in a
+    /// fixed order the two would take turns for ever.
+    /// </summary>
+    public static IEnumerable<FetchSource> InOrderOfAsking(FetchSource[] sources) =>
+        sources.OrderBy(static source => source._failures);
 
     public bool IsUsable(long nowMicros) => !IsExcluded && nowMicros >= _retryMicros;
 

@@ -84,17 +84,20 @@ public abstract class SingleFetch : IRecordFetch
             return;
         long now = _clock.MonotonicMicros;
         bool more = Receive(now);
+        bool hadSource = _source is not null;
         if (_source is not null)
             Look(_source, now);
         bool isWaiting = _source is null && !IsWhole;
         // What came from the one before is used up first: so the memory stays that of one window.
-        if (isWaiting && _taken == 0 && _chunks.Count == 0)
+        // Between two sources lies a round without one, in which the fetch can fail.
+        if (isWaiting && !hadSource && _taken == 0 && _chunks.Count == 0)
             Ask(now);
-        NextWorkMicros = more ? now : now + RoundMicros;
+        NextWorkMicros = more || (isWaiting && hadSource) ? now : now + RoundMicros;
         if (_source is not null)
             NextWorkMicros = Math.Min(NextWorkMicros, StreamWorkMicros);
         // A source that goes through its data and has nothing to send yet gives signs of life, or would be silent.
-        bool isAlive = _source is not null && now - _openedMicros > Options.Stream.SilenceMicros;
+        // That renews the patience only once: it may fail at the same place each time.
+        bool isAlive = _source is { HasFailed: false } && now - _openedMicros > Options.Stream.SilenceMicros;
         if (isAlive || _taken > 0 || _chunks.Count > 0)
             _judge.Progress(now);
         if (_judge.Judge(_source is null && !IsWhole ? Wanted : LogIndex.Zero, now) is { } failure)
@@ -177,7 +180,7 @@ public abstract class SingleFetch : IRecordFetch
 
     private void Ask(long now)
     {
-        foreach (FetchSource source in _sources)
+        foreach (FetchSource source in FetchSource.InOrderOfAsking(_sources))
         {
             if (!source.IsUsable(now) || Wanted < source.FirstKept)
                 continue;

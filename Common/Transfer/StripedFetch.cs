@@ -267,7 +267,7 @@ public sealed class StripedFetch : IRecordFetch
     private void Assign(long now)
     {
         bool onlyUndecided = !_judge.HasMajority;
-        foreach (FetchSource source in _sources)
+        foreach (FetchSource source in FetchSource.InOrderOfAsking(_sources))
         {
             // While sources contradict each other, those that have said nothing yet are heard first.
             if (onlyUndecided && source.Agrees && _judge.HasUndecided)

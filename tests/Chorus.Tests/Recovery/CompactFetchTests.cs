@@ -30,6 +30,37 @@ public sealed class CompactFetchTests
     }
 
     [Fact]
+    public void Two_dead_sources_do_not_keep_a_third_from_being_asked()
+    {
+        _sources.Add("s0", _log).DiesAfterChunks = 0;
+        _sources.Add("s1", _log).DiesAfterChunks = 0;
+        _sources.Add("s2", _log);
+        ExpectWhole(Run());
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void It_fails_when_all_sources_are_dead(int count)
+    {
+        for (int i = 0; i < count; i++)
+            _sources.Add($"s{i}", _log).DiesAfterChunks = 10;
+        Assert.Equal(FetchFailureKind.Unreachable, Run().Failure!.Kind);
+    }
+
+    [Fact]
+    public void A_source_that_works_for_seconds_and_then_refuses_is_not_asked_for_ever()
+    {
+        FakeSource source = _sources.Add("s0", _log);
+        source.Slowness = 900;
+        source.Falsify = (count, header, _) => (count % 4 == 0
+            ? header with { Type = TransferMessageType.Refused, Refusal = TransferRefusal.Overloaded }
+            : header with { First = new LogIndex(1), Until = new LogIndex(1), Count = 0 }, []);
+        Assert.Equal(FetchFailureKind.Unreachable, Run().Failure!.Kind);
+    }
+
+    [Fact]
     public void A_source_that_lies_is_left()
     {
         _sources.Add("s0", _log).Falsify = (count, header, body) => (header, count < 50 ? body : body[..^20]);

@@ -47,6 +47,16 @@ public sealed class StripedFetchTests
     }
 
     [Fact]
+    public void Two_dead_sources_do_not_keep_the_only_stripe_from_a_third()
+    {
+        FakeLog log = FakeLog.Of(10);
+        _sources.Add("s0", log).DiesAfterChunks = 0;
+        _sources.Add("s1", log).DiesAfterChunks = 0;
+        _sources.Add("s2", log);
+        ExpectWhole(Run(log, 1, log.Until.Value), log, 1, log.Until.Value);
+    }
+
+    [Fact]
     public void A_source_that_dies_in_the_middle_loses_its_stripes_to_another_one()
     {
         FakeLog log = FakeLog.Of(20_000);
