@@ -135,11 +135,9 @@ public sealed class StateInstallationTests
             {
                 // First until nobody may add any more, then for what is added all the same.
                 SpinWait.SpinUntil(() => Pieces > 0 || Waiting() > 16 << 20);
-                for (int i = 0; i < 100_000 && Pieces == 0 && MostWaiting < 20 << 20; i++)
-                {
-                    MostWaiting = Math.Max(MostWaiting, Waiting());
-                    Thread.Yield();
-                }
+                SpinWait.SpinUntil(() => Pieces > 0 || Waiting() >= 20 << 20, TimeSpan.FromMilliseconds(300));
+                if (Pieces == 0)
+                    MostWaiting = Waiting();
                 Pieces++;
             }
         }
