@@ -25,7 +25,7 @@ def write(store, folder):
         "that only listens. These experiments compare the three, and Chorus as it runs by default, where every replica flushes its "
         "own log. Clients, replicas and Loggers share one machine and its disk.")
     page.text(store.machine())
-    page.code("scripts/experiments --quick     ten minutes\nscripts/experiments             all points, three repeats")
+    page.code(store.command())
     page.text("Values are medians, with [min–max] where there are several repeats. The original's figures are those that it published, "
               "from other machines.")
     summary(page, store)

@@ -1,6 +1,6 @@
 """Writes down each second what processes, machine and replicas do, as the monitor of the original experiments did.
 
-    processes.csv   CPU (cores), memory, disk and network bytes of every process
+    processes.csv   CPU (cores), memory, disk and network bytes of every server, and of each Client and Recovery that runs at the second's end
     machine.csv     CPU (cores), stolen CPU, network bytes by interface, disk bytes
     replicas.csv    commands that each replica has applied in the second
 """
@@ -57,10 +57,11 @@ class Monitor:
             last, before, second = now, after, max(second + 1, int(now - begin))
 
     def sample(self):
-        network = sockets(set(self.processes.values()))
+        processes = {**self.processes, **clients()}
+        network = sockets(set(processes.values()))
         return {
             "processes": {name: (harness.cpu(pid), resident_mb(pid), *disk_of(pid), *network.get(pid, ({}, {})))
-                          for name, pid in self.processes.items()},
+                          for name, pid in processes.items()},
             "machine": (*harness.machine_cpu(), *disk_of_machine()),
             "interfaces": interfaces(),
             "replicas": {name: self.applied(name) for name in self.replicas},
@@ -80,7 +81,9 @@ class Monitor:
     def write(self, second, seconds, before, after):
         processes, machine, replicas = self.writers
         for name, now in after["processes"].items():
-            then = before["processes"][name]
+            if not now[1]:  # without memory: it has ended
+                continue
+            then = before["processes"].get(name, (0, 0, 0, 0, {}, {}))
             received, sent = (grown(then[i], now[i]) for i in (4, 5))
             processes.writerow([second, name, f"{(now[0] - then[0]) / seconds:.2f}", now[1], now[2] - then[2], now[3] - then[3],
                                 received, sent])
@@ -95,6 +98,20 @@ class Monitor:
             then = before["replicas"][name]
             if now is not None and then is not None:
                 replicas.writerow([second, name, round((now - then) / seconds)])
+
+
+def clients():
+    """Process id by name of every Client and Recovery that this process runs: they come and go while it is monitored."""
+    found = {}
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        try:
+            with open(f"/proc/{pid}/stat", errors="replace") as f:
+                child = re.match(rf"\d+ \((Client|Recovery)\) [^Z] {os.getpid()} ", f.read())
+        except OSError:
+            continue
+        if child:
+            found[f"{child[1].lower()}-{pid}"] = int(pid)
+    return found
 
 
 def grown(then, now):
