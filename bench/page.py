@@ -12,7 +12,8 @@ h1 { font-size: 1.5rem; } h2 { font-size: 1.15rem; margin: 2.2rem 0 .5rem; }
 table { border-collapse: collapse; margin: .75rem 0; display: block; overflow-x: auto; }
 th, td { padding: .25rem 1.1rem .25rem 0; border-bottom: 1px solid #e5e7eb; vertical-align: top; text-align: left;
          font-variant-numeric: tabular-nums; }
-td.number, th.number { text-align: right; } svg { max-width: 100%; height: auto; margin: .5rem 0; }
+td.number, th.number { text-align: right; } td.number { white-space: nowrap; }
+svg { max-width: 100%; height: auto; margin: .5rem 0; }
 code, pre { font: 13px/1.5 ui-monospace, "DejaVu Sans Mono", monospace; background: #f3f4f6; border-radius: 4px; }
 code { padding: .1rem .3rem; } pre { padding: .7rem 1rem; overflow-x: auto; }
 """
