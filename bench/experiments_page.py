@@ -26,7 +26,7 @@ def write(store, folder):
         "own log. Clients, replicas and Loggers share one machine and its disk.")
     page.text(store.machine())
     page.code(store.command())
-    page.text("Values are medians, with [min–max] where there are several repeats. The original's figures are those that it published, "
+    page.text("Values are medians, with [min–max] where there are several repeats or points. The original's figures are those that it published, "
               "from other machines.")
     summary(page, store)
     for part, title in (("kvstore", "Kvstore: 1,000,000 keys in memory"), ("diskstorage", "DiskStorage: 1,000,000 slots in a file")):
@@ -96,19 +96,21 @@ def curve(page, store, part, title):
     page.heading(title)
     counts = sorted({r["key"]["clients"] for r in store.rows(part=part)})
     page.text(f"Three replicas, {counts[0]} to {counts[-1]} clients with one write outstanding each, random keys, values of 1 KiB. "
-              "In the first three cases the replicas keep their own log in memory.")
+              "In the first three cases the replicas keep their own log in memory. The application's log is flushed for each command; "
+              "a Logger and Chorus by default flush many commands at once.")
     page.chart(part, f"{title}: throughput against latency", plot.chart(
         title, "each point is a number of clients, named at the ends", "writes per second", "90th percentile of latency (ms)", lines,
         [("x", ORIGINAL[part], f"original, no log: {ORIGINAL[part]:,}/s")], log_y=True))
     shares = []
-    best = {r["key"]["repeat"]: r["ops_s"] for r in store.rows(part=part, variant="none", clients=counts[-1])}
+    many = counts[len(counts) // 2:]  # a single point differs more by chance than the ways to log do
+    plain = {(r["key"]["repeat"], r["key"]["clients"]): r["ops_s"] for r in store.rows(part=part, variant="none")}
     for variant, name in VARIANTS.items():
-        pairs = [r["ops_s"] / best[r["key"]["repeat"]] for r in store.rows(part=part, variant=variant, clients=counts[-1])
-                 if r["key"]["repeat"] in best]
+        pairs = [r["ops_s"] / rate for (repeat, clients), rate in plain.items() if clients in many
+                 for r in store.rows(part=part, variant=variant, repeat=repeat, clients=clients)]
         if variant != "none" and pairs:
             shares.append(f"{name} {spread(pairs, 2)}")
     if shares:
-        page.text(f"Throughput with {counts[-1]} clients, as a share of that without a log: {'; '.join(shares)}.")
+        page.text(f"Throughput with {many[0]} clients or more, as a share of that without a log: {'; '.join(shares)}.")
     table(page, store, part, VARIANTS)
 
 
@@ -152,7 +154,8 @@ def recovery(page, store):
     o = ORIGINAL_RECOVERY
     page.text(f"A new process fetches the log of a cluster and installs the state. A minute's worth is {MINUTE_COMMANDS:,} commands "
               f"of 512 bytes on 10,000 keys: a ninth of the original's {o['commands']:,}. Transfer and installation overlap; the chart "
-              "shows both together.")
+              "shows both together. On one machine the cores are the limit, not a network: so several sources gain nothing, and compacting "
+              "saves bytes but little time, because the source still reads its whole log.")
     lines = []
     rows = []
     for source, name in SOURCES.items():
