@@ -27,7 +27,7 @@ def write(store, folder):
     page.text(store.machine())
     page.code(store.command())
     page.text("Values are medians, with [min–max] where there are several repeats or points. The original's figures are those that it published, "
-              "from other machines.")
+              "from other machines. Lines that cross again and again differ by less than the machine's noise.")
     summary(page, store)
     for part, title in (("kvstore", "Kvstore: 1,000,000 keys in memory"), ("diskstorage", "DiskStorage: 1,000,000 slots in a file")):
         curve(page, store, part, title)
@@ -134,7 +134,8 @@ def loggers(page, store):
     groups = {count: [r for r in found if r["key"]["clusters"] == count] for count in counts}
     page.heading("One Logger for several clusters")
     page.text("Each cluster has one replica with its log in memory and 16 clients that write 1 KiB. One Logger records all clusters and "
-              "flushes what it records. Replicas, clients and Logger share the cores, so more clusters leave less of them to each.")
+              "flushes what it records. Replicas, clients and Logger share the cores, so more clusters leave less of them to each. "
+              "Where the Logger keeps up, its line covers the other one.")
     page.chart("loggers", "Commands that one Logger records, by the number of clusters", plot.chart(
         "One Logger for several clusters", "commands of all clusters together", "clusters", "commands per second",
         [(name, [(count, statistics.median(r[field] for r in rows)) for count, rows in groups.items()])
