@@ -3,7 +3,7 @@
 name: chorus
 
 x-node: &node
-  image: chorus:0.2.0
+  image: chorus:0.3.0
   restart: on-failure
   # Time to hand the leadership over.
   stop_grace_period: 30s

@@ -26,7 +26,7 @@ spec:
                     app.kubernetes.io/component: replica
       containers:
         - name: load
-          image: chorus:0.2.0
+          image: chorus:0.3.0
           command: [Client, load]
           args: [-clients, "10", -time, "60", -key, "1000000", -size, "1024", -out, /tmp/run]
           env:
