@@ -32,10 +32,10 @@ public sealed class BannedCallTests
 
     [Fact]
     public void Unsafe_code_stays_in_the_bindings_to_native_libraries_and_in_one_hint() => Expect(
-        "unsafe belongs in Common/Messaging (libzmq), in files named after a native library (LibC), and in Prefetch, "
+        "unsafe belongs in Common/Sockets (libzmq), in files named after a native library (LibC), and in Prefetch, "
             + "whose instruction takes a pointer.",
         @"\bunsafe\b",
-        file => !Repository.IsIn(file, "Common/Messaging") && !Path.GetFileName(file).StartsWith("Lib")
+        file => !Repository.IsIn(file, "Common/Sockets") && !Path.GetFileName(file).StartsWith("Lib")
             && Path.GetFileName(file) != "Prefetch.cs");
 
     [Fact]
@@ -46,8 +46,7 @@ public sealed class BannedCallTests
     public void The_loop_the_log_and_the_core_are_synchronous() => Expect(
         "async belongs at the edge.",
         @"\b(async|await)\b",
-        file => Repository.IsIn(file, "Common/Raft", "Common/Storage", "Common/Log", "Common/Ports", "Common/Replica",
-            "Common/Protocol", "Common/Feed", "Common/Transfer", "Common/State"));
+        file => Repository.IsIn(file, "Common/Raft", "Common/Protocol", "Common/Engine", "Common/Server/Replica"));
 
     [Fact]
     public void No_test_is_skipped() => Expect(

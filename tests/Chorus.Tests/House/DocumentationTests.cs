@@ -48,7 +48,7 @@ public sealed partial class DocumentationTests
         "Describe these flags in README.md or docs/.",
         from file in Repository.Sources
         where Repository.IsIn(file, "Kvstore", "DiskStorage", "Client", "Logger", "Recovery", "Common/CommandLine",
-                "Common/Hosting")
+                "Common/Server/Hosting")
             && !Repository.IsIn(file, "Client/Report")
         from Match flag in FlagPattern().Matches(WithoutComments(file))
         let name = flag.Groups["flag"].Value.TrimStart('-')

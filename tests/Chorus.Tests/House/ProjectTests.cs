@@ -3,7 +3,7 @@ using System.Xml.Linq;
 namespace Chorus.Tests.House;
 
 /// <summary>
-/// Dependencies point one way: executables to the command line, to the server, to the client, to Raft, to nothing.
+/// Dependencies point one way: executables to the command line, to the server, to the client, and on down.
 /// </summary>
 public sealed class ProjectTests
 {
@@ -13,12 +13,17 @@ public sealed class ProjectTests
 
     private static readonly string[] Servers = ["Kvstore", "DiskStorage", "Logger"];
 
-    // Each references the one before it.
-    private static readonly string[] Libraries =
-    [
-        "Common/Raft/Chorus.Raft.csproj", "Common/Client/Chorus.Client.csproj", "Common/Hosting/Chorus.Server.csproj",
-        "Common/CommandLine/Chorus.CommandLine.csproj",
-    ];
+    private static readonly Dictionary<string, string[]> Libraries = new()
+    {
+        ["Raft"] = [],
+        ["Protocol"] = [],
+        ["Sockets"] = [],
+        ["Client.Core"] = ["Protocol", "Sockets"],
+        ["Engine"] = ["Raft", "Protocol"],
+        ["Client"] = ["Client.Core", "Engine"],
+        ["Server"] = ["Client"],
+        ["CommandLine"] = ["Server"],
+    };
 
     [Fact]
     public void The_core_references_no_project_and_no_package_at_run_time()
@@ -33,32 +38,36 @@ public sealed class ProjectTests
     }
 
     [Fact]
-    public void Each_library_references_the_one_below_it_and_nothing_else() => Assert.Equal(
-        Libraries.SkipLast(1).Select(file => Path.GetFileName(file)),
-        Libraries.Skip(1).Select(file => Path.GetFileName(Assert.Single(References(Load(file))))));
+    public void Each_library_references_what_the_architecture_says() => Assert.All(Libraries, library => Assert.Equal(
+        library.Value.Select(name => $"../{name}/Chorus.{name}.csproj"),
+        References(Load($"Common/{library.Key}/Chorus.{library.Key}.csproj"))));
+
+    [Fact]
+    public void No_shipped_project_compiles_the_files_of_another() => Repository.Expect(
+        "A folder is a project: reference the project that has the file.",
+        from file in Projects
+        where !Repository.IsIn(file, "tests", "bench")
+        from item in Elements(Load(file), "Compile")
+        where item.Attribute("Include") is not null
+        select file);
 
     [Fact]
     public void Executables_reference_the_command_line_and_never_each_other() => Repository.Expect(
         "An executable references Chorus.CommandLine, a server the web beside its loop, and Kvstore its front doors.",
         from name in Executables
         from reference in References(Load($"{name}/{name}.csproj"))
-        where reference != $"../{Libraries[^1]}"
+        where reference != "../Common/CommandLine/Chorus.CommandLine.csproj"
             && !(reference == "../Web/Chorus.Web.csproj" && Servers.Contains(name))
             && !(reference == "../Doors/Chorus.Doors.csproj" && name == "Kvstore")
         select $"{name}: {reference}");
 
     [Fact]
     public void Nothing_here_references_the_library_in_one_piece() => Repository.Expect(
-        $"{Whole} compiles all rooms again, for programs elsewhere. Reference one of {string.Join(", ", Libraries)}.",
+        $"{Whole} exists for programs elsewhere. Reference the library that is needed.",
         from file in Projects
         from reference in References(Load(file))
         where Path.GetFileName(reference) == Path.GetFileName(Whole)
         select file);
-
-    [Fact]
-    public void The_library_in_one_piece_has_the_packages_of_its_parts() => Assert.Equal(
-        Libraries.Skip(1).SelectMany(file => Packages(Load(file))).Order(),
-        Packages(Load(Whole)).Order());
 
     [Fact]
     public void Every_package_version_stands_in_one_file_with_a_reason()
@@ -88,9 +97,6 @@ public sealed class ProjectTests
     private static XDocument Load(string file) => XDocument.Parse(Repository.Read(file));
 
     private static IEnumerable<XElement> Elements(XDocument project, string name) => project.Descendants(name);
-
-    private static IEnumerable<string> Packages(XDocument project) =>
-        Elements(project, "PackageReference").Select(package => package.Attribute("Include")!.Value);
 
     private static IEnumerable<string> References(XDocument project) =>
         Elements(project, "ProjectReference").Select(reference => reference.Attribute("Include")!.Value);

@@ -7,21 +7,25 @@ public sealed class ShapeTests
 
     // Compiled a second time by the simulator: nothing in them needs sockets or flags.
     private static readonly string[] SimulatedFolders =
-    [
-        "Common/Raft", "Common/Storage", "Common/Log", "Common/Ports", "Common/Replica", "Common/Protocol",
-        "Common/Feed", "Common/Transfer", "Common/State",
-    ];
+        ["Common/Raft", "Common/Protocol", "Common/Engine", "Common/Server/Replica"];
 
-    // Programs name public types in full, so a released type keeps its namespace when its file moves to another room.
+    // Programs name public types in full, so a released type keeps its namespace when its file moves.
     private static readonly Dictionary<string, string[]> ReleasedNamespaces = new()
     {
-        ["Common/Storage"] = ["Log"],
-        ["Common/Ports"] = ["Feed", "Hosting", "Replica", "Transfer"],
-        ["Common/State"] = ["Replica", "Snapshots"],
-        ["Common/CommandLine"] = ["Hosting"],
-        ["Common/Client"] = ["Hosting"],
-        ["Common/Recording"] = ["Hosting"],
-        ["Common/Recovery"] = ["Hosting", "KeyValue"],
+        ["Common/Protocol"] = ["Transfer"],
+        ["Common/Sockets"] = ["Messaging"],
+        ["Common/Client.Core"] = ["Client", "Hosting"],
+        ["Common/Engine/Storage"] = ["Log"],
+        ["Common/Engine/Peers"] = ["Protocol"],
+        ["Common/Engine/Ports"] = ["Feed", "Hosting", "Replica", "Transfer"],
+        ["Common/Engine/State"] = ["Replica", "Snapshots"],
+        ["Common/Client/Transports"] = ["Messaging"],
+        ["Common/Client/Errors"] = ["Client", "Hosting"],
+        ["Common/Client/Changes"] = ["Client", "Hosting"],
+        ["Common/Client/Services"] = ["Client"],
+        ["Common/Client/Recovery"] = ["Hosting", "KeyValue"],
+        ["Common/Server/Recording"] = ["Hosting"],
+        ["Common/CommandLine"] = ["Hosting", "Toml"],
     };
 
     private static readonly Dictionary<string, CSharpShape> Shapes =
@@ -45,17 +49,17 @@ public sealed class ShapeTests
 
     [Fact]
     public void The_folder_is_the_namespace() => Repository.Expect(
-        "Common/Raft is Chorus.Raft, Common/Log and its subfolders are Chorus.Common.Log, and so on.",
+        "Common/Raft is Chorus.Raft, Common/Engine/Log is Chorus.Common.Log, and so on.",
         from file in Repository.Sources
         let expected = NamespaceOf(file)
         let actual = Shapes[file].Namespace
         where expected is not null && actual != expected && !(actual.Length == 0 && file.EndsWith("/Program.cs"))
-            && !IsReleased(file, actual)
+            && !IsReleased(file, actual) && !file.EndsWith("/TypeForwarders.cs")
         select $"{file}: {actual}, not {expected}");
 
     [Fact]
     public void What_the_simulator_compiles_knows_neither_sockets_nor_flags_nor_clients() => Repository.Expect(
-        "Ports belong in Common/Ports, their implementations in Messaging.",
+        "Ports belong in Common/Engine/Ports, their implementations in Common/Client/Transports.",
         from file in Repository.Sources.Where(file => Repository.IsIn(file, SimulatedFolders))
         from line in Repository.Lines(file).Index()
         where line.Item.StartsWith("using Chorus.Common.Messaging", StringComparison.Ordinal)
@@ -64,8 +68,8 @@ public sealed class ShapeTests
         select $"{file}:{line.Index + 1}: {line.Item}");
 
     private static bool IsReleased(string file, string actual) =>
-        ReleasedNamespaces.Any(room => Repository.IsIn(file, room.Key)
-            && room.Value.Any(name => actual == $"Chorus.Common.{name}"));
+        ReleasedNamespaces.Any(folder => Repository.IsIn(file, folder.Key)
+            && folder.Value.Any(name => actual == $"Chorus.Common.{name}"));
 
     private static string? NamespaceOf(string file)
     {
@@ -73,8 +77,9 @@ public sealed class ShapeTests
         return folder switch
         {
             "Common.Raft" => "Chorus.Raft",
-            _ when folder.StartsWith("Common.", StringComparison.Ordinal) =>
-                "Chorus." + string.Join('.', folder.Split('.').Take(2)),
+            _ when Repository.IsIn(file, "Common/Engine", "Common/Client", "Common/Server") =>
+                "Chorus.Common." + file.Split('/')[2],
+            _ when Repository.IsIn(file, "Common") => "Chorus.Common." + file.Split('/')[1],
             _ when folder.StartsWith("Kvstore", StringComparison.Ordinal) => "Chorus." + folder,
             _ when folder.StartsWith("DiskStorage", StringComparison.Ordinal) => "Chorus." + folder,
             _ when folder.StartsWith("Client", StringComparison.Ordinal) => "Chorus." + folder,

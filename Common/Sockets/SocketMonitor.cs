@@ -90,7 +90,7 @@ public sealed class SocketMonitor : IDisposable
     /// <summary>
     /// Logs what happened since the last look. Cheap to call often: it looks a few times a second only.
     /// A trouble that comes up again and again is told once in a while. For sockets that connect; of one that listens
-    /// <see cref="ListenerWatch"/> tells.
+    /// <c>ListenerWatch</c> tells.
     /// </summary>
     /// <param name="logger">Where to.</param>
     /// <param name="endpoint">The other side's address.</param>

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
-using Chorus.Raft;
 
 namespace Chorus.Common.Messaging;
 
@@ -115,7 +114,8 @@ public sealed unsafe partial class Poller : IWatched
 
     private void Add(object source, int descriptor)
     {
-        Check.That(!_sources.Contains(source), "a socket is added to a poller once");
+        if (_sources.Contains(source))
+            throw new InvalidOperationException("a socket is added to a poller once");
         int at = _sources.Count;
         if (at == _items.Length)
         {

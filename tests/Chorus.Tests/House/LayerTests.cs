@@ -1,26 +1,28 @@
 using System.Reflection;
 using System.Reflection.Emit;
-using Chorus.Common.Client;
-using Chorus.Common.Hosting;
 
 namespace Chorus.Tests.House;
 
 /// <summary>
-/// The rooms of Common stand in one order, and know only those below them. What a type uses is read from the compiled
+/// The folders of Common stand in one order, and know only those below them. What a type uses is read from the compiled
 /// assembly: signatures, fields, and every member that its code names.
 /// </summary>
-public sealed class RoomTests
+public sealed class LayerTests
 {
     // From the bottom to the top, as ARCHITECTURE.md draws them.
     private static readonly string[] Order =
     [
-        "History", "Storage", "Log", "Protocol", "Ports", "State", "Transfer", "Feed", "KeyValue", "Messaging",
-        "Client", "Recovery", "Backup", "Overview", "Chaos", "Replica", "Hosting", "Recording", "Metrics", "Toml",
-        "CommandLine",
+        "Raft", "Protocol", "Sockets", "Client.Core",
+        "Engine/Storage", "Engine/Log", "Engine/Peers", "Engine/Ports", "Engine/State", "Engine/Transfer",
+        "Engine/Feed", "Engine/KeyValue",
+        "Client/History", "Client/Transports", "Client/Errors", "Client/Changes", "Client/Services", "Client/Recovery",
+        "Client/Backup", "Client/Overview",
+        "Server/Chaos", "Server/Replica", "Server/Hosting", "Server/Recording", "Server/Metrics",
+        "CommandLine/Toml", "CommandLine",
     ];
 
     private static readonly Assembly[] Assemblies =
-        [typeof(ChorusClient).Assembly, typeof(ReplicaHost).Assembly, typeof(CommandHost).Assembly];
+        [.. Order.Select(folder => folder.Split('/')[0]).Distinct().Select(name => Assembly.Load($"Chorus.{name}"))];
 
     private const BindingFlags All = BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.Instance
         | BindingFlags.Static | BindingFlags.DeclaredOnly;
@@ -30,43 +32,46 @@ public sealed class RoomTests
         .Select(field => (OpCode)field.GetValue(null)!)
         .ToDictionary(code => code.Value, code => code.OperandType);
 
-    private static readonly Dictionary<string, string> Rooms = RoomsOfTypes();
+    private static readonly Dictionary<string, string?> Layers = LayersOfTypes();
 
     [Fact]
-    public void A_room_of_Common_knows_only_the_rooms_below_it() => Repository.Expect(
+    public void A_layer_of_Common_knows_only_the_layers_below_it() => Repository.Expect(
         $"From the bottom to the top: {string.Join(", ", Order)}. Move the type, or turn the dependency round.",
         from assembly in Assemblies
         from type in assembly.GetTypes()
-        let room = RoomOf(type)
-        where room is not null
+        let layer = LayerOf(type)
+        where layer is not null
         from used in UsedBy(type).Select(Outermost).Distinct()
-        let other = RoomOf(used)
-        where other is not null && Array.IndexOf(Order, other) > Array.IndexOf(Order, room)
-        select $"{room}/{Outermost(type).Name} uses {other}/{used.Name}");
+        let other = LayerOf(used)
+        where other is not null && Array.IndexOf(Order, other) > Array.IndexOf(Order, layer)
+        select $"{layer}/{Outermost(type).Name} uses {other}/{used.Name}");
 
     [Fact]
-    public void Every_folder_of_Common_has_its_place_in_the_order() => Assert.Equal(
-        Order.Append("Raft").Order(),
-        Repository.Sources.Where(file => Repository.IsIn(file, "Common")).Select(file => file.Split('/')[1])
-            .Distinct().Order());
+    public void Every_folder_of_Common_has_its_place_in_the_order() => Repository.Expect(
+        "Add the folder to the order here and in ARCHITECTURE.md.",
+        Repository.Sources.Where(file => Repository.IsIn(file, "Common") && FolderOf(file) is null
+            && Path.GetFileName(file) != "TypeForwarders.cs"));
 
-    private static Dictionary<string, string> RoomsOfTypes()
+    private static string? FolderOf(string file) =>
+        Order.FirstOrDefault(folder => Repository.IsIn(file, $"Common/{folder}"));
+
+    private static Dictionary<string, string?> LayersOfTypes()
     {
-        Dictionary<string, string> rooms = [];
+        Dictionary<string, string?> layers = [];
         foreach (string file in Repository.Sources.Where(file => Repository.IsIn(file, "Common")))
         {
             CSharpShape shape = CSharpShape.Of(Repository.Read(file));
             foreach (DeclaredType type in shape.Types)
-                rooms[$"{shape.Namespace}.{type.Name}"] = file.Split('/')[1];
+                layers[$"{shape.Namespace}.{type.Name}"] = FolderOf(file);
         }
-        return rooms;
+        return layers;
     }
 
-    private static string? RoomOf(Type type)
+    private static string? LayerOf(Type type)
     {
         Type outermost = Outermost(type);
         string name = $"{outermost.Namespace}.{outermost.Name.Split('`')[0]}";
-        return Rooms.GetValueOrDefault(name) is { } room && room != "Raft" ? room : null;
+        return Layers.GetValueOrDefault(name);
     }
 
     private static Type Outermost(Type type)
