@@ -39,7 +39,7 @@ public static class LoggerWeb
         var watch = new ClusterWatch(
             name, async () => await probe.AskAsync().ConfigureAwait(false), loggers.CreateLogger("web"));
         var meter = new ChorusMeter(Collect, [new("id", name)]);
-        return Beside.Start(
+        return OwnedWebServer.Start(
             at, loggers,
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),

@@ -36,7 +36,7 @@ public static class ReplicaWeb
             replica.Options.Host.Id, async () => With(await probe.AskAsync().ConfigureAwait(false), Own(replica)),
             replica.Loggers.CreateLogger("web"));
         var meter = new ChorusMeter(Collect, [new("id", replica.Options.Host.Id)]);
-        return Beside.Start(endpoint, replica.Loggers,
+        return OwnedWebServer.Start(endpoint, replica.Loggers,
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
                 routes => routes.MapGet("/status", context => AnswerStatusAsync(context, replica)),

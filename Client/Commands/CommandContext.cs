@@ -32,7 +32,7 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
     public ReadFlags Reads { get; } = new();
 
     /// <summary>How ports of members are tried from here.</summary>
-    public Reach Reach { get; init; } = new();
+    public PortProbe Reach { get; init; } = new();
 
     /// <summary>Flags of every command that asks a cluster.</summary>
     public IEnumerable<Option> ClusterFlags => [Servers, Timeout, Output, Configuration];

@@ -25,7 +25,7 @@ public sealed class SocketMonitor : IDisposable
     private readonly PairSocket _events;
     private readonly Queue<SocketEvent> _collected = new();
     private long _lookAtMs;
-    private readonly SeldomTold _told = new();
+    private readonly LogThrottle _told = new();
 
     /// <summary>Starts to watch.</summary>
     public SocketMonitor(ZmqSocket watched)

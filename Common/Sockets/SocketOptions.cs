@@ -108,7 +108,7 @@ public sealed class SocketOptions
     public ReadOnlySpan<byte> Identity { set => Set(SocketOption.Identity, value); }
 
     /// <summary>What a socket that listens is for; who has a key that opens it may connect.</summary>
-    internal KeyDoor Door { get; set; }
+    internal ZapDomain Door { get; set; }
 
     internal bool IPv6 { set => Set(SocketOption.IPv6, value ? 1 : 0); }
 

@@ -74,7 +74,7 @@ public sealed class ZmqContext : IDisposable
     internal bool IsDisposed => Volatile.Read(ref _isDisposed) != 0;
 
     /// <summary>Knows whose key a connection has; null: there are no keys, or nothing listens.</summary>
-    internal KeyGate? Gate { get; private set; }
+    internal ZapHandler? Gate { get; private set; }
 
     /// <summary>Hears who is refused, and what is wrong with keys.</summary>
     internal ILogger Logger { get; set; } = NullLogger.Instance;
@@ -109,7 +109,7 @@ public sealed class ZmqContext : IDisposable
                 "this libzmq was built without CURVE, and cannot use keys", "Install the one of your distribution");
         }
         lock (_guarding)
-            Gate ??= new KeyGate(this, keys, () => Logger);
+            Gate ??= new ZapHandler(this, keys, () => Logger);
     }
 
     internal ISocketDriver Open(SocketType type)

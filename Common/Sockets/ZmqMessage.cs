@@ -62,7 +62,7 @@ public sealed unsafe class ZmqMessage : IDisposable
         : _native != null ? NativeFrame.Descriptor(_native) : -1;
 
     /// <summary>
-    /// The number that a <see cref="KeyGate"/> has given to whose key it was; -1 where there are no keys.
+    /// The number that a <see cref="ZapHandler"/> has given to whose key it was; -1 where there are no keys.
     /// </summary>
     internal int UserNumber => _native != null ? NativeFrame.UserNumber(_native) : -1;
 

@@ -39,5 +39,5 @@ public sealed record ZmqTransportOptions
     public int PeersMax { get; init; } = 64;
 
     /// <summary>What the listening socket is for. Default: clients.</summary>
-    internal KeyDoor Door { get; init; }
+    internal ZapDomain Door { get; init; }
 }

@@ -29,7 +29,7 @@ internal sealed class ListenerWatch : IDisposable
     private readonly ILogger _logger;
     private readonly SocketCounters _counters;
     private readonly ConnectionMeter _meter;
-    private readonly SeldomTold _told = new();
+    private readonly LogThrottle _told = new();
     private long _lookAtMs;
     private int _messages;
 

@@ -41,7 +41,7 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
         ILogger? logger = null)
     {
         options ??= new ZmqTransportOptions();
-        _takesJoins = options.Door == KeyDoor.Joins;
+        _takesJoins = options.Door == ZapDomain.Joins;
         _logger = logger ?? NullLogger.Instance;
         _clients = new ConnectionTable(options.ConnectionsMax);
         var limits = new ConnectionLimits

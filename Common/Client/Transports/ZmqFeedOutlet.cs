@@ -65,7 +65,7 @@ public sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
             _socket.Options.Backlog = ListenerWatch.Backlog;
             _socket.Options.TcpKeepAlive = true;
             _socket.Options.RefuseOldVersions = true;
-            _socket.Options.Door = KeyDoor.Log;
+            _socket.Options.Door = ZapDomain.Log;
             LocalEndpoint = _socket.Bind(endpoint, flag);
             _address = _socket.Options.LastEndpoint;
             // Behind the bind: a monitored bind that fails leaves another error number behind.

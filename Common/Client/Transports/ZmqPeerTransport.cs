@@ -45,7 +45,7 @@ public sealed class ZmqPeerTransport : IPeerTransport, IDisposable
         ILogger? logger = null)
     {
         _context = context;
-        _options = (options ?? new ZmqTransportOptions()) with { Door = KeyDoor.Peers };
+        _options = (options ?? new ZmqTransportOptions()) with { Door = ZapDomain.Peers };
         _logger = logger ?? NullLogger.Instance;
         var limits = new ConnectionLimits
         {

@@ -51,7 +51,7 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
             MessageBytesMax = (2 * options.FrameSizeBytesMax) + ConnectionLimits.MessageOverheadBytes,
         };
         _socket = ListenerWatch.OpenRouter(
-            context, endpoint, flag, options with { Door = KeyDoor.Log }, limits, _logger, out _watch,
+            context, endpoint, flag, options with { Door = ZapDomain.Log }, limits, _logger, out _watch,
             configure: static socket =>
             {
                 // A receiver that is stopped is cut off, and what waited for it is let go.

@@ -114,7 +114,7 @@ internal sealed class HardStateFile : IDisposable
         Encode();
         for (int slot = 0; slot < 2; slot++)
         {
-            Patience.Write(_file, slot * SlotBytes, _slot);
+            IoRetry.Write(_file, slot * SlotBytes, _slot);
             if (sync)
                 _file.Sync();
         }

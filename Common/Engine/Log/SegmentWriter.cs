@@ -57,7 +57,7 @@ internal sealed class SegmentWriter : IDisposable
             return;
         int whole = (int)Math.Min((_staged + _block - 1) & -_block, _capacity - _stagedAt);
         Staging[_staged..whole].Clear();
-        Patience.Write(_file!, _stagedAt, Staging[..whole]);
+        IoRetry.Write(_file!, _stagedAt, Staging[..whole]);
         _isWritten = true;
         // The next piece begins in the last block.
         int full = _staged & -_block;
@@ -145,7 +145,7 @@ internal sealed class SegmentWriter : IDisposable
             if (behind.IndexOfAnyExcept((byte)0) < 0)
                 continue;
             behind.Clear();
-            Patience.Write(_file, at, piece);
+            IoRetry.Write(_file, at, piece);
         }
         _file.Sync();
         _stagedAt = position & -_block;

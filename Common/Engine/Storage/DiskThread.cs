@@ -8,7 +8,7 @@ public sealed class DiskThread : IDiskExecutor, IDisposable
     private readonly Action _wake;
     private readonly Thread _thread;
     private readonly bool _standsBack;
-    private readonly Patience _patience;
+    private readonly IoRetry _patience;
     private volatile bool _stopping;
 
     /// <summary>Starts the thread.</summary>
@@ -18,7 +18,7 @@ public sealed class DiskThread : IDiskExecutor, IDisposable
     public DiskThread(string name, Action wake, bool standsBack = false)
     {
         (_wake, _standsBack) = (wake, standsBack);
-        _patience = new Patience(() => !_stopping);
+        _patience = new IoRetry(() => !_stopping);
         _thread = new Thread(Run) { Name = name, IsBackground = true };
         _thread.Start();
     }

@@ -144,7 +144,7 @@ public sealed class PosixStorage : IStorage
             }
             catch (IOException error) when (IsOutOfDescriptors(error))
             {
-                if (!Patience.TryRest(error))
+                if (!IoRetry.TryRest(error))
                     throw;
             }
         }

@@ -211,7 +211,7 @@ public sealed class ReplicaHost(
         if (!_hasStarted)
             Started?.Invoke();
         _hasStarted = true;
-        new Patience(() => !stop.IsCancellationRequested).Enter();
+        new IoRetry(() => !stop.IsCancellationRequested).Enter();
         RunWhile(GoesOn, replica, wakeup, poller);
         // The last answers need a moment to leave the process.
         long end = _clock.MonotonicMicros + HandOverMicrosMax;
@@ -375,7 +375,7 @@ public sealed class ReplicaHost(
             _logger.Joined(joined, target.ToString());
             return joined;
         }
-        FoundingResult? result = new ClusterEntrance(options, context, sockets, _clock, _logger).Enter(
+        FoundingResult? result = new ClusterDiscovery(options, context, sockets, _clock, _logger).Enter(
             Self(incarnation), RequestFor(incarnation, Guid.Empty), stop);
         if (result is null)
             return null;

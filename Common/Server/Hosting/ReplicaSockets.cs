@@ -40,7 +40,7 @@ internal sealed class ReplicaSockets : IDisposable
             });
             if (options.JoinListenEndpoint is { } join)
             {
-                var forJoins = new ZmqTransportOptions { Door = KeyDoor.Joins };
+                var forJoins = new ZmqTransportOptions { Door = ZapDomain.Joins };
                 Joins = Open(new ZmqClientTransport(context, At(join), "-hjoin", forJoins, logger)
                 {
                     Signpost = SignpostAt(PortUse.Joins),

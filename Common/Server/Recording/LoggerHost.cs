@@ -86,7 +86,7 @@ public sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers
     {
         var ready = new List<object>();
         var busy = new HashSet<RecordedCluster>();
-        new Patience(() => !stop.IsCancellationRequested).Enter();
+        new IoRetry(() => !stop.IsCancellationRequested).Enter();
         while (!stop.IsCancellationRequested && !Array.TrueForAll(clusters, cluster => cluster.Failure is not null))
         {
             wakeup.Clear();

@@ -35,7 +35,7 @@ public sealed class Replica
     private readonly RaftNode _node;
     private readonly PeerLink _link;
     private readonly PeerIntake _intake;
-    private readonly Hearing _hearing;
+    private readonly PeerLiveness _hearing;
     private readonly Applier _applier;
     private readonly OutcomeNotes _outcomes;
     private readonly DueCommands _due;
@@ -51,7 +51,7 @@ public sealed class Replica
     private readonly CatchUp? _catchUp;
     private readonly RemovalWatch? _removal;
     private readonly SnapshotCoordinator? _snapshots;
-    private readonly Showing? _showing;
+    private readonly StatusPublisher? _showing;
     private readonly CommitWatch _commits;
     private readonly RoundTrips _trips;
     private readonly Queue<(long HardStates, Term Term)> _hardStateTerms = new();
@@ -116,13 +116,13 @@ public sealed class Replica
         _survey = new MemberSurvey(options, _node, state, _forwarding, clock, logger);
         _operators = new OperatorRequestHandler(
             _node, _membership, _leadershipTransfers, _forwarding, _survey, _link, ports.Faults);
-        _hearing = new Hearing(clock);
+        _hearing = new PeerLiveness(clock);
         if (ports.Fetch is { } asking)
             _removal = new RemovalWatch(options.Id, options.Incarnation, options.ClusterId, asking, logger);
         var report = new StatusReport(
             options, _node, log, _applier, ports, _link, Counters, _removal, _survey, _time, _trips, _hearing);
         if (ports.Shown is { } shown)
-            _showing = new Showing(shown, options.Id, _node, log, _applier, report, Counters, clock);
+            _showing = new StatusPublisher(shown, options.Id, _node, log, _applier, report, Counters, clock);
         _requests = new ClientRequestHandler(
             options, _node, proposals, Filter, stateMachine, clients, _responder, _applier, _operators, _survey, report,
             _link, clock, _time, Counters, logger);

@@ -20,10 +20,10 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
 
     private readonly ZmqContext _context;
     private readonly SocketType _type;
-    private readonly List<Wire> _wires = [];
+    private readonly List<ZmtpConnection> _wires = [];
     private readonly List<Listener> _listeners = [];
-    private readonly Dictionary<int, Wire> _accepted = [];
-    private readonly Dialogue _dialogue = new();
+    private readonly Dictionary<int, ZmtpConnection> _accepted = [];
+    private readonly RequestReplyState _dialogue = new();
     private readonly Incoming _incoming;
     private readonly Outgoing _outgoing;
     private byte[] _identity = [];
@@ -170,7 +170,7 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
 
         lock (Gate)
         {
-            Wire wire = new(this, address, Parse(address));
+            ZmtpConnection wire = new(this, address, Parse(address));
             Add(wire);
             wire.Connect();
         }
@@ -247,14 +247,14 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     ulong IConnectionGauge.Identify(int descriptor)
     {
         lock (Gate)
-            return _accepted.TryGetValue(descriptor, out Wire? wire) ? wire.Number : 0;
+            return _accepted.TryGetValue(descriptor, out ZmtpConnection? wire) ? wire.Number : 0;
     }
 
     bool IConnectionGauge.TryMeasure(int descriptor, out long received, out long acknowledged)
     {
         lock (Gate)
         {
-            bool isThere = _accepted.TryGetValue(descriptor, out Wire? wire);
+            bool isThere = _accepted.TryGetValue(descriptor, out ZmtpConnection? wire);
             (received, acknowledged) = isThere ? (wire!.BytesRead, wire.BytesWritten) : (0, 0);
             return isThere;
         }
@@ -267,7 +267,7 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     {
         lock (Gate)
         {
-            if (!_accepted.TryGetValue(descriptor, out Wire? wire))
+            if (!_accepted.TryGetValue(descriptor, out ZmtpConnection? wire))
                 return;
             TcpConnection.End(descriptor);
             wire.Displace();
@@ -281,7 +281,7 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
         Reactor to = poller ?? ReactorThread.Shared;
         lock (Gate)
         {
-            foreach (Wire wire in _wires)
+            foreach (ZmtpConnection wire in _wires)
                 wire.Move(from, to);
             foreach (Listener listener in _listeners)
                 listener.Move(from, to);
@@ -353,7 +353,7 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     internal void Accept(string address, int descriptor)
     {
         Tell(SocketEventKind.Accepted, descriptor);
-        Wire wire = new(this, address, target: null);
+        ZmtpConnection wire = new(this, address, target: null);
         _accepted[descriptor] = wire;
         Add(wire);
         wire.Accept(descriptor);
@@ -374,7 +374,7 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
 
     /// <summary>The other side has greeted.</summary>
     /// <returns>False when there is no place for it.</returns>
-    internal bool TryJoin(Wire wire, ReadOnlySpan<byte> identity)
+    internal bool TryJoin(ZmtpConnection wire, ReadOnlySpan<byte> identity)
     {
         if (_type == SocketType.Pair && _wires.Exists(other => other != wire && other.Stands))
             return false;
@@ -387,17 +387,17 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     }
 
     /// <summary>Whole messages have come.</summary>
-    internal void Heard(Wire wire) => _incoming.Heard(wire.Inlet);
+    internal void Heard(ZmtpConnection wire) => _incoming.Heard(wire.Inlet);
 
     /// <summary>Somebody has subscribed by a command, as ZMTP 3.1 does.</summary>
-    internal void Subscribed(Wire wire, ReadOnlySpan<byte> topic, bool isAdded)
+    internal void Subscribed(ZmtpConnection wire, ReadOnlySpan<byte> topic, bool isAdded)
     {
         if (_type is SocketType.Publisher or SocketType.XPublisher)
             _incoming.Subscribed(wire, topic, isAdded);
     }
 
     /// <summary>A connection that stood has ended.</summary>
-    internal void Left(Wire wire)
+    internal void Left(ZmtpConnection wire)
     {
         _incoming.Left(wire);
         if (_type == SocketType.Router)
@@ -405,12 +405,12 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     }
 
     /// <summary>Forgets a connection that has ended for good.</summary>
-    internal void Remove(Wire wire)
+    internal void Remove(ZmtpConnection wire)
     {
         int descriptor = wire.Inlet.Descriptor;
-        if (_accepted.TryGetValue(descriptor, out Wire? accepted) && accepted == wire)
+        if (_accepted.TryGetValue(descriptor, out ZmtpConnection? accepted) && accepted == wire)
             _accepted.Remove(descriptor);
-        Wire last = _wires[^1];
+        ZmtpConnection last = _wires[^1];
         _wires[wire.Place] = last;
         last.Place = wire.Place;
         _wires.RemoveAt(_wires.Count - 1);
@@ -447,11 +447,11 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
 
     private bool HasUnsent => _wires.Exists(static wire => wire.HasUnsent);
 
-    private void Close(Predicate<Wire> which)
+    private void Close(Predicate<ZmtpConnection> which)
     {
         for (int i = _wires.Count - 1; i >= 0; i--)
         {
-            Wire wire = _wires[i];
+            ZmtpConnection wire = _wires[i];
             if (!which(wire))
                 continue;
             wire.Close();
@@ -459,7 +459,7 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
         }
     }
 
-    private void Add(Wire wire)
+    private void Add(ZmtpConnection wire)
     {
         wire.Place = _wires.Count;
         _wires.Add(wire);
@@ -467,14 +467,14 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
 
     private void TellPublishers(byte what, ReadOnlySpan<byte> topic)
     {
-        foreach (Wire wire in _wires)
+        foreach (ZmtpConnection wire in _wires)
         {
             if (wire.Stands)
                 Subscribe(wire, what, topic);
         }
     }
 
-    private static void Subscribe(Wire wire, byte what, ReadOnlySpan<byte> topic)
+    private static void Subscribe(ZmtpConnection wire, byte what, ReadOnlySpan<byte> topic)
     {
         byte[] frame = new byte[FrameFormat.HeaderBytesMax + 1 + topic.Length];
         int header = FrameFormat.WriteHeader(frame, 0, 1 + topic.Length);

@@ -7,16 +7,16 @@ namespace Chorus.Common.Messaging;
 /// <param name="type">Of the socket.</param>
 /// <param name="settings">Of the socket.</param>
 /// <param name="dialogue">Of REQ and REP.</param>
-internal sealed class Incoming(SocketType type, SocketSettings settings, Dialogue dialogue)
+internal sealed class Incoming(SocketType type, SocketSettings settings, RequestReplyState dialogue)
 {
     // What subscribers ask for beyond so much that was not looked at waits on their connections.
     private const int NoticesMax = 1_000;
 
-    private readonly Queue<Inlet> _inlets = new();
+    private readonly Queue<ReceiveBuffer> _inlets = new();
     private readonly Queue<Notice> _notices = new();
     private readonly TopicTable _topics = new();
     private readonly List<(byte[] Topic, int Count)> _wanted = [];
-    private Inlet? _begun;
+    private ReceiveBuffer? _begun;
 
     /// <summary>Whether a frame can be taken.</summary>
     internal bool HasMessage => _begun is not null || (IsPublisher ? _notices.Count : _inlets.Count) > 0;
@@ -27,7 +27,7 @@ internal sealed class Incoming(SocketType type, SocketSettings settings, Dialogu
     private bool IsPublisher => type is SocketType.Publisher or SocketType.XPublisher;
 
     /// <summary>Whole messages have come.</summary>
-    internal void Heard(Inlet inlet)
+    internal void Heard(ReceiveBuffer inlet)
     {
         if (IsPublisher)
             Absorb(inlet);
@@ -52,7 +52,7 @@ internal sealed class Incoming(SocketType type, SocketSettings settings, Dialogu
             }
         }
 
-        Inlet inlet = _begun!;
+        ReceiveBuffer inlet = _begun!;
         if (inlet.Take(message))
             return true;
         _begun = null;
@@ -66,10 +66,11 @@ internal sealed class Incoming(SocketType type, SocketSettings settings, Dialogu
     }
 
     /// <summary>Finds who gets a message of a publisher.</summary>
-    internal void FindSubscribers(ReadOnlySpan<byte> message, List<Wire> wires) => _topics.Find(message, wires);
+    internal void FindSubscribers(ReadOnlySpan<byte> message, List<ZmtpConnection> wires) =>
+        _topics.Find(message, wires);
 
     /// <summary>Somebody subscribed at a publisher, or no longer does.</summary>
-    internal void Subscribed(Wire wire, ReadOnlySpan<byte> topic, bool isAdded)
+    internal void Subscribed(ZmtpConnection wire, ReadOnlySpan<byte> topic, bool isAdded)
     {
         bool isNews = isAdded ? _topics.Add(wire, topic) || settings.XPublisherVerbose : _topics.Remove(wire, topic);
         if (isNews)
@@ -77,7 +78,7 @@ internal sealed class Incoming(SocketType type, SocketSettings settings, Dialogu
     }
 
     /// <summary>A connection of a publisher has ended.</summary>
-    internal void Left(Wire wire)
+    internal void Left(ZmtpConnection wire)
     {
         foreach (byte[] topic in _topics.Leave(wire))
             Tell([0, .. topic], more: false, wire.Inlet.Descriptor);
@@ -109,7 +110,7 @@ internal sealed class Incoming(SocketType type, SocketSettings settings, Dialogu
         // What has come for it already is not handed out.
         for (int i = _inlets.Count; i > 0; i--)
         {
-            Inlet inlet = _inlets.Dequeue();
+            ReceiveBuffer inlet = _inlets.Dequeue();
             inlet.IsQueued = false;
             PassOver(inlet);
             Queue(inlet);
@@ -123,13 +124,13 @@ internal sealed class Incoming(SocketType type, SocketSettings settings, Dialogu
     internal void Release()
     {
         _begun?.Release();
-        while (_inlets.TryDequeue(out Inlet? inlet))
+        while (_inlets.TryDequeue(out ReceiveBuffer? inlet))
             inlet.Release();
         _notices.Clear();
         _begun = null;
     }
 
-    private void Queue(Inlet inlet)
+    private void Queue(ReceiveBuffer inlet)
     {
         if (inlet.IsQueued || inlet.Messages == 0 || ReferenceEquals(inlet, _begun))
             return;
@@ -141,7 +142,7 @@ internal sealed class Incoming(SocketType type, SocketSettings settings, Dialogu
     {
         if (dialogue.Partner is null ? type == SocketType.Request : type == SocketType.Reply)
             throw ZmqException.Last("receiving", Errno.WrongState);
-        while (_inlets.TryDequeue(out Inlet? inlet))
+        while (_inlets.TryDequeue(out ReceiveBuffer? inlet))
         {
             inlet.IsQueued = false;
             bool isWhole = type switch
@@ -175,7 +176,7 @@ internal sealed class Incoming(SocketType type, SocketSettings settings, Dialogu
     }
 
     // A publisher may not have heard yet what is no longer wanted.
-    private void PassOver(Inlet inlet)
+    private void PassOver(ReceiveBuffer inlet)
     {
         while (inlet.Messages > 0 && !IsWanted(inlet.First(out _)))
         {
@@ -196,7 +197,7 @@ internal sealed class Incoming(SocketType type, SocketSettings settings, Dialogu
         return false;
     }
 
-    private void Absorb(Inlet inlet)
+    private void Absorb(ReceiveBuffer inlet)
     {
         if (!inlet.IsLive)
             inlet.Release();
@@ -228,7 +229,7 @@ internal sealed class Incoming(SocketType type, SocketSettings settings, Dialogu
         message.Set(notice.Frame, notice.More, notice.Descriptor);
         for (int i = _notices.Count == 0 ? _inlets.Count : 0; i > 0; i--)
         {
-            Inlet inlet = _inlets.Dequeue();
+            ReceiveBuffer inlet = _inlets.Dequeue();
             inlet.IsQueued = false;
             Heard(inlet);
             inlet.Wire?.GoOn();

@@ -12,7 +12,7 @@ namespace Chorus.Common.Messaging;
 /// <param name="incoming">Knows who has subscribed.</param>
 /// <param name="dialogue">Of REQ and REP.</param>
 internal sealed class Outgoing(
-    SocketType type, SocketSettings settings, List<Wire> wires, Incoming incoming, Dialogue dialogue)
+    SocketType type, SocketSettings settings, List<ZmtpConnection> wires, Incoming incoming, RequestReplyState dialogue)
 {
     // The last frame is written from where it is, unless it is short: then one piece is quicker.
     private const int CopiedBytesMax = 4 << 10;
@@ -20,8 +20,8 @@ internal sealed class Outgoing(
     private const int DraftBytesMin = 4 << 10;
     private const int MadeIdentityBytes = 5;
 
-    private readonly Dictionary<byte[], Wire> _byIdentity = new(new BytesComparer());
-    private readonly List<Wire> _targets = [];
+    private readonly Dictionary<byte[], ZmtpConnection> _byIdentity = new(new BytesComparer());
+    private readonly List<ZmtpConnection> _targets = [];
     private uint _madeIdentities = (uint)Random.Shared.Next();
     private byte[] _draft = new byte[DraftBytesMin];
     private int _drafted;
@@ -46,7 +46,7 @@ internal sealed class Outgoing(
         if (more)
             return SendOutcome.Sent;
         _isBegun = false;
-        foreach (Wire wire in _targets)
+        foreach (ZmtpConnection wire in _targets)
             wire.Send(_draft.AsSpan(0, _drafted), isCopied ? default : frame);
         if (type == SocketType.Reply)
             dialogue.End();
@@ -57,10 +57,10 @@ internal sealed class Outgoing(
 
     /// <summary>Gives a connection the name under which a ROUTER speaks to it.</summary>
     /// <returns>False when somebody else has that name, and keeps it.</returns>
-    internal bool TryName(Wire wire, ReadOnlySpan<byte> identity)
+    internal bool TryName(ZmtpConnection wire, ReadOnlySpan<byte> identity)
     {
         byte[] name = identity.IsEmpty || identity[0] == 0 ? MakeIdentity() : identity.ToArray();
-        if (_byIdentity.TryGetValue(name, out Wire? before))
+        if (_byIdentity.TryGetValue(name, out ZmtpConnection? before))
         {
             if (!settings.RouterHandover)
                 return false;
@@ -76,9 +76,9 @@ internal sealed class Outgoing(
     }
 
     /// <summary>A connection has ended.</summary>
-    internal void Left(Wire wire)
+    internal void Left(ZmtpConnection wire)
     {
-        if (_byIdentity.TryGetValue(wire.Inlet.Identity, out Wire? named) && ReferenceEquals(named, wire))
+        if (_byIdentity.TryGetValue(wire.Inlet.Identity, out ZmtpConnection? named) && ReferenceEquals(named, wire))
             _byIdentity.Remove(wire.Inlet.Identity);
     }
 
@@ -89,7 +89,8 @@ internal sealed class Outgoing(
         switch (type)
         {
             case SocketType.Router:
-                return Address(_byIdentity.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(frame, out Wire? named)
+                return Address(_byIdentity.GetAlternateLookup<ReadOnlySpan<byte>>()
+                    .TryGetValue(frame, out ZmtpConnection? named)
                     ? named
                     : null);
             case SocketType.Publisher or SocketType.XPublisher:
@@ -110,7 +111,7 @@ internal sealed class Outgoing(
         }
     }
 
-    private SendOutcome Address(Wire? wire)
+    private SendOutcome Address(ZmtpConnection? wire)
     {
         if (wire is { TakesMessages: true, IsFull: false })
             _targets.Add(wire);
@@ -132,7 +133,7 @@ internal sealed class Outgoing(
     {
         for (int i = 0; i < wires.Count; i++)
         {
-            Wire wire = wires[(int)(++_turn % (uint)wires.Count)];
+            ZmtpConnection wire = wires[(int)(++_turn % (uint)wires.Count)];
             if (!wire.TakesMessages || wire.IsFull)
                 continue;
             _targets.Add(wire);

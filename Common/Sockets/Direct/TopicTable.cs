@@ -3,8 +3,8 @@ namespace Chorus.Common.Messaging;
 /// <summary>Who has subscribed to what, at a publisher. A message goes to whose topic it begins with.</summary>
 internal sealed class TopicTable
 {
-    private readonly Dictionary<byte[], List<Wire>> _byTopic = new(new BytesComparer());
-    private readonly Dictionary<byte[], List<Wire>>.AlternateLookup<ReadOnlySpan<byte>> _lookup;
+    private readonly Dictionary<byte[], List<ZmtpConnection>> _byTopic = new(new BytesComparer());
+    private readonly Dictionary<byte[], List<ZmtpConnection>>.AlternateLookup<ReadOnlySpan<byte>> _lookup;
     private readonly SortedList<int, int> _topicsByLength = [];
     private long _round;
 
@@ -12,9 +12,9 @@ internal sealed class TopicTable
 
     /// <summary>Notes a subscription.</summary>
     /// <returns>Whether nobody had that topic before.</returns>
-    internal bool Add(Wire wire, ReadOnlySpan<byte> topic)
+    internal bool Add(ZmtpConnection wire, ReadOnlySpan<byte> topic)
     {
-        bool isNew = !_lookup.TryGetValue(topic, out byte[]? known, out List<Wire>? wires);
+        bool isNew = !_lookup.TryGetValue(topic, out byte[]? known, out List<ZmtpConnection>? wires);
         if (isNew)
         {
             known = topic.ToArray();
@@ -30,14 +30,14 @@ internal sealed class TopicTable
 
     /// <summary>Takes a subscription back.</summary>
     /// <returns>Whether nobody has that topic any more.</returns>
-    internal bool Remove(Wire wire, ReadOnlySpan<byte> topic) =>
-        _lookup.TryGetValue(topic, out byte[]? known, out List<Wire>? wires)
+    internal bool Remove(ZmtpConnection wire, ReadOnlySpan<byte> topic) =>
+        _lookup.TryGetValue(topic, out byte[]? known, out List<ZmtpConnection>? wires)
         && wire.Topics?.Remove(known) is true
         && Remove(wire, known, wires);
 
     /// <summary>Takes back all subscriptions of a connection that has ended.</summary>
     /// <returns>Topics that nobody has any more.</returns>
-    internal IEnumerable<byte[]> Leave(Wire wire)
+    internal IEnumerable<byte[]> Leave(ZmtpConnection wire)
     {
         if (wire.Topics is not { } topics)
             return [];
@@ -46,16 +46,16 @@ internal sealed class TopicTable
     }
 
     /// <summary>Finds who gets a message, each once.</summary>
-    internal void Find(ReadOnlySpan<byte> message, List<Wire> wires)
+    internal void Find(ReadOnlySpan<byte> message, List<ZmtpConnection> wires)
     {
         _round++;
         foreach (int length in _topicsByLength.Keys)
         {
             if (length > message.Length)
                 return;
-            if (!_lookup.TryGetValue(message[..length], out List<Wire>? subscribed))
+            if (!_lookup.TryGetValue(message[..length], out List<ZmtpConnection>? subscribed))
                 continue;
-            foreach (Wire wire in subscribed)
+            foreach (ZmtpConnection wire in subscribed)
             {
                 if (wire.Chosen != _round)
                     wires.Add(wire);
@@ -64,7 +64,7 @@ internal sealed class TopicTable
         }
     }
 
-    private bool Remove(Wire wire, byte[] topic, List<Wire> wires)
+    private bool Remove(ZmtpConnection wire, byte[] topic, List<ZmtpConnection> wires)
     {
         wires.Remove(wire);
         if (wires.Count > 0)

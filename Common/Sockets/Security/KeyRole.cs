@@ -17,7 +17,7 @@ public enum KeyRole
 }
 
 /// <summary>A port that is guarded by keys, as the domain in which it is asked for.</summary>
-internal enum KeyDoor
+internal enum ZapDomain
 {
     /// <summary>Where clients ask.</summary>
     Clients = 0,
@@ -36,26 +36,26 @@ internal enum KeyDoor
 internal static class KeyRules
 {
     /// <summary>Whether a role may connect there. What it may ask then, the port itself decides.</summary>
-    internal static bool Opens(this KeyRole role, KeyDoor door) => door switch
+    internal static bool Opens(this KeyRole role, ZapDomain door) => door switch
     {
-        KeyDoor.Peers => role == KeyRole.Member,
-        KeyDoor.Joins => role is KeyRole.Member or KeyRole.Observer,
+        ZapDomain.Peers => role == KeyRole.Member,
+        ZapDomain.Joins => role is KeyRole.Member or KeyRole.Observer,
         _ => true,
     };
 
     /// <summary>The domain of a door, as ZAP names it.</summary>
-    internal static string Domain(this KeyDoor door) => door switch
+    internal static string Domain(this ZapDomain door) => door switch
     {
-        KeyDoor.Clients => "clients",
-        KeyDoor.Peers => "replicas",
-        KeyDoor.Joins => "nodes that join",
+        ZapDomain.Clients => "clients",
+        ZapDomain.Peers => "replicas",
+        ZapDomain.Joins => "nodes that join",
         _ => "the log",
     };
 
     /// <summary>The door of a domain; null: there is none.</summary>
-    internal static KeyDoor? DoorOf(string domain)
+    internal static ZapDomain? DoorOf(string domain)
     {
-        foreach (KeyDoor door in Enum.GetValues<KeyDoor>())
+        foreach (ZapDomain door in Enum.GetValues<ZapDomain>())
         {
             if (door.Domain() == domain)
                 return door;

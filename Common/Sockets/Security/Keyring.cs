@@ -120,7 +120,7 @@ public sealed class Keyring
     }
 
     /// <summary>Has a socket listen for who has a key that opens a door.</summary>
-    internal void SecureServer(SocketOptions options, KeyDoor door)
+    internal void SecureServer(SocketOptions options, ZapDomain door)
     {
         KeyFile server = KeyFile.Read(SecretFileOf(ServerName));
         options.Set(SocketOption.CurveServer, 1);

@@ -40,7 +40,7 @@ internal sealed class Process : IMachineProcess
     private readonly SnapshotView _snapshotView = new();
     private TransferServer? _server;
     private LogRepair? _repair;
-    private Founding? _founding;
+    private Bootstrap? _founding;
     private NodeWatch? _watch;
     private bool _hasEnded;
     private long _fetched;
@@ -111,7 +111,7 @@ internal sealed class Process : IMachineProcess
 
     private void Meet(Configuration first)
     {
-        _founding = new Founding(
+        _founding = new Bootstrap(
             new FoundingOptions
             {
                 Request = new JoinRequest
@@ -128,7 +128,7 @@ internal sealed class Process : IMachineProcess
         _context.Network.Open(_node.PeerAddress, _peers);
     }
 
-    private void Enter(Founding founding)
+    private void Enter(Bootstrap founding)
     {
         founding.DoWork();
         switch (founding.Result?.Outcome)

@@ -108,7 +108,7 @@ public sealed class LookingTests : IDisposable
         Assert.All(findings, finding => Assert.NotEmpty($"{finding!["cure"]}"));
     }
 
-    private static Reach Reached => new()
+    private static PortProbe Reached => new()
     {
         LookUp = (_, _) => Task.FromResult<IPAddress[]>([IPAddress.Loopback]),
         Connect = (_, _, _) => Task.CompletedTask,

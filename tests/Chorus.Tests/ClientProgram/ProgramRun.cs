@@ -19,7 +19,7 @@ internal sealed class ProgramRun : IDisposable
     public string Folder { get; } = Directory.CreateTempSubdirectory("chorus-client-").FullName;
 
     /// <summary>Stands for the ports of the members.</summary>
-    public Reach Reach { get; set; } = new();
+    public PortProbe Reach { get; set; } = new();
 
     /// <summary>Stands for somebody who types.</summary>
     public Keyboard? Keyboard { get; set; }

@@ -133,7 +133,7 @@ public sealed class PosixStorageTests : IDisposable
         using IStorageFile file = storage.Create("a");
         using var woken = new AutoResetEvent(false);
         using var thread = new DiskThread("disk", () => woken.Set());
-        var job = new Waiter(() => Patience.Write(file, 0, new byte[20]));
+        var job = new Waiter(() => IoRetry.Write(file, 0, new byte[20]));
         thread.Post(job);
         Waiting.Until(() => thread.WaitsFor is not null, "the thread says that it waits");
         storage.CapacityBytes = 20;
@@ -146,7 +146,7 @@ public sealed class PosixStorageTests : IDisposable
     public void A_thread_that_is_to_end_waits_no_longer()
     {
         using IStorageFile file = new MemoryStorage(10).Create("a");
-        var job = new Waiter(() => Patience.Write(file, 0, new byte[20]));
+        var job = new Waiter(() => IoRetry.Write(file, 0, new byte[20]));
         using (var thread = new DiskThread("disk", () => { }))
         {
             thread.Post(job);

@@ -19,12 +19,12 @@ public sealed class FoundingTests
     [Fact]
     public void Nobody_begins_before_the_last_founder_is_there()
     {
-        Founding a = Start("a", "a", "b", "c"), b = Start("b", "a", "b", "c");
+        Bootstrap a = Start("a", "a", "b", "c"), b = Start("b", "a", "b", "c");
         Turn(3_000, a, b);
         Assert.Null(a.Result);
         Assert.Null(b.Result);
         Assert.Contains("missing: c=c:1", a.Obstacle, StringComparison.Ordinal);
-        Founding c = Start("c", "a", "b", "c");
+        Bootstrap c = Start("c", "a", "b", "c");
         Turn(500, a, b, c);
         Assert.Equal(FoundingOutcome.Founded, a.Result?.Outcome);
         // The others take the id from whoever runs already.
@@ -35,7 +35,7 @@ public sealed class FoundingTests
     [Fact]
     public void A_founder_that_left_is_waited_for_again()
     {
-        Founding a = Start("a", "a", "b", "c"), b = Start("b", "a", "b", "c");
+        Bootstrap a = Start("a", "a", "b", "c"), b = Start("b", "a", "b", "c");
         a.MayBegin = false;
         Turn(500, a, b, Start("c", "a", "b", "c"));
         Turn(2_000, a, b);
@@ -47,7 +47,7 @@ public sealed class FoundingTests
     [Fact]
     public void A_single_founder_listens_first()
     {
-        Founding a = Start("a", "a");
+        Bootstrap a = Start("a", "a");
         Turn(900, a);
         Assert.Null(a.Result);
         Turn(200, a);
@@ -58,7 +58,7 @@ public sealed class FoundingTests
     [Fact]
     public void Who_is_spoken_to_as_a_member_begins_nothing_and_asks_there()
     {
-        Founding a = Start("a", "a");
+        Bootstrap a = Start("a", "a");
         var heartbeat = new HeartbeatRequest(new NodeId("b"), 7, new NodeId("a"), new Term(3), new LogIndex(9), 1);
         Deliver("a", Envelope("b", "a"), heartbeat);
         _wires["b"] = new Wire(_wires);
@@ -77,7 +77,7 @@ public sealed class FoundingTests
     [Fact]
     public void A_cluster_that_knows_the_node_and_does_not_answer_is_named()
     {
-        Founding a = Start("a", "a");
+        Bootstrap a = Start("a", "a");
         Deliver("a", Envelope("b", "a"), new TimeoutNow(new NodeId("b"), 7, new NodeId("a"), new Term(3)));
         Turn(5_500, a);
         Assert.Equal(FoundingOutcome.Refused, a.Result?.Outcome);
@@ -88,7 +88,7 @@ public sealed class FoundingTests
     [Fact]
     public void A_member_that_takes_the_node_in_ends_the_search()
     {
-        Founding b = Start("b", "a", "b");
+        Bootstrap b = Start("b", "a", "b");
         _wires["a"] = new Wire(_wires);
         Turn(100, b);
         Assert.True(_wires["a"].TryReceive(out PeerFrame frame));
@@ -103,7 +103,7 @@ public sealed class FoundingTests
     [Fact]
     public void Founders_with_other_lists_do_not_count()
     {
-        Founding a = Start("a", "a", "b"), b = Start("b", "a", "b", "c");
+        Bootstrap a = Start("a", "a", "b"), b = Start("b", "a", "b", "c");
         Turn(1_000, a, b);
         Assert.Null(a.Result);
         Assert.Contains("b was started with other founders", a.Obstacle, StringComparison.Ordinal);
@@ -112,7 +112,7 @@ public sealed class FoundingTests
     [Fact]
     public void Who_is_no_founder_never_begins()
     {
-        Founding d = Start("d", "a", "b");
+        Bootstrap d = Start("d", "a", "b");
         Turn(5_000, d, Start("a", "a", "b", "c"), Start("b", "a", "b", "c"));
         Assert.Null(d.Result);
     }
@@ -136,12 +136,12 @@ public sealed class FoundingTests
         _wires[question.Envelope.From.Value].Arrived.Enqueue((header[..length], reply.ToByteArray()));
     }
 
-    private Founding Start(string name, params string[] founders)
+    private Bootstrap Start(string name, params string[] founders)
     {
         var wire = new Wire(_wires);
         _wires[name] = wire;
         var self = new Member(new NodeId(name), 5, MemberKind.Learner, $"{name}:1", $"{name}:2");
-        return new Founding(
+        return new Bootstrap(
             new FoundingOptions
             {
                 Request = new JoinRequest { ProtocolVersion = 1, Member = MemberMessage.Of(self) },
@@ -157,11 +157,11 @@ public sealed class FoundingTests
             wire, _clock, NullLogger.Instance);
     }
 
-    private void Turn(int milliseconds, params Founding[] nodes)
+    private void Turn(int milliseconds, params Bootstrap[] nodes)
     {
         for (int i = 0; i < milliseconds; i += 10)
         {
-            foreach (Founding node in nodes)
+            foreach (Bootstrap node in nodes)
             {
                 if (node.Result is null)
                     node.DoWork();

@@ -11,7 +11,7 @@ namespace Chorus.Common.Replica;
 internal sealed class StatusReport(
     ReplicaOptions options, RaftNode node, RecordLog log, Applier applier, ReplicaPorts ports, PeerLink link,
     ReplicaCounters counters, RemovalWatch? removal, MemberSurvey survey, LogClock time, RoundTrips trips,
-    Hearing hearing)
+    PeerLiveness hearing)
 {
     // An observer reports at least every second.
     private const long ReportPatienceMicros = 2_500_000;

@@ -4,7 +4,7 @@ namespace Chorus.Common.Messaging;
 /// Lets a sentence into the log at once when its cause comes up, and then once in a while, with how often it was so:
 /// what repeats itself neither fills the log nor keeps another cause out of it. For few causes; used by one thread.
 /// </summary>
-internal sealed class SeldomTold
+internal sealed class LogThrottle
 {
     /// <summary>Pause between two sentences of one cause.</summary>
     internal const long PauseMs = 60_000;

@@ -5,7 +5,7 @@ namespace Chorus.Common.Messaging;
 /// <summary>
 /// Whose turn it is between a REQ and a REP socket, and what stands before the content of a question and its answer.
 /// </summary>
-internal sealed class Dialogue
+internal sealed class RequestReplyState
 {
     private const int FramesMax = 64;
 
@@ -14,7 +14,7 @@ internal sealed class Dialogue
     private byte[] _envelope = [];
 
     /// <summary>By which connection the question went or came; null: there is none.</summary>
-    internal Inlet? Partner { get; private set; }
+    internal ReceiveBuffer? Partner { get; private set; }
 
     /// <summary>What precedes the answer to the question that came last: frames as they travel.</summary>
     internal ReadOnlySpan<byte> Envelope => _envelope;
@@ -22,7 +22,7 @@ internal sealed class Dialogue
     /// <summary>Makes what precedes a new question.</summary>
     /// <param name="wire">Where it goes, by whichever connection.</param>
     /// <param name="isNumbered">Whether the answer has to repeat a number.</param>
-    internal void Ask(Wire wire, bool isNumbered)
+    internal void Ask(ZmtpConnection wire, bool isNumbered)
     {
         Partner = wire.Inlet;
         byte[] number = new byte[sizeof(uint)];
@@ -37,7 +37,7 @@ internal sealed class Dialogue
 
     /// <summary>Takes what precedes an answer.</summary>
     /// <returns>False when it answers another question; then it was taken as a whole.</returns>
-    internal bool TryTakeAnswer(Inlet inlet)
+    internal bool TryTakeAnswer(ReceiveBuffer inlet)
     {
         ReadOnlySpan<byte> expected = _envelope;
         bool more = true;
@@ -58,7 +58,7 @@ internal sealed class Dialogue
 
     /// <summary>Takes what precedes a question: everything up to an empty frame.</summary>
     /// <returns>False when there is none; then the message was taken as a whole.</returns>
-    internal bool TryTakeQuestion(Inlet inlet)
+    internal bool TryTakeQuestion(ReceiveBuffer inlet)
     {
         List<byte> envelope = [];
         Span<byte> header = stackalloc byte[FrameFormat.HeaderBytesMax];
@@ -78,7 +78,7 @@ internal sealed class Dialogue
         return false;
     }
 
-    private static void Skip(Inlet inlet, bool more)
+    private static void Skip(ReceiveBuffer inlet, bool more)
     {
         while (more)
             more = inlet.Take(null);

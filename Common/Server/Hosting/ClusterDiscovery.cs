@@ -17,7 +17,7 @@ namespace Chorus.Common.Hosting;
 /// <param name="sockets">The node's own, on which nobody else listens yet.</param>
 /// <param name="clock">Time.</param>
 /// <param name="logger">Hears what it waits for.</param>
-internal sealed class ClusterEntrance(
+internal sealed class ClusterDiscovery(
     ReplicaHostOptions options, ZmqContext context, ReplicaSockets sockets, IClock clock, ILogger logger)
 {
     private const int AnswerTimeoutMs = 2_000;
@@ -40,7 +40,7 @@ internal sealed class ClusterEntrance(
     /// <exception cref="ChorusException">A cluster refuses the node.</exception>
     public FoundingResult? Enter(Member self, JoinRequest request, CancellationToken stop)
     {
-        var founding = new Founding(
+        var founding = new Bootstrap(
             new FoundingOptions
             {
                 Request = request,
@@ -74,7 +74,7 @@ internal sealed class ClusterEntrance(
     }
 
     // No cluster begins while somebody who may know one is being asked.
-    private FoundingResult? AskAt(HostEndpoint target, JoinRequest request, Founding founding)
+    private FoundingResult? AskAt(HostEndpoint target, JoinRequest request, Bootstrap founding)
     {
         if (_attempt is null && Environment.TickCount64 < _askAtMs)
             return null;
@@ -100,7 +100,7 @@ internal sealed class ClusterEntrance(
     }
 
     // Who wants to join here learns what is missing, and asks again.
-    private void AnswerOthers(Founding founding)
+    private void AnswerOthers(Bootstrap founding)
     {
         for (int i = 0; i < QuestionsPerRound && sockets.Joins is { } joins; i++)
         {

@@ -10,7 +10,7 @@ namespace Chorus.Common.Messaging;
 /// On a thread of its own, because nobody can connect while it does not answer. It also reads the folder of trusted
 /// keys again, every second.
 /// </summary>
-internal sealed class KeyGate : IDisposable
+internal sealed class ZapHandler : IDisposable
 {
     private const string Address = "inproc://zeromq.zap.01";
     private const int ReadAgainMs = 1_000;
@@ -23,7 +23,7 @@ internal sealed class KeyGate : IDisposable
     private readonly TrustedKeys _trusted;
     private readonly Func<ILogger> _logger;
     private readonly Thread _thread;
-    private readonly SeldomTold _told = new();
+    private readonly LogThrottle _told = new();
     private readonly ZmqMessage _frame = new();
     private volatile bool _isStopping;
 
@@ -32,7 +32,7 @@ internal sealed class KeyGate : IDisposable
     /// <param name="keys">Where the folder of trusted keys is.</param>
     /// <param name="logger">Hears who is refused.</param>
     /// <exception cref="KeyringException">Nobody is trusted.</exception>
-    internal KeyGate(ZmqContext context, Keyring keys, Func<ILogger> logger)
+    internal ZapHandler(ZmqContext context, Keyring keys, Func<ILogger> logger)
     {
         _logger = logger;
         _trusted = new TrustedKeys(Path.Combine(keys.Folder, Keyring.TrustFolder));

@@ -5,7 +5,7 @@ namespace Chorus.Common.Messaging;
 /// <summary>
 /// What could not be written to a connection at once: messages as they travel, in pieces. Empty nearly always.
 /// </summary>
-internal sealed class Outlet
+internal sealed class SendBuffer
 {
     private const int PieceBytesMax = 64 << 10;
 

@@ -8,7 +8,7 @@ namespace Chorus.Common.Replica;
 /// link that carries nothing in one direction shows.
 /// </summary>
 /// <param name="clock">Time.</param>
-internal sealed class Hearing(IClock clock)
+internal sealed class PeerLiveness(IClock clock)
 {
     private const long PatienceMicros = 2_500_000;
     private const int SendersMax = 1024;

@@ -7,7 +7,7 @@ namespace Chorus.Common.Messaging;
 /// there is something in it. Whole messages can be taken after the connection has ended, too.
 /// </summary>
 /// <param name="descriptor">Of the connection.</param>
-internal sealed class Inlet(int descriptor)
+internal sealed class ReceiveBuffer(int descriptor)
 {
     // Whoever has so many bytes waiting in whole messages is read further when some of them are taken.
     private const int WaitingBytesMax = 256 << 10;
@@ -27,7 +27,7 @@ internal sealed class Inlet(int descriptor)
     internal int Descriptor => descriptor;
 
     /// <summary>The connection, which may have begun anew with another inlet.</summary>
-    internal Wire? Wire { get; init; }
+    internal ZmtpConnection? Wire { get; init; }
 
     /// <summary>Whether the connection stands still.</summary>
     internal bool IsLive => Wire is { Stands: true } && ReferenceEquals(Wire.Inlet, this);

@@ -5,16 +5,16 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Web;
 
 /// <summary>The HTTP server of a process and what it reads from, which ends behind it.</summary>
-internal sealed class Beside(WebServer server, object[] owned) : IDisposable
+internal sealed class OwnedWebServer(WebServer server, object[] owned) : IDisposable
 {
     /// <summary>Starts the server; where it cannot, nothing is left.</summary>
-    public static Beside Start(
+    public static OwnedWebServer Start(
         HostEndpoint endpoint, ILoggerFactory loggers, IEnumerable<Action<IEndpointRouteBuilder>> doors,
         params object[] owned)
     {
         try
         {
-            return new Beside(WebServer.Start(endpoint, loggers, doors), owned);
+            return new OwnedWebServer(WebServer.Start(endpoint, loggers, doors), owned);
         }
         catch
         {

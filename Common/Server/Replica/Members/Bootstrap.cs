@@ -15,7 +15,7 @@ namespace Chorus.Common.Replica;
 /// Every founder shows itself to the others again and again. The first one by name draws the cluster's random id, once
 /// it has heard all others; they learn it from whoever has it already. Why that is safe: docs/design/consensus.md.
 /// </remarks>
-internal sealed class Founding
+internal sealed class Bootstrap
 {
     private const int FramesPerRound = 256;
     private const int AskedMax = 64;
@@ -45,7 +45,7 @@ internal sealed class Founding
     private string _reported = "";
 
     /// <summary>Begins to look around.</summary>
-    public Founding(FoundingOptions options, IPeerTransport peers, IClock clock, ILogger logger)
+    public Bootstrap(FoundingOptions options, IPeerTransport peers, IClock clock, ILogger logger)
     {
         (_options, _peers, _clock, _logger) = (options, peers, clock, logger);
         JoinRequest request = options.Request.Clone();

@@ -5,12 +5,12 @@ namespace Chorus.Common.Log;
 /// process: that is no failure of the disk. Threads without it fail.
 /// </summary>
 /// <param name="isWanted">Asked on the waiting thread: false when it is to end, and so to fail.</param>
-internal sealed class Patience(Func<bool> isWanted)
+internal sealed class IoRetry(Func<bool> isWanted)
 {
     private const int RestMs = 20;
 
     [ThreadStatic]
-    private static Patience? t_current;
+    private static IoRetry? t_current;
     private readonly Func<bool> _isWanted = isWanted;
     private volatile string? _reason;
 

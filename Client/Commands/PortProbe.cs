@@ -7,7 +7,7 @@ using Chorus.Common.Protocol;
 namespace Chorus.Client.Commands;
 
 /// <summary>Whether the ports that members name can be reached from this machine.</summary>
-internal sealed record Reach
+internal sealed record PortProbe
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
 

@@ -4,7 +4,7 @@ using Chorus.Raft;
 namespace Chorus.Common.Replica;
 
 /// <summary>Shows the figures of a replica to other threads, every now and then at the end of a round.</summary>
-internal sealed class Showing(
+internal sealed class StatusPublisher(
     ReplicaView view, NodeId self, RaftNode node, RecordLog log, Applier applier, StatusReport report,
     ReplicaCounters counters, IClock clock)
 {

@@ -7,7 +7,7 @@ namespace Chorus.Common.Messaging;
 /// One TCP connection of a <see cref="DirectSocket"/>: the greeting, frames in both directions, pings. One that this
 /// side makes is made again whenever it breaks. Everything happens under the socket's lock.
 /// </summary>
-internal sealed class Wire : IWatched
+internal sealed class ZmtpConnection : IWatched
 {
     private const int CommandBytesMax = 8 << 10;
     private const int GreetingPartBytesMax = 1 << 10;
@@ -18,7 +18,7 @@ internal sealed class Wire : IWatched
     private static long _made;
 
     private readonly DirectSocket _socket;
-    private readonly Outlet _outlet = new();
+    private readonly SendBuffer _outlet = new();
     private int _descriptor = -1;
     private uint _awaited;
     private WireState _state;
@@ -34,7 +34,7 @@ internal sealed class Wire : IWatched
     /// <param name="socket">Whose.</param>
     /// <param name="address">Where it comes in, or leads to.</param>
     /// <param name="target">Where it leads to; null: it comes in.</param>
-    internal Wire(DirectSocket socket, string address, IPEndPoint? target) =>
+    internal ZmtpConnection(DirectSocket socket, string address, IPEndPoint? target) =>
         (_socket, Address, Target) = (socket, address, target);
 
     /// <summary>Where it came in, or leads to.</summary>
@@ -56,7 +56,7 @@ internal sealed class Wire : IWatched
     internal int Place { get; set; }
 
     /// <summary>What came, since the connection stands.</summary>
-    internal Inlet Inlet { get; private set; } = new(-1);
+    internal ReceiveBuffer Inlet { get; private set; } = new(-1);
 
     /// <summary>Topics that the other side has subscribed to.</summary>
     internal HashSet<byte[]>? Topics { get; set; }
@@ -195,7 +195,7 @@ internal sealed class Wire : IWatched
     {
         _descriptor = descriptor;
         (_awaited, _isDeaf, _askedAtMs, _silenceMaxMs) = (0, false, 0, long.MaxValue);
-        Inlet = new Inlet(descriptor) { Wire = this };
+        Inlet = new ReceiveBuffer(descriptor) { Wire = this };
         LinuxSockets.Prepare(descriptor, _socket.Settings);
     }
 
