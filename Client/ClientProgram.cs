@@ -32,7 +32,8 @@ internal static class ClientProgram
         [
             .. KeyCommands.All(context),
             TransactionCommand.Create(context),
-            .. ExportCommands.All(context),
+            new ExportCommand(context).Create(),
+            new ImportCommand(context).Create(),
             .. ClusterCommands.All(context),
             TopCommand.Create(context),
             WaitCommand.Create(context),
