@@ -49,10 +49,10 @@ public sealed class BannedCallTests
         file => Repository.IsIn(file, "Common/Raft", "Common/Protocol", "Common/Engine", "Common/Server/Replica"));
 
     [Fact]
-    public void No_test_is_skipped() => Expect(
-        "A test that does not run says nothing: repair it or delete it.",
-        @"\bSkip\s*=",
-        file => Repository.IsIn(file, "tests"));
+    public void A_test_is_skipped_only_for_what_the_machine_lacks() => Expect(
+        "Use an attribute of Skips.cs. Otherwise repair the test or delete it.",
+        @"\bSkip\s*=|\bif \(!?OperatingSystem\.\w+\(\)\)\s*return;",
+        file => Repository.IsIn(file, "tests") && Path.GetFileName(file) != "Skips.cs");
 
     [Fact]
     public void Nothing_is_left_for_later() => Repository.Expect(
@@ -67,7 +67,7 @@ public sealed class BannedCallTests
     private static void Expect(string rule, string pattern, Func<string, bool> applies) => Repository.Expect(
         rule,
         Repository.Sources.Where(applies)
-            .SelectMany(file => Repository.Find(file, CSharpText.CodeOf(Repository.Read(file)), new Regex(pattern))));
+            .SelectMany(file => Repository.Find(file, CSharpSource.Of(file).Code, new Regex(pattern))));
 
     private static IEnumerable<string> FindAny(string[] words, IEnumerable<string> files) =>
         from file in files

@@ -9,7 +9,7 @@ public sealed partial class HabitTests
     public void Test_names_are_sentences() => Repository.Expect(
         "Leader_does_not_commit_an_entry_of_a_previous_term: at least three words, joined by underscores.",
         from file in Repository.Sources.Where(file => Repository.IsIn(file, "tests"))
-        from Match test in TestPattern().Matches(CSharpText.CodeOf(Repository.Read(file)))
+        from Match test in TestPattern().Matches(CSharpSource.Of(file).Code)
         let name = test.Groups[1].Value
         where name.Count(c => c == '_') < 2 || !char.IsUpper(name[0])
         select $"{file}: {name}");
@@ -48,6 +48,6 @@ public sealed partial class HabitTests
         OperatingSystem.IsWindows()
         || File.GetUnixFileMode(Path.Combine(Repository.Root, file)).HasFlag(UnixFileMode.UserExecute);
 
-    [GeneratedRegex(@"\[(?:Fact|Theory)\b[^\]]*\](?:\s*\[[^\]]*\])*\s*public\s+(?:async\s+)?[\w<>]+\s+(\w+)\s*\(")]
+    [GeneratedRegex(@"\[\w*(?:Fact|Theory)\b[^\]]*\](?:\s*\[[^\]]*\])*\s*public\s+(?:async\s+)?[\w<>]+\s+(\w+)\s*\(")]
     private static partial Regex TestPattern();
 }

@@ -60,7 +60,7 @@ public sealed class LayerTests
         Dictionary<string, string?> layers = [];
         foreach (string file in Repository.Sources.Where(file => Repository.IsIn(file, "Common")))
         {
-            CSharpShape shape = CSharpShape.Of(Repository.Read(file));
+            CSharpSource shape = CSharpSource.Of(file);
             foreach (DeclaredType type in shape.Types)
                 layers[$"{shape.Namespace}.{type.Name}"] = FolderOf(file);
         }

@@ -28,9 +28,6 @@ public sealed class ShapeTests
         ["Common/CommandLine"] = ["Hosting", "Toml"],
     };
 
-    private static readonly Dictionary<string, CSharpShape> Shapes =
-        Repository.Sources.ToDictionary(file => file, file => CSharpShape.Of(Repository.Read(file)));
-
     [Fact]
     public void No_line_is_longer_than_120_columns() => Repository.Expect(
         $"At most {LineColumnsMax} columns a line.",
@@ -43,7 +40,8 @@ public sealed class ShapeTests
     public void A_file_is_named_after_its_public_type() => Repository.Expect(
         "A file with one public type carries its name.",
         from file in Repository.Sources
-        let names = Shapes[file].Types.Where(type => type.IsPublic).Select(type => type.Name).Distinct().ToArray()
+        let names = CSharpSource.Of(file).Types.Where(type => type.IsPublic).Select(type => type.Name)
+            .Distinct().ToArray()
         where names.Length == 1 && Path.GetFileNameWithoutExtension(file) != names[0]
         select $"{file}: {names[0]}");
 
@@ -52,7 +50,7 @@ public sealed class ShapeTests
         "Common/Raft is Chorus.Raft, Common/Engine/Log is Chorus.Common.Log, and so on.",
         from file in Repository.Sources
         let expected = NamespaceOf(file)
-        let actual = Shapes[file].Namespace
+        let actual = CSharpSource.Of(file).Namespace
         where expected is not null && actual != expected && !(actual.Length == 0 && file.EndsWith("/Program.cs"))
             && !IsReleased(file, actual) && !file.EndsWith("/TypeForwarders.cs")
         select $"{file}: {actual}, not {expected}");

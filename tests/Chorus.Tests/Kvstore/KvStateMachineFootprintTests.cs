@@ -10,11 +10,9 @@ public sealed class KvStateMachineFootprintTests
     private const int Entries = 64_000;
 
     // The collector would keep it until it is short of memory itself.
-    [Fact]
+    [LinuxFact]
     public void What_is_removed_is_given_back_to_the_system()
     {
-        if (!OperatingSystem.IsLinux())
-            return;
         var table = new KvTable(16 << 20);
         byte[] value = new byte[2_000];
         for (int i = 0; i < Entries; i++)

@@ -4,13 +4,11 @@ namespace Chorus.Tests.Log;
 
 public sealed class DiskThreadTests
 {
-    [Theory]
+    [LinuxTheory]
     [InlineData(false, 0)]
     [InlineData(true, 10)]
     public void A_thread_that_stands_back_says_so_to_the_system_for_itself_alone(bool standsBack, int more)
     {
-        if (!OperatingSystem.IsLinux())
-            return;
         int before = NiceValue();
         var job = new Looking();
         using (var thread = new DiskThread("disk", () => { }, standsBack))

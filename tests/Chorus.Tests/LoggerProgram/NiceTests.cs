@@ -6,13 +6,11 @@ namespace Chorus.Tests.LoggerProgram;
 /// <summary>How far a logger stands back behind other processes.</summary>
 public sealed class NiceTests
 {
-    [Theory]
+    [LinuxTheory]
     [InlineData(0)]
     [InlineData(10, "-nice", "10")]
     public void All_threads_of_a_logger_stand_back_as_far_as_it_was_told(int nice, params string[] flags)
     {
-        if (!OperatingSystem.IsLinux())
-            return;
         using var folder = new TemporaryDirectory();
         string[] ports = [.. RunningCluster.FreePorts(4).Select(port => $"127.0.0.1:{port}")];
         string[] arguments =

@@ -68,11 +68,9 @@ public sealed class NamedConnectionTests : IDisposable
         Waiting.Until(() => Reaches(transport, address, target), "a message by the third address");
     }
 
-    [Fact]
+    [IPv6Fact]
     public void A_name_with_nothing_but_an_ipv6_address_is_reached()
     {
-        if (!Socket.OSSupportsIPv6 || !HasIPv6Loopback())
-            return;
         using ZmqPeerTransport target = new(_context, new Endpoint("::1", 0));
         using ZmqPeerTransport transport = new(_context, AnyPort);
         _names["six"] = [IPAddress.IPv6Loopback];
@@ -175,29 +173,13 @@ public sealed class NamedConnectionTests : IDisposable
         Assert.Contains("-raft", refused.Message);
     }
 
-    [Fact]
+    [LinuxFact]
     public void An_interface_is_listened_on_by_its_name()
     {
-        if (!OperatingSystem.IsLinux())
-            return;
         using ZmqPeerTransport target = new(_context, new Endpoint("lo", 0));
         using ZmqPeerTransport transport = new(_context, AnyPort);
         string address = $"127.0.0.1:{target.LocalEndpoint.Port}";
         Waiting.Until(() => Reaches(transport, address, target), "a message");
-    }
-
-    private static bool HasIPv6Loopback()
-    {
-        try
-        {
-            using var listener = new TcpListener(IPAddress.IPv6Loopback, 0);
-            listener.Start();
-            return true;
-        }
-        catch (SocketException)
-        {
-            return false;
-        }
     }
 
     private static bool Reaches(ZmqPeerTransport from, string address, ZmqPeerTransport to)

@@ -1,21 +1,22 @@
 namespace Chorus.Tests.House;
 
-/// <summary>The reader behind the limits reads C# rightly.</summary>
-public sealed class CSharpTextTests
+/// <summary>The rules of the tree see code, and neither comments nor literals.</summary>
+public sealed class CSharpSourceTests
 {
     [Theory]
     [InlineData("a // b", "a     ")]
-    [InlineData("a /* b */ c", "a         c")]
-    [InlineData("f(\"{\") }", "f(   ) }")]
-    [InlineData("f('{') '\\'' x", "f(   )      x")]
-    [InlineData("f(@\"a\"\"{\") }", "f(       ) }")]
-    [InlineData("f($\"a{b(\"}\")}{{\") }", "f(              ) }")]
-    [InlineData("\"\"\"a \"b\" { \"\"\" }", "               }")]
-    [InlineData("\"a\\\\\" + '\"' }", "      +     }")]
-    public void Only_code_remains_of_a_text(string text, string code) => Assert.Equal(code, CSharpText.CodeOf(text));
+    [InlineData("a /* b */ + c", "a         + c")]
+    [InlineData("f(\"{\")", "f(   )")]
+    [InlineData("f('{', '\\'')", "f(   ,     )")]
+    [InlineData("f(@\"a\"\"{\")", "f(       )")]
+    [InlineData("f($\"a{b(\"}\")}{{\")", "f(              )")]
+    [InlineData("\"\"\"a \"b\" { \"\"\" + c", "               + c")]
+    [InlineData("\"a\\\\\" + '\"'", "      +    ")]
+    public void Only_code_remains_of_a_text(string text, string code) =>
+        Assert.Equal($"var v = {code};", CSharpSource.Parse($"var v = {text}\n;").Code.Replace("\n", ""));
 
     [Fact]
-    public void Types_and_members_are_found_with_their_lengths()
+    public void Outer_types_are_found_with_their_visibility()
     {
         const string text = """
             namespace A.B;
@@ -36,7 +37,7 @@ public sealed class CSharpTextTests
             public readonly record struct R(int A);
             internal enum K { L }
             """;
-        CSharpShape shape = CSharpShape.Of(text);
+        CSharpSource shape = CSharpSource.Parse(text);
         Assert.Equal("A.B", shape.Namespace);
         Assert.Equal([new("C", true), new("R", true), new DeclaredType("K", false)], shape.Types);
     }

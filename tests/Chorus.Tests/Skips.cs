@@ -1,0 +1,33 @@
+using System.Net;
+using System.Net.Sockets;
+
+namespace Chorus.Tests;
+
+/// <summary>A test that is reported as skipped on other systems than Linux.</summary>
+public sealed class LinuxFactAttribute : FactAttribute
+{
+    public LinuxFactAttribute() => Skip = OperatingSystem.IsLinux() ? null : "needs Linux";
+}
+
+/// <summary>A theory that is reported as skipped on other systems than Linux.</summary>
+public sealed class LinuxTheoryAttribute : TheoryAttribute
+{
+    public LinuxTheoryAttribute() => Skip = OperatingSystem.IsLinux() ? null : "needs Linux";
+}
+
+/// <summary>A test that is reported as skipped where loopback has no IPv6 address.</summary>
+public sealed class IPv6FactAttribute : FactAttribute
+{
+    public IPv6FactAttribute()
+    {
+        try
+        {
+            using var listener = new TcpListener(IPAddress.IPv6Loopback, 0);
+            listener.Start();
+        }
+        catch (SocketException)
+        {
+            Skip = "needs IPv6 on loopback";
+        }
+    }
+}
