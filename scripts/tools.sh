@@ -1,0 +1,53 @@
+# Sourced by scripts/test: the programs that some checks need, and how to install them.
+# shellcheck shell=bash
+
+: "${root:?scripts/stages.sh sets it}"
+linters=$root/artifacts/linters
+
+# has TOOL
+has() {
+  case $1 in
+    libzmq) "$root/scripts/setup" --check ;;
+    pyzmq) python3 -c 'import zmq' || /usr/bin/python3 -c 'import zmq' ;;
+    memcached-clients) command -v memccapable && /usr/bin/python3 -c 'import pymemcache' ;;
+    ruff | mypy) command -v "$1" || [ -x "$linters/bin/$1" ] ;;
+    namespaces) [ "$(id -u)" = 0 ] && command -v tc && unshare -n true ;;
+    small-disk) unshare -m true || unshare -rm true ;;
+    *) command -v "$1" ;;
+  esac >/dev/null 2>&1
+}
+
+apt_install() {
+  [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null 2>&1 || return 1
+  export DEBIAN_FRONTEND=noninteractive
+  apt-get install -y --no-install-recommends "$@" ||
+    { apt-get update && apt-get install -y --no-install-recommends "$@"; }
+}
+
+install_tool() {
+  case $1 in
+    libzmq) "$root/scripts/setup" ;;
+    pyzmq) apt_install python3-zmq ;;
+    memcached-clients) apt_install libmemcached-tools python3-pymemcache ;;
+    ruff | mypy) micromamba create -y -p "$linters" --override-channels -c conda-forge ruff mypy ;;
+    namespaces) apt_install iproute2 ;;
+    chromedriver) apt_install chromium chromium-driver ;;
+    wine) apt_install wine wine64 ;;
+    *) apt_install "$1" ;;
+  esac
+}
+
+# bring TOOL...: installs those that are missing, where it can. Only in CI is a missing one an error.
+bring() {
+  local tool code=0
+  for tool in "$@"; do
+    has "$tool" || install_tool "$tool"
+    has "$tool" && continue
+    echo "$tool is missing and could not be installed"
+    [ "${CI:-}" != true ] || code=1
+  done
+  return "$code"
+}
+
+# lint TOOL: the folder of the linters also has a Python, which no other stage may pick up.
+lint() { PATH=$PATH:$linters/bin "$root/scripts/lint" "$1"; }
