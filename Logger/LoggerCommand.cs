@@ -29,8 +29,10 @@ internal sealed class LoggerCommand
         "format", "records|text", "text also writes a readable text file", ParseFormat,
         LoggerFormat.Records, "records");
     private readonly FlagOption<long?> _keep = Flag.Value<long?>(
-        "keep", "SIZE", "keep about this much log of each cluster, such as 500M or 20G, and remove older files",
+        "keep", "SIZE", "keep about this much log of each cluster, such as 500M or 20G, and as much text",
         ParseSize, null, KeepAll);
+    private readonly FlagOption<bool> _newRecord = Flag.Switch(
+        "newrecord", "at a gap that no source can fill, keep the record in a subfolder and begin a new one");
     private readonly FlagOption<IReadOnlyList<string>> _upstream = Flag.CommaList(
         "upstream", "NAME,...", "member to follow in each cluster as long as it answers, such as another observer",
         text => text);
@@ -72,8 +74,8 @@ internal sealed class LoggerCommand
 
     private IEnumerable<Option> Options =>
     [
-        _id, _raft, _join, _hrecov, _feed, _logFolder, _format, _keep, _upstream, _advertise, _insecure, _nice, _chaos,
-        _http, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet,
+        _id, _raft, _join, _hrecov, _feed, _logFolder, _format, _keep, _newRecord, _upstream, _advertise, _insecure,
+        _nice, _chaos, _http, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet,
     ];
 
     private LoggerOptions Read(ParseResult parsed) => new()
@@ -81,6 +83,7 @@ internal sealed class LoggerCommand
         Attachments = Attachments(parsed),
         Format = parsed.GetValue(_format),
         KeepBytes = parsed.GetValue(_keep),
+        NewRecord = parsed.GetValue(_newRecord),
         AdvertisedHost = parsed.GetValue(_advertise),
         Insecure = parsed.GetValue(_insecure),
         Nice = parsed.GetValue(_nice),
@@ -117,7 +120,7 @@ internal sealed class LoggerCommand
                 FeedEndpoint = feed.Count > 0
                     ? feed[i]
                     : Shifted(raft[i], MemberAddresses.FeedPortOffset, _feed.Name),
-                Folder = folders.Count > 1 ? folders[i] : Path.Combine(folders[0], id),
+                Folder = RecordFolder.Find(folders[folders.Count > 1 ? i : 0], id, isBase: folders.Count == 1),
                 Upstream = upstream.Count > 0 && upstream[i].Length > 0 ? upstream[i] : null,
             }),
         ];

@@ -21,6 +21,9 @@ internal sealed record LoggerOptions
     /// </summary>
     public long? KeepBytes { get; init; }
 
+    /// <summary>Whether a record that has a gap is kept in a subfolder, and a new one begins.</summary>
+    public bool NewRecord { get; init; }
+
     /// <summary>
     /// Host name by which others reach this machine; null: the hosts of the endpoints. Needed where those stand for
     /// every interface.

@@ -22,7 +22,7 @@ internal static class LoggerProcess
         return logging.Guard(() =>
         {
             using var scribe = new Scribe(
-                options.Format == LoggerFormat.Text, logging.Factory.CreateLogger("scribe"));
+                options.Format == LoggerFormat.Text, logging.Factory.CreateLogger("scribe"), options.KeepBytes);
             var view = new LoggerView();
             using IDisposable? web = LoggerWeb.Start(name, options.Http, view, logging.Factory, stop);
             using var manager = new ServiceManager(stop);
@@ -36,6 +36,7 @@ internal static class LoggerProcess
     {
         AdvertisedHost = options.AdvertisedHost,
         KeepBytes = options.KeepBytes,
+        BeginsAnewAtGap = options.NewRecord,
         Chaos = options.Chaos,
         Clusters =
         [

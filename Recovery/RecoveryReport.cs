@@ -27,7 +27,9 @@ internal static class RecoveryReport
             Row("received", $"{Count(result.Bytes)} bytes, {Count(result.Records)} records, "
                 + $"{Count(result.Commands)} of them commands"
                 + (result.ImageBytes > 0 ? $"; {Count(result.ImageBytes)} bytes are slots" : "")),
-            Row("index", $"{result.First} to {result.Last}"),
+            Row("index", result.Snapshot is { } snapshot
+                ? $"snapshot at {snapshot.Index} ({Count(snapshot.LengthBytes)} bytes), then the log to {result.Last}"
+                : $"{result.First} to {result.Last}"),
             Row("keys", Count(result.Keys)),
             Row("digest", result.Digest),
             Row("replicas", Verdict(result)),
@@ -69,6 +71,8 @@ internal static class RecoveryReport
             ["wall_ns"] = Nanoseconds(result.Wall),
             ["records"] = result.Records,
             ["image_bytes"] = result.ImageBytes,
+            ["snapshot_index"] = result.Snapshot?.Index.Value ?? 0,
+            ["snapshot_bytes"] = result.Snapshot?.LengthBytes ?? 0,
             ["cluster_id"] = result.ClusterId.ToString(),
             ["first_index"] = result.First.Value,
             ["last_index"] = result.Last.Value,

@@ -1,4 +1,5 @@
 using Chorus.Common.Recovery;
+using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 
@@ -16,11 +17,14 @@ internal sealed record RecoveryResult
     /// <summary>From the first request until everything was applied.</summary>
     public required TimeSpan Wall { get; init; }
 
-    /// <summary>Bytes received: records, and pieces of an image.</summary>
+    /// <summary>Bytes received: records, and a snapshot or pieces of an image.</summary>
     public required long Bytes { get; init; }
 
     /// <summary>Those that were pieces of an image.</summary>
     public long ImageBytes { get; init; }
+
+    /// <summary>The snapshot with which it began; null: none.</summary>
+    public SnapshotInfo? Snapshot { get; init; }
 
     /// <summary>Commands received.</summary>
     public required long Commands { get; init; }

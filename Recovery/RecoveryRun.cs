@@ -3,6 +3,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Messaging;
 using Chorus.Common.Recovery;
+using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 
@@ -43,10 +44,20 @@ internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress prog
         ReplicaDigests digests = DigestsOf(sources);
         Comparison comparison = Compare(sources.Limit, digests);
         string stateBase = digests.StateBase ?? sources.StateBase;
-        SourceChoice.PreloadOf(options.Preload, stateBase).Fill(_store);
+        Preload preload = SourceChoice.PreloadOf(options.Preload, stateBase);
+        bool isCut = options.From == 1 && sources.Sources.All(source => source.First.Value > 1);
+        if (isCut && options.Compact)
+        {
+            throw ChorusException.Failed(
+                "gap", "-compact: no source keeps the log from index 1",
+                "Leave out -compact to begin with a snapshot, or name a logger that has the whole log");
+        }
         using DataDirectoryWriter? directory = options.OutDirectory is { } path
             ? DataDirectoryWriter.Create(path, options.NodeName, sources.ClusterId, stateBase)
             : null;
+        if (isCut && SnapshotStart.Fetch(pump, sources, options.To, _store, directory?.Storage) is { } start)
+            return AfterSnapshot(pump, sources, start, directory) with { StateBase = stateBase };
+        preload.Fill(_store);
         FetchPlan plan = PlanOf(sources, new LogIndex(options.From), comparison.Index);
         IRecordFetch fetch = options.Compact
             ? new CompactFetch(pump.Transport, _clock, plan)
@@ -54,6 +65,32 @@ internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress prog
         var records = new RecordTarget(_store);
         Pumped pumped = pump.Run(fetch, records, directory, () => ShowProgress(fetch, plan));
         return Result(sources, pumped, records, comparison) with { First = plan.From, StateBase = stateBase };
+    }
+
+    private RecoveryResult AfterSnapshot(
+        Pump pump, SourceChoice sources, SnapshotStart start, DataDirectoryWriter? directory)
+    {
+        SnapshotInfo snapshot = start.Snapshot;
+        directory?.BeginAfter(snapshot.Header.Last);
+        // The snapshot may be newer than what the sources reported at first.
+        Comparison comparison = Compare(LogIndex.Max(sources.Limit, snapshot.Index), DigestsOf(sources));
+        FetchPlan plan = PlanOf(sources, snapshot.Index.Next, comparison.Index) with
+        {
+            Previous = snapshot.Header.Last,
+        };
+        var records = new RecordTarget(_store);
+        Pumped pumped = start.Pumped;
+        if (plan.Until > plan.From)
+        {
+            var fetch = new StripedFetch(pump.Transport, _clock, plan);
+            pumped += pump.Run(fetch, records, directory, () => ShowProgress(fetch, plan));
+        }
+        return Result(sources, pumped, records, comparison) with
+        {
+            First = plan.From,
+            Bytes = records.Bytes + snapshot.LengthBytes,
+            Snapshot = snapshot,
+        };
     }
 
     // The image first, and then the log that makes a state of it.

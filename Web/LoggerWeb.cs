@@ -58,10 +58,6 @@ public static class LoggerWeb
 
     private static JsonObject Status(LoggerView view) => new()
     {
-        ["loggers"] = StatusJson.Of(
-            [.. view.Records.Select(record => new LoggerStatus(record.Id, record.TransferAddress, record.Describe())
-            {
-                IsEmpty = record.View.Extent is null,
-            })]),
+        ["loggers"] = StatusJson.Of(view.Statuses),
     };
 }

@@ -18,7 +18,8 @@ internal static class ClusterCommands
             "recov", "ask only loggers, at their transfer addresses (-hrecov)");
         FlagOption<bool> only = Flag.Switch("only", "ask only the named servers, not the members that they know of");
         FlagOption<bool> check = Flag.Switch(
-            "check", "exit code 4 unless all members answer, one leads, and no disk is full or damaged");
+            "check", "exit code 4 unless all members answer, one leads, all loggers record, and no disk is full or "
+                + "damaged");
         return new Command(
             "status", "Shows all members: role, term, indexes, lag, digest of the state. LAG is in entries, as the "
                 + "leader sees it. Members with the same APPLIED index must have the same DIGEST; if not, the "
@@ -37,7 +38,8 @@ internal static class ClusterCommands
                 Answer answer = context.AnswerFor(parsed);
                 await using ClusterAccess cluster = context.Open(parsed, stop);
                 if (parsed.GetValue(loggers) is { Count: > 0 } named)
-                    return await LoggerReport.RunAsync(cluster, answer, [.. named.Select(at => at.ToString())])
+                    return await LoggerReport.RunAsync(
+                        cluster, answer, [.. named.Select(at => at.ToString())], parsed.GetValue(check))
                         .ConfigureAwait(false);
                 return await StatusReport.RunAsync(
                     cluster, answer, context.ServersOf(parsed), parsed.GetValue(only), parsed.GetValue(check))

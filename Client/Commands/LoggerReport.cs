@@ -9,7 +9,8 @@ namespace Chorus.Client.Commands;
 internal static class LoggerReport
 {
     /// <summary>Prints what the named loggers answer.</summary>
-    public static async Task<int> RunAsync(ClusterAccess cluster, Answer answer, IReadOnlyList<string> addresses)
+    public static async Task<int> RunAsync(
+        ClusterAccess cluster, Answer answer, IReadOnlyList<string> addresses, bool check)
     {
         IReadOnlyList<LoggerStatus> loggers =
             await LoggerStatus.AskAsync(cluster.Describe, addresses).ConfigureAwait(false);
@@ -20,8 +21,27 @@ internal static class LoggerReport
                 ExitCodes.Unreachable, "unreachable", $"no logger answers at {string.Join(", ", addresses)}",
                 "Start the loggers, or name others with -recov host:port,... (the -hrecov of a logger)"));
         answer.Tell(string.Join('\n', Lines(loggers)), () => new JsonObject { ["loggers"] = StatusJson.Of(loggers) });
-        return ExitCodes.Ok;
+        string[] problems =
+        [
+            .. loggers.Where(logger => !logger.Answers).Select(logger => $"{logger.Address} does not answer"),
+            .. Problems(loggers),
+        ];
+        return check && problems.Length > 0
+            ? answer.Fail(new ChorusException(
+                ExitCodes.CheckFailed, "not_healthy", string.Join("; ", problems),
+                Cure(loggers) ?? "Start the loggers that do not answer"))
+            : ExitCodes.Ok;
     }
+
+    /// <summary>A sentence for each logger that answers and does not record.</summary>
+    public static IEnumerable<string> Problems(IReadOnlyList<LoggerStatus> loggers) =>
+        from logger in loggers
+        where logger.Trouble is not null
+        select $"{logger.Id ?? logger.Address} does not record ({logger.Trouble})";
+
+    /// <summary>The fix that the first of them names; null if none does.</summary>
+    public static string? Cure(IReadOnlyList<LoggerStatus> loggers) =>
+        loggers.Select(logger => logger.Following?.Cure).FirstOrDefault(cure => !string.IsNullOrEmpty(cure));
 
     /// <summary>A table, and below it why those record nothing that do not.</summary>
     public static IEnumerable<string> Lines(IReadOnlyList<LoggerStatus> loggers)
@@ -41,12 +61,19 @@ internal static class LoggerReport
         [
             table.ToString(),
             .. from logger in loggers
-               where logger.IsEmpty
+               where logger is { IsEmpty: true, Following: null }
                select $"{logger.Id ?? logger.Address}: it runs and has recorded nothing yet. See its log: perhaps no "
                    + "member answers at its -join address",
             .. from logger in loggers
                where logger.Following is { Why.Length: > 0 }
                select $"{logger.Id}: {logger.Following!.Why}. {logger.Following.Cure}".TrimEnd(),
+            .. from logger in loggers
+               where logger.Following is { Notice.Length: > 0 }
+               select $"{logger.Id}: {logger.Following!.Notice}",
+            .. from logger in loggers
+               where logger is { Description.FirstIndex: > 1, Following: not null }
+               select $"{logger.Id}: its record begins at index {Text(logger.Description!.FirstIndex)}"
+                   + (logger.Description.SnapshotIndex > 0 ? ", after a snapshot" : ""),
         ];
     }
 

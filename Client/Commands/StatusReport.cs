@@ -32,10 +32,12 @@ internal static class StatusReport
                 "Keep the data directories of both, and report it. If a third member shows which one is wrong, "
                     + "replace that one: Client members replace NAME."));
         string[] problems = check ? [.. status.Problems(only)] : [];
-        if (problems.Length > 0)
+        string[] ofLoggers = check ? [.. LoggerReport.Problems(status.Loggers)] : [];
+        if (problems.Length + ofLoggers.Length > 0)
             return answer.Fail(new ChorusException(
-                ExitCodes.CheckFailed, "not_healthy", string.Join("; ", problems),
-                "Start the members that do not answer; remove those that are gone for good"));
+                ExitCodes.CheckFailed, "not_healthy", string.Join("; ", [.. problems, .. ofLoggers]),
+                (problems.Length == 0 ? LoggerReport.Cure(status.Loggers) : null)
+                    ?? "Start the members that do not answer; remove those that are gone for good"));
         bool hasLeader = status.Answered.Any(node => node.Status!.Leader.Length > 0);
         return hasLeader || only ? ExitCodes.Ok : answer.Fail(new ChorusException(
             ExitCodes.Unreachable, "no_leader", "the cluster has no leader at the moment",

@@ -44,10 +44,11 @@ public sealed class ReplicaFlags
             + "if that is more",
         text => SizeText.Parse("-snapshot", text, SnapshotBytesMin, "1M"), new SnapshotOptions().EveryBytes, "1G");
     private readonly FlagOption<long> _keep = Flag.Value(
-        "keep", "SIZE", "log to keep for lagging members; up to twice as much while one still needs it",
-        text => SizeText.Parse("-keep", text, 0, "0"), new SnapshotOptions().KeepBytes, "1G");
-    private readonly FlagOption<int> _keepSeconds = Flag.Integer(
-        "keepfor", "SECONDS", "keep the log of the last SECONDS, up to twice -keep", 600, 0, 100_000_000);
+        "keep", "SIZE", "log to keep for lagging members, or 'all'; up to twice as much while one still needs it",
+        RetentionText.Bytes, new SnapshotOptions().KeepBytes, "1G");
+    private readonly FlagOption<int> _keepSeconds = Flag.Value(
+        "keepfor", "TIME", "keep the log of the last TIME (seconds, or as in 12h, 7d), up to twice -keep",
+        RetentionText.Seconds, 600, "600");
     private readonly FlagOption<int> _priority = Flag.Integer(
         "priority", "0-100", "of two equally up-to-date replicas, the one with the higher priority becomes leader", 50,
         0, ReplicaHostOptions.PriorityMax);

@@ -13,6 +13,7 @@ internal sealed class Scribe : IDisposable
     private const int LastWordSeconds = 5;
 
     private readonly bool _writesText;
+    private readonly long? _keepBytes;
     private readonly ILogger _logger;
     private readonly Lock _gate = new();
     private readonly List<RecordedLog> _arriving = [];
@@ -23,9 +24,10 @@ internal sealed class Scribe : IDisposable
     /// <summary>Starts the thread.</summary>
     /// <param name="writesText">Whether texts are wanted.</param>
     /// <param name="logger">Hears of files that cannot be written.</param>
-    public Scribe(bool writesText, ILogger logger)
+    /// <param name="keepBytes">How much text is kept for each cluster; null: all of it.</param>
+    public Scribe(bool writesText, ILogger logger, long? keepBytes = null)
     {
-        (_writesText, _logger) = (writesText, logger);
+        (_writesText, _logger, _keepBytes) = (writesText, logger, keepBytes);
         _thread = new Thread(Run) { Name = "scribe", IsBackground = true };
         _thread.Start();
     }
@@ -83,8 +85,8 @@ internal sealed class Scribe : IDisposable
             foreach (RecordedLog record in _arriving)
             {
                 ThroughputFile? throughput = null;
-                Guard(record, () => throughput = new ThroughputFile(record.Folder, record.Id, Second));
-                _records.Add((record, throughput, _writesText ? new TextRecord(record, _logger) : null));
+                Guard(record, () => throughput = new ThroughputFile(record.Folder, record.Id, Second, _keepBytes));
+                _records.Add((record, throughput, _writesText ? new TextRecord(record, _logger, _keepBytes) : null));
             }
             _arriving.Clear();
         }

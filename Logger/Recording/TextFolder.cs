@@ -34,6 +34,19 @@ internal sealed class TextFolder(string folder, string id)
         return 0;
     }
 
+    /// <summary>Removes the oldest files while at least so many bytes follow them.</summary>
+    public void RemoveBeyond(long keepBytes)
+    {
+        long newer = 0;
+        foreach (string path in Directory.EnumerateFiles(folder, id + "-*" + Extension).Order(new ByRoll()).Reverse())
+        {
+            if (newer >= keepBytes)
+                File.Delete(path);
+            else
+                newer += new FileInfo(path).Length;
+        }
+    }
+
     /// <summary>Looks backwards for the last whole line of a record up to an index.</summary>
     private static bool TryFindEnd(FileStream file, ulong most, out long end, out ulong index)
     {

@@ -11,17 +11,20 @@ namespace Chorus.Logger.Recording;
 /// durable, so nothing waits for it and nothing is dropped for it: where it is behind, it catches up, and where it
 /// ended is where its files end.
 /// </summary>
-internal sealed class TextRecord(RecordedLog record, ILogger logger) : IDisposable
+internal sealed class TextRecord(RecordedLog record, ILogger logger, long? keepBytes = null) : IDisposable
 {
     private const int BatchBytes = 1 << 20;
     private const int BatchesPerRound = 16;
     private const long FileBytesMax = 64 << 20;
 
+    // Retention removes whole files, so a small limit needs small files.
+    private readonly long _fileBytes = Math.Min(FileBytesMax, keepBytes / 4 ?? FileBytesMax);
     private readonly LogReader _reader = new(record.Storage);
     private readonly TextFolder _files = new(Path.Combine(record.Folder, "text"), record.Id);
     private Serilog.Core.Logger? _output;
     private NotedStream? _stream;
     private LogIndex _next;
+    private long _writtenBytes;
     private bool _isFailing;
 
     /// <summary>Writes what has become durable, a bounded amount.</summary>
@@ -88,21 +91,33 @@ internal sealed class TextRecord(RecordedLog record, ILogger logger) : IDisposab
             return false;
         }
         _next = until;
+        // A line takes at most a few times the bytes of its record.
+        _writtenBytes += records.Length;
+        if (_writtenBytes >= _fileBytes / 4)
+            Trim();
         if (_isFailing)
             logger.TextGoesOn(record.Id);
         _isFailing = false;
         return true;
     }
 
+    private void Trim()
+    {
+        _writtenBytes = 0;
+        if (keepBytes is { } keep)
+            _files.RemoveBeyond(keep);
+    }
+
     private void Open(ulong most)
     {
         _next = new LogIndex(_files.CutBehind(most) + 1);
+        Trim();
         _stream = new NotedStream();
         _output = new LoggerConfiguration()
             .WriteTo.File(
                 _files.Pattern,
                 outputTemplate: "{Message:lj}{NewLine}",
-                fileSizeLimitBytes: FileBytesMax,
+                fileSizeLimitBytes: _fileBytes,
                 rollingInterval: RollingInterval.Day,
                 rollOnFileSizeLimit: true,
                 retainedFileCountLimit: null,

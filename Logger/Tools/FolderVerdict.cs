@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using System.Text.Json;
 using Chorus.Common.Log;
+using Chorus.Common.Snapshots;
 using Chorus.Raft;
 
 namespace Chorus.Logger.Tools;
@@ -17,6 +18,9 @@ internal sealed class FolderVerdict(LogFolder folder)
 
     /// <summary>The last one verified.</summary>
     public RecordHeader Last { get; set; }
+
+    /// <summary>The verified snapshot that the log continues; null: there is none.</summary>
+    public SnapshotInfo? Snapshot { get; set; }
 
     /// <summary>The first damage; null: there is none.</summary>
     public LogCorruptionException? Damage { get; set; }
@@ -36,7 +40,11 @@ internal sealed class FolderVerdict(LogFolder folder)
             CultureInfo.InvariantCulture, $"\n  {extent.Segments.Count} segments of cluster {extent.ClusterId}");
         if (folder.Identity is { } identity)
             text.Append(CultureInfo.InvariantCulture, $", folder of {identity.NodeId}");
-        if (extent.First > new LogIndex(1))
+        if (Snapshot is { } snapshot)
+            text.Append(
+                CultureInfo.InvariantCulture,
+                $"\n  a snapshot of {ToolText.Bytes(snapshot.LengthBytes)} holds the state at index {snapshot.Index}");
+        else if (extent.First > new LogIndex(1))
             text.Append(CultureInfo.InvariantCulture, $"\n  records before {extent.First} are no longer kept");
         if (folder.Commit is { } commit && commit < extent.Limit.Index)
             text.Append(CultureInfo.InvariantCulture, $"\n  known to be committed up to {commit}");
@@ -62,6 +70,8 @@ internal sealed class FolderVerdict(LogFolder folder)
         json.WriteNumber("first", folder.Extent.First.Value);
         json.WriteNumber("last", Records > 0 ? Last.Index.Value : folder.Extent.First.Value - 1);
         json.WriteString("chain", Last.Chain.ToString("x16", CultureInfo.InvariantCulture));
+        if (Snapshot is { } snapshot)
+            json.WriteNumber("snapshot", snapshot.Index.Value);
         if (folder.Commit is { } commit)
             json.WriteNumber("known_committed", commit.Value);
         if (folder.TailNote is { } note)

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Text.Json;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Snapshots;
 
 namespace Chorus.Logger.Tools;
 
@@ -91,12 +92,31 @@ internal sealed class VerifyCommand
             }
             ToolReading.CheckComplete(walk, folder);
             ToolReading.ThrowDamage(folder);
+            if (folder.Identity is { IsObserver: true })
+                verdict.Snapshot = VerifySnapshot(folder, reader);
         }
         catch (LogCorruptionException damage)
         {
             verdict.Damage = damage;
         }
         return verdict;
+    }
+
+    // No state can be made of a record that begins after a snapshot without that snapshot.
+    private static SnapshotInfo? VerifySnapshot(LogFolder folder, LogReader reader)
+    {
+        if (SnapshotStore.Indexes(folder.Storage).Take(1).ToArray() is not [var index])
+            return null;
+        SnapshotInfo snapshot = SnapshotReader.Verify(folder.Storage, SnapshotNames.Of(index));
+        LogExtent extent = folder.Extent;
+        if (extent.Segments.Count > 0 && index.Next < extent.First)
+            return null;
+        bool isOtherLog = snapshot.Header.ClusterId != extent.ClusterId
+            || (extent.Segments.Count > 0 && index <= extent.Limit.Index
+                && reader.HeaderAt(extent, index) is { } record && record.Chain != snapshot.Header.Last.Chain);
+        return isOtherLog
+            ? throw SnapshotDamage.At(folder.Storage, snapshot.Name, 0, "it belongs to another log than the segments")
+            : snapshot;
     }
 
     private static void WriteUnreadable(Utf8JsonWriter json, string path, LogCorruptionException damage)

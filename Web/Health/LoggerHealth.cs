@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using Chorus.Common.Hosting;
+using Chorus.Common.Overview;
 using Chorus.Common.Replica;
 
 namespace Chorus.Web;
@@ -27,24 +28,25 @@ internal sealed class LoggerHealth(LoggerView view, IClock clock, CancellationTo
     public IEnumerable<HealthCheck> Ready()
     {
         yield return new HealthCheck("running", stop.IsCancellationRequested ? "stops" : null);
-        foreach (RecordedLog record in view.Records)
-            yield return new HealthCheck(record.Id, TroubleOf(record, out string note), note);
-        if (view.Records.Count == 0)
+        IReadOnlyList<LoggerStatus> loggers = view.Statuses;
+        foreach (LoggerStatus logger in loggers)
+            yield return new HealthCheck(logger.Id!, TroubleOf(logger, out string note), note);
+        if (loggers.Count == 0)
             yield return new HealthCheck("started", "not yet: it opens its records");
     }
 
-    private string? TroubleOf(RecordedLog record, out string note)
+    private string? TroubleOf(LoggerStatus logger, out string note)
     {
         note = "";
-        if (record.Describe() is not { Following: { } following } log)
+        if (logger.Trouble is { } trouble)
+            return trouble;
+        if (logger.Description is not { Following: { } following } log)
             return "has recorded nothing yet";
-        if (following.Why.Length > 0)
-            return $"{following.State}: {following.Why}";
         ulong lag = following.CommitIndex > log.LastIndex ? following.CommitIndex - log.LastIndex : 0;
         note = string.Create(CultureInfo.InvariantCulture, $"{following.State}, {lag} entries behind");
         if (following.CommitIndex == 0)
             return following.State;
-        ulong goal = _goals.GetOrAdd(record.Id, following.CommitIndex);
+        ulong goal = _goals.GetOrAdd(log.Id, following.CommitIndex);
         return log.LastIndex >= goal
             ? null
             : string.Create(

@@ -76,7 +76,9 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
             log.Dispose();
             using var download = new SnapshotDownload(
                 pump.Transport, _clock, directory.Storage, sources.ClusterId, wanted);
-            fetched = download.Run(pump, sources.Sources.Select(source => source.Address));
+            // The snapshot of a logger is as old as its record.
+            fetched = download.Run(
+                pump, sources.Sources.OrderBy(source => source.IsLogger).Select(source => source.Address));
             newest = fetched ?? newest;
             bytes += fetched is null ? 0 : download.Bytes;
             if (fetched is null && !isKept)

@@ -33,6 +33,9 @@ public sealed class SnapshotDownload(
     /// <summary>Bytes received.</summary>
     public long Bytes => _stream.Position;
 
+    /// <summary>The source that was asked last.</summary>
+    internal string Source => _stream.Address;
+
     /// <summary>Copies.</summary>
     /// <param name="pump">Waits for messages.</param>
     /// <param name="sources">Transfer addresses, in the order in which they are asked.</param>

@@ -113,6 +113,7 @@ public sealed record ClusterStatus
             bool isObserver = member.Member.Kind == Member.Types.Kind.Observer;
             bool answers = isObserver
                 ? knowing != Leader || member.RecentlyActive
+                    || Loggers.Any(logger => logger.Id == member.Member.Id && logger.Following is { Why.Length: > 0 })
                 : answering.Contains(member.Member.Id);
             if (!answers)
                 yield return $"{member.Member.Id} ({member.Member.Kind.ToString().ToLowerInvariant()}) does not answer";

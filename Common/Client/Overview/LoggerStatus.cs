@@ -11,7 +11,17 @@ namespace Chorus.Common.Overview;
 public sealed record LoggerStatus(string? Id, string Address, LogDescription? Description)
 {
     /// <summary>How it follows its cluster; null when it has not said.</summary>
-    public Following? Following => Description?.Following;
+    public Following? Following => Description is null ? WithoutLog : Description.Following;
+
+    /// <summary>What it said about itself while it has no log; null: nothing.</summary>
+    internal Following? WithoutLog { get; init; }
+
+    /// <summary>
+    /// Why it does not record, with its state; null if it records, or does not answer. <c>status -check</c>,
+    /// <c>/readyz</c> and the metrics all use this.
+    /// </summary>
+    internal string? Trouble => Following is { Why.Length: > 0 } following ? $"{following.State}: {following.Why}"
+        : IsEmpty ? "has recorded nothing yet" : null;
 
     /// <summary>Whether it answered that it has recorded nothing yet: then it has no description.</summary>
     public bool IsEmpty { get; init; }
@@ -25,7 +35,7 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
     /// <summary>What it does, in words.</summary>
     public string State => this switch
     {
-        { IsEmpty: true } => "no log yet",
+        { IsEmpty: true } => WithoutLog?.State ?? "no log yet",
         { Description: null } => "no answer",
         { Following: { } following } => following.State,
         { Description.Kind: "replica" } => "replica",
@@ -40,8 +50,9 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
     {
         IReadOnlyList<SurveyedSource> answers = await describe(addresses).ConfigureAwait(false);
         return [.. answers.Select(answer => new LoggerStatus(
-            answer.Description?.Id, answer.Address, answer.Description)
+            (answer.Description ?? answer.WithoutLog)?.Id, answer.Address, answer.Description)
         {
+            WithoutLog = answer.WithoutLog?.Following,
             IsEmpty = answer.HasRefused,
             Objection = answer.Objection,
         })];
@@ -71,6 +82,7 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
                select new LoggerStatus(observer.Id, observer.Address, isIt ? answer : null)
                {
                    IsEmpty = source.HasRefused,
+                   WithoutLog = source.WithoutLog?.Id == observer.Id ? source.WithoutLog.Following : null,
                },
         ];
     }

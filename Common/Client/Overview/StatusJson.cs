@@ -91,16 +91,20 @@ public static class StatusJson
         };
         if (logger.IsEmpty)
             json["state"] = logger.State;
-        if (logger.Description is not { } description)
-            return json;
-        json["cluster_id"] = ClusterIdText(description.ClusterId);
-        json["first_index"] = description.FirstIndex;
-        json["last_index"] = description.LastIndex;
+        json["recording"] = logger is { Answers: true, Trouble: null };
+        if (logger.Description is { } description)
+        {
+            json["cluster_id"] = ClusterIdText(description.ClusterId);
+            json["first_index"] = description.FirstIndex;
+            json["last_index"] = description.LastIndex;
+            json["snapshot_index"] = description.SnapshotIndex;
+        }
         if (logger.Following is not { } following)
             return json;
         json["state"] = following.State;
         json["why"] = following.Why;
         json["cure"] = following.Cure;
+        json["notice"] = following.Notice;
         json["follows"] = following.Source;
         json["commit_index"] = following.CommitIndex;
         json["counters"] = new JsonObject(following.Counters.OrderBy(pair => pair.Key, StringComparer.Ordinal)

@@ -10,11 +10,12 @@ namespace Chorus.Common.Hosting;
 public sealed class DataDirectoryWriter : IDisposable
 {
     private readonly NodeDirectory _directory;
-    private readonly RecordLogFile _log;
+    private readonly string _path;
+    private RecordLogFile _log;
 
     private DataDirectoryWriter(string path, NodeDirectory directory, Guid clusterId)
     {
-        _directory = directory;
+        (_path, _directory) = (path, directory);
         _log = new RecordLogFile(path, directory.Storage, clusterId);
     }
 
@@ -52,6 +53,18 @@ public sealed class DataDirectoryWriter : IDisposable
                 "not_empty", $"{flag}: {path} exists and is not empty",
                 "Name a new directory; existing files are never overwritten");
         }
+    }
+
+    /// <summary>The files of the directory.</summary>
+    internal IStorage Storage => _directory.Storage;
+
+    /// <summary>Lets the log, which is still empty, begin after a snapshot that is in the directory.</summary>
+    internal void BeginAfter(in RecordHeader snapshot)
+    {
+        _log.Dispose();
+        _log = new RecordLogFile(_path, Storage, _directory.ClusterId, snapshot);
+        // A start refuses a log whose end has a newer term than the hard state.
+        _log.Complete();
     }
 
     /// <summary>Appends verified records that continue those before; waits while the disk has too much to do.</summary>

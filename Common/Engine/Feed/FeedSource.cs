@@ -62,6 +62,9 @@ internal sealed class FeedSource(FollowSource who, ulong tie)
     /// <summary>First index that it keeps, where it refused to send older ones; else 0.</summary>
     public LogIndex FirstKept { get; set; }
 
+    /// <summary>Index of the snapshot that it offered together with <see cref="FirstKept"/>; 0: none.</summary>
+    public LogIndex Snapshot { get; set; }
+
     /// <summary>What was last said about it, and when: the same is not said again at once.</summary>
     public SourceTrouble SaidTrouble { get; set; }
 

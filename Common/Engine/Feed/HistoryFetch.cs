@@ -122,6 +122,7 @@ internal sealed class HistoryFetch(
                 return null;
             case TransferRefusal.NoLongerKept when _stream.FirstKept > position.Next:
                 source.FirstKept = _stream.FirstKept;
+                source.Snapshot = _stream.SnapshotIndex;
                 source.FetchAfterMicros = nowMicros + LaterMicros;
                 return null;
             case TransferRefusal.NotYetThere or TransferRefusal.Overloaded:

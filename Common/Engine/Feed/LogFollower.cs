@@ -93,6 +93,19 @@ public sealed class LogFollower
     /// <summary>When <see cref="DoWork"/> wants to be called again even if nothing arrives.</summary>
     public long NextWorkMicros { get; private set; }
 
+    /// <summary>The sources that have answered lately.</summary>
+    internal IEnumerable<FeedSource> Heard => _sources.All.Where(source => _sources.IsHeard(source, _workedMicros));
+
+    /// <summary>Whether every source has answered lately.</summary>
+    internal bool HearsAll => Heard.Count() == _sources.All.Count;
+
+    /// <summary>Highest index that a source of the same log reports as committed.</summary>
+    internal LogIndex HighestCommit =>
+        Heard.Where(source => !source.HasWrongChain).Select(source => source.Commit).DefaultIfEmpty().Max();
+
+    /// <summary>What is wrong with each source, in words.</summary>
+    internal string Troubles => _status.Troubles;
+
     /// <summary>Says whom to follow from now on. Addresses that are named twice count once.</summary>
     public void Use(IReadOnlyList<FollowSource> sources)
     {

@@ -59,6 +59,10 @@ public sealed record LogFollowerOptions
     /// <summary>Limits of one fetch.</summary>
     public TransferStreamOptions Fetch { get; init; } = new();
 
+    /// <summary>What to do about a gap; null: the owner handles it, so it is not reported as trouble.</summary>
+    internal Func<string?> GapCure { get; init; } =
+        () => "Name a source that keeps more, or keep this log and start with an empty one";
+
     /// <summary>Stops at settings that cannot work.</summary>
     public void Validate()
     {

@@ -20,11 +20,10 @@ public sealed class Recorder : ILogSink
     private const long MaintainMicros = 50_000;
     private const long RetentionMicros = 1_000_000;
     private const long ShowMicros = 250_000;
+    private const long FetchPollMicros = 10_000;
 
-    private const string RemovedWhy = "the cluster has removed it";
-
-    private const string RemovedCure =
-        "Start it again with -join to be taken in again: it goes on where it ended. Or remove its folder";
+    // A source that has not answered yet may have the whole log.
+    private const long SilentSourceMicros = 3_000_000;
 
     // A disk that is slow, or busy with others, is left alone for much longer than a write took: it may be the one that
     // the voters wait for, and whoever needs to know that a record is durable has the voters' word already.
@@ -40,6 +39,8 @@ public sealed class Recorder : ILogSink
     private readonly RecorderMembership _membership;
     private readonly FeedPublisher? _publisher;
     private readonly LogRetention? _retention;
+    private readonly RecordBaseFetch? _baseFetch;
+    private readonly RecorderStatus _status;
     private readonly Queue<(LogIndex Last, long Commands)> _flushed = new();
     private LogExtent _extent;
     private Term _term;
@@ -54,6 +55,7 @@ public sealed class Recorder : ILogSink
     private long _commitDueMicros;
     private long _reportedMicros;
     private long _showMicros = long.MinValue;
+    private long _gapSinceMicros;
     private LogIndex _reported;
     private bool _wasDiskFull;
 
@@ -72,20 +74,30 @@ public sealed class Recorder : ILogSink
         long now = _clock.MonotonicMicros;
         _term = log.Recovered.HardState.Term;
         _commitSaved = log.Recovered.HardState.Commit;
-        _membership = new RecorderMembership(options, log.Recovered.Log.Configurations, now);
+        IReadOnlyList<ConfigurationEntry> configurations = log.Recovered.Log.Configurations;
+        if (ports.Base?.Store.Newest is { } snapshot && snapshot.Index == log.Base.Index)
+        {
+            configurations = [snapshot.Header.Configuration, .. configurations];
+            logger.RecordBegins(options.Id, log.FirstIndex);
+        }
+        _membership = new RecorderMembership(options, configurations, now);
+        _baseFetch = ports.Base is null ? null : new RecordBaseFetch(options, ports.Base, ports.Transfer, logger);
         _publisher = ports.Feed is null ? null : new FeedPublisher(ports.Feed, clusterId);
         if (options.KeepBytes is { } keep)
             _retention = new LogRetention(log, keep, ports.LowestPinned, ports.Reports);
         _follower = new LogFollower(
-            options.Follow, log.HeaderAt(log.LastIndex), ports.Inlet, ports.Transfer, _clock, this, logger);
+            options.Follow with { GapCure = GapCure }, log.HeaderAt(log.LastIndex), ports.Inlet, ports.Transfer, _clock,
+            this, logger);
+        _status = new RecorderStatus(options, log, _follower, logger);
         _follower.Use(_membership.Sources);
         _commitDueMicros = now + options.CommitMicros;
-        foreach (string note in log.RecoveryNotes)
+        foreach (string note in log.RecoveryNotes.Concat(ports.Base?.Store.Notes ?? []))
             logger.Recovered(options.Id, note);
         if (_commitSaved > log.LastIndex)
             logger.LostRecords(options.Id, log.LastIndex, _commitSaved);
         logger.Records(options.Id, clusterId, log.LastIndex);
         _extent = log.ExtentUpTo(log.DurableIndex);
+        ShowBase();
         Show();
     }
 
@@ -117,6 +129,18 @@ public sealed class Recorder : ILogSink
     /// <summary>When <see cref="DoWork"/> wants to be called again even if nothing arrives.</summary>
     public long NextWorkMicros { get; private set; }
 
+    /// <summary>
+    /// Whether the snapshot for a new record is durable. The owner then closes the log, calls <see
+    /// cref="RecordBase.Open"/>, and makes a new recorder.
+    /// </summary>
+    internal bool NeedsReopening => _baseFetch is { IsDone: true };
+
+    /// <summary>Closes the file of an unfinished snapshot. Call after the disk's thread has stopped.</summary>
+    internal void CloseFiles() => _baseFetch?.Dispose();
+
+    private bool MayBeginAnew =>
+        _baseFetch is not null && (_options.BeginsAnewAtGap || _log.LastIndex == _log.Base.Index);
+
     /// <summary>One round.</summary>
     /// <returns>Whether anything was done.</returns>
     /// <exception cref="ReplicaStoppedException">The disk failed; the recorder must stop.</exception>
@@ -126,10 +150,7 @@ public sealed class Recorder : ILogSink
         long now = _clock.MonotonicMicros;
         bool worked = TakeCompletions(now);
         if (!IsRemoved)
-        {
-            worked |= _follower.DoWork();
-            JudgeMembership(now);
-        }
+            worked |= Follow(now);
         SaveCommit(now);
         FlushWhenDue(now);
         Maintain(now);
@@ -276,7 +297,10 @@ public sealed class Recorder : ILogSink
         {
             _retentionMicros = now + RetentionMicros;
             if (_retention.Work(_membership.Latest, now))
+            {
+                ShowBase();
                 Show();
+            }
         }
         _log.MaintainRoom(now);
         ShowFollowing(now);
@@ -295,31 +319,61 @@ public sealed class Recorder : ILogSink
         if (_ports.Following is not { } view || now < _showMicros)
             return;
         _showMicros = now + ShowMicros;
-        (string state, string why, string cure) = IsRemoved
-            ? ("removed", RemovedWhy, RemovedCure)
-            : _log.IsDiskFull
-            ? ("disk full", "its disk has no room for the next file", "Make room; it goes on by itself")
-            : (WordsFor(_follower.State), _follower.Why, _follower.Cure);
-        view.Show(new FollowingReport
-        {
-            State = state,
-            Why = why,
-            Cure = cure,
-            Source = _follower.Source,
-            Commit = _follower.Commit,
-            Counters = [.. _follower.Counters.All()],
-        });
+        view.Show(_status.Report(_membership, _baseFetch, IsRemoved, now));
     }
 
-    private static string WordsFor(FollowerState state) => state switch
+    private bool Follow(long now)
     {
-        FollowerState.Searching => "searching",
-        FollowerState.CatchingUp => "catching up",
-        FollowerState.Live => "live",
-        FollowerState.AheadOfSources => "ahead of sources",
-        FollowerState.Gap => "gap",
-        _ => "diverged",
-    };
+        if (_baseFetch is { IsActive: true } fetch)
+            return FetchBase(fetch, now);
+        bool worked = _follower.DoWork();
+        JudgeMembership(now);
+        if (_follower.State != FollowerState.Gap)
+            _gapSinceMicros = now;
+        else if (MayBeginAnew && _log.PendingBytes == 0
+            && (_follower.HearsAll || now - _gapSinceMicros >= SilentSourceMicros)
+            && _baseFetch!.Choose(_follower.Heard, _log.LastIndex, now) is { } source)
+        {
+            _follower.Use([]);
+            _baseFetch.Begin(source, _log.LastIndex.Next, now);
+        }
+        return worked;
+    }
+
+    private bool FetchBase(RecordBaseFetch fetch, long now)
+    {
+        try
+        {
+            bool worked = fetch.Work(now);
+            if (!fetch.IsActive)
+                _follower.Use(_membership.Sources);
+            return worked;
+        }
+        catch (IOException error)
+        {
+            throw Stopped(error);
+        }
+    }
+
+    private string? GapCure()
+    {
+        if (!MayBeginAnew)
+            return RecorderStatus.GapCure;
+        return _follower.Heard.Any(source => source.Snapshot > _log.LastIndex)
+            ? null
+            : "Start a replica: the record begins with its snapshot";
+    }
+
+    // A snapshot is offered only while the log continues it. Once retention has cut the log, it only takes room.
+    private void ShowBase()
+    {
+        if (_ports.Base is not { Store.Newest: { } snapshot } ports)
+            return;
+        bool isCut = snapshot.Index < _log.Base.Index;
+        ports.View.Show(isCut ? null : snapshot);
+        if (isCut && _retention is not null && ports.Store.Storage.Exists(snapshot.Name))
+            ports.Store.Storage.Delete(snapshot.Name);
+    }
 
     private void JudgeMembership(long now)
     {
@@ -329,7 +383,7 @@ public sealed class Recorder : ILogSink
             return;
         IsRemoved = true;
         _follower.Use([]);
-        _logger.RecordEnds(_options.Id, _log.LastIndex, RemovedWhy, RemovedCure);
+        _logger.RecordEnds(_options.Id, _log.LastIndex, RecorderStatus.RemovedWhy, RecorderStatus.RemovedCure);
     }
 
     private void Report(long now)
@@ -352,7 +406,8 @@ public sealed class Recorder : ILogSink
         if (!IsRemoved)
         {
             long reportMicros = _reported != DurableIndex ? _options.ReportMicros : _options.ReportMicrosMax;
-            next = Math.Min(Math.Min(next, _follower.NextWorkMicros), _reportedMicros + reportMicros);
+            next = Math.Min(next, _reportedMicros + reportMicros);
+            next = Math.Min(next, _baseFetch is { IsActive: true } ? now + FetchPollMicros : _follower.NextWorkMicros);
         }
         if (!_log.IsBusy)
             next = Math.Min(next, _flushDueMicros);

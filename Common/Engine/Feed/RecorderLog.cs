@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Feed;
 
-/// <summary>Every line that a recorder writes. Event ids 320 to 339. Never payloads.</summary>
+/// <summary>Every line that a recorder writes. Event ids 320 to 339 and 800 to 819. Never payloads.</summary>
 internal static partial class RecorderLog
 {
     [LoggerMessage(320, LogLevel.Information, "{Name} records cluster {Cluster} behind index {Last}")]
@@ -30,4 +30,21 @@ internal static partial class RecorderLog
 
     [LoggerMessage(326, LogLevel.Critical, "{Name} stops: {Why}. {Cure}")]
     public static partial void RecorderStops(this ILogger logger, NodeId name, string why, string cure);
+
+    [LoggerMessage(800, LogLevel.Information,
+        "{Name} fetches a snapshot from {Source}, because no source keeps index {Missing} any more")]
+    public static partial void FetchesBase(this ILogger logger, NodeId name, LogIndex missing, string source);
+
+    [LoggerMessage(801, LogLevel.Warning, "{Name} cannot begin its record yet: {Why}. It tries again")]
+    public static partial void BaseFetchFailed(this ILogger logger, NodeId name, string why);
+
+    [LoggerMessage(802, LogLevel.Information,
+        "The record of {Name} begins at index {First}; a snapshot holds the state before it")]
+    public static partial void RecordBegins(this ILogger logger, NodeId name, LogIndex first);
+
+    [LoggerMessage(803, LogLevel.Error, "{Name} has recorded nothing after index {Last}: {Why}. {Cure}")]
+    public static partial void RecordStalls(this ILogger logger, NodeId name, LogIndex last, string why, string cure);
+
+    [LoggerMessage(804, LogLevel.Warning, "{Name}: {Notice}")]
+    public static partial void UpstreamUnknown(this ILogger logger, NodeId name, string notice);
 }

@@ -42,6 +42,9 @@ internal sealed class RecorderMembership
     /// </summary>
     public IReadOnlyList<FollowSource> Sources => FollowSources.Of(Members, _options.Id, _options.Upstream);
 
+    /// <summary>Names of the members among which it chooses.</summary>
+    public IEnumerable<string> Names => Members.Select(member => member.Id.Value).Distinct();
+
     private IEnumerable<Member> Members =>
         _hasCaughtUp ? Latest.All : _options.Members.Concat(Latest.All);
 

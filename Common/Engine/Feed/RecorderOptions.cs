@@ -57,6 +57,9 @@ public sealed record RecorderOptions
     /// </summary>
     public long RemovalMicros { get; init; } = 3_000_000;
 
+    /// <summary>Whether a gap begins a new record. A record that is still empty always begins anew.</summary>
+    internal bool BeginsAnewAtGap { get; init; }
+
     /// <summary>Stops at settings that cannot work.</summary>
     public void Validate()
     {

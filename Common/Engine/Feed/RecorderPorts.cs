@@ -29,6 +29,9 @@ public sealed record RecorderPorts
     /// <summary>What other observers that follow this one have reported; null when nobody takes reports.</summary>
     public ObserverReports? Reports { get; init; }
 
+    /// <summary>The snapshot before its record; null: the record can only begin at index 1.</summary>
+    internal RecordBasePorts? Base { get; init; }
+
     /// <summary>Time.</summary>
     public required IClock Clock { get; init; }
 }

@@ -9,6 +9,7 @@ internal sealed class SubscriberStatus(
 {
     private long _notAheadMicros = startMicros;
     private long _foundMicros = startMicros;
+    private long _notGapMicros = startMicros;
     private FollowerState _saidState;
 
     public FollowerState State { get; private set; }
@@ -22,11 +23,17 @@ internal sealed class SubscriberStatus(
     /// <summary>What is lost, in state Gap; otherwise null.</summary>
     public FollowerGap? Gap { get; private set; }
 
+    /// <summary>What is wrong with each source.</summary>
+    public string Troubles => Each(s => s.Trouble.Length > 0 ? s.Trouble
+        : s.FirstKept > LogIndex.Zero ? $"it keeps its log from index {s.FirstKept} on"
+        : s.HasSpoken ? $"it was last heard at index {s.Commit}" : "it does not answer");
+
     /// <summary>The subscriber itself was not running for a while.</summary>
     public void Forgive(long pauseMicros)
     {
         _notAheadMicros += pauseMicros;
         _foundMicros += pauseMicros;
+        _notGapMicros += pauseMicros;
     }
 
     /// <summary>Looks at the sources.</summary>
@@ -39,7 +46,7 @@ internal sealed class SubscriberStatus(
         if (State != FollowerState.Searching)
             _foundMicros = nowMicros;
         // It is normal to look around for a while.
-        bool isTrouble = State > FollowerState.Live
+        bool isTrouble = (State > FollowerState.Live && (State != FollowerState.Gap || options.GapCure() is not null))
             || (State == FollowerState.Searching && nowMicros - _foundMicros >= options.AheadMicros);
         (Why, Cure) = isTrouble ? Explain(position) : ("", "");
         if (isTrouble && _saidState != State)
@@ -54,7 +61,7 @@ internal sealed class SubscriberStatus(
     private FollowerState StateOf(LogIndex position, bool isFetching, long nowMicros)
     {
         Gap = null;
-        int heard = 0, others = 0, behind = 0, keepTooLittle = 0;
+        int heard = 0, others = 0, behind = 0, keepTooLittle = 0, haveNothingNew = 0;
         FeedSource? keepsMost = null;
         foreach (FeedSource source in sources.All)
         {
@@ -69,18 +76,25 @@ internal sealed class SubscriberStatus(
             if (source.Commit < position)
                 behind++;
             if (source.FirstKept <= position.Next)
+            {
+                haveNothingNew += source.Commit <= position ? 1 : 0;
                 continue;
+            }
             keepTooLittle++;
             if (keepsMost is null || source.FirstKept < keepsMost.FirstKept)
                 keepsMost = source;
         }
         if (heard == 0 || behind != heard)
             _notAheadMicros = nowMicros;
+        if (keepsMost is null || others + keepTooLittle + haveNothingNew != heard)
+            _notGapMicros = nowMicros;
         if (heard == 0)
             return FollowerState.Searching;
         if (others == heard)
             return FollowerState.Diverged;
-        if (keepsMost is not null && others + keepTooLittle == heard)
+        // A source that is behind, too, may still receive the missing records, but must not hide the gap forever.
+        if (keepsMost is not null
+            && (others + keepTooLittle == heard || nowMicros - _notGapMicros >= options.AheadMicros))
         {
             Gap = new FollowerGap(position.Next, keepsMost.FirstKept, keepsMost.Who.Id);
             return FollowerState.Gap;
@@ -101,7 +115,7 @@ internal sealed class SubscriberStatus(
         FollowerState.Gap => (
             $"records {position.Next} to {Gap!.KeptFrom.Previous} are lost: the oldest that is kept, by {Gap.KeptBy}, "
                 + $"is {Gap.KeptFrom}",
-            "Name a source that keeps more, or keep this log and start with an empty one"),
+            options.GapCure()!),
         FollowerState.Diverged => (
             $"every source that answers has another log: {Each(s => s.Trouble)}",
             "One of the two was damaged or replaced. Verify both; then follow the right cluster, or keep this log "

@@ -26,6 +26,9 @@ public sealed record FollowingReport
     /// <summary>What to do about <see cref="Why"/>.</summary>
     public string Cure { get; init; } = "";
 
+    /// <summary>What an operator should know although it records; empty: nothing.</summary>
+    internal string Notice { get; init; } = "";
+
     /// <summary>Name of the source that it follows; empty when there is none.</summary>
     public string Source { get; init; } = "";
 

@@ -60,6 +60,8 @@ public sealed class SourceSurvey
                 continue;
             if (!TransferRequests.TryReadDescription(header, body, out LogDescription description))
             {
+                if (description is { Following: not null } && _sources[at].Description is null)
+                    _sources[at] = _sources[at] with { WithoutLog = description };
                 if (TransferHeader.TryDecode(header, out TransferHeader message)
                     && message.Type == TransferMessageType.Refused && _sources[at].Description is null)
                 {
@@ -92,6 +94,9 @@ public sealed record SurveyedSource(string Address, LogDescription? Description)
 {
     /// <summary>Whether all that it has answered is that it has no log yet.</summary>
     public bool HasRefused { get; init; }
+
+    /// <summary>Name and state of a logger that has no log yet; null: it has not sent them.</summary>
+    internal LogDescription? WithoutLog { get; init; }
 
     /// <summary>Why what listens there is no source, with the cure; empty: it is one, or has not answered.</summary>
     public string Objection { get; init; } = "";

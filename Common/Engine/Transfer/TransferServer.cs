@@ -229,6 +229,13 @@ public sealed class TransferServer : IDisposable
         LogExtent? extent = _source.View.Extent;
         if (extent is null)
         {
+            // Older versions ignore a description without a cluster, and read only the refusal.
+            if (_source.DescribeWithoutLog() is { } reason)
+            {
+                Send(
+                    connection, new TransferHeader { Type = TransferMessageType.Description, Stream = asked.Stream },
+                    reason.ToByteArray());
+            }
             // Asked again and again by whoever waits for it: nothing to tell anybody here.
             Refuse(connection, asked, Refusal.Empty(_source.Id), isTold: false);
             return;

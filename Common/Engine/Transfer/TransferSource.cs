@@ -53,9 +53,15 @@ public sealed record TransferSource
         StateBase = StateBase,
         Members = { View.Configuration.All.Select(MemberMessage.Of) },
         Following = Describe(Following?.Newest),
+        SnapshotIndex = Snapshots?.Newest?.Index.Value ?? 0,
     };
 
-    private static Following? Describe(FollowingReport? report)
+    /// <summary>Why a logger has no log yet: a description without a cluster. Null if it has not said.</summary>
+    internal LogDescription? DescribeWithoutLog() => Describe(Following?.Newest) is { } following
+        ? new LogDescription { Id = Id, Kind = "logger", Following = following }
+        : null;
+
+    internal static Following? Describe(FollowingReport? report)
     {
         if (report is null)
             return null;
@@ -64,6 +70,7 @@ public sealed record TransferSource
             State = report.State,
             Why = report.Why,
             Cure = report.Cure,
+            Notice = report.Notice,
             Source = report.Source,
             CommitIndex = report.Commit.Value,
         };

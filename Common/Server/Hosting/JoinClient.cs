@@ -26,6 +26,9 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
 
     private ChorusException? _refusal;
 
+    /// <summary>Told what the join waits for, whenever that changes.</summary>
+    public Action<string>? Waits { get; init; }
+
     /// <summary>Joins.</summary>
     /// <param name="target">Join socket of any member.</param>
     /// <param name="request">The node as it wants to be named.</param>
@@ -51,7 +54,10 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
             if (_refusal is not null && Stopwatch.GetElapsedTime(start) > KeyPatience)
                 throw _refusal;
             if (said != lastObstacle)
+            {
                 logger.JoinWaits(target.ToString(), said = lastObstacle);
+                Waits?.Invoke(lastObstacle);
+            }
             if (Stopwatch.GetElapsedTime(start) > limit)
             {
                 throw new ChorusException(

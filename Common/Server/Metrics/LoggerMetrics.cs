@@ -1,4 +1,5 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Metrics;
@@ -13,21 +14,24 @@ public static class LoggerMetrics
     {
         set.Add("chorus_loop_round_seconds_max", view.LongestRoundMicros / 1e6);
         foreach (RecordedLog record in view.Records)
-        {
             set.Add("chorus_record_commands_total", record.Commands, ("observer", record.Id));
-            if (record.Describe() is { } log)
-                AddRecord(set, record.Id, log);
+        foreach (LoggerStatus logger in view.Statuses)
+        {
+            (string, string) observer = ("observer", logger.Id!);
+            set.Add("chorus_record_recording", logger.Trouble is null, observer);
+            set.Add("chorus_record_live", logger.State == "live", observer);
+            if (logger.Description is { } log)
+                AddRecord(set, observer, log);
         }
     }
 
-    private static void AddRecord(MetricSet set, string id, LogDescription log)
+    private static void AddRecord(MetricSet set, (string, string) observer, LogDescription log)
     {
-        (string, string) observer = ("observer", id);
+        set.Add("chorus_record_first_index", log.FirstIndex, observer);
         set.Add("chorus_record_last_index", log.LastIndex, observer);
         if (log.Following is not { } following)
             return;
         ulong lag = following.CommitIndex > log.LastIndex ? following.CommitIndex - log.LastIndex : 0;
-        set.Add("chorus_record_live", following.State == "live", observer);
         set.Add("chorus_record_commit_index", following.CommitIndex, observer);
         set.Add("chorus_record_lag_entries", lag, observer);
         foreach ((string name, ulong value) in following.Counters)

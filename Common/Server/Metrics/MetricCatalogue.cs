@@ -49,6 +49,10 @@ public static class MetricCatalogue
             "Longest round of the replicating thread in the last 10 to 20 seconds."),
         new("chorus_uptime_seconds", MetricKind.Gauge, "", "Time since the node began to take part."),
         new("chorus_record_live", MetricKind.Gauge, "observer", "1 while a Logger follows the cluster live."),
+        new(
+            "chorus_record_recording", MetricKind.Gauge, "observer",
+            "0 while a Logger does not record; its status names the cause."),
+        new("chorus_record_first_index", MetricKind.Gauge, "observer", "First entry that a Logger has on its disk."),
         new("chorus_record_last_index", MetricKind.Gauge, "observer", "Last entry that a Logger has on its disk."),
         new(
             "chorus_record_commit_index", MetricKind.Gauge, "observer",

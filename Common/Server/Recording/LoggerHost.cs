@@ -44,6 +44,7 @@ public sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers
             .. options.Clusters.Select(cluster => new RecordedCluster(
                 cluster, options, context, poller, sockets, _clock, loggers, wakeup.Signal)),
         ];
+        View?.Show(clusters);
         try
         {
             using var transfer = new TransferThread(Open(clusters), _clock, loggers.CreateLogger("transfer"));

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>Lines of a logger's process. Event ids 120 to 129.</summary>
+/// <summary>Lines of a logger's process. Event ids 120 to 129 and 820 to 829.</summary>
 internal static partial class LoggerHostLog
 {
     [LoggerMessage(120, LogLevel.Information, "{Name}: feed at {Feed}, transfers at {Transfer}, record in {Folder}")]
@@ -21,4 +21,8 @@ internal static partial class LoggerHostLog
     [LoggerMessage(124, LogLevel.Warning,
         "{Name} ends at index {Index}; the disk did not take everything in {Seconds} s")]
     public static partial void ClusterNotDrained(this ILogger logger, string name, ulong index, long seconds);
+
+    [LoggerMessage(820, LogLevel.Warning,
+        "{Name} begins a new record at index {First}. The previous record, which ends at a gap, is kept in {Folder}")]
+    public static partial void RecordArchived(this ILogger logger, string name, ulong first, string folder);
 }

@@ -29,6 +29,9 @@ public sealed record LoggerHostOptions
     /// <summary>How much of each record is kept, in bytes, counted in whole segment files; null: all of it.</summary>
     public long? KeepBytes { get; init; }
 
+    /// <summary>Whether a record that has a gap is moved to a subfolder, and a new one begins.</summary>
+    internal bool BeginsAnewAtGap { get; init; }
+
     /// <summary>
     /// Settings of each record. A payload as long as a frame may be must fit: what the cluster has committed cannot be
     /// refused.

@@ -1,3 +1,4 @@
+using Chorus.Common.Overview;
 using Chorus.Common.Replica;
 
 namespace Chorus.Common.Hosting;
@@ -10,6 +11,7 @@ public sealed class LoggerView
 {
     private readonly LongestRound _longestRound = new();
     private volatile RecordedLog[] _records = [];
+    private volatile RecordedCluster[] _clusters = [];
     private long _turnedAtMicros;
     private long _longestMicros;
 
@@ -21,6 +23,20 @@ public sealed class LoggerView
 
     /// <summary>Longest round of the last ten to twenty seconds, in microseconds.</summary>
     public long LongestRoundMicros => Volatile.Read(ref _longestMicros);
+
+    /// <summary>The state of every cluster, also of those whose record could not be opened.</summary>
+    internal IReadOnlyList<LoggerStatus> Statuses => _clusters.Length > 0
+        ? [.. _clusters.Select(cluster => cluster.Status())]
+        :
+        [
+            .. _records.Select(record => new LoggerStatus(record.Id, record.TransferAddress, record.Describe())
+            {
+                IsEmpty = record.View.Extent is null,
+            }),
+        ];
+
+    /// <summary>Shows the clusters of the process.</summary>
+    internal void Show(RecordedCluster[] clusters) => _clusters = clusters;
 
     /// <summary>Shows one more record.</summary>
     public void Add(RecordedLog record) => _records = [.. _records, record];

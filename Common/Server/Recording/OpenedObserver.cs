@@ -1,6 +1,8 @@
+using Chorus.Common.Feed;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
+using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Google.Protobuf;
@@ -15,10 +17,38 @@ internal sealed class OpenedObserver : IDisposable
     private const uint JoinProtocolVersion = 1;
     private const int ClusterIdBytes = 16;
 
+    /// <summary>The state of a logger until its record is open.</summary>
+    public static readonly FollowingReport Starting = new()
+    {
+        State = "starting",
+        Why = "it has not opened its record yet",
+        Cure = "Wait: it verifies the whole record first",
+    };
+
+    private static readonly FollowingReport DiskFull = new()
+    {
+        State = "disk full",
+        Why = "its disk has no room to open the record",
+        Cure = "Make room; it goes on by itself",
+    };
+
+    private static readonly FollowingReport Repairing = new()
+    {
+        State = "repairing",
+        Why = "its record is damaged, and it fetches the missing part from other members",
+        Cure = "Its log names the file. If no member keeps that part, start it with another -logfolder",
+    };
+
     private readonly DiskThread _disk;
 
-    private OpenedObserver(DiskThread disk, RecordLog log, IReadOnlyList<Member> members) =>
-        (_disk, Log, Members) = (disk, log, members);
+    private OpenedObserver(DiskThread disk, RecordLog log, SnapshotStore snapshots, IReadOnlyList<Member> members) =>
+        (_disk, Log, Snapshots, Members) = (disk, log, snapshots, members);
+
+    /// <summary>The thread that writes the folder.</summary>
+    public IDiskExecutor Disk => _disk;
+
+    /// <summary>The snapshot before the record, if there is one.</summary>
+    public SnapshotStore Snapshots { get; }
 
     /// <summary>The record.</summary>
     public RecordLog Log { get; }
@@ -32,17 +62,27 @@ internal sealed class OpenedObserver : IDisposable
     /// <param name="directory">The folder.</param>
     /// <param name="context">For the join socket.</param>
     /// <param name="logger">Hears what it waits for.</param>
+    /// <param name="following">Shows what it waits for.</param>
     /// <param name="wake">Called when the disk has done something.</param>
     /// <param name="stop">Ends the attempt.</param>
     /// <returns>Null when stopped.</returns>
     public static OpenedObserver? Make(
         LoggerCluster options, LoggerHostOptions host, NodeDirectory directory, ZmqContext context, ILogger logger,
-        Action wake, CancellationToken stop)
+        FollowingView following, Action wake, CancellationToken stop)
     {
         JoinReply? welcome = null;
         JoinRequest request = RequestFor(options, host, directory);
-        var client = new JoinClient(context, logger);
-        bool hasRecord = directory.ClusterId != Guid.Empty && !directory.IsLogEmpty;
+        var client = new JoinClient(context, logger)
+        {
+            Waits = obstacle => following.Show(new FollowingReport
+            {
+                State = "no log yet",
+                Why = $"it cannot join through {options.JoinEndpoint}: {obstacle}",
+                Cure = "Start a member with -hjoin at that address, or correct -join; it keeps trying",
+            }),
+        };
+        bool hasRecord = directory.ClusterId != Guid.Empty
+            && (!directory.IsLogEmpty || directory.Storage.Exists(RecordBase.NextName));
         if (options.JoinEndpoint is { } join)
         {
             var target = new Endpoint(join.Host, join.Port);
@@ -61,7 +101,7 @@ internal sealed class OpenedObserver : IDisposable
                 "Give -join with the -hjoin address of any member");
         }
         return Open(
-            directory, options, host, context, logger, wake,
+            directory, options, host, context, logger, following, wake,
             welcome is null ? [] : [.. welcome.Members.Select(ToMember)], stop);
     }
 
@@ -89,10 +129,16 @@ internal sealed class OpenedObserver : IDisposable
         logger.ClusterJoined(options.Id, clusterId, join.ToString());
     }
 
-    private static OpenedObserver? Open(
+    /// <summary>Opens the record of an observer that has joined. Null when stopped.</summary>
+    public static OpenedObserver? Open(
         NodeDirectory directory, LoggerCluster options, LoggerHostOptions host, ZmqContext context, ILogger logger,
-        Action wake, IReadOnlyList<Member> members, CancellationToken stop)
+        FollowingView following, Action wake, IReadOnlyList<Member> members, CancellationToken stop)
     {
+        following.Show(Starting);
+        SnapshotStore snapshots = RecordBase.Open(
+            directory.Storage, directory.ClusterId,
+            (next, files) => logger.RecordArchived(
+                options.Id, next.Value, RecordArchive.Move(directory.Storage, next, files)));
         var disk = new DiskThread($"disk {options.Id}", wake);
         try
         {
@@ -102,12 +148,18 @@ internal sealed class OpenedObserver : IDisposable
             Member[] known = [.. members, .. MembersFile.Load(directory.Storage)];
             RecordLog? log = RepairedLog.Open(
                 directory.Storage, disk, host.Log,
-                new LogOpening { ClusterId = directory.ClusterId, IsObserver = true },
+                new LogOpening
+                {
+                    ClusterId = directory.ClusterId,
+                    IsObserver = true,
+                    StartAfter = snapshots.Newest?.Header.Last ?? default,
+                },
                 damaged => new LogRepair(
                     new NodeId(options.Id), directory.ClusterId, damaged, known, [], fetch, clock,
                     new TransferStreamOptions(), logger),
                 (repair, micros) =>
                 {
+                    following.Show(repair is null ? DiskFull : Repairing);
                     if (repair is null)
                         stop.WaitHandle.WaitOne(TimeSpan.FromMicroseconds(micros));
                     else
@@ -115,7 +167,7 @@ internal sealed class OpenedObserver : IDisposable
                 },
                 clock, logger, stop);
             if (log is not null)
-                return new OpenedObserver(disk, log, members);
+                return new OpenedObserver(disk, log, snapshots, members);
             disk.Dispose();
             return null;
         }

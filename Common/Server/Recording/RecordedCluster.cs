@@ -3,10 +3,14 @@ using Chorus.Common.Chaos;
 using Chorus.Common.Feed;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
+using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
+using Member = Chorus.Raft.Member;
 
 namespace Chorus.Common.Hosting;
 
@@ -28,6 +32,8 @@ internal sealed class RecordedCluster : IDisposable
     private readonly LogView _view = new();
     private readonly ObserverReports _reports = new();
     private readonly FollowingView _following = new();
+    private readonly SnapshotView _snapshots = new();
+    private CancellationToken _stop;
     private NodeDirectory? _directory;
     private ZmqFeedOutlet? _outlet;
     private ZmqFeedInlet? _inlet;
@@ -36,13 +42,14 @@ internal sealed class RecordedCluster : IDisposable
     private FaultFollower? _faults;
     private TransferSource? _source;
     private TransferServer? _server;
-    private RecordedLog? _recorded;
+    private volatile RecordedLog? _recorded;
     private Thread? _opening;
     private volatile OpenedObserver? _opened;
     private volatile Exception? _refused;
     private volatile bool _diskHasNews;
     private Recorder? _recorder;
     private Configuration? _stored;
+    private long _earlierCommands;
 
     /// <summary>Makes one that is not open.</summary>
     /// <param name="options">The cluster.</param>
@@ -60,17 +67,30 @@ internal sealed class RecordedCluster : IDisposable
         (_options, _host, _context, _poller, _sockets) = (options, host, context, poller, sockets);
         (_clock, _loggers, _wake) = (clock, loggers, wake);
         _logger = loggers.CreateLogger("logger");
+        _following.Show(OpenedObserver.Starting);
     }
 
     /// <summary>Why it was given up; null while it was not.</summary>
     public ChorusException? Failure { get; private set; }
 
     /// <summary>Whether the cluster has let it in.</summary>
-    public bool HasEntered => _recorder is not null;
+    public bool HasEntered { get; private set; }
 
     /// <summary>When it wants to work again.</summary>
     public long NextWorkMicros =>
         Math.Min(_recorder?.NextWorkMicros ?? long.MaxValue, _faults?.NextWorkMicros ?? long.MaxValue);
+
+    /// <summary>What it tells operators, also if its folder or sockets could not be opened. Any thread.</summary>
+    public LoggerStatus Status()
+    {
+        LogDescription? description = _recorded?.Describe();
+        return new LoggerStatus(
+            _options.Id, _options.TransferEndpoint.At(_host.AdvertisedHost).ToString(), description)
+        {
+            IsEmpty = description is null,
+            WithoutLog = TransferSource.Describe(_following.Newest),
+        };
+    }
 
     /// <summary>Opens folder and sockets.</summary>
     /// <param name="transfer">What serves the record to those who fetch.</param>
@@ -92,11 +112,11 @@ internal sealed class RecordedCluster : IDisposable
             Storage = _directory.Storage,
             Reports = _reports,
             Following = _following,
+            Snapshots = _snapshots,
             StateBase = _directory.StateBase,
         };
         _server = new TransferServer(_source, socket, _clock, null, _loggers.CreateLogger("transfer"));
         transfer = new TransferService(_server, socket);
-        Wait(_outlet.Socket, true);
         _logger.ClusterListening(
             _options.Id, _options.FeedEndpoint.ToString(), _options.TransferEndpoint.ToString(),
             Path.GetFullPath(_options.Folder));
@@ -111,8 +131,9 @@ internal sealed class RecordedCluster : IDisposable
     /// long.</summary>
     public void Enter(CancellationToken stop)
     {
-        _opening = new Thread(() => RunOpening(stop)) { Name = $"enter {_options.Id}", IsBackground = true };
-        _opening.Start();
+        _stop = stop;
+        BeginOpening(() => OpenedObserver.Make(
+            _options, _host, _directory!, _context, _logger, _following, DiskHasNews, stop));
     }
 
     /// <summary>Whether there is something to do, beside what sockets and time say.</summary>
@@ -131,8 +152,10 @@ internal sealed class RecordedCluster : IDisposable
                 return;
             _recorder!.DoWork();
             _faults?.DoWork(_recorder.Members.Members.Select(MemberAddresses.TransferOf));
-            _recorded!.Commands = _recorder.DurableCommands;
+            _recorded!.Commands = _earlierCommands + _recorder.DurableCommands;
             StoreMembers();
+            if (_recorder.NeedsReopening)
+                Reopen();
         }
         catch (Exception error) when (IsOfThisCluster(error))
         {
@@ -152,7 +175,7 @@ internal sealed class RecordedCluster : IDisposable
         try
         {
             bool isDone = _recorder.Drain();
-            _recorded!.Commands = _recorder.DurableCommands;
+            _recorded!.Commands = _earlierCommands + _recorder.DurableCommands;
             return isDone;
         }
         catch (Exception error) when (IsOfThisCluster(error))
@@ -218,12 +241,28 @@ internal sealed class RecordedCluster : IDisposable
         }
     }
 
-    private void RunOpening(CancellationToken stop)
+    // The new record begins after the snapshot that the recorder has fetched. The feed and the transfer service stay.
+    private void Reopen()
+    {
+        Member[] members = [.. _opened!.Members.Concat(_recorder!.Members.All).DistinctBy(member => member.Id)];
+        _earlierCommands = _recorded!.Commands;
+        _snapshots.Show(null);
+        CloseRecord();
+        BeginOpening(() => OpenedObserver.Open(
+            _directory!, _options, _host, _context, _logger, _following, DiskHasNews, members, _stop));
+    }
+
+    private void BeginOpening(Func<OpenedObserver?> open)
+    {
+        _opening = new Thread(() => RunOpening(open)) { Name = $"enter {_options.Id}", IsBackground = true };
+        _opening.Start();
+    }
+
+    private void RunOpening(Func<OpenedObserver?> open)
     {
         try
         {
-            _opened = OpenedObserver.Make(
-                _options, _host, _directory!, _context, _logger, DiskHasNews, stop);
+            _opened = open();
         }
         catch (Exception error)
         {
@@ -245,6 +284,8 @@ internal sealed class RecordedCluster : IDisposable
             throw refused;
         if (_opened is not { } opened)
             return false;
+        // Only a recorder reads the socket; without one, a subscription would keep the loop awake.
+        Wait(_outlet!.Socket, true);
         _inlet = new ZmqFeedInlet(_context, _logger) { SocketChanged = Wait };
         _fetch = new ZmqTransferClient(_context, _poller, null, _logger);
         FaultSwitch? faults = _host.Chaos ? new FaultSwitch(_options.Id) : null;
@@ -261,6 +302,7 @@ internal sealed class RecordedCluster : IDisposable
                 Members = opened.Members,
                 KnownMembers = MembersFile.Load(_directory.Storage),
                 KeepBytes = _host.KeepBytes,
+                BeginsAnewAtGap = _host.BeginsAnewAtGap,
                 Upstream = _options.Upstream,
                 Follow = new LogFollowerOptions
                 {
@@ -279,11 +321,12 @@ internal sealed class RecordedCluster : IDisposable
                 Following = _following,
                 LowestPinned = () => _server!.LowestPinned,
                 Reports = _reports,
+                Base = new RecordBasePorts(opened.Snapshots, opened.Disk, _snapshots),
                 Clock = _clock,
             },
             _logger);
         _source!.StateBase = _directory.StateBase;
-        return true;
+        return HasEntered = true;
     }
 
     private void StoreMembers()
@@ -308,17 +351,23 @@ internal sealed class RecordedCluster : IDisposable
 
     private void CloseRecorder()
     {
+        CloseRecord();
+        _outlet?.Dispose();
+        _outlet = null;
+    }
+
+    private void CloseRecord()
+    {
         EndOpening();
-        _recorder = null;
         _opened?.Dispose();
-        _opened = null;
+        _recorder?.CloseFiles();
+        (_opened, _recorder) = (null, null);
         foreach (ZmqSocket socket in _sockets.Where(pair => pair.Value == this).Select(pair => pair.Key).ToArray())
             Wait(socket, false);
         _inlet?.Dispose();
         _fetch?.Dispose();
         _asking?.Dispose();
-        _outlet?.Dispose();
-        (_inlet, _fetch, _outlet, _asking, _faults) = (null, null, null, null, null);
+        (_inlet, _fetch, _asking, _faults) = (null, null, null, null);
     }
 
     private static Endpoint At(HostEndpoint endpoint) => new(endpoint.Host, endpoint.Port);

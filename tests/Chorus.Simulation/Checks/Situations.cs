@@ -21,6 +21,7 @@ internal enum Situation : byte
     ObserverDeafInOneDirection,
     SeveralMembersChangedUnderLoss,
     LeaderLostWhileBatchWaits,
+    LoggerBeginsAfterSnapshot,
 }
 
 /// <summary>Counts how often situations occurred.</summary>

@@ -1,6 +1,7 @@
 using Chorus.Common.Feed;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
+using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
@@ -24,6 +25,7 @@ internal sealed class LoggerProcess : IMachineProcess
     private readonly SimulatedThread _loop;
     private readonly LogView _view = new();
     private readonly ObserverReports _reports = new();
+    private readonly SnapshotView _snapshots = new();
     private RecordLog? _log;
     private TransferServer? _server;
     private RetentionWatch? _retention;
@@ -73,15 +75,26 @@ internal sealed class LoggerProcess : IMachineProcess
         LogOptions log = _context.Plan.Log;
         if (_machine.KeepBytes is not null)
             log = log with { SegmentSizeBytes = FollowingPlan.SegmentBytes };
-        _log = RecordLog.Open(_machine.Storage, Disk, log, _context.ClusterId);
+        SnapshotStore snapshots = RecordBase.Open(_machine.Storage, _context.ClusterId, Archive);
+        _log = RecordLog.TryOpen(
+            _machine.Storage, Disk, log,
+            new LogOpening
+            {
+                ClusterId = _context.ClusterId,
+                IsObserver = true,
+                StartAfter = snapshots.Newest?.Header.Last ?? default,
+            },
+            out DamagedLog? damaged) ?? throw damaged!.Holes[0].Damage;
+        _context.Invariants.Situations.NoteIf(snapshots.Newest is not null, Situation.LoggerBeginsAfterSnapshot);
         var options = new RecorderOptions
         {
             Id = new NodeId(_machine.Name),
             Incarnation = _machine.Incarnation,
-            Members = _log.LastIndex == LogIndex.Zero || _random.Chance(0.5) ? _machine.Welcome : [],
+            Members = _log.LastIndex == _log.Base.Index || _random.Chance(0.5) ? _machine.Welcome : [],
             KnownMembers = _machine.KnownMembers,
             KeepBytes = _machine.KeepBytes,
             Upstream = _machine.Upstream,
+            BeginsAnewAtGap = true,
             Follow = new LogFollowerOptions
             {
                 ClusterId = _context.ClusterId,
@@ -106,6 +119,7 @@ internal sealed class LoggerProcess : IMachineProcess
                 View = _view,
                 LowestPinned = () => _server!.LowestPinned,
                 Reports = _reports,
+                Base = new RecordBasePorts(snapshots, Disk, _snapshots),
                 Clock = _machine.Clock,
             },
             new TraceLogger(_context.Trace, _machine.Name));
@@ -117,6 +131,7 @@ internal sealed class LoggerProcess : IMachineProcess
             View = _view,
             Storage = _machine.Storage,
             Reports = _reports,
+            Snapshots = _snapshots,
         });
         _machine.Watch.Started(_log);
         if (_machine.KeepBytes is { } keepBytes)
@@ -162,7 +177,19 @@ internal sealed class LoggerProcess : IMachineProcess
         _published.AfterStep(_context.Invariants.Committed, Durable);
         _context.Trace.Step(
             _machine.Name, 0, Durable, _log!.LastIndex.Value, (byte)_recorder.Follower.State);
-        _loop.WakeAt(_machine.Clock.TrueTimeOf(_recorder.NextWorkMicros));
+        if (_recorder.NeedsReopening)
+            _machine.BeginAnew();
+        else
+            _loop.WakeAt(_machine.Clock.TrueTimeOf(_recorder.NextWorkMicros));
+    }
+
+    // The simulated disk has no subfolders.
+    private void Archive(LogIndex next, IReadOnlyList<string> files)
+    {
+        if (next.Value <= _machine.Watch.Durable + 1)
+            throw new Violation("a new record begins after a gap", $"{_machine.Name} begins anew at {next}");
+        foreach (string name in files)
+            _machine.Storage.Delete(name);
     }
 
     private void Sent(byte[] header, byte[] body)

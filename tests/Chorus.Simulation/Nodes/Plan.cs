@@ -76,7 +76,8 @@ internal sealed class Plan
         Workload.SessionShare = random.Pick([0.0, 0.5, 1.0]);
         Workload.CounterShare = random.Pick([0.0, 0.2, 0.5]);
         Workload.CompareShare = random.Pick([0.0, 0.2]);
-        Snapshots = new SnapshotPlan(random, Following.Loggers + Following.Subscribers > 0);
+        // Loggers can begin with a snapshot, subscribers cannot. The seed decides, so that no other draw changes.
+        Snapshots = new SnapshotPlan(random, Following.Subscribers > 0 || (Following.Loggers > 0 && seed % 3 == 0));
         LosesFounder = StartsFixed && Voters >= 3 && random.Chance(0.2);
         Log = Log with { RemovedBytesPerSecond = random.Pick([16L << 10, 1L << 30]) };
         FoundersMeet = StartsFixed && random.Chance(0.5);

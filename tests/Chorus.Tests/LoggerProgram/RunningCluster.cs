@@ -24,25 +24,32 @@ internal sealed class RunningCluster : IDisposable
     private readonly Thread _loop;
     private Exception? _failure;
 
-    public RunningCluster(string folder, string stateBase = "")
+    public RunningCluster(string folder, string stateBase = "", bool cutsLog = false)
     {
         int[] ports = FreePorts(5);
         JoinEndpoint = new HostEndpoint("127.0.0.1", ports[2]);
         Source = new FollowSource("a", $"127.0.0.1:{ports[4]}", $"127.0.0.1:{ports[3]}", IsLogger: false);
-        var host = new ReplicaHost(
-            new ReplicaHostOptions
+        var options = new ReplicaHostOptions
+        {
+            Id = "a",
+            DataDirectory = folder,
+            ClientEndpoint = new HostEndpoint("127.0.0.1", ports[0]),
+            PeerEndpoint = new HostEndpoint("127.0.0.1", ports[1]),
+            JoinListenEndpoint = JoinEndpoint,
+            QuietTime = TimeSpan.Zero,
+            TransferEndpoint = new HostEndpoint("127.0.0.1", ports[3]),
+            FeedEndpoint = new HostEndpoint("127.0.0.1", ports[4]),
+            StateBase = stateBase,
+        };
+        if (cutsLog)
+        {
+            options = options with
             {
-                Id = "a",
-                DataDirectory = folder,
-                ClientEndpoint = new HostEndpoint("127.0.0.1", ports[0]),
-                PeerEndpoint = new HostEndpoint("127.0.0.1", ports[1]),
-                JoinListenEndpoint = JoinEndpoint,
-                QuietTime = TimeSpan.Zero,
-                TransferEndpoint = new HostEndpoint("127.0.0.1", ports[3]),
-                FeedEndpoint = new HostEndpoint("127.0.0.1", ports[4]),
-                StateBase = stateBase,
-            },
-            () => new KvStateMachine(), NullLoggerFactory.Instance);
+                Snapshots = options.Snapshots with { EveryBytes = 20_000, KeepBytes = 0, KeepMicros = 0 },
+                Log = options.Log with { SegmentSizeBytes = 64 << 10, PayloadBytesMax = 4 << 10 },
+            };
+        }
+        var host = new ReplicaHost(options, () => new KvStateMachine(), NullLoggerFactory.Instance);
         _loop = new Thread(() => _failure = Record.Exception(() => host.Run(_stop.Token)));
         _loop.Start();
         ClientAddress = $"127.0.0.1:{ports[0]}";

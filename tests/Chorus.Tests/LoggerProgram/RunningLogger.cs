@@ -13,10 +13,17 @@ internal sealed class RunningLogger : IDisposable
     private int _code = -1;
 
     public RunningLogger(params LoggerCluster[] clusters)
+        : this(new LoggerHostOptions { Clusters = clusters })
     {
-        _loop = new Thread(() => _failure = Record.Exception(() => Run(clusters)));
+    }
+
+    public RunningLogger(LoggerHostOptions options)
+    {
+        _loop = new Thread(() => _failure = Record.Exception(() => Run(options)));
         _loop.Start();
     }
+
+    public LoggerView View { get; } = new();
 
     public static LoggerCluster Cluster(string id, string folder, HostEndpoint? join)
     {
@@ -64,11 +71,12 @@ internal sealed class RunningLogger : IDisposable
         _stop.Dispose();
     }
 
-    private void Run(LoggerCluster[] clusters)
+    private void Run(LoggerHostOptions options)
     {
         using var scribe = new Chorus.Logger.Recording.Scribe(writesText: true, NullLogger.Instance);
-        var host = new LoggerHost(new LoggerHostOptions { Clusters = clusters }, NullLoggerFactory.Instance)
+        var host = new LoggerHost(options, NullLoggerFactory.Instance)
         {
+            View = View,
             Opened = record =>
             {
                 lock (_records)

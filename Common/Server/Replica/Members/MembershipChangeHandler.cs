@@ -40,6 +40,14 @@ internal sealed class MembershipChangeHandler(
         }
         Configuration current = node.Configuration.Target;
         Member? known = current.Find(wanted.Id);
+        if (known is not null && (known.Kind == MemberKind.Observer) != (wanted.Kind == MemberKind.Observer))
+        {
+            string kind = known.Kind == MemberKind.Observer ? "an observer" : "a replica";
+            done(new OperatorAnswer(
+                Code.BadRequest, $"{wanted.Id} is a member already, as {kind}, and stays one",
+                "Choose another -id"));
+            return;
+        }
         if (known is not null && known.Incarnation != 0 && known.Incarnation != wanted.Incarnation)
         {
             done(new OperatorAnswer(
@@ -47,17 +55,10 @@ internal sealed class MembershipChangeHandler(
                 $"{wanted.Id} is a member with another data directory: the directory of this node was wiped or is "
                     + "new, so it does not know what that member has voted and acknowledged",
                 known.Kind == MemberKind.Observer
-                    ? $"Remove the old one (Client members remove {wanted.Id}), then start this one again with -join"
+                    ? "If its record still exists, name that folder with -logfolder. Otherwise remove the old one "
+                        + $"(Client members remove {wanted.Id}), then start this one again with -join"
                     : $"Replace the old one (Client members replace {wanted.Id}), then start this one again with "
                         + "-join"));
-            return;
-        }
-        if (known is not null && (known.Kind == MemberKind.Observer) != (wanted.Kind == MemberKind.Observer))
-        {
-            string kind = known.Kind == MemberKind.Observer ? "an observer" : "a replica";
-            done(new OperatorAnswer(
-                Code.BadRequest, $"{wanted.Id} is a member already, as {kind}, and stays one",
-                $"Choose another -id, or remove it first (Client members remove {wanted.Id})"));
             return;
         }
         Member? rival = current.Members.FirstOrDefault(

@@ -1,0 +1,187 @@
+using System.Buffers;
+using Chorus.Common.Log;
+using Chorus.Common.Replica;
+using Chorus.Common.Snapshots;
+using Chorus.Common.Transfer;
+using Chorus.Raft;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Feed;
+
+/// <summary>
+/// Fetches the snapshot with which a new record begins, verifies it, and stores it as <see
+/// cref="RecordBase.NextName"/>. While active, it alone receives from the transport. Owned by the recorder's loop.
+/// </summary>
+internal sealed class RecordBaseFetch(
+    RecorderOptions options, RecordBasePorts ports, ITransferClientTransport transport, ILogger logger) : IDisposable
+{
+    private const int MessagesPerRound = 64;
+    private const long RetryMicros = 1_000_000;
+
+    private readonly SnapshotStream _stream = new(transport, lane: 1, options.Follow.Fetch);
+    private readonly SnapshotFetchJob _job = new(ports.Store.Storage);
+    private readonly HashSet<string> _failed = [];
+    private ArrayBufferWriter<byte> _received = new();
+    private ArrayBufferWriter<byte> _writing = new();
+    private int _receivedChunks;
+    private long _retryAtMicros;
+    private LogIndex _atLeast;
+    private bool _hasPosted;
+    private Stage _stage;
+
+    private enum Stage : byte
+    {
+        Idle,
+        Receiving,
+        Verifying,
+        Adopting,
+        Discarding,
+        Done,
+    }
+
+    /// <summary>Whether a fetch is under way, or complete.</summary>
+    public bool IsActive => _stage != Stage.Idle;
+
+    /// <summary>Whether the snapshot is durable.</summary>
+    public bool IsDone => _stage == Stage.Done;
+
+    /// <summary>Name of the source that was asked last.</summary>
+    public string Source { get; private set; } = "";
+
+    /// <summary>Why the last attempt failed; empty if none has.</summary>
+    public string Failure { get; private set; } = "";
+
+    /// <summary>The source to ask; null if none offers a snapshot, or the last failure is too recent.</summary>
+    /// <param name="sources">The sources that answer.</param>
+    /// <param name="position">Last index of the present record.</param>
+    /// <param name="nowMicros">Monotonic time.</param>
+    public FollowSource? Choose(IEnumerable<FeedSource> sources, LogIndex position, long nowMicros)
+    {
+        if (nowMicros < _retryAtMicros)
+            return null;
+        // The oldest snapshot has the most history after it.
+        return sources
+            .Where(source => source.Snapshot > position && source.FirstKept <= source.Snapshot.Next)
+            .MinBy(source => (_failed.Contains(source.Who.TransferAddress), source.Snapshot.Value, source.Rank))
+            ?.Who;
+    }
+
+    /// <summary>Asks a source for a snapshot of at least an index.</summary>
+    public void Begin(FollowSource source, LogIndex atLeast, long nowMicros)
+    {
+        if (_failed.Contains(source.TransferAddress))
+            _failed.Clear();
+        (_stage, Source, _atLeast, _receivedChunks) = (Stage.Receiving, source.Id, atLeast, 0);
+        _received.ResetWrittenCount();
+        logger.FetchesBase(options.Id, atLeast, Source);
+        _stream.Open(source.TransferAddress, options.Follow.ClusterId, atLeast, nowMicros);
+    }
+
+    /// <summary>One round.</summary>
+    /// <returns>Whether anything was done.</returns>
+    /// <exception cref="IOException">The disk failed.</exception>
+    public bool Work(long nowMicros)
+    {
+        bool worked = Receive(nowMicros);
+        if (!_job.IsFinished || _stage is Stage.Idle or Stage.Done)
+            return worked;
+        if (_stage == Stage.Discarding)
+            (_stage, _retryAtMicros) = (Stage.Idle, nowMicros + RetryMicros);
+        else if (_hasPosted && _job.Error is { } error)
+            Discard(Explain(error));
+        else if (_stage == Stage.Adopting)
+            _stage = Stage.Done;
+        else if (_stage == Stage.Verifying)
+            Adopt();
+        else
+            return WriteReceived(nowMicros) || worked;
+        return true;
+    }
+
+    /// <summary>Closes the file. Call after the executor has stopped.</summary>
+    public void Dispose() => _job.Dispose();
+
+    private bool Receive(long nowMicros)
+    {
+        int messages = 0;
+        while (messages < MessagesPerRound
+            && transport.TryReceive(out string address, out ReadOnlySpan<byte> header, out ReadOnlySpan<byte> body))
+        {
+            messages++;
+            if (_stage == Stage.Receiving
+                && _stream.TryAccept(address, header, body, nowMicros, out ReadOnlySpan<byte> piece) && !piece.IsEmpty)
+            {
+                _received.Write(piece);
+                _receivedChunks++;
+            }
+        }
+        if (_stage == Stage.Receiving)
+            _stream.Poll(nowMicros);
+        return messages > 0;
+    }
+
+    private bool WriteReceived(long nowMicros)
+    {
+        if (_stream.State is not (TransferStreamState.Open or TransferStreamState.Complete))
+        {
+            Discard(_stream.Reason);
+            return true;
+        }
+        if (_received.WrittenCount > 0)
+        {
+            // Credit is returned only as the disk takes the bytes, which limits the memory to two windows.
+            if (_stream.State == TransferStreamState.Open)
+                _stream.Release(nowMicros, _receivedChunks);
+            (_received, _writing, _receivedChunks) = (_writing, _received, 0);
+            _received.ResetWrittenCount();
+            _job.Add(_stream.Position - _writing.WrittenCount, _writing, restores: false);
+        }
+        else if (_stream.State == TransferStreamState.Complete)
+        {
+            _stage = Stage.Verifying;
+            _job.Verify();
+        }
+        else
+        {
+            return false;
+        }
+        _hasPosted = true;
+        ports.Executor.Post(_job);
+        return true;
+    }
+
+    private void Adopt()
+    {
+        SnapshotHeader header = _job.Verified!.Header;
+        if (header.ClusterId != options.Follow.ClusterId || header.Index < _atLeast)
+        {
+            Discard($"it is of index {header.Index} of cluster {header.ClusterId}");
+            return;
+        }
+        _stream.Close();
+        _stage = Stage.Adopting;
+        _job.AdoptAs(RecordBase.NextName);
+        ports.Executor.Post(_job);
+    }
+
+    // A failed rename may have taken effect, so only a restart can tell which record is the present one.
+    private string Explain(Exception error) => error switch
+    {
+        DiskFullException when _stage != Stage.Adopting => "the disk of this logger has no room for it",
+        LogCorruptionException or NodeDirectoryException => error.Message,
+        _ => throw new IOException(error.Message, error),
+    };
+
+    private void Discard(string why)
+    {
+        string failure = $"the snapshot of {Source} could not be fetched: {why.TrimEnd('.')}";
+        if (failure != Failure)
+            logger.BaseFetchFailed(options.Id, failure);
+        (_stage, Failure, _hasPosted) = (Stage.Discarding, failure, false);
+        _failed.Add(_stream.Address);
+        _stream.Close();
+        transport.Disconnect(_stream.Address);
+        _job.Abandon();
+        ports.Executor.Post(_job);
+    }
+}

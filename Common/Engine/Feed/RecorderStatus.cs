@@ -1,0 +1,101 @@
+using Chorus.Common.Log;
+using Chorus.Common.Transfer;
+using Chorus.Raft;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Feed;
+
+/// <summary>
+/// Decides whether a recorder is recording and, if not, why. Status, readiness and metrics all show this one report.
+/// </summary>
+internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, LogFollower follower, ILogger logger)
+{
+    /// <summary>The cause that a removed logger reports.</summary>
+    public const string RemovedWhy = "the cluster has removed it";
+
+    /// <summary>The fix for <see cref="RemovedWhy"/>.</summary>
+    public const string RemovedCure =
+        "Start it again with -join to be taken in again: it goes on where it ended. Or remove its folder";
+
+    /// <summary>The fix for a gap in a record.</summary>
+    public const string GapCure =
+        "Start a source that keeps more. Or start this logger with -newrecord: it keeps the present record in a "
+            + "subfolder and begins a new one with a snapshot";
+
+    // Longer than a subscriber needs to leave a stalled source and to try the next one.
+    private const long StallMicros = 10_000_000;
+
+    private LogIndex _durable;
+    private LogIndex _commit;
+    private long? _progressMicros;
+    private bool _wasStalled;
+    private string _notice = "";
+
+    /// <summary>The present report. Logs what the follower does not log itself.</summary>
+    public FollowingReport Report(RecorderMembership membership, RecordBaseFetch? fetch, bool isRemoved, long nowMicros)
+    {
+        bool isFetching = fetch is { IsActive: true };
+        _commit = isFetching ? _commit : follower.Commit;
+        bool isStalled = IsStalled(isFetching, nowMicros);
+        (string state, string why, string cure) = (isRemoved, fetch) switch
+        {
+            (true, _) => ("removed", RemovedWhy, RemovedCure),
+            _ when log.IsDiskFull =>
+                ("disk full", "its disk has no room for the next file", "Make room; it goes on by itself"),
+            (_, { Failure.Length: > 0 }) when isFetching || follower.State == FollowerState.Gap =>
+                ("fetching snapshot", fetch.Failure, "It tries again by itself, also at other sources"),
+            _ when isFetching => ("fetching snapshot", "", ""),
+            _ when isStalled && follower.Why.Length == 0 => Stall(),
+            _ => (WordsFor(follower.State), follower.Why, follower.Cure),
+        };
+        if (state == "stalled" && !_wasStalled)
+            logger.RecordStalls(options.Id, log.DurableIndex, why, cure);
+        _wasStalled = state == "stalled";
+        return new FollowingReport
+        {
+            State = state,
+            Why = why,
+            Cure = cure,
+            Notice = Notice(membership),
+            Source = isFetching ? fetch!.Source : follower.Source,
+            Commit = _commit,
+            Counters = [.. follower.Counters.All()],
+        };
+    }
+
+    private bool IsStalled(bool isFetching, long nowMicros)
+    {
+        if (_progressMicros is null || isFetching || log.DurableIndex != _durable
+            || LogIndex.Max(log.LastIndex, follower.HighestCommit) <= log.DurableIndex)
+            (_durable, _progressMicros) = (log.DurableIndex, nowMicros);
+        return nowMicros - _progressMicros >= StallMicros;
+    }
+
+    private (string State, string Why, string Cure) Stall() => log.PendingBytes > 0
+        ? ("stalled", $"its disk does not complete a write{(log.WaitsFor is { } what ? $": it waits for {what}" : "")}",
+            "Check the disk; it goes on by itself")
+        : ("stalled", $"its sources have newer records, but none delivers them: {follower.Troubles}",
+            "Check that this machine reaches their -hrecov addresses; it goes on by itself");
+
+    // Not an error: the upstream may be a logger that joins later.
+    private string Notice(RecorderMembership membership)
+    {
+        string notice = options.Upstream.Length == 0 || membership.Names.Contains(options.Upstream)
+            ? ""
+            : $"-upstream {options.Upstream} is not a member of the cluster, so another source is followed. "
+                + $"The members are {string.Join(", ", membership.Names)}";
+        if (notice.Length > 0 && _notice.Length == 0)
+            logger.UpstreamUnknown(options.Id, notice);
+        return _notice = notice;
+    }
+
+    private static string WordsFor(FollowerState state) => state switch
+    {
+        FollowerState.Searching => "searching",
+        FollowerState.CatchingUp => "catching up",
+        FollowerState.Live => "live",
+        FollowerState.AheadOfSources => "ahead of sources",
+        FollowerState.Gap => "gap",
+        _ => "diverged",
+    };
+}
