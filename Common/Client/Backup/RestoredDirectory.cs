@@ -16,7 +16,8 @@ public static class RestoredDirectory
     private const string UnfinishedSuffix = ".unfinished";
     private const int PieceBytes = 256 << 10;
 
-    // The old cluster may have gone on after the backup, and clients may remember versions of that time.
+    // The year 2100. Versions stay below 2^52, so JSON numbers hold them exactly and no hash tag of HTTP equals one.
+    private const long ClockMicrosMax = 4_102_444_800_000_000;
     private const ulong VersionsAhead = 1ul << 32;
 
     /// <summary>Makes it. It appears under its name only once all of it is durable.</summary>
@@ -33,8 +34,7 @@ public static class RestoredDirectory
         DataDirectoryWriter.RefuseUsed(unfinished, "-data");
         var clusterId = Guid.NewGuid();
         RecordHeader last = SnapshotHeader.Mark(state.Last);
-        if (state.Store.HasVersions)
-            last = last with { Index = last.Index + VersionsAhead };
+        last = last with { Index = FirstIndex(last.Index, new SystemClock().UnixMicros) };
         using (NodeDirectory directory = NodeDirectory.Open(unfinished, founder.Id.Value))
         {
             directory.SetCluster(clusterId, state.StateBase, isFounder: false);
@@ -56,6 +56,20 @@ public static class RestoredDirectory
         Directory.Move(unfinished, full);
         new PosixStorage(Path.GetDirectoryName(full)!).SyncDirectory();
         return clusterId;
+    }
+
+    /// <summary>The index at which the new cluster begins.</summary>
+    /// <remarks>
+    /// Versions are indexes. Clients may remember those of the old cluster after the backup, or of an earlier restore
+    /// of the same backup. A log grows by less than one entry a microsecond, so the clock is ahead of them all.
+    /// </remarks>
+    /// <param name="last">Last index of the backup.</param>
+    /// <param name="unixMicros">The wall clock. If it is evidently wrong, a fixed distance takes its place.</param>
+    internal static LogIndex FirstIndex(LogIndex last, long unixMicros)
+    {
+        ulong clock = unixMicros is > 0 and < ClockMicrosMax ? (ulong)unixMicros : 0;
+        bool isAhead = clock > last.Value && clock > VersionsAhead;
+        return isAhead ? new LogIndex(clock) : last + (VersionsAhead + (clock % VersionsAhead));
     }
 
     private static void Write(IStorage storage, SnapshotHeader header, ReplayedState state)

@@ -91,6 +91,29 @@ public sealed class BackupTests : IDisposable
     }
 
     [Fact]
+    public async Task Each_restore_of_one_backup_begins_above_the_indexes_of_the_one_before()
+    {
+        using RunningReplica a = Start("a", onDisk: false);
+        await WriteAsync(a, 0, 1);
+        ReplayedState state = BackUp(a).State;
+        ulong RestoreInto(string name)
+        {
+            RestoredDirectory.Create(Folder(name), Founder, state);
+            return StateReplay.Run(Folder(name), null, withUncommitted: false, default).Last.Index.Value;
+        }
+        ulong first = RestoreInto("first");
+        Assert.InRange(RestoreInto("second"), first + 1, 1ul << 52);
+    }
+
+    [Theory]
+    [InlineData(100, 1_800_000_000_000_000, 1_800_000_000_000_000)]
+    [InlineData(1_799_999_999_000_000, 1_800_000_000_000_000, 1_800_000_000_000_000)]
+    [InlineData(100, 7, 107 + (1ul << 32))]
+    [InlineData(100, long.MaxValue, 100 + (1ul << 32))]
+    public void A_restore_begins_at_the_clock_unless_that_is_evidently_wrong(ulong last, long clock, ulong first) =>
+        Assert.Equal(first, RestoredDirectory.FirstIndex(new LogIndex(last), clock).Value);
+
+    [Fact]
     public async Task The_state_of_an_earlier_index_is_made_on_request()
     {
         using RunningReplica a = Start("a", onDisk: false);
