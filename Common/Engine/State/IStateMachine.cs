@@ -76,6 +76,17 @@ public interface IStateMachine
     Code Query(ReadOnlySpan<byte> query, IBufferWriter<byte> response, out string message);
 
     /// <summary>
+    /// Answers a query as of a time, for a state in which things expire. Replicas call this one. The time advances
+    /// while no command is applied, and must not change the state. Default: <see cref="Query"/>.
+    /// </summary>
+    /// <param name="timeMicros">Time in the log, microseconds since 1970; may lie before the last command's.</param>
+    /// <param name="query">Bytes from a client, unchecked.</param>
+    /// <param name="response">Where the answer's payload goes.</param>
+    /// <param name="message">Cause and cure when the query makes no sense.</param>
+    Code QueryAt(long timeMicros, ReadOnlySpan<byte> query, IBufferWriter<byte> response, out string message) =>
+        Query(query, response, out message);
+
+    /// <summary>
     /// Everything up to an index is applied, entries without a command included. Called after each batch: the moment to
     /// make durable what has gathered, where the state is kept in a file.
     /// </summary>

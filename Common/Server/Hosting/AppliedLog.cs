@@ -127,6 +127,10 @@ public sealed class AppliedLog : IStateMachine, IDisposable
     public Code Query(ReadOnlySpan<byte> query, IBufferWriter<byte> response, out string message) =>
         _inner.Query(query, response, out message);
 
+    /// <inheritdoc/>
+    public Code QueryAt(long timeMicros, ReadOnlySpan<byte> query, IBufferWriter<byte> response, out string message) =>
+        _inner.QueryAt(timeMicros, query, response, out message);
+
     /// <summary>Closes the file.</summary>
     public void Dispose()
     {

@@ -42,6 +42,7 @@ internal sealed class LogClock
     private readonly RecordLog _log;
     private readonly ILogger _logger;
     private (long Time, long Monotonic)? _anchor;
+    private (long Time, long Monotonic)? _heard;
     private LogIndex _seen;
     private long _lookAt;
     private long? _farSince;
@@ -84,6 +85,15 @@ internal sealed class LogClock
         }
     }
 
+    /// <summary>
+    /// A time that the leader's has reached. On a follower it is not drawn ahead by the wall clock, so a clock that is
+    /// wrong there lets no value expire early.
+    /// </summary>
+    public long ReachedMicros =>
+        _heard is { } heard ? Math.Min(NowMicros, heard.Time + _clock.MonotonicMicros - heard.Monotonic)
+        : _anchor is null ? Math.Max(_clock.UnixMicros, _log.LastTimeMicros)
+        : NowMicros;
+
     /// <summary>Once a round of the loop: takes the time over from the leader, and says where clocks differ.</summary>
     /// <param name="known">
     /// How far the log is committed, as this node knows. A record behind that has just been made; one before it may
@@ -98,8 +108,10 @@ internal sealed class LogClock
         {
             _seen = last;
             if (!leads && last > known && _log.LastTimeMicros > 0)
-                _anchor = (_log.LastTimeMicros, now);
+                _heard = _anchor = (_log.LastTimeMicros, now);
         }
+        if (leads)
+            _heard = null;
         if (now < _lookAt)
             return;
         _lookAt = now + LookMicros;

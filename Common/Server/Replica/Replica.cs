@@ -96,6 +96,7 @@ public sealed class Replica
         var state = new ReplicatedState(stateMachine, clock, ports.Snapshots?.Store.Restored);
         var changes = new PendingChanges();
         var reads = new PendingReads(_responder, stateMachine, Counters, recovered.HardState.Commit);
+        reads.Clock = new ReadClock(log, _time);
         var writes = new PendingWrites(_responder);
         var proposals = new Proposals(_node, log, writes, _responder, Counters);
         Filter = new DuplicateFilter(options, _node, log, proposals, _responder, _time);

@@ -72,6 +72,9 @@ internal sealed class ApplyBatch(ReplicatedState state) : IDiskJob
     /// <summary>Reads to serve behind the records; to be filled before the batch is posted.</summary>
     public List<PendingRead> Reads => _reads;
 
+    /// <summary>The time of those reads; to be set before the batch is posted.</summary>
+    public long ReadTimeMicros { get; set; }
+
     /// <summary>Bytes of an answer.</summary>
     public ReadOnlySpan<byte> AnswerOf(Range answer) => _answers.WrittenSpan[answer];
 
@@ -110,7 +113,7 @@ internal sealed class ApplyBatch(ReplicatedState state) : IDiskJob
             if (_answers.WrittenCount >= AnswerBytesMax || read.Index > AppliedIndex)
                 break;
             int start = _answers.WrittenCount;
-            Code code = state.Machine.Query(read.Query, _answers, out string message);
+            Code code = state.Machine.QueryAt(ReadTimeMicros, read.Query, _answers, out string message);
             _served.Add(new(code, start.._answers.WrittenCount, message));
         }
     }

@@ -56,6 +56,8 @@ internal sealed class BatchApplier : Applier
             ? AddRecords(commit, Math.Min(bytesMax, ApplyBatch.RecordBytesMax))
             : AppliedIndex.Next;
         Reads.ListServable(until.Previous, _batch.Reads);
+        if (_batch.Reads.Count > 0)
+            _batch.ReadTimeMicros = Reads.Clock?.MicrosAt(until.Previous) ?? 0;
         if (WantsTable)
             _batch.TableFor = AppliedTerm;
         if (_batch.IsEmpty)

@@ -27,6 +27,9 @@ internal sealed class PendingReads(
     /// <summary>Whether a read may be waiting for an index up to this one.</summary>
     public bool HasServable(LogIndex applied) => IsServable(_granted, applied) || IsServable(_stale, applied);
 
+    /// <summary>Gives reads their time; null: they have that of the last command.</summary>
+    public ReadClock? Clock { get; set; }
+
     /// <summary>Bytes of the queries that wait.</summary>
     public long Bytes { get; private set; }
 
@@ -130,11 +133,13 @@ internal sealed class PendingReads(
 
     private void Serve(Queue<PendingRead> reads, LogIndex applied)
     {
+        long? timeMicros = null;
         while (_answerBytesLeft > 0 && IsServable(reads, applied))
         {
             PendingRead read = reads.Peek();
             _answer.ResetWrittenCount();
-            Code code = stateMachine.Query(read.Query, _answer, out string message);
+            timeMicros ??= Clock?.MicrosAt(applied) ?? 0;
+            Code code = stateMachine.QueryAt(timeMicros.Value, read.Query, _answer, out string message);
             _answerBytesLeft -= _answer.WrittenCount;
             Answer(read, code, _answer.WrittenSpan, message, applied);
         }
