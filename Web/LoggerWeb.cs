@@ -2,7 +2,6 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
 using Chorus.Common.Metrics;
 using Chorus.Common.Overview;
-using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.Logging;
 
@@ -43,7 +42,7 @@ public static class LoggerWeb
             at, loggers,
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
-                routes => routes.MapGet("/status", context => Json.AnswerAsync(context, Status(view))),
+                routes => routes.MapGetAndHead("/status", context => Json.AnswerAsync(context, Status(view))),
                 routes => MetricRoutes.Map(routes, Collect),
                 routes => PageRoutes.Map(routes, watch, stop),
             ],

@@ -1,5 +1,4 @@
 using Chorus.Common.Metrics;
-using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 
@@ -9,7 +8,7 @@ namespace Chorus.Web;
 internal static class MetricRoutes
 {
     public static void Map(IEndpointRouteBuilder routes, Func<MetricSet> collect) =>
-        routes.MapGet("/metrics", context =>
+        routes.MapGetAndHead("/metrics", context =>
         {
             context.Response.ContentType = "text/plain; version=0.0.4; charset=utf-8";
             return context.Response.WriteAsync(collect().ToText());

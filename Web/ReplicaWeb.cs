@@ -1,7 +1,6 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.Metrics;
 using Chorus.Common.Overview;
-using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 
@@ -39,7 +38,7 @@ public static class ReplicaWeb
         return OwnedWebServer.Start(endpoint, replica.Loggers,
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
-                routes => routes.MapGet("/status", context => AnswerStatusAsync(context, replica)),
+                routes => routes.MapGetAndHead("/status", context => AnswerStatusAsync(context, replica)),
                 routes => MetricRoutes.Map(routes, Collect),
                 routes => PageRoutes.Map(routes, watch, replica.Stop),
                 .. doors,

@@ -33,6 +33,9 @@ public sealed class WebServer : IDisposable
     /// <summary>Most connections at the same time; more are closed at once.</summary>
     public const int ConnectionsMax = 10_000;
 
+    // A prefix and an `after` of 4 KiB each need 24 KiB when every byte is escaped.
+    private const int RequestLineBytesMax = 64 << 10;
+
     private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(2);
 
     private readonly WebApplication _application;
@@ -91,6 +94,7 @@ public sealed class WebServer : IDisposable
     {
         kestrel.AddServerHeader = false;
         kestrel.Limits.MaxConcurrentConnections = ConnectionsMax;
+        kestrel.Limits.MaxRequestLineSize = RequestLineBytesMax;
         if (endpoint.Host == "*")
             kestrel.ListenAnyIP(endpoint.Port);
         else if (string.Equals(endpoint.Host, "localhost", StringComparison.OrdinalIgnoreCase))

@@ -60,7 +60,8 @@ internal static class BackupCommand
             "Keep the backup and the replicas' data for study, and report it; do not rely on this backup"));
     }
 
-    private static async Task<IReadOnlyList<HostEndpoint>> MembersAsync(
+    /// <summary>The transfer addresses of all members.</summary>
+    public static async Task<IReadOnlyList<HostEndpoint>> MembersAsync(
         CommandContext context, ParseResult parsed, CancellationToken stop)
     {
         await using ClusterAccess cluster = context.Open(parsed, stop);

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using Chorus.Client.Load;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -7,7 +6,6 @@ using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Transfer;
-using Google.Protobuf;
 
 namespace Chorus.Client.Commands;
 
@@ -107,34 +105,11 @@ internal sealed record ClusterAccess : IAsyncDisposable
         return begun.IsOk ? await Send(false, query).ConfigureAwait(false) : begun;
     }
 
-    /// <summary>Goes through the keys that begin with some bytes, in no order.</summary>
-    /// <exception cref="ChorusException">The cluster has not answered.</exception>
-    public async IAsyncEnumerable<KvEntry> ScanAsync(
-        byte[] prefix, bool keysOnly, [EnumeratorCancellation] CancellationToken limit = default)
-    {
-        var query = new KvCommand
-        {
-            Operation = KvCommand.Types.Operation.Scan,
-            Key = ByteString.CopyFrom(prefix),
-            KeysOnly = keysOnly,
-        };
-        do
-        {
-            ClientResult result = await Send(false, query.ToByteArray()).AsTask().WaitAsync(limit)
-                .ConfigureAwait(false);
-            // Another replica answers, which has its keys in other places: then some come again.
-            bool isElsewhere = result.Code == Code.Refused && query.Cursor != 0;
-            if (!isElsewhere && !result.IsOk)
-                throw Answer.Explain(result);
-            KvEntries some = isElsewhere ? new KvEntries() : KvEntries.Parser.ParseFrom(result.Payload.Span);
-            foreach (KvEntry entry in some.Entries)
-                yield return entry;
-            query.Cursor = some.Next;
-            if (!isElsewhere && some.Next == 0)
-                yield break;
-        }
-        while (true);
-    }
+    /// <summary>Listings and reads of several keys. Their failures are <see cref="ChorusException"/>s.</summary>
+    /// <param name="limit">Ends the wait for a response.</param>
+    public KeyQueries Queries(CancellationToken limit = default) => new(
+        query => new ValueTask<ClientResult>(Send(false, query).AsTask().WaitAsync(limit)),
+        failure => Answer.Explain(failure));
 
     public ValueTask DisposeAsync() => Close();
 

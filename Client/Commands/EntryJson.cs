@@ -12,6 +12,18 @@ internal static class EntryJson
     private const string TimeForm = "yyyy-MM-ddTHH:mm:ss.fffZ";
     private const string AnyTimeForm = "yyyy-MM-ddTHH:mm:ss.FFFFFFFK";
 
+    /// <summary>Makes it, with the value.</summary>
+    public static JsonObject Of(KeyEntry entry, KeyText text) => Of(
+        new KvEntry
+        {
+            Key = Google.Protobuf.ByteString.CopyFrom(entry.Key.Span),
+            Value = Google.Protobuf.ByteString.CopyFrom(entry.Value.Span),
+            Version = entry.Version,
+            Flags = entry.Flags,
+            ExpiresMs = (ulong)(entry.Expires?.ToUnixTimeMilliseconds() ?? 0),
+        },
+        text, withValue: true);
+
     /// <summary>Makes it.</summary>
     public static JsonObject Of(KvEntry entry, KeyText text, bool withValue)
     {

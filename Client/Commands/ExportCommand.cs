@@ -10,6 +10,9 @@ internal sealed class ExportCommand(CommandContext context)
 {
     private readonly FlagOption<string?> _file = Flag.Path("file", "FILE", "file of the lines (default: standard)");
 
+    private readonly FlagOption<bool> _consistent = Flag.Switch(
+        "consistent", "print the state at one index of the log; copies the whole store first, as backup does");
+
     public Command Create()
     {
         var prefix = new Argument<string?>("PREFIX")
@@ -18,14 +21,16 @@ internal sealed class ExportCommand(CommandContext context)
             Arity = ArgumentArity.ZeroOrOne,
         };
         return new Command(
-            "export", "Prints keys and values as JSON, one a line, in no order: key, value, version, flags, expires. "
-                + "The cluster goes on meanwhile, so it is no state of one moment; 'backup' copies that.")
+            "export", "Prints keys and values as JSON, one a line, each key once and in order: key, value, version, "
+                + "flags, expires. It reads page by page while writes continue; -consistent prints the state of one "
+                + "moment.")
         {
             prefix,
         }
-            .WithFlags([.. context.ClusterFlags, _file])
+            .WithFlags([.. context.ClusterFlags, .. context.Reads.All, _file, _consistent])
             .WithExamples(
                 new("Client export > keys.ndjson", "all keys"),
+                new("Client export -consistent > keys.ndjson", "all keys as of one moment"),
                 new("Client export user/ -file users.ndjson", "those that begin so"))
             .Does((parsed, stop) => ExportAsync(parsed, parsed.GetValue(prefix) ?? "", stop));
     }
@@ -33,9 +38,11 @@ internal sealed class ExportCommand(CommandContext context)
     private async Task<int> ExportAsync(ParseResult parsed, string prefix, CancellationToken stop)
     {
         var text = new KeyText(hex: false);
+        byte[] prefixBytes = text.Read(prefix, "prefix");
         await using ClusterAccess cluster = context.Open(parsed, stop);
-        await using IAsyncEnumerator<KvEntry> entries =
-            cluster.ScanAsync(text.Read(prefix, "prefix"), keysOnly: false).GetAsyncEnumerator(stop);
+        SnapshotExport? copy = parsed.GetValue(_consistent) ? await CopyAsync(parsed, stop).ConfigureAwait(false) : null;
+        await using IAsyncEnumerator<KvEntry> entries = (copy?.Queries() ?? cluster.Queries())
+            .ScanAsync(prefixBytes, keysOnly: false, sortsOldServers: false).GetAsyncEnumerator(stop);
         // Before the file is opened: a cluster that does not answer must not cost the last export.
         bool hasMore = await entries.MoveNextAsync().ConfigureAwait(false);
         using WholeFile? file = parsed.GetValue(_file) is { } path
@@ -44,11 +51,19 @@ internal sealed class ExportCommand(CommandContext context)
         TextWriter output = file?.Writer ?? context.Terminal.Out;
         for (; hasMore; hasMore = await entries.MoveNextAsync().ConfigureAwait(false))
         {
+            stop.ThrowIfCancellationRequested();
             string line = Answer.Line(EntryJson.Of(entries.Current, text, withValue: true));
             await output.WriteAsync(line + "\n").ConfigureAwait(false);
         }
         await output.FlushAsync(stop).ConfigureAwait(false);
         file?.Complete();
+        if (copy is not null && !context.AnswerFor(parsed).IsJson)
+            context.Terminal.Error.WriteLine($"exported the state at index {copy.Index}");
         return ExitCodes.Ok;
     }
+
+    private async Task<SnapshotExport> CopyAsync(ParseResult parsed, CancellationToken stop) =>
+        context.Reads.ChoiceOf(parsed).From is null
+            ? SnapshotExport.Fetch(await BackupCommand.MembersAsync(context, parsed, stop).ConfigureAwait(false), stop)
+            : throw ChorusException.Usage("-consistent copies from all members", "Leave out -from.");
 }

@@ -79,14 +79,10 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
     /// <summary>Prints the keys that begin with a text, in order; with their values on request.</summary>
     public async Task<int> ListAsync(string prefix, bool withValues)
     {
-        // A set of its own order: one that comes twice is one.
-        var found = new SortedDictionary<byte[], KvEntry>(
-            Comparer<byte[]>.Create((one, other) => one.AsSpan().SequenceCompareTo(other)));
-        await foreach (KvEntry entry in cluster.ScanAsync(text.Read(prefix, "prefix"), !withValues)
-            .ConfigureAwait(false))
-            found[entry.Key.ToByteArray()] = entry;
-        foreach ((byte[] key, KvEntry entry) in found)
+        await foreach (KvEntry entry in cluster.Queries()
+            .ScanAsync(text.Read(prefix, "prefix"), !withValues, sortsOldServers: true).ConfigureAwait(false))
         {
+            byte[] key = entry.Key.ToByteArray();
             if (answer.IsJson)
                 terminal.Out.Write(Answer.Line(EntryJson.Of(entry, text, withValues)) + "\n");
             else if (withValues)
@@ -172,7 +168,10 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
     /// <summary>Checks and writes several keys, all or none.</summary>
     public async Task<int> TransactAsync(IReadOnlyList<KeyEdit> steps)
     {
-        ClientResult result = await cluster.EditAsync(steps).ConfigureAwait(false);
+        KeyEdit[] reads = [.. steps.Where(TransactionReads.IsRead)];
+        (ClientResult result, KeyEntry?[] found) = reads.Length > 0
+            ? await TransactionReads.RunAsync(cluster, steps, text).ConfigureAwait(false)
+            : (await cluster.EditAsync(steps).ConfigureAwait(false), []);
         // The answer to a single step names no key, and is NotFound for a missing one.
         if (result.Code == Code.NotFound && steps[0].Edit == KvEdit.Check)
             return FailedCondition(steps[0].Key.ToArray(), "does not exist");
@@ -187,7 +186,15 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         }
         if (!result.IsSuccess)
             return answer.Fail(result);
-        answer.Tell("OK", () => new JsonObject { ["index"] = result.Index });
+        IEnumerable<string> lines = found.OfType<KeyEntry>()
+            .Select(one => $"{text.OneLine(one.Key.Span)} {text.OneLine(one.Value.Span)}");
+        answer.Tell(string.Join('\n', lines.Prepend("OK")), () =>
+        {
+            var node = new JsonObject { ["index"] = result.Index };
+            if (reads.Length > 0)
+                node["entries"] = new JsonArray([.. found.Select(one => one is null ? null : EntryJson.Of(one, text))]);
+            return node;
+        });
         return ExitCodes.Ok;
     }
 

@@ -28,7 +28,7 @@ internal sealed class Repl(
         cas KEY OLD NEW    set a key if its value is OLD ('' is an empty one)
         cas KEY '' NEW -new  set a key if there is none
         incr KEY [DELTA]   add to a number
-        txn                begin a transaction: conditions, then set and delete, then commit or abort
+        txn                begin a transaction: conditions, then get, set and delete, then commit or abort
                            conditions: value(KEY) = VALUE, version(KEY) = NUMBER, exists(KEY), missing(KEY)
         txn 'LINE' ...     a whole transaction: txn 'missing(a)' 'set a 1' 'delete b'
         status             show all members
@@ -47,7 +47,7 @@ internal sealed class Repl(
         ["get", "set", "put", "delete", "del", "ls", "keys", "cas", "incr", "txn", "status", "version", "help", "exit"];
 
     private static readonly string[] TransactionNames =
-        ["value(", "version(", "exists(", "missing(", "set", "put", "delete", "del", "commit", "abort"];
+        ["value(", "version(", "exists(", "missing(", "get", "set", "put", "delete", "del", "commit", "abort"];
 
     private static readonly TimeSpan CompletionPatience = TimeSpan.FromMilliseconds(500);
 

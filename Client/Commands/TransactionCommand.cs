@@ -19,7 +19,8 @@ internal static class TransactionCommand
             "txn", "Writes several keys, all or none, if all conditions hold. Conditions come first: value(KEY) = "
                 + "VALUE, version(KEY) = NUMBER, exists(KEY), missing(KEY). Writes follow: set KEY VALUE [-ttl "
                 + $"SECONDS], delete KEY. Together they are at most {TransactionReader.StepsMax}. If a condition "
-                + "fails, it changes nothing, shows that key, and ends with exit code 1.")
+                + "fails, it changes nothing, shows that key, and ends with exit code 1. Among the writes, or "
+                + "instead of them, get KEY prints a key with its value; all keys are read at one index.")
         {
             lines,
         }
@@ -27,6 +28,7 @@ internal static class TransactionCommand
             .WithExamples(
                 new("Client txn 'value(alice) = 10' 'missing(bob)' 'set alice 7' 'set bob 3'", "both or neither"),
                 new("Client txn 'version(lock) = 12' 'delete lock'", "'get lock -details' shows the version"),
+                new("Client txn 'get alice' 'get bob'", "both as of the same moment"),
                 new("Client txn -o json < lines.txt", "for programs: prints the index in the log"))
             .Does((parsed, stop) => RunAsync(context, parsed, parsed.GetValue(lines) ?? [], stop));
     }

@@ -15,23 +15,25 @@ internal sealed partial class TransactionReader(KeyText text)
     private const string Conditions = "Conditions are value(KEY) = VALUE, version(KEY) = NUMBER, exists(KEY) and "
         + "missing(KEY).";
 
-    private const string Writes = "Writes are set KEY VALUE [-ttl SECONDS] and delete KEY.";
+    private const string Writes = "Writes are set KEY VALUE [-ttl SECONDS] and delete KEY; get KEY reads.";
 
     private readonly List<KeyEdit> _steps = [];
     private ChorusException? _mistake;
     private long _lines;
     private long _emptyLines;
 
-    private bool HasWrites => _steps is [.., { Edit: not KvEdit.Check }];
+    private bool HasWrites =>
+        _steps is [.., var last] && (last.Edit != KvEdit.Check || TransactionReads.IsRead(last));
 
     /// <summary>Whether a line has the form of a condition. A call such as <c>get(a)</c> has not.</summary>
     public static bool IsCondition(string line) =>
         ConditionPattern().Match(line).Groups["name"].Value
             is "value" or "val" or "version" or "ver" or "mod" or "create" or "exists" or "missing";
 
-    /// <summary>Whether a line begins like a write.</summary>
+    /// <summary>Whether a line begins like a write or a read.</summary>
     public static bool IsWrite(string line) =>
-        line.Split([' ', '\t'], 2, StringSplitOptions.RemoveEmptyEntries) is ["set" or "put" or "delete" or "del", _];
+        line.Split([' ', '\t'], 2, StringSplitOptions.RemoveEmptyEntries)
+            is ["set" or "put" or "delete" or "del" or "get", _];
 
     /// <summary>
     /// Takes a line. A mistake waits for <see cref="Finish"/>, so that a REPL does not run the lines behind it as
@@ -108,11 +110,17 @@ internal sealed partial class TransactionReader(KeyText text)
             ["set" or "put", string key, string value, "-ttl", string seconds] =>
                 Put(key, value) with { Lifetime = KeyText.ReadLifetime(seconds) },
             ["delete" or "del", string key] => new KeyEdit(text.ReadKey(key), KvEdit.Delete),
+            ["get", string key] => Get(text.ReadKey(key)),
             _ => throw ChorusException.Usage(
                 $"'{KeyText.Printable(line)}' is neither a condition nor a write",
                 $"{Conditions} {Writes} Each is one line, or one argument in quotes."),
         };
     }
+
+    private KeyEdit Get(byte[] key) =>
+        _steps.Exists(step => step.Edit != KvEdit.Check && step.Key.Span.SequenceEqual(key))
+            ? throw ChorusException.Usage("get follows a write of its key", "Put it first: it shows the old value.")
+            : new KeyEdit(key, KvEdit.Check);
 
     private KeyEdit Put(string key, string value) => new(text.ReadKey(key)) { Value = text.Read(value, "value") };
 

@@ -49,7 +49,8 @@ internal sealed partial class Completer(ClusterAccess cluster, KeyText text, Tim
         try
         {
             byte[] bytes = text.Read(text.IsHex ? prefix[..(prefix.Length / 2 * 2)] : prefix, "key");
-            await foreach (KvEntry entry in cluster.ScanAsync(bytes, keysOnly: true, limit.Token).ConfigureAwait(false))
+            await foreach (KvEntry entry in cluster.Queries(limit.Token)
+                .ScanAsync(bytes, keysOnly: true, sortsOldServers: false).ConfigureAwait(false))
             {
                 string key = text.IsHex ? text.Show(entry.Key.Span) : ByteText.Decode(entry.Key.Span);
                 if (!key.StartsWith(prefix, StringComparison.Ordinal))

@@ -169,8 +169,40 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     }
 
     /// <summary>
-    /// Goes through the keys that begin with some bytes, in no order. A key that is there all the time comes once, or
-    /// again where the leader has changed meanwhile. Kvstore only.
+    /// Reads several keys at one index of the log, so that no transaction shows in part. Needs Kvstore 0.3.0.
+    /// </summary>
+    /// <param name="keys">Up to 10,000, which have at most 16 MiB with their values.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    /// <exception cref="ArgumentException">There is no key.</exception>
+    /// <exception cref="ClientException">The cluster has not answered, or has refused the read.</exception>
+    public ValueTask<KeyReads> ReadManyAsync(
+        IReadOnlyList<ReadOnlyMemory<byte>> keys, CancellationToken cancellation = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfZero(keys.Count);
+        return Queries(ReadMode.Server, cancellation).ReadManyAsync(keys);
+    }
+
+    /// <summary>The same for keys that are text.</summary>
+    [OverloadResolutionPriority(-1)]
+    public ValueTask<KeyReads> ReadManyAsync(IReadOnlyList<string> keys, CancellationToken cancellation = default) =>
+        ReadManyAsync([.. keys.Select(key => (ReadOnlyMemory<byte>)Bytes(key))], cancellation);
+
+    /// <summary>Reads a page of keys, in the order of their bytes and at one index of the log. Kvstore only.</summary>
+    /// <param name="listing">Which keys; for a further page, <see cref="KeyPage.Next"/>.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The limit is not between 1 and 10,000.</exception>
+    /// <exception cref="ClientException">The cluster has not answered.</exception>
+    public ValueTask<KeyPage> ListAsync(KeyListing listing, CancellationToken cancellation = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(listing.Limit, 1);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(listing.Limit, KvListing.EntriesMax);
+        return Queries(listing.Reads, cancellation).ListAsync(listing);
+    }
+
+    /// <summary>
+    /// Goes through the keys that begin with some bytes, page by page, in the order of their bytes (from a server of
+    /// 0.2.0 in no order). No key comes twice, and none is missed that exists all the time, also over a fail-over.
+    /// Kvstore only.
     /// </summary>
     /// <param name="prefix">How they begin; empty: all keys.</param>
     /// <param name="keysOnly">Whether the values are left out.</param>
@@ -180,29 +212,9 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
         ReadOnlyMemory<byte> prefix, bool keysOnly = false,
         [EnumeratorCancellation] CancellationToken cancellation = default)
     {
-        var query = new KvCommand
-        {
-            Operation = KvCommand.Types.Operation.Scan,
-            Key = UnsafeByteOperations.UnsafeWrap(prefix),
-            KeysOnly = keysOnly,
-        };
-        do
-        {
-            ClientResult result = await Client.ReadAsync(query.ToByteArray(), cancellation).ConfigureAwait(false);
-            if (result.Code == Code.Refused && query.Cursor != 0)
-            {
-                // Another replica answers, which has its keys in other places.
-                query.Cursor = 0;
-                continue;
-            }
-            KvEntries some = KvEntries.Parser.ParseFrom(result.EnsureAnswered().Payload.Span);
-            foreach (KvEntry entry in some.Entries)
-                yield return KeyEntry.From(entry);
-            query.Cursor = some.Next;
-            if (some.Next == 0)
-                yield break;
-        }
-        while (true);
+        await foreach (KvEntry entry in Queries(ReadMode.Server, cancellation)
+            .ScanAsync(prefix, keysOnly, sortsOldServers: false).ConfigureAwait(false))
+            yield return KeyEntry.From(entry);
     }
 
     /// <summary>Reads a key, linearizably. <see cref="ClientResult.Text"/> is its value.</summary>
@@ -292,6 +304,12 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
             Key = UnsafeByteOperations.UnsafeWrap(key),
             Value = UnsafeByteOperations.UnsafeWrap(value),
         }.ToByteArray();
+
+    internal KeyQueries Queries(ReadMode reads, CancellationToken cancellation) => new(
+        query => reads == ReadMode.Server
+            ? Client.ReadAsync(query, cancellation)
+            : Client.ReadAsync(query, reads, cancellation),
+        failure => new ClientException(failure));
 
     // Text that has no bytes would otherwise become the key of another text that has none.
     private static byte[] Bytes(string text) => StrictUtf8.GetBytes(text);

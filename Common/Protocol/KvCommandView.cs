@@ -19,7 +19,7 @@ public readonly ref struct KvCommandView
     /// <summary>What to do; one of the known operations.</summary>
     public KvCommand.Types.Operation Operation { get; private init; }
 
-    /// <summary>The key; never empty.</summary>
+    /// <summary>The key; empty only as the prefix of a listing.</summary>
     public ReadOnlySpan<byte> Key { get; private init; }
 
     /// <summary>The value of a set, or of a compare-and-set; otherwise without meaning.</summary>
@@ -39,7 +39,7 @@ public readonly ref struct KvCommandView
 
     /// <summary>Whether it can change something.</summary>
     public bool IsWrite => Operation is not (KvCommand.Types.Operation.Get or KvCommand.Types.Operation.Read
-        or KvCommand.Types.Operation.Scan);
+        or KvCommand.Types.Operation.Scan or KvCommand.Types.Operation.List or KvCommand.Types.Operation.ReadMany);
 
     /// <summary>
     /// Whether what it leaves behind depends on what was there: then a log without the commands before it does not say
@@ -125,8 +125,9 @@ public readonly ref struct KvCommandView
                     break;
             }
         }
-        bool known = (uint)operation <= (uint)KvCommand.Types.Operation.Scan;
-        if (reader.IsMalformed || !known || (key.IsEmpty && operation != KvCommand.Types.Operation.Scan))
+        bool known = (uint)operation <= (uint)KvCommand.Types.Operation.ReadMany;
+        bool isPrefix = operation is KvCommand.Types.Operation.Scan or KvCommand.Types.Operation.List;
+        if (reader.IsMalformed || !known || (key.IsEmpty && !isPrefix))
             return false;
         bool isEdit = operation == KvCommand.Types.Operation.Edit;
         if (isEdit && !KvEditView.IsSound(bytes))

@@ -29,10 +29,9 @@ internal static class KeyJson
     public static void WritePair(Utf8JsonWriter json, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
         Write(json, Encoding.UTF8.GetString(key), value);
 
-    /// <summary>Whether <see cref="WritePair"/> gives each entry a name of its own.</summary>
-    public static bool HaveDistinctNames(IEnumerable<KeyEntry> entries) => entries
-        .Select(entry => Encoding.UTF8.GetString(entry.Key.Span) + (Utf8.IsValid(entry.Value.Span) ? "" : BinarySuffix))
-        .All(new HashSet<string>().Add);
+    /// <summary>The name that <see cref="WritePair"/> writes.</summary>
+    public static string NameOf(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
+        Encoding.UTF8.GetString(key) + (Utf8.IsValid(value) ? "" : BinarySuffix);
 
     /// <summary>Writes an entry with all that belongs to it.</summary>
     public static void WriteEntry(Utf8JsonWriter json, KeyEntry entry)

@@ -5,7 +5,6 @@ using Chorus.Common.Protocol;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.WebUtilities;
-using Microsoft.Extensions.Primitives;
 
 namespace Chorus.Doors;
 
@@ -39,16 +38,26 @@ internal static class KeyRequest
     }
 
     /// <summary>The bytes of a parameter, which need not be text; none where it is not given.</summary>
-    public static byte[] BytesOf(HttpContext context, string name)
+    public static byte[] BytesOf(HttpContext context, string name) =>
+        AllBytesOf(context, name) is [var first, ..] ? first : [];
+
+    /// <summary>The same for a parameter that may be repeated.</summary>
+    public static List<byte[]> AllBytesOf(HttpContext context, string name)
     {
+        List<byte[]> values = [];
         var query = new QueryStringEnumerable(context.Request.QueryString.Value);
         foreach (QueryStringEnumerable.EncodedNameValuePair pair in query)
         {
             if (pair.DecodeName().Span.Equals(name, StringComparison.OrdinalIgnoreCase))
-                return HttpUtility.UrlDecodeToBytes(pair.EncodedValue.ToString());
+                values.Add(HttpUtility.UrlDecodeToBytes(pair.EncodedValue.ToString()));
         }
-        return [];
+        return values;
     }
+
+    /// <summary>Whether a boolean parameter is given, and is neither <c>false</c> nor <c>0</c>.</summary>
+    public static bool IsOn(HttpContext context, string name) =>
+        context.Request.Query[name].FirstOrDefault() is { } text
+        && text != "0" && !text.Equals("false", StringComparison.OrdinalIgnoreCase);
 
     /// <summary>Bytes as they stand in a parameter.</summary>
     public static string Escape(ReadOnlyMemory<byte> bytes) => string.Concat(bytes.ToArray().Select(
@@ -57,6 +66,7 @@ internal static class KeyRequest
     /// <summary>The whole body.</summary>
     public static async Task<byte[]> BodyOfAsync(HttpContext context, BodyBudget budget)
     {
+        RefusePartialOrEncoded(context);
         RefuseLong(context.Request.ContentLength ?? 0);
         using var body = new MemoryStream();
         byte[] part = new byte[16 << 10];
@@ -99,34 +109,24 @@ internal static class KeyRequest
                 $"ttl={text} is no number of seconds", "Write ?ttl=60, or ?ttl=0.5"));
     }
 
-    /// <summary>The versions that a header of conditions names; null: there is none. A star is left out.</summary>
-    /// <param name="tags">Such as <c>"12", W/"13"</c>: proxies make a tag weak, and mean the same.</param>
-    /// <param name="isAny">Whether a star stands there.</param>
-    public static List<ulong>? VersionsOf(StringValues tags, out bool isAny)
+    // Stored as it comes, such a body would replace a value by a part of it, or by its compressed form.
+    private static void RefusePartialOrEncoded(HttpContext context)
     {
-        isAny = false;
-        if (tags.Count == 0)
-            return null;
-        List<ulong> versions = [];
-        foreach (string tag in tags.ToString().Split(',', StringSplitOptions.TrimEntries))
+        IHeaderDictionary headers = context.Request.Headers;
+        if (headers.ContentRange.Count > 0)
         {
-            string text = tag.StartsWith("W/", StringComparison.Ordinal) ? tag[2..] : tag;
-            if (text == "*")
-                isAny = true;
-            else if (ulong.TryParse(text.Trim('"'), NumberStyles.None, CultureInfo.InvariantCulture, out ulong version))
-                versions.Add(version);
-            else
-                versions.Add(0);
+            throw new ProblemException(Problem.BadRequest(
+                "a value cannot be written in parts", "Send the whole value, without Content-Range"));
         }
-        return versions;
+        if (headers.ContentEncoding.ToString().Split(',', StringSplitOptions.TrimEntries)
+            .All(coding => coding.Length == 0 || coding.Equals("identity", StringComparison.OrdinalIgnoreCase)))
+            return;
+        context.Response.Headers.AcceptEncoding = "identity";
+        throw new ProblemException(new Problem(
+            StatusCodes.Status415UnsupportedMediaType, "unsupported_encoding", "The body is compressed",
+            "the server does not decode a Content-Encoding",
+            "Send the body uncompressed; to store the compressed bytes, leave the header out"));
     }
-
-    /// <summary>Whether a header of conditions names the value that is there.</summary>
-    /// <param name="tags">The header.</param>
-    /// <param name="version">Of the value; null: there is none.</param>
-    public static bool Names(StringValues tags, ulong? version) =>
-        version is { } present && VersionsOf(tags, out bool isAny) is { } named
-        && (isAny || (present > 0 && named.Contains(present)));
 
     private static void RefuseLong(long length)
     {

@@ -6,6 +6,7 @@ using System.Text.Unicode;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Chorus.Web;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
@@ -17,18 +18,19 @@ namespace Chorus.Doors;
 /// </summary>
 public sealed class KeyRoutes
 {
-    private const int ListMax = 10_000;
     private const int ConditionTries = 8;
 
     private readonly KeyDoor _door;
     private readonly KvClient _store;
     private readonly ReplicaProcessOptions _options;
+    private readonly KeyListRoutes _lists;
     private readonly KeyWatchRoute _watch;
     private readonly BodyBudget _budget = new();
 
     private KeyRoutes(KeyDoor door, ReplicaSurroundings replica)
     {
         (_door, _store, _options) = (door, door.Store, replica.Options);
+        _lists = new KeyListRoutes(door, _budget);
         _watch = new KeyWatchRoute(door.Store, replica);
     }
 
@@ -41,9 +43,11 @@ public sealed class KeyRoutes
         routes.MapDelete("/key/{**key}", own.Guard(own.DeleteAsync));
         routes.MapPost("/key", own.Guard(own.PostAsync));
         routes.MapMethods("/key/{**key}", [HttpMethods.Post, HttpMethods.Patch], own.Guard(RefuseMethod));
+        routes.MapMethods(
+            "/keys", [HttpMethods.Get, HttpMethods.Head, HttpMethods.Post], own.Guard(own._lists.ReadManyAsync));
         routes.MapPost("/join", own.Guard(own.JoinAsync));
-        routes.MapGet("/watch", own.Guard(own._watch.AnswerAsync));
-        routes.MapGet("/openapi.json", OpenApi.AnswerAsync);
+        routes.MapGetAndHead("/watch", own.Guard(own._watch.AnswerAsync));
+        routes.MapGetAndHead("/openapi.json", OpenApi.AnswerAsync);
     }
 
     private RequestDelegate Guard(Func<HttpContext, Task> answer) => async context =>
@@ -88,7 +92,7 @@ public sealed class KeyRoutes
                 "Start the replica with -insecure if the network is trusted, or let -http listen on this machine only");
         }
         if (IsOfOtherSite(request))
-            return Forbidden("a page of another site has sent this request", "Send it from that site's server");
+            return Forbidden("a page of another site or port has sent this request", "Send it from that site's server");
         string host = request.Host.Host.Trim('[', ']');
         bool isKnown = host.Length == 0 || IPAddress.TryParse(host, out _) || host == endpoint.Host
             || host == _options.Host.AdvertisedHost
@@ -99,14 +103,17 @@ public sealed class KeyRoutes
                 "Use localhost; a proxy in front sets the header Host");
     }
 
-    // Without TLS, browsers send Sec-Fetch-Site to their own machine only; Origin comes with every write.
+    // Without TLS, browsers send Sec-Fetch-Site to their own machine only; Origin comes with every write. A page at
+    // another port of the same host counts as same-site: it must not write, and the browser keeps responses from it.
     private static bool IsOfOtherSite(HttpRequest request)
     {
+        bool isRead = HttpMethods.IsGet(request.Method) || HttpMethods.IsHead(request.Method);
         if (request.Headers["Sec-Fetch-Site"] is { Count: > 0 } site)
-            return site == "cross-site";
+            return site == "cross-site" || (site == "same-site" && !isRead);
         return request.Headers.Origin.Count > 0
             && !(Uri.TryCreate(request.Headers.Origin, UriKind.Absolute, out Uri? origin)
-                && string.Equals(origin.Host, request.Host.Host, StringComparison.OrdinalIgnoreCase));
+                && string.Equals(origin.Host, request.Host.Host, StringComparison.OrdinalIgnoreCase)
+                && (isRead || origin.Port == (request.Host.Port ?? origin.Port)));
     }
 
     private static ProblemException ConditionFailed() =>
@@ -121,28 +128,25 @@ public sealed class KeyRoutes
         HttpRequest request = context.Request;
         if (request.RouteValues["key"] is null && !request.Query.ContainsKey("key"))
         {
-            await ListAsync(context).ConfigureAwait(false);
+            await _lists.ListAsync(context).ConfigureAwait(false);
             return;
         }
         byte[] key = KeyRequest.KeyOf(context);
         ReadMode mode = KeyRequest.ReadsOf(context);
         KeyEntry? entry = await ReadAsync(key, mode, context.RequestAborted).ConfigureAwait(false);
-        // To begin with versions is a write, and a stale read must not wait for a leader.
-        if (entry is { Version: 0 } && mode != ReadMode.Stale && await _door.HasVersionsAsync().ConfigureAwait(false))
-            entry = await ReadAsync(key, ReadMode.Index, context.RequestAborted).ConfigureAwait(false);
         if (entry is null)
             throw new ProblemException(Problem.Of(new ClientResult(Code.NotFound, default, 0, "", "")));
-        Tag(context, entry.Version);
-        if (request.Headers.IfMatch.Count > 0 && !KeyRequest.Names(request.Headers.IfMatch, entry.Version))
+        Tag(context, EntityTags.Of(entry));
+        if (request.Headers.IfMatch.Count > 0 && !EntityTags.Match(request.Headers.IfMatch, entry))
             throw ConditionFailed();
-        if (KeyRequest.Names(request.Headers.IfNoneMatch, entry.Version))
+        if (EntityTags.Match(request.Headers.IfNoneMatch, entry))
         {
             context.Response.StatusCode = StatusCodes.Status304NotModified;
             return;
         }
         if (entry.Expires is { } expires)
             context.Response.Headers["X-Chorus-Expires"] = KeyJson.TimeOf(expires);
-        bool isRaw = request.Query.ContainsKey("raw") || !Utf8.IsValid(entry.Value.Span) || !Utf8.IsValid(key);
+        bool isRaw = KeyRequest.IsOn(context, "raw") || !Utf8.IsValid(entry.Value.Span) || !Utf8.IsValid(key);
         context.Response.ContentType = isRaw ? "application/octet-stream" : "application/json; charset=utf-8";
         context.Response.Headers.XContentTypeOptions = "nosniff";
         ReadOnlyMemory<byte> body = isRaw ? entry.Value : KeyJson.Make(json =>
@@ -154,68 +158,6 @@ public sealed class KeyRoutes
         _budget.Hold(context, body.Length);
         context.Response.ContentLength = body.Length;
         await context.Response.Body.WriteAsync(body, context.RequestAborted).ConfigureAwait(false);
-    }
-
-    private async Task ListAsync(HttpContext context)
-    {
-        IQueryCollection query = context.Request.Query;
-        bool keysOnly = query.ContainsKey("keys");
-        int limit = int.TryParse(
-            query["limit"].FirstOrDefault() ?? "1000", NumberStyles.None, CultureInfo.InvariantCulture, out int most)
-            ? Math.Clamp(most, 1, ListMax)
-            : throw new ProblemException(Problem.BadRequest("limit is no number", "Write ?limit=100"));
-        byte[] prefix = KeyRequest.BytesOf(context, "prefix");
-        byte[] after = KeyRequest.BytesOf(context, "after");
-        bool withDetails = query.ContainsKey("details");
-        if (withDetails)
-            await _door.HasVersionsAsync().ConfigureAwait(false);
-        var page = new KeyPage(limit);
-        await foreach (KeyEntry entry in _store.ScanAsync(prefix, keysOnly, context.RequestAborted)
-            .ConfigureAwait(false))
-        {
-            if (entry.Key.Span.SequenceCompareTo(after) > 0)
-                page.Add(entry);
-            _budget.Hold(context, page.Bytes);
-        }
-        if ((keysOnly || !withDetails) && page.Entries.Any(entry => !Utf8.IsValid(entry.Key.Span)))
-        {
-            throw new ProblemException(Problem.BadRequest(
-                "one of these keys is no text, so this form of the list cannot name it",
-                "Ask with &details and without &keys: such a key comes as key_base64"));
-        }
-        if (!keysOnly && !withDetails && !KeyJson.HaveDistinctNames(page.Entries))
-        {
-            throw new ProblemException(Problem.BadRequest(
-                "a value that is no text would be listed as KEY_base64, and another key has that name",
-                "Ask with &details"));
-        }
-        byte[] body = KeyJson.Make(json => WriteList(json, page.Entries, keysOnly, withDetails));
-        _budget.Hold(context, page.Bytes + body.Length);
-        if (page.MoreAfter is { } last)
-            context.Response.Headers["X-Chorus-More"] = KeyRequest.Escape(last.Key);
-        context.Response.ContentType = "application/json; charset=utf-8";
-        await context.Response.Body.WriteAsync(body, context.RequestAborted).ConfigureAwait(false);
-    }
-
-    private static void WriteList(Utf8JsonWriter json, IEnumerable<KeyEntry> entries, bool keysOnly, bool withDetails)
-    {
-        if (keysOnly || withDetails)
-        {
-            json.WriteStartArray();
-            foreach (KeyEntry entry in entries)
-            {
-                if (keysOnly)
-                    json.WriteStringValue(Encoding.UTF8.GetString(entry.Key.Span));
-                else
-                    KeyJson.WriteEntry(json, entry);
-            }
-            json.WriteEndArray();
-            return;
-        }
-        json.WriteStartObject();
-        foreach (KeyEntry entry in entries)
-            KeyJson.WritePair(json, entry.Key.Span, entry.Value.Span);
-        json.WriteEndObject();
     }
 
     // PUT /key/KEY: the body is the value.
@@ -318,15 +260,16 @@ public sealed class KeyRoutes
 
     private async Task<ClientResult> WriteAsync(HttpContext context, KeyEdit edit)
     {
-        List<ulong>? match = KeyRequest.VersionsOf(context.Request.Headers.IfMatch, out bool mustExist);
-        List<ulong>? none = KeyRequest.VersionsOf(context.Request.Headers.IfNoneMatch, out bool mustNotExist);
+        List<ulong>? match = EntityTags.Parse(context.Request.Headers.IfMatch, out bool mustExist);
+        List<ulong>? none = EntityTags.Parse(context.Request.Headers.IfNoneMatch, out bool mustNotExist);
         if (match is null && none is null && edit.Lifetime is null)
         {
             return Answered(edit.Edit == KvEdit.Put
                 ? await _store.SetAsync(edit.Key, edit.Value).ConfigureAwait(false)
                 : await _store.DeleteAsync(edit.Key).ConfigureAwait(false), isConditional: false);
         }
-        if (none is null ? match is not { Count: > 1 } : mustNotExist && match is null)
+        bool isOneVersion = match is null or [] || (match is [var only] && !EntityTags.IsHash(only));
+        if (none is null ? isOneVersion : mustNotExist && match is null)
         {
             return Answered(await _store.EditAsync(edit with
             {
@@ -338,11 +281,12 @@ public sealed class KeyRoutes
         for (int i = 0; i < ConditionTries; i++)
         {
             KeyEntry? entry = await ReadAsync(edit.Key.ToArray(), ReadMode.Index, default).ConfigureAwait(false);
-            if ((match is not null && !KeyRequest.Names(context.Request.Headers.IfMatch, entry?.Version))
-                || KeyRequest.Names(context.Request.Headers.IfNoneMatch, entry?.Version))
+            if ((match is not null && !EntityTags.Match(context.Request.Headers.IfMatch, entry))
+                || EntityTags.Match(context.Request.Headers.IfNoneMatch, entry))
                 break;
             ClientResult result = await _store.EditAsync(entry is null
                 ? edit with { Presence = KvPresence.Absent }
+                : entry.Version == 0 ? edit with { Expected = entry.Value }
                 : edit with { Version = entry.Version }).ConfigureAwait(false);
             if (!result.IsConditionFailed && !(entry is not null && result.IsNotFound))
                 return Answered(result);
@@ -366,10 +310,6 @@ public sealed class KeyRoutes
         return result.IsSuccess ? KeyEntry.Of(result) : throw new ProblemException(Problem.Of(result));
     }
 
-    // 0: some member is of a version that counts none.
-    private static void Tag(HttpContext context, ulong version)
-    {
-        if (version > 0)
-            context.Response.Headers.ETag = string.Create(CultureInfo.InvariantCulture, $"\"{version}\"");
-    }
+    private static void Tag(HttpContext context, ulong tag) =>
+        context.Response.Headers.ETag = string.Create(CultureInfo.InvariantCulture, $"\"{tag}\"");
 }

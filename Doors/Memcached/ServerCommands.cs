@@ -151,19 +151,20 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
             Connection.Write(refusal ?? "OK\r\n");
     }
 
-    // Key by key, each only while it has the version that it had: what is written meanwhile stays.
+    // Key by key, each only while its version is older than the flush: what is written meanwhile stays.
     private async ValueTask<ClientResult> FlushAsync(long delaySeconds)
     {
         ClientResult result = await session.Store.EditAsync(new KeyEdit("flush_all"u8.ToArray(), KvEdit.Check))
             .ConfigureAwait(false);
         if (!result.IsAnswer)
             return result;
+        ulong begun = result.Index;
         try
         {
             List<ValueTask<ClientResult>> removed = [];
             await foreach (KeyEntry entry in session.Store.ScanAsync(default, keysOnly: true).ConfigureAwait(false))
             {
-                KeyEdit? edit = EditOf(entry, delaySeconds);
+                KeyEdit? edit = entry.Version <= begun ? EditOf(entry, delaySeconds) : null;
                 if (edit is not null)
                     removed.Add(session.Store.EditAsync(edit));
                 if (removed.Count == FlushedAtOnce)

@@ -1,4 +1,3 @@
-using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 
@@ -10,8 +9,8 @@ internal static class HealthRoutes
     public static void Map(
         IEndpointRouteBuilder routes, Func<IEnumerable<HealthCheck>> live, Func<IEnumerable<HealthCheck>> ready)
     {
-        routes.MapGet("/livez", context => AnswerAsync(context, live()));
-        routes.MapGet("/readyz", context => AnswerAsync(context, ready()));
+        routes.MapGetAndHead("/livez", context => AnswerAsync(context, live()));
+        routes.MapGetAndHead("/readyz", context => AnswerAsync(context, ready()));
     }
 
     private static Task AnswerAsync(HttpContext context, IEnumerable<HealthCheck> checks)

@@ -2,7 +2,6 @@ using System.Reflection;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
-using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 
@@ -20,8 +19,8 @@ internal static partial class PageRoutes
     public static void Map(IEndpointRouteBuilder routes, ClusterWatch watch, CancellationToken stop)
     {
         int open = 0;
-        routes.MapGet("/", AnswerPageAsync);
-        routes.MapGet("/events", async context =>
+        routes.MapGetAndHead("/", AnswerPageAsync);
+        routes.MapGetAndHead("/events", async context =>
         {
             if (Interlocked.Increment(ref open) > StreamsMax)
             {

@@ -4,9 +4,9 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Common.KeyValue;
 
-/// <summary>Answers queries for entries with what belongs to them: for one, or by the beginning of keys.</summary>
+/// <summary>Answers READ, and the SCAN that clients of 0.2.0 send.</summary>
 /// <remarks>
-/// Keys have no order in memory, so a scan goes through the places, some in each query. A key keeps its place: one that
+/// The cursor of a scan is a number, so it goes through the places, some in each query. A key keeps its place: one that
 /// is there all the time is found exactly once. Places differ between replicas, so the cursor names the replica's store
 /// by a random number.
 /// </remarks>

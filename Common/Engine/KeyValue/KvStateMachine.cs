@@ -23,6 +23,7 @@ public sealed class KvStateMachine : IStateMachine
     private readonly KvStore _store;
     private readonly KvEditor _editor;
     private readonly KvScan _scan;
+    private readonly KvListings _listings;
     private SessionTable _sessions = new();
     private LogIndex _restored;
 
@@ -34,6 +35,7 @@ public sealed class KvStateMachine : IStateMachine
         _store = new KvStore(_options);
         _editor = new KvEditor(_store);
         _scan = new KvScan(_store);
+        _listings = new KvListings(_store);
     }
 
     /// <inheritdoc/>
@@ -41,7 +43,8 @@ public sealed class KvStateMachine : IStateMachine
 
     /// <summary>
     /// Whether the digest is computed only when it is asked for, over everything, rather than with each change: for
-    /// installing many commands, most of which will be overwritten before anybody asks. Default false.
+    /// installing many commands, most of which will be overwritten before anybody asks. The order of the keys is
+    /// then built by the first listing. Default false.
     /// </summary>
     public bool DefersDigest
     {
@@ -130,7 +133,7 @@ public sealed class KvStateMachine : IStateMachine
         }
         if (view.IsWrite)
         {
-            message = "a read can only be a get, a read or a scan; send everything else as a write";
+            message = "a read cannot change the store; send this as a write";
             return Code.BadRequest;
         }
         Code code = CheckLimits(view, out message);
@@ -140,8 +143,26 @@ public sealed class KvStateMachine : IStateMachine
         {
             Operation.Read => _scan.Read(view.Key, response),
             Operation.Scan => _scan.Next(query, view.Key, response, out message),
+            Operation.List => _listings.List(query, view.Key, response),
+            Operation.ReadMany => _listings.ReadMany(query, view.Key, response, out message),
             _ => Get(view.Key, response),
         };
+    }
+
+    /// <inheritdoc/>
+    public Code QueryAt(long timeMicros, ReadOnlySpan<byte> query, IBufferWriter<byte> response, out string message)
+    {
+        // The time of the last command is replicated state, which a query must not change.
+        long applied = _store.TimeMicros;
+        _store.TimeMicros = Math.Max(applied, timeMicros);
+        try
+        {
+            return Query(query, response, out message);
+        }
+        finally
+        {
+            _store.TimeMicros = applied;
+        }
     }
 
     /// <inheritdoc/>
@@ -203,7 +224,7 @@ public sealed class KvStateMachine : IStateMachine
     // Named one by one: an operation that is added to the protocol is refused before the log until it is applied here.
     private static bool Applies(Operation operation) => operation
         is Operation.Get or Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment
-            or Operation.Read or Operation.Scan;
+            or Operation.Read or Operation.Scan or Operation.List or Operation.ReadMany;
 
     private Code CheckSteps(ReadOnlySpan<byte> command, out string message)
     {

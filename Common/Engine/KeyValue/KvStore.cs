@@ -26,7 +26,7 @@ internal sealed class KvStore(KvStateMachineOptions options)
     /// <summary>The entries.</summary>
     public KvTable Entries => _entries;
 
-    /// <summary>Time of the last command, by which reads judge what has expired; microseconds since 1970.</summary>
+    /// <summary>Time of the last command, or of the query that runs; microseconds since 1970.</summary>
     public long TimeMicros { get; set; }
 
     /// <summary>Whether versions are counted.</summary>
@@ -43,6 +43,8 @@ internal sealed class KvStore(KvStateMachineOptions options)
         {
             if (_defersDigest && !value)
                 _digest = Rehash();
+            if (value)
+                _entries.DeferOrder();
             _defersDigest = value;
         }
     }

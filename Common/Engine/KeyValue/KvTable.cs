@@ -24,13 +24,21 @@ internal sealed class KvTable
     private readonly Stack<int> _free = new();
     private readonly KvLookahead _ahead;
     private readonly KvMemory _memory;
+    private KvOrder? _order;
 
     public KvTable(int segmentBytesMax)
     {
         Check.That(segmentBytesMax is >= 128 and <= 1 << 30, "a segment of memory has 128 bytes to 1 GiB");
         _ahead = new KvLookahead(this, _index);
         _memory = new KvMemory(this, segmentBytesMax);
+        _order = new KvOrder(this);
     }
+
+    /// <summary>The places in the order of their keys.</summary>
+    public KvOrder Order => _order ??= BuildOrder();
+
+    /// <summary>Memory of <see cref="Order"/>, in bytes.</summary>
+    public long OrderBytes => _order?.Bytes ?? 0;
 
     /// <summary>Entries.</summary>
     public int Count { get; private set; }
@@ -106,6 +114,7 @@ internal sealed class KvTable
         place = Take();
         Begin(place, key, room);
         _index.Add(hash, place);
+        _order?.Add(key, place);
         Count++;
         return place;
     }
@@ -133,6 +142,7 @@ internal sealed class KvTable
         if (place >> PageBits < _attributes.Count && _attributes[place >> PageBits] is { } attributes)
             attributes[place & (PageEntries - 1)] = default;
         _index.Remove(_keys.Hash(KeyAt(place)), place);
+        _order?.Remove(KeyAt(place), place);
         KvAddress block = At(place).Block;
         At(place) = default;
         _free.Push(place);
@@ -149,6 +159,22 @@ internal sealed class KvTable
         _attributes.Clear();
         _free.Clear();
         PlacesUntil = Count = 0;
+        if (_order is not null)
+            _order = new KvOrder(this);
+    }
+
+    /// <summary>Stops maintaining <see cref="Order"/> until it is next used, which then visits all keys.</summary>
+    public void DeferOrder() => _order = null;
+
+    private KvOrder BuildOrder()
+    {
+        var order = new KvOrder(this);
+        for (int place = 0; place < PlacesUntil; place++)
+        {
+            if (At(place).IsTaken)
+                order.Add(KeyAt(place), place);
+        }
+        return order;
     }
 
     private int Find(ulong hash, ReadOnlySpan<byte> key)

@@ -138,7 +138,9 @@ public sealed class SlotStateMachine : IStateMachine, IImageSource, IDisposable
         }
         if (view.Operation != Operation.Get)
         {
-            message = "a read can only be a get; send everything else as a write";
+            message = Applies(view.Operation)
+                ? "a read cannot change the store; send this as a write"
+                : SlotMessages.Unsupported(view.Operation);
             return Code.BadRequest;
         }
         Code code = CheckLimits(view, out long key, out message);
@@ -277,7 +279,7 @@ public sealed class SlotStateMachine : IStateMachine, IImageSource, IDisposable
         message = "";
         if (!Applies(view.Operation))
         {
-            message = KvCommandView.UnknownOperation;
+            message = SlotMessages.Unsupported(view.Operation);
             return Code.BadRequest;
         }
         SlotGeometry geometry = _file.Geometry;
@@ -403,6 +405,16 @@ public sealed record SlotStateMachineOptions
 internal static class SlotMessages
 {
     private const int ShownBytes = 40;
+
+    /// <summary>The operation is one of Kvstore.</summary>
+    public static string Unsupported(Operation operation) => operation switch
+    {
+        Operation.Scan or Operation.List =>
+            "DiskStorage cannot list its keys; read them by number, or print all with 'Client export -consistent'",
+        Operation.ReadMany => "DiskStorage cannot read several keys at once; read them one by one, or use Kvstore",
+        _ => "DiskStorage has no expiry, flags, versions or transactions; use get, set, delete, cas and incr, or "
+            + "use Kvstore",
+    };
 
     /// <summary>The key names no slot.</summary>
     public static string WrongKey(ReadOnlySpan<byte> key, SlotGeometry geometry)

@@ -4,6 +4,7 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
+using Google.Protobuf;
 
 namespace Chorus.Simulation.Checks;
 
@@ -64,4 +65,29 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
 
     public Code Query(ReadOnlySpan<byte> query, IBufferWriter<byte> response, out string message) =>
         inner.Query(query, response, out message);
+
+    public Code QueryAt(long timeMicros, ReadOnlySpan<byte> query, IBufferWriter<byte> response, out string message)
+    {
+        if (KvCommandView.TryRead(query, out KvCommandView view) && view.Operation == KvCommand.Types.Operation.List)
+            CheckOrder(timeMicros);
+        return inner.QueryAt(timeMicros, query, response, out message);
+    }
+
+    // SCAN does not use the order of keys, so it shows what a listing must contain.
+    private void CheckOrder(long timeMicros)
+    {
+        KvEntry[] listed = All(KvCommand.Types.Operation.List, timeMicros);
+        KvEntry[] scanned = All(KvCommand.Types.Operation.Scan, timeMicros);
+        if (!listed.SequenceEqual(scanned.OrderBy(entry => entry.Key.ToStringUtf8(), StringComparer.Ordinal)))
+            throw new Violation("a listing has all keys in order", $"{node} lists other keys at {_last}");
+        if (listed.Any(entry => entry.ExpiresMs > 0 && (long)entry.ExpiresMs <= timeMicros / 1_000))
+            throw new Violation("no expired value is served", $"{node} lists one at {_last}");
+    }
+
+    private KvEntry[] All(KvCommand.Types.Operation operation, long timeMicros)
+    {
+        _answer.ResetWrittenCount();
+        inner.QueryAt(timeMicros, new KvCommand { Operation = operation }.ToByteArray(), _answer, out _);
+        return [.. KvEntries.Parser.ParseFrom(_answer.WrittenSpan).Entries];
+    }
 }

@@ -125,13 +125,7 @@ internal sealed class SimulatedClient : IEndpoint
         if (operation.Kind == OperationKind.CompareAndSet)
             _bytes = KvBytes.EncodeEdit(operation, padding, seen, _versions.GetValueOrDefault(operation.Key));
         else if (operation.Kind == OperationKind.Get)
-        {
-            _bytes = new KvCommand
-            {
-                Operation = KvCommand.Types.Operation.Read,
-                Key = ByteString.CopyFromUtf8($"{operation.Key}"),
-            }.ToByteString();
-        }
+            _bytes = Listings.QueryFor(operation, _workload.Keys).ToByteString();
         Send(_target, new Request { Id = Other(), Write = KvBytes.EncodeNoise(_random) });
     }
 
@@ -268,6 +262,9 @@ internal sealed class SimulatedClient : IEndpoint
 
     private void Done(Operation operation, Response response, string server)
     {
+        if (KvCommand.Parser.ParseFrom(_bytes) is
+            { Operation: KvCommand.Types.Operation.List or KvCommand.Types.Operation.ReadMany } query)
+            response = Listings.Narrow(operation, query, response, _workload.Keys, _history.Stale);
         operation.Index = response.Index;
         operation.Found = response.Code == Code.Ok;
         byte[] payload = PayloadOf(operation, response);
@@ -291,7 +288,7 @@ internal sealed class SimulatedClient : IEndpoint
         _versions.Remove(operation.Key);
         bool isEntry = response.Code == Code.ConditionFailed && KvCommandView.IsEdit(_bytes.Span);
         isEntry |= response.Code == Code.Ok && KvCommandView.TryRead(_bytes.Span, out KvCommandView query)
-            && query.Operation == KvCommand.Types.Operation.Read;
+            && !query.IsWrite && query.Operation != KvCommand.Types.Operation.Get;
         if (!isEntry)
             return response.Payload.ToByteArray();
         KvEntry entry = KvEntry.Parser.ParseFrom(response.Payload);

@@ -26,15 +26,18 @@ internal sealed class StaleReads
         values.Add((index, value));
     }
 
+    /// <summary>The value of a key at an index; 0: none.</summary>
+    public int ValueAt(int key, ulong index) => _values.TryGetValue(key, out List<(ulong Index, int Value)>? values)
+        ? values.LastOrDefault(v => v.Index <= index).Value
+        : 0;
+
     /// <summary>A stale read was answered.</summary>
     /// <param name="operation">It.</param>
     /// <param name="server">Who answered.</param>
     /// <param name="life">Which life of that server was asked.</param>
     public void Answered(Operation operation, string server, int life)
     {
-        int value = 0;
-        if (_values.TryGetValue(operation.Key, out List<(ulong Index, int Value)>? values))
-            value = values.LastOrDefault(v => v.Index <= operation.Index).Value;
+        int value = ValueAt(operation.Key, operation.Index);
         if (operation.Value != value)
         {
             throw new Violation("a stale read sees some committed state",

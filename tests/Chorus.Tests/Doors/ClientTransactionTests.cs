@@ -53,7 +53,7 @@ public sealed class ClientTransactionTests(DoorServers servers) : IDisposable
 
     [Theory]
     [InlineData("\n", "is empty")]
-    [InlineData("set unsent 1\nget a", "line 2 of the transaction: 'get a' is neither")]
+    [InlineData("set unsent 1\nincr a", "line 2 of the transaction: 'incr a' is neither")]
     [InlineData("set unsent 1\nexists(a)", "conditions first")]
     [InlineData("set unsent 1\n\nset unsent 2", "a condition fails")]
     [InlineData("missing(unsent)\n\n\nset unsent 2", "a condition fails")]

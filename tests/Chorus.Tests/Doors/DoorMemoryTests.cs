@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using Chorus.Common.Client;
 using Chorus.Doors;
 using Microsoft.AspNetCore.Http;
 
@@ -44,16 +43,6 @@ public sealed class DoorMemoryTests
         budget.Hold(other, 0);
         budget.Hold(slow, 0);
         budget.Hold(other, 1 << 20);
-    }
-
-    [Fact]
-    public void A_page_ends_before_the_first_entry_that_does_not_fit()
-    {
-        var page = new KeyPage(countMax: 10, bytesMax: 100);
-        foreach ((string key, int length) in new[] { ("c", 60), ("a", 60), ("d", 1), ("b", 1), ("a", 60) })
-            page.Add(new KeyEntry(Encoding.UTF8.GetBytes(key), new byte[length], 1, 0, null, null));
-        Assert.Equal(["a", "b"], page.Entries.Select(entry => Encoding.UTF8.GetString(entry.Key.Span)));
-        Assert.Same(page.Entries.Last(), page.MoreAfter);
     }
 
     [Fact]

@@ -162,10 +162,51 @@ public sealed class KeyRouteTests(DoorServers servers)
         request.Headers.Add("Sec-Fetch-Site", "cross-site");
         Assert.Equal(HttpStatusCode.Forbidden, (await servers.Http.SendAsync(request)).StatusCode);
         Assert.Equal(HttpStatusCode.Forbidden, (await PutAsync("key/o", "", "Origin", "http://a.example")).StatusCode);
-        Assert.Equal(HttpStatusCode.OK, (await PutAsync("key/o", "", "Origin", "http://127.0.0.1")).StatusCode);
+        string own = servers.Http.BaseAddress!.GetLeftPart(UriPartial.Authority);
+        Assert.Equal(HttpStatusCode.OK, (await PutAsync("key/o", "", "Origin", own)).StatusCode);
+        Assert.Equal(HttpStatusCode.OK, (await PutAsync("key/o", "", "Sec-Fetch-Site", "same-origin")).StatusCode);
+        Assert.Equal(HttpStatusCode.Forbidden, (await PutAsync("key/o", "", "Sec-Fetch-Site", "same-site")).StatusCode);
+        Assert.Equal(HttpStatusCode.Forbidden, (await PutAsync("key/o", "", "Origin", "http://127.0.0.1")).StatusCode);
         using var other = new HttpRequestMessage(HttpMethod.Get, "key/foo");
         other.Headers.Host = "rebound.example";
         Assert.Equal(HttpStatusCode.Forbidden, (await servers.Http.SendAsync(other)).StatusCode);
+    }
+
+    [Theory]
+    [InlineData("Content-Range", "bytes 6-9/10", 400)]
+    [InlineData("Content-Encoding", "gzip", 415)]
+    [InlineData("Content-Encoding", "identity", 200)]
+    public async Task A_partial_or_compressed_body_replaces_no_value(string header, string content, int status)
+    {
+        await SendAsync(HttpMethod.Put, "key/whole", "old");
+        var body = new StringContent("new");
+        body.Headers.TryAddWithoutValidation(header, content);
+        Assert.Equal(status, (int)(await servers.Http.PutAsync("key/whole", body)).StatusCode);
+        Assert.Equal(status == 200 ? "new" : "old", await servers.Http.GetStringAsync("key/whole?raw"));
+    }
+
+    [Theory]
+    [InlineData("key/switch?", "raw")]
+    [InlineData("key?prefix=switch&", "keys")]
+    [InlineData("key?prefix=switch&", "details")]
+    public async Task A_boolean_parameter_is_off_when_it_is_false(string path, string name)
+    {
+        await SendAsync(HttpMethod.Put, "key/switch", "v");
+        string off = await servers.Http.GetStringAsync(path);
+        Assert.Equal(off, await servers.Http.GetStringAsync($"{path}{name}=false"));
+        Assert.NotEqual(off, await servers.Http.GetStringAsync($"{path}{name}=true"));
+    }
+
+    [Fact]
+    public async Task Every_route_that_answers_GET_answers_HEAD()
+    {
+        string[] paths = ["events", "watch", "", "livez", "readyz", "status", "metrics", "openapi.json", "keys?key=a"];
+        foreach (string path in paths)
+        {
+            HttpResponseMessage head = await SendAsync(HttpMethod.Head, path);
+            Assert.Equal((path, HttpStatusCode.OK), (path, head.StatusCode));
+            Assert.NotNull(head.Content.Headers.ContentType);
+        }
     }
 
     [Fact]

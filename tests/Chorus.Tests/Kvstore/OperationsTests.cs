@@ -29,7 +29,7 @@ public sealed class OperationsTests
     private static readonly Operation[] InMemoryOnly = [Operation.Edit];
 
     /// <summary>What can only be asked as a query.</summary>
-    private static readonly Operation[] Queries = [Operation.Read, Operation.Scan];
+    private static readonly Operation[] Queries = [Operation.Read, Operation.Scan, Operation.List, Operation.ReadMany];
 
     [Theory]
     [InlineData(false)]
@@ -69,6 +69,20 @@ public sealed class OperationsTests
             Assert.Equal(Code.BadRequest, machine.Apply(new LogIndex(2), 0, command, new ArrayBufferWriter<byte>()));
             Assert.Equal(digest, machine.Digest);
         }
+    }
+
+    [Fact]
+    public void DiskStorage_names_itself_when_it_refuses_an_operation_of_Kvstore()
+    {
+        IStateMachine machine = Make(inFile: true);
+        foreach (Operation operation in Queries)
+        {
+            Code code = machine.Query(Command(operation), new ArrayBufferWriter<byte>(), out string why);
+            Assert.Equal(Code.BadRequest, code);
+            Assert.StartsWith("DiskStorage", why, StringComparison.Ordinal);
+        }
+        machine.Validate(Command(Operation.Edit), out string message);
+        Assert.StartsWith("DiskStorage has no expiry", message, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -1,0 +1,195 @@
+using System.Globalization;
+using System.Text;
+using System.Text.Json;
+using System.Text.Unicode;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Microsoft.AspNetCore.Http;
+
+namespace Chorus.Doors;
+
+/// <summary>Several keys at one index: a page of <c>GET /key</c>, and the named keys of <c>/keys</c>.</summary>
+internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
+{
+    // A read is first tried with this limit. A larger one is reserved in the budget before the store is asked again.
+    private const int FirstBytes = 256 << 10;
+    private const int Growth = 4;
+
+    /// <summary><c>GET /key?prefix=...&amp;after=...&amp;limit=...</c></summary>
+    public async Task ListAsync(HttpContext context)
+    {
+        bool keysOnly = KeyRequest.IsOn(context, "keys");
+        bool withDetails = KeyRequest.IsOn(context, "details");
+        var listing = new KeyListing
+        {
+            Prefix = KeyRequest.BytesOf(context, "prefix"),
+            After = KeyRequest.BytesOf(context, "after"),
+            Limit = LimitOf(context),
+            KeysOnly = keysOnly,
+            BytesMax = FirstBytes,
+        };
+        KeyQueries queries = await QueriesAsync(context, withDetails && !keysOnly).ConfigureAwait(false);
+        KeyPage page = await queries.ListAsync(listing).ConfigureAwait(false);
+        while (page.Next is not null && page.Entries.Count < listing.Limit && listing.BytesMax < KvListing.BytesMax)
+        {
+            listing = listing with { BytesMax = listing.BytesMax * Growth };
+            budget.Hold(context, listing.BytesMax);
+            page = await queries.ListAsync(listing).ConfigureAwait(false);
+        }
+        if (keysOnly || !withDetails)
+            RefuseUnnamable(page.Entries.Select(entry => (entry.Key, keysOnly ? null : entry)));
+        byte[] body = KeyJson.Make(json =>
+        {
+            if (keysOnly)
+                WriteArray(json, page.Entries, entry => json.WriteStringValue(entry.Key.Span));
+            else if (withDetails)
+                WriteArray(json, page.Entries, entry => KeyJson.WriteEntry(json, entry));
+            else
+                WriteObject(json, page.Entries.Select(entry => (entry.Key, (KeyEntry?)entry)));
+        });
+        budget.Hold(context, body.Length);
+        if (page.Next is { } next)
+            context.Response.Headers["X-Chorus-More"] = KeyRequest.Escape(next.After);
+        await RespondAsync(context, page.Index, body).ConfigureAwait(false);
+    }
+
+    /// <summary><c>GET /keys?key=a&amp;key=b</c>, or <c>POST /keys</c> with <c>["a", "b"]</c>.</summary>
+    public async Task ReadManyAsync(HttpContext context)
+    {
+        bool withDetails = KeyRequest.IsOn(context, "details");
+        List<ReadOnlyMemory<byte>> keys = HttpMethods.IsPost(context.Request.Method)
+            ? KeysOf(await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false))
+            : [.. KeyRequest.AllBytesOf(context, "key").Select(key => (ReadOnlyMemory<byte>)key)];
+        if (keys.Count is 0 or > KvListing.EntriesMax)
+        {
+            throw new ProblemException(Problem.BadRequest(
+                $"the request must name 1 to {KvListing.EntriesMax} keys",
+                "Write /keys?key=a&key=b; GET /key?keys lists those that exist"));
+        }
+        KeyQueries queries = await QueriesAsync(context, withDetails).ConfigureAwait(false);
+        KeyReads reads = await ReadAsync(context, queries, keys).ConfigureAwait(false);
+        (ReadOnlyMemory<byte> Key, KeyEntry? Entry)[] pairs = withDetails
+            ? []
+            : [.. keys.Zip(reads.Entries).DistinctBy(pair => Encoding.Latin1.GetString(pair.First.Span))];
+        RefuseUnnamable(pairs);
+        byte[] body = KeyJson.Make(json =>
+        {
+            if (withDetails)
+                WriteArray(json, reads.Entries, entry => KeyJson.WriteEntry(json, entry));
+            else
+                WriteObject(json, pairs);
+        });
+        budget.Hold(context, body.Length);
+        await RespondAsync(context, reads.Index, body).ConfigureAwait(false);
+    }
+
+    private async ValueTask<KeyReads> ReadAsync(
+        HttpContext context, KeyQueries queries, List<ReadOnlyMemory<byte>> keys)
+    {
+        for (int bytesMax = FirstBytes; ; bytesMax *= Growth)
+        {
+            try
+            {
+                return await queries.ReadManyAsync(keys, bytesMax).ConfigureAwait(false);
+            }
+            catch (ClientException failed) when (failed.Result.Code == Code.TooLarge && bytesMax < KvListing.BytesMax)
+            {
+                budget.Hold(context, bytesMax * Growth);
+            }
+        }
+    }
+
+    // To begin with versions is a write, and a stale read must not wait for a leader.
+    private async ValueTask<KeyQueries> QueriesAsync(HttpContext context, bool needsVersions)
+    {
+        ReadMode mode = KeyRequest.ReadsOf(context);
+        if (needsVersions && mode != ReadMode.Stale)
+            await door.HasVersionsAsync().ConfigureAwait(false);
+        return door.Store.Queries(mode, context.RequestAborted);
+    }
+
+    private static int LimitOf(HttpContext context)
+    {
+        if (context.Request.Query["limit"].FirstOrDefault() is not { } text)
+            return KvListing.EntriesDefault;
+        return int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int limit)
+            ? Math.Clamp(limit, 1, KvListing.EntriesMax)
+            : throw new ProblemException(Problem.BadRequest(
+                $"limit must be an integer from 1 to {KvListing.EntriesMax}", "Write ?limit=100"));
+    }
+
+    private static List<ReadOnlyMemory<byte>> KeysOf(byte[] body)
+    {
+        List<ReadOnlyMemory<byte>> keys = [];
+        try
+        {
+            var json = new Utf8JsonReader(body);
+            if (json.Read() && json.TokenType == JsonTokenType.StartArray)
+            {
+                while (json.Read() && json.TokenType == JsonTokenType.String && keys.Count <= KvListing.EntriesMax)
+                    keys.Add(Encoding.UTF8.GetBytes(json.GetString()!));
+                if (keys.Count > KvListing.EntriesMax || (json.TokenType == JsonTokenType.EndArray && !json.Read()))
+                    return keys;
+            }
+        }
+        catch (Exception error) when (error is JsonException or InvalidOperationException)
+        {
+        }
+        throw new ProblemException(Problem.BadRequest(
+            "the body must be a JSON array of strings in UTF-8", """Send one such as ["a", "b"]"""));
+    }
+
+    private static void RefuseUnnamable(IEnumerable<(ReadOnlyMemory<byte> Key, KeyEntry? Entry)> pairs)
+    {
+        HashSet<string> names = [];
+        foreach ((ReadOnlyMemory<byte> key, KeyEntry? entry) in pairs)
+        {
+            if (!Utf8.IsValid(key.Span))
+            {
+                throw new ProblemException(Problem.BadRequest(
+                    "one of these keys is not UTF-8, so this form of the list cannot name it",
+                    "Ask with &details and without &keys: such a key comes as key_base64"));
+            }
+            if (!names.Add(KeyJson.NameOf(key.Span, entry is null ? default : entry.Value.Span)))
+            {
+                throw new ProblemException(Problem.BadRequest(
+                    "a value that is not UTF-8 would be listed as KEY_base64, and another key has that name",
+                    "Ask with &details"));
+            }
+        }
+    }
+
+    private static void WriteArray(Utf8JsonWriter json, IEnumerable<KeyEntry?> entries, Action<KeyEntry> write)
+    {
+        json.WriteStartArray();
+        foreach (KeyEntry? entry in entries)
+        {
+            if (entry is null)
+                json.WriteNullValue();
+            else
+                write(entry);
+        }
+        json.WriteEndArray();
+    }
+
+    private static void WriteObject(Utf8JsonWriter json, IEnumerable<(ReadOnlyMemory<byte> Key, KeyEntry? Entry)> pairs)
+    {
+        json.WriteStartObject();
+        foreach ((ReadOnlyMemory<byte> key, KeyEntry? entry) in pairs)
+        {
+            if (entry is null)
+                json.WriteNull(key.Span);
+            else
+                KeyJson.WritePair(json, key.Span, entry.Value.Span);
+        }
+        json.WriteEndObject();
+    }
+
+    private static Task RespondAsync(HttpContext context, ulong index, byte[] body)
+    {
+        context.Response.Headers["X-Chorus-Index"] = index.ToString(CultureInfo.InvariantCulture);
+        context.Response.ContentType = "application/json; charset=utf-8";
+        context.Response.ContentLength = body.Length;
+        return context.Response.Body.WriteAsync(body, context.RequestAborted).AsTask();
+    }
+}
