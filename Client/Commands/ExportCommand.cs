@@ -40,7 +40,8 @@ internal sealed class ExportCommand(CommandContext context)
         var text = new KeyText(hex: false);
         byte[] prefixBytes = text.Read(prefix, "prefix");
         await using ClusterAccess cluster = context.Open(parsed, stop);
-        SnapshotExport? copy = parsed.GetValue(_consistent) ? await CopyAsync(parsed, stop).ConfigureAwait(false) : null;
+        SnapshotExport? copy =
+            parsed.GetValue(_consistent) ? await CopyAsync(parsed, stop).ConfigureAwait(false) : null;
         await using IAsyncEnumerator<KvEntry> entries = (copy?.Queries() ?? cluster.Queries())
             .ScanAsync(prefixBytes, keysOnly: false, sortsOldServers: false).GetAsyncEnumerator(stop);
         // Before the file is opened: a cluster that does not answer must not cost the last export.
