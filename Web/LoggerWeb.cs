@@ -34,7 +34,10 @@ public static class LoggerWeb
         }
 
         // A logger of several clusters shows the first one.
-        var probe = new ClusterProbe(() => MembersOf(view));
+        var probe = new ClusterProbe(() => MembersOf(view))
+        {
+            ClusterId = () => view.Records.Count > 0 ? view.Records[0].Describe()?.ClusterId : null,
+        };
         var watch = new ClusterWatch(
             name, async () => await probe.AskAsync().ConfigureAwait(false), loggers.CreateLogger("web"));
         var meter = new ChorusMeter(Collect, [new("id", name)]);

@@ -24,6 +24,7 @@ internal delegate ClusterAccess ConnectCluster(
 internal sealed record ClusterAccess : IAsyncDisposable
 {
     private static readonly TimeSpan DescribePatience = TimeSpan.FromSeconds(1);
+    private static readonly ClusterWarnings Warnings = new(Console.Error);
 
     /// <summary>Sends a command of the key-value protocol.</summary>
     public required SendOperation Send { get; init; }
@@ -62,7 +63,8 @@ internal sealed record ClusterAccess : IAsyncDisposable
             UseSession = session,
             Reads = reads.Mode,
             ReadFrom = reads.From,
-        });
+            RefusesSecondCluster = true,
+        }, Warnings);
         return new ClusterAccess
         {
             Send = (write, command) => write ? client.WriteAsync(command, stop) : client.ReadAsync(command, stop),

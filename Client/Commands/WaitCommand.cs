@@ -71,7 +71,9 @@ internal static class WaitCommand
     {
         if (!status.Answered.Any())
             return [status.Silence.Message];
-        IEnumerable<string> problems = wantsHealth ? status.Problems(only: false) : [];
+        IEnumerable<string> problems = wantsHealth
+            ? status.Problems(only: false).Concat(LoggerReport.Problems(status.Loggers))
+            : [];
         return lagMax is { } most ? problems.Concat(Lags(status, most)) : problems;
     }
 

@@ -50,6 +50,9 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     /// <summary>Address of the leader as far as known; null when none is.</summary>
     public string? Leader => _thread.LeaderAddress;
 
+    /// <summary>The cluster to which requests go; null until the servers have named one.</summary>
+    public Guid? ClusterId => _thread.ClusterId;
+
     /// <summary>
     /// Sends a command through the log. Never sent twice unless the first one is known not to be applied.
     /// </summary>

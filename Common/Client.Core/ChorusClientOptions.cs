@@ -43,6 +43,18 @@ public sealed record ChorusClientOptions
     public bool UseSession { get; init; } = true;
 
     /// <summary>
+    /// Whether the client moves, with a warning in its log, to a cluster that replaces its own at the same addresses,
+    /// as a restored one does. It never moves to any other cluster. Default true.
+    /// </summary>
+    public bool FollowsRestoredCluster { get; init; } = true;
+
+    /// <summary>
+    /// Whether requests are refused while a named server of another cluster answers, even after the client has chosen
+    /// its cluster. Otherwise that server is ignored. For commands, whose user can correct the addresses.
+    /// </summary>
+    internal bool RefusesSecondCluster { get; init; }
+
+    /// <summary>
     /// First pause before a retry; doubles up to <see cref="BackOffMax"/>, with jitter. Default 10 ms.
     /// </summary>
     public TimeSpan BackOffMin { get; init; } = TimeSpan.FromMilliseconds(10);

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Client;
 
-/// <summary>What a client tells the log of its application. Event ids 3200 to 3299.</summary>
+/// <summary>What a client tells the log of its application. Event ids 3200 to 3299 and 840 to 849.</summary>
 internal static partial class ClientLog
 {
     [LoggerMessage(3200, LogLevel.Debug, "Connected with {Server}")]
@@ -20,4 +20,18 @@ internal static partial class ClientLog
 
     [LoggerMessage(3204, LogLevel.Warning, "The session {Session} has expired; the next write opens another one")]
     internal static partial void SessionExpired(this ILogger logger, ulong session);
+
+    [LoggerMessage(840, LogLevel.Error,
+        "The servers belong to two clusters: {Server} to {Cluster}, {OtherServer} to {OtherCluster}. Requests are "
+            + "refused; name servers of one cluster")]
+    internal static partial void TwoClusters(
+        this ILogger logger, Endpoint server, Guid cluster, Endpoint otherServer, Guid otherCluster);
+
+    [LoggerMessage(841, LogLevel.Warning, "{Server} belongs to cluster {Cluster}, but this client to cluster {Own}")]
+    internal static partial void OtherCluster(this ILogger logger, Endpoint server, Guid cluster, Guid own);
+
+    [LoggerMessage(842, LogLevel.Warning,
+        "Cluster {Cluster} has replaced cluster {Previous} at {Server}, as after a restore. Requests go to it from now "
+            + "on; earlier writes may be missing there")]
+    internal static partial void ClusterReplaced(this ILogger logger, Endpoint server, Guid cluster, Guid previous);
 }

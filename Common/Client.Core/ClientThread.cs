@@ -29,6 +29,7 @@ internal sealed class ClientThread
     private readonly ZmqMessage _message = new();
     private readonly ZmqContext _context;
     private readonly Connections _connections;
+    private readonly ClusterChoice _cluster;
     private readonly LeaderSearch _search;
     private readonly Dispatcher _dispatcher;
     private readonly ClientSession _session;
@@ -44,15 +45,18 @@ internal sealed class ClientThread
         ZmqContext context = _context = SharedContext.Take(options.Keys);
         _poller.Add(_wakeup);
         _connections = new Connections(context, _poller, servers);
-        _search = new LeaderSearch(_connections, backOff, logger);
-        Outcomes outcomes = new(_connections, _search, options.Timeout);
+        _cluster = new ClusterChoice(_connections, options, logger);
+        _search = new LeaderSearch(_connections, _cluster, backOff, logger);
+        Outcomes outcomes = new(_connections, _cluster, _search, options.Timeout);
         _session = new ClientSession(this, options.UseSession, options.Timeout, logger);
         _dispatcher = new Dispatcher(
-            _connections, _search, backOff, outcomes, new PendingRequests(options.OutstandingMax), _session);
+            _connections, _cluster, _search, backOff, outcomes, new PendingRequests(options.OutstandingMax), _session);
         new Thread(Run) { IsBackground = true, Name = "chorus-client" }.Start();
     }
 
     internal string? LeaderAddress => _search.LeaderAddress;
+
+    internal Guid? ClusterId => _cluster.Shown;
 
     /// <summary>Whether a cancelled operation ends with an exception rather than a result.</summary>
     internal bool ThrowsWhenCancelled => _options.ThrowsWhenCancelled;
@@ -121,8 +125,12 @@ internal sealed class ClientThread
             // What was asked by those who have just got an answer goes out in this round.
             TakeSubmissions();
             _dispatcher.Expire(nowMs);
+            if (_cluster.Work(nowMs))
+                _dispatcher.LeaveSession();
+            _dispatcher.RefuseInConflict();
             _session.Work(_dispatcher, nowMs);
-            long dueMs = _search.AskWhenDue(nowMs, _dispatcher.NeedsLeader);
+            long dueMs = Math.Min(_search.Identify(nowMs), _cluster.NextDueMs);
+            dueMs = Math.Min(dueMs, _search.AskWhenDue(nowMs, _dispatcher.NeedsLeader));
             _dispatcher.SendReady(nowMs);
             // Only what this thread has handed over itself since then wakes nobody.
             _poller.Wait(_submissions.IsEmpty ? WaitMs(nowMs, dueMs) : 0);
@@ -194,7 +202,7 @@ internal sealed class ClientThread
                 Receive(connection, nowMs);
                 connection.IsConnected = true;
                 connection.Objection = null;
-                _search.Connected(connection);
+                _search.Connected(connection, nowMs);
             }
             else if (_context.Keys?.Objection(happened.Kind, connection.Endpoint) is { } objection)
             {

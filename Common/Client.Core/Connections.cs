@@ -75,6 +75,7 @@ internal sealed class Connections : IDisposable
         Connection? oldest = All
             .Where(connection => !connection.Configured && connection != keep && connection != Current)
             .Where(static connection => connection.Unanswered == 0 && connection.Own.Count == 0)
+            .Where(static connection => connection.StatusRequests.Count == 0)
             .MinBy(static connection => connection.UsedAtMs);
         if (oldest is null)
             return false;
@@ -107,7 +108,8 @@ internal sealed class Connection : IDisposable
             Socket.Options.MaxMessageSizeBytes = AnswerSizeBytesMax;
             Socket.Options.HeartbeatIntervalMs = HeartbeatIntervalMs;
             Socket.Options.HeartbeatTimeoutMs = HeartbeatTimeoutMs;
-            Monitor = new SocketMonitor(Socket, endpoint.IsName);
+            // ClusterChoice does not wait for a named server that refuses the connection.
+            Monitor = new SocketMonitor(Socket, endpoint.IsName || configured);
             Socket.Connect(endpoint);
         }
         catch
@@ -138,6 +140,17 @@ internal sealed class Connection : IDisposable
     /// </summary>
     internal bool IsConnected { get; set; }
 
+    /// <summary>
+    /// The cluster that the server has named on the present connection; empty if it has none, null before it answers.
+    /// </summary>
+    internal Guid? Cluster { get; set; }
+
+    /// <summary>The client's cluster, if a server at this address has ever belonged to it.</summary>
+    internal Guid EarlierCluster { get; set; }
+
+    /// <summary>When a server that has not named its cluster is asked again.</summary>
+    internal long AskAgainAtMs { get; set; }
+
     /// <summary>Operations sent and not answered.</summary>
     internal int Unanswered { get; set; }
 
@@ -149,6 +162,9 @@ internal sealed class Connection : IDisposable
 
     /// <summary>Operations for this very server.</summary>
     internal Queue<(Operation Operation, uint Stamp)> Own { get; } = new();
+
+    /// <summary>Requests for its status, which a server of any cluster may answer.</summary>
+    internal Queue<(Operation Operation, uint Stamp)> StatusRequests { get; } = new();
 
     public void Dispose()
     {

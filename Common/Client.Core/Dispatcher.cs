@@ -8,8 +8,8 @@ namespace Chorus.Common.Client;
 /// answered is sent again in a session only. Used by the client's thread only.
 /// </summary>
 internal sealed class Dispatcher(
-    Connections connections, LeaderSearch search, BackOff backOff, Outcomes outcomes, PendingRequests pending,
-    ClientSession session)
+    Connections connections, ClusterChoice cluster, LeaderSearch search, BackOff backOff, Outcomes outcomes,
+    PendingRequests pending, ClientSession session)
 {
     // A write that is refused ends with that answer rather than being sent once more just before its
     // deadline, when it would end without any.
@@ -79,8 +79,14 @@ internal sealed class Dispatcher(
         IsHeldUp = false;
         foreach (Connection connection in connections.All)
         {
-            if (connection.IsConnected && connection.Own.Count > 0)
+            if (connection.IsConnected && connection.StatusRequests.Count > 0)
+                SendAll(connection, connection.StatusRequests, nowMs);
+            if (!connection.IsConnected || connection.Own.Count == 0)
+                continue;
+            if (cluster.Admits(connection))
                 SendAll(connection, connection.Own, nowMs);
+            else if (cluster.IsForeign(connection))
+                RefuseAll(connection.Own, cluster.Foreign(connection, Code.Refused));
         }
 
         if (_ready.Count > 0 && search.CanSend(nowMs))
@@ -102,7 +108,9 @@ internal sealed class Dispatcher(
                 connection.Objection = response.Code == Code.BadRequest && response.ToResult() is var said
                     ? (said.Message, said.Cure)
                     : null;
-                if (search.Told(connection, response.Payload) is { } given)
+                // A server that is too busy to answer has not named its cluster.
+                if (response.Code is Code.Ok or Code.BadRequest
+                    && search.Told(connection, response.Payload) is { } given)
                     TakeBackReads(given);
             }
             else if (pending.TryGet(response.Id, out Operation? operation) && operation.Connection == connection)
@@ -129,6 +137,35 @@ internal sealed class Dispatcher(
         }
     }
 
+    /// <summary>Ends the requests that wait while the servers belong to two clusters.</summary>
+    internal void RefuseInConflict()
+    {
+        if (cluster.Conflict is not { } conflict)
+            return;
+        for (Operation? at = _all.Oldest, next; at is not null; at = next)
+        {
+            next = at.Younger;
+            if (at is { State: OperationState.Ready, Kind: not OperationKind.Status })
+                End(at, at.MayBeApplied ? Outcomes.RefusedLater(conflict) : conflict);
+        }
+    }
+
+    /// <summary>
+    /// The client has moved to another cluster, where the number of its session may belong to another client.
+    /// </summary>
+    internal void LeaveSession()
+    {
+        for (Operation? at = _all.Oldest, next; at is not null; at = next)
+        {
+            next = at.Younger;
+            if (at.MayBeApplied || at.Kind == OperationKind.ChangeSession)
+                End(at, Outcomes.ClusterReplaced());
+            else
+                (at.Session, at.Sequence) = (0, 0);
+        }
+        session.Lost(session.Id);
+    }
+
     /// <summary>Ends what has had its time.</summary>
     internal void Expire(long nowMs)
     {
@@ -147,6 +184,15 @@ internal sealed class Dispatcher(
     {
         while (_all.Oldest is { } oldest)
             End(oldest, Outcomes.Closed(oldest));
+    }
+
+    private void RefuseAll(Queue<(Operation Operation, uint Stamp)> queue, in ClientResult refusal)
+    {
+        while (queue.TryDequeue(out var next))
+        {
+            if (next.Operation.Stamp == next.Stamp)
+                End(next.Operation, refusal);
+        }
     }
 
     private void ReleaseHeld()
@@ -348,7 +394,7 @@ internal sealed class Dispatcher(
         if (operation.Target is not { } target)
             _ready.Enqueue(entry);
         else if (connections.GetOrOpen(target, search.Leader) is { } connection)
-            connection.Own.Enqueue(entry);
+            (operation.Kind == OperationKind.Status ? connection.StatusRequests : connection.Own).Enqueue(entry);
     }
 
     private void Unsend(Operation operation)

@@ -10,7 +10,7 @@ namespace Chorus.Common.Client;
 /// Who leads, as far as the client knows. While nobody does, or the leader is silent, it asks all servers for
 /// their status, which says who leads; requests of users are not spent on finding out.
 /// </summary>
-internal sealed class LeaderSearch(Connections connections, BackOff backOff, ILogger logger)
+internal sealed class LeaderSearch(Connections connections, ClusterChoice cluster, BackOff backOff, ILogger logger)
 {
     /// <summary>
     /// A leader that leaves requests unanswered for so long is doubted: the others are asked.
@@ -35,7 +35,31 @@ internal sealed class LeaderSearch(Connections connections, BackOff backOff, ILo
     internal string? LeaderAddress => _leaderAddress;
 
     /// <summary>Whether requests may go to the leader now.</summary>
-    internal bool CanSend(long nowMs) => Leader is { IsConnected: true } && nowMs >= _sendFromMs;
+    internal bool CanSend(long nowMs) =>
+        Leader is { IsConnected: true } leader && nowMs >= _sendFromMs && cluster.Admits(leader);
+
+    /// <summary>
+    /// Gives up a leader of another cluster, and asks servers again that have not named their cluster.
+    /// </summary>
+    /// <returns>When to look again.</returns>
+    internal long Identify(long nowMs)
+    {
+        if (Leader is { } leader && cluster.IsForeign(leader))
+            SetLeader(null, term: 0);
+        long dueMs = long.MaxValue;
+        foreach (Connection connection in connections.All)
+        {
+            if (!connection.IsConnected || connection.Cluster is not null)
+                continue;
+            if (nowMs >= connection.AskAgainAtMs)
+            {
+                Ask(connection);
+                connection.AskAgainAtMs = nowMs + SilenceMs;
+            }
+            dueMs = Math.Min(dueMs, connection.AskAgainAtMs);
+        }
+        return dueMs;
+    }
 
     /// <summary>Asks around when that is due.</summary>
     /// <param name="nowMs">The time.</param>
@@ -43,7 +67,7 @@ internal sealed class LeaderSearch(Connections connections, BackOff backOff, ILo
     /// <returns>When to look again.</returns>
     internal long AskWhenDue(long nowMs, bool isNeeded)
     {
-        if (Leader is { IsConnected: true } leader)
+        if (Leader is { IsConnected: true, Cluster: not null } leader)
         {
             if (leader.Unanswered == 0)
                 return nowMs < _sendFromMs ? _sendFromMs : long.MaxValue;
@@ -64,8 +88,9 @@ internal sealed class LeaderSearch(Connections connections, BackOff backOff, ILo
         return _askAtMs;
     }
 
-    internal void Connected(Connection connection)
+    internal void Connected(Connection connection, long nowMs)
     {
+        (connection.Cluster, connection.AskAgainAtMs) = (null, nowMs + SilenceMs);
         logger.Connected(connection.Endpoint);
         if (connection == Leader)
             _leaderAddress = connection.Endpoint.ToString();
@@ -75,13 +100,18 @@ internal sealed class LeaderSearch(Connections connections, BackOff backOff, ILo
     internal void Lost(Connection connection, long nowMs)
     {
         logger.ConnectionBroke(connection.Endpoint);
+        connection.Cluster = null;
         if (connection == Leader)
             SetLeader(null, term: 0);
         _askAtMs = nowMs;
     }
 
     /// <summary>The leader did what it was asked.</summary>
-    internal void Succeeded() => _hints = _failures = 0;
+    internal void Succeeded()
+    {
+        _hints = _failures = 0;
+        cluster.Works();
+    }
 
     /// <summary>A server said that it does not lead, and perhaps who does.</summary>
     internal void Refused(Connection connection, string hint, long nowMs)
@@ -120,7 +150,12 @@ internal sealed class LeaderSearch(Connections connections, BackOff backOff, ILo
             return null;
         }
 
+        cluster.Told(connection, status.ClusterId);
+        if (cluster.IsForeign(connection))
+            return null;
         bool leads = status.Role.Equals("leader", StringComparison.OrdinalIgnoreCase);
+        if (leads)
+            cluster.Works();
         Connection? named = leads ? connection : Named(status);
         if (named is null)
             return null;
@@ -153,7 +188,8 @@ internal sealed class LeaderSearch(Connections connections, BackOff backOff, ILo
     // An address out of an answer: unchecked, and perhaps one that says nothing to others.
     private Connection? Heard(string address) =>
         Endpoint.TryParse(address, out Endpoint endpoint, out _) && !endpoint.IsWildcard && endpoint.Port != 0
-            ? connections.GetOrOpen(endpoint, Leader)
+            && connections.GetOrOpen(endpoint, Leader) is { } connection && !cluster.IsForeign(connection)
+            ? connection
             : null;
 
     private void Ask(Connection connection)

@@ -4,7 +4,7 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Client;
 
 /// <summary>What is said of an operation that ends without an answer.</summary>
-internal sealed class Outcomes(Connections connections, LeaderSearch search, TimeSpan timeout)
+internal sealed class Outcomes(Connections connections, ClusterChoice cluster, LeaderSearch search, TimeSpan timeout)
 {
     private const string UnknownCure = "Read the key before you send the write again: it may have been applied, or "
         + "may still be";
@@ -49,6 +49,9 @@ internal sealed class Outcomes(Connections connections, LeaderSearch search, Tim
 
     internal static ClientResult Expired() =>
         Unknown($"the session has expired before an answer came: {UnknownMeaning}");
+
+    internal static ClientResult ClusterReplaced() =>
+        Unknown($"another cluster replaced the client's before an answer came: {UnknownMeaning}");
 
     internal static ClientResult RefusedLater(in ClientResult refusal) =>
         Unknown($"no answer came, and when it was sent again: {refusal.Message}; {UnknownMeaning}");
@@ -99,6 +102,11 @@ internal sealed class Outcomes(Connections connections, LeaderSearch search, Tim
         if (connections.All.Count > ServersNamedMax)
             servers += ", ...";
         int connected = connections.ConnectedCount;
+        if (!search.CanSend(long.MaxValue) && connections.All.Find(cluster.IsForeign) is { } foreign)
+        {
+            ClientResult other = cluster.Foreign(foreign, Code.NotLeader);
+            return other with { Message = $"no leader was found within {time} s: {other.Message}" };
+        }
         if (connections.All.All(static connection => connection.Objection is not null || !connection.IsConnected)
             && connections.All.Find(static connection => connection.Objection is not null)?.Objection is { } wrong)
             return NotLeader($"{wrong.Message}; nothing was done", wrong.Cure);

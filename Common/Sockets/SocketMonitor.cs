@@ -51,6 +51,9 @@ public sealed class SocketMonitor : IDisposable
     /// <summary>The socket to wait for in a <see cref="Poller"/>.</summary>
     public ZmqSocket Socket => _events;
 
+    /// <summary>Whether an attempt to connect has failed. Known only if those are watched, as for a name.</summary>
+    internal bool WasRefused { get; private set; }
+
     /// <summary>Takes the next event.</summary>
     public bool TryReceive(out SocketEvent happened) => _collected.TryDequeue(out happened) || TryTake(out happened);
 
@@ -73,6 +76,7 @@ public sealed class SocketMonitor : IDisposable
             if (!_events.TryReceiveEvent(out happened))
                 return false;
             _watched.Note(happened.Kind);
+            WasRefused |= happened.Kind == SocketEventKind.ConnectRetried;
         }
         while (happened.Kind == SocketEventKind.ConnectRetried);
         return true;

@@ -3,6 +3,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
+using Google.Protobuf;
 
 namespace Chorus.Common.Overview;
 
@@ -14,6 +15,7 @@ public sealed class ClusterProbe : IAsyncDisposable
 
     private readonly Func<IReadOnlyList<string>> _servers;
     private ChorusClient? _client;
+    private ByteString? _cluster;
     private readonly ZmqContext _context = new();
     private readonly CancellationTokenSource _stop = new();
     private readonly Pump _pump;
@@ -25,6 +27,9 @@ public sealed class ClusterProbe : IAsyncDisposable
         _servers = servers;
         _pump = new Pump(_context, new SystemClock(), _stop.Token);
     }
+
+    /// <summary>The cluster, if the owner knows it; otherwise it is that of the first server that answers.</summary>
+    internal Func<ByteString?>? ClusterId { get; init; }
 
     /// <summary>Asks once. Takes about half a second while somebody does not answer.</summary>
     public async Task<ClusterStatus> AskAsync()
@@ -38,9 +43,9 @@ public sealed class ClusterProbe : IAsyncDisposable
             Timeout = Timeout,
             UseSession = false,
         });
+        _cluster = ClusterId?.Invoke();
         ClusterStatus status = await ClusterStatus.AskAsync(
-            address => AskStatusAsync(client, address, _stop.Token), servers, only: false, Grace)
-            .ConfigureAwait(false);
+            address => AskMemberAsync(client, address), servers, only: false, Grace).ConfigureAwait(false);
         if (status.Answered.FirstOrDefault()?.Status is not { } any || status.ObserverAddresses.Count == 0)
             return status;
         IReadOnlyList<LoggerStatus> loggers = await LoggerStatus.AskAsync(
@@ -61,6 +66,20 @@ public sealed class ClusterProbe : IAsyncDisposable
         if (answer.Code == Code.BadRequest)
             throw new ChorusException(ExitCodes.Unreachable, "wrong_port", answer.Message, answer.Cure);
         return answer.Code == Code.Ok ? Status.Parser.ParseFrom(answer.Payload.Span) : null;
+    }
+
+    // A server of another cluster at a member's address is shown as a member that does not answer.
+    private async Task<Status?> AskMemberAsync(ChorusClient client, string address)
+    {
+        Status? status = await AskStatusAsync(client, address, _stop.Token).ConfigureAwait(false);
+        if (!ClusterStatus.HasCluster(status))
+            return status;
+        ByteString own = Interlocked.CompareExchange(ref _cluster, status!.ClusterId, null) ?? status.ClusterId;
+        return own == status.ClusterId
+            ? status
+            : throw ChorusException.Failed(
+                "wrong_cluster", $"{address} belongs to cluster {StatusJson.ClusterIdText(status.ClusterId)}",
+                "Stop that server, or remove the member that had its address");
     }
 
     /// <inheritdoc/>

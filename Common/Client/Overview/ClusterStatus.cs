@@ -66,6 +66,7 @@ public sealed record ClusterStatus
     /// <param name="graceMax">
     /// Once somebody has answered, the others have so long: one that is down must not hold up the rest. Null: a second.
     /// </param>
+    /// <exception cref="ChorusException">Servers of two clusters answer.</exception>
     public static async Task<ClusterStatus> AskAsync(
         Func<string, Task<Status?>> ask, IReadOnlyList<string> addresses, bool only, TimeSpan? graceMax = null)
     {
@@ -92,6 +93,7 @@ public sealed record ClusterStatus
             if (grace is { IsCompleted: true })
                 break;
         }
+        RefuseTwoClusters(Nodes());
         // One node may have been named twice, by two of its names.
         List<NodeStatus> distinct = [.. Nodes().DistinctBy(node => node.Status?.Id ?? node.Address)];
         List<Member> members = [.. distinct.SelectMany(Members).Select(member => member.Member).DistinctBy(m => m.Id)];
@@ -157,6 +159,27 @@ public sealed record ClusterStatus
            group MemberAddresses.TransferOf(member) by member.Id into named
            select (named.Key, named.First()),
     ];
+
+    /// <summary>Whether a server names a cluster; one that waits for its founders does not.</summary>
+    internal static bool HasCluster(Status? status) => status is not null && status.ClusterId.Any(part => part != 0);
+
+    private static void RefuseTwoClusters(NodeStatus[] nodes)
+    {
+        string[] clusters =
+        [
+            .. from node in nodes
+               where HasCluster(node.Status)
+               group $"{node.Id} at {node.Address}" by node.Status!.ClusterId into same
+               select $"{string.Join(", ", same)} to {StatusJson.ClusterIdText(same.Key)}",
+        ];
+        if (clusters.Length > 1)
+        {
+            throw ChorusException.Failed(
+                "wrong_cluster", $"the servers belong to {clusters.Length} clusters: {string.Join("; ", clusters)}",
+                "Name servers of one cluster. A node that was started without -join has begun a cluster of its own; "
+                    + "Client status -only -servers ADDRESS shows one node");
+        }
+    }
 
     // Of the state as it is, and as it was at indexes that all replicas choose alike.
     private static IEnumerable<(NodeStatus Node, ulong Index, string Digest)> Digests(NodeStatus node) =>

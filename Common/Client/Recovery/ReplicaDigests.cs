@@ -109,7 +109,7 @@ public sealed class ReplicaDigests(Func<IReadOnlyList<Status>> ask)
                 .Where(address => HostEndpoint.TryParse(address, out _, out _)).Distinct(),
         ];
         answers.AddRange(await AskAllAsync(client, others).ConfigureAwait(false));
-        return [.. answers.DistinctBy(status => status.Id)];
+        return [.. answers.DistinctBy(status => (status.ClusterId, status.Id))];
     }
 
     private static async Task<IEnumerable<Status>> AskAllAsync(ChorusClient client, string[] addresses)

@@ -23,8 +23,9 @@ internal sealed class FakeServer : IDisposable
     private int _seen;
     private int _frames;
 
-    internal FakeServer(Func<Request, Response?> answer, Endpoint? endpoint = null)
+    internal FakeServer(Func<Request, Response?> answer, Endpoint? endpoint = null, Status? status = null)
     {
+        _status = status ?? _status;
         _answer = answer;
         // Not a port that the system gives out: a client that looks for a dead server could be given it as its own.
         endpoint ??= new Endpoint(Endpoint.Loopback, RunningCluster.FreePorts(1)[0]);

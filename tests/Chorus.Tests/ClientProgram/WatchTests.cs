@@ -82,8 +82,9 @@ public sealed class WatchTests : IDisposable
     [Fact]
     public void A_feed_of_another_cluster_is_not_believed()
     {
+        var other = ByteString.CopyFrom(Guid.NewGuid().ToByteArray());
         foreach (Status status in _program.Cluster.Statuses.Values)
-            status.ClusterId = ByteString.CopyFrom(Guid.NewGuid().ToByteArray());
+            status.ClusterId = other;
         _follower.EachRound = feed => feed.Set("a", "1");
         Assert.Equal(3, Run("a", "-timeout", "0.5"));
         Assert.Equal("", _program.Out);

@@ -1,0 +1,29 @@
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Client.Commands;
+
+/// <summary>Prints it when the client library moves to a restored cluster, and nothing else that it logs.</summary>
+/// <param name="error">Standard error.</param>
+internal sealed class ClusterWarnings(TextWriter error) : ILogger
+{
+    private const int ClusterReplacedEvent = 842;
+
+    private string? _last;
+
+    public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Warning;
+
+    public IDisposable? BeginScope<TState>(TState state)
+        where TState : notnull => null;
+
+    public void Log<TState>(
+        LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+        Func<TState, Exception?, string> formatter)
+    {
+        if (eventId.Id != ClusterReplacedEvent)
+            return;
+        // A load has several connections, and each of them notices.
+        string line = formatter(state, exception);
+        if (Interlocked.Exchange(ref _last, line) != line)
+            error.WriteLine($"warning: {line}");
+    }
+}

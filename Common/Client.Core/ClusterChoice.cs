@@ -1,0 +1,148 @@
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// Which cluster a client belongs to. Every server names its cluster in the status that a new connection asks for, so
+/// requests carry nothing extra and servers of every release are covered. Used by the client's thread only.
+/// </summary>
+/// <remarks>
+/// The client chooses once, when the named servers have answered and agree. It changes only to a cluster that has
+/// replaced its own at an address, as a restored one does, and only if its own no longer answers.
+/// </remarks>
+internal sealed class ClusterChoice(Connections connections, ChorusClientOptions options, ILogger logger)
+{
+    // How long the first request waits for a named server that neither answers nor refuses the connection.
+    private const int SurveyMs = 250;
+    private const int ClusterIdBytes = 16;
+
+    // Clusters that answered while the own one had a leader. They are not its successors.
+    private readonly HashSet<Guid> _rivals = [];
+    private long _surveyUntilMs = long.MaxValue;
+    private bool _seesOther;
+    private volatile object? _shown;
+
+    /// <summary>The cluster; null before it is chosen. Any thread.</summary>
+    internal Guid? Shown => (Guid?)_shown;
+
+    /// <summary>Why requests are refused; null if they are not.</summary>
+    internal ClientResult? Conflict { get; private set; }
+
+    /// <summary>When <see cref="Work"/> is due although nothing arrives.</summary>
+    internal long NextDueMs => Id == Guid.Empty && Conflict is null ? _surveyUntilMs : long.MaxValue;
+
+    private Guid Id { get; set; }
+
+    /// <summary>Whether requests may go to a server. One that has no cluster yet refuses them itself.</summary>
+    internal bool Admits(Connection connection) => connection.Cluster is { } id && (id == Id || id == Guid.Empty);
+
+    /// <summary>Whether a server is known to belong to another cluster.</summary>
+    internal bool IsForeign(Connection connection) =>
+        Id != Guid.Empty && connection.Cluster is { } id && id != Id && id != Guid.Empty;
+
+    /// <summary>The result of a request that only a server of another cluster could answer.</summary>
+    internal ClientResult Foreign(Connection connection, Code code) => new(
+        code, default, 0,
+        $"{connection.Endpoint} belongs to cluster {connection.Cluster}, but this client to cluster {Id}; nothing was "
+            + "done",
+        "Start the servers of that cluster, or correct the addresses and start the client again");
+
+    /// <summary>A server has named its cluster.</summary>
+    internal void Told(Connection connection, ByteString clusterId)
+    {
+        Guid id = clusterId.Length == ClusterIdBytes ? new Guid(clusterId.Span) : Guid.Empty;
+        if (connection.Cluster == id)
+            return;
+        connection.Cluster = id;
+        if (IsForeign(connection))
+            logger.OtherCluster(connection.Endpoint, id, Id);
+    }
+
+    /// <summary>The own cluster has shown that it works.</summary>
+    internal void Works()
+    {
+        if (!_seesOther)
+            return;
+        foreach (Connection connection in connections.All)
+        {
+            if (IsForeign(connection))
+                _rivals.Add(connection.Cluster!.Value);
+        }
+    }
+
+    /// <summary>Looks at what the servers have said. Once a round.</summary>
+    /// <returns>Whether the client has moved to another cluster.</returns>
+    internal bool Work(long nowMs)
+    {
+        if (Id == Guid.Empty)
+        {
+            Choose(nowMs);
+            return false;
+        }
+        Connection? own = null, named = null, successor = null;
+        _seesOther = false;
+        foreach (Connection connection in connections.All)
+        {
+            if (connection.Cluster == Id)
+            {
+                own = connection;
+                connection.EarlierCluster = Id;
+            }
+            else if (IsForeign(connection))
+            {
+                _seesOther = true;
+                named = connection.Configured ? connection : named;
+                if (connection.Configured && connection.EarlierCluster == Id
+                    && !_rivals.Contains(connection.Cluster!.Value))
+                    successor = connection;
+            }
+        }
+        Conflict = options.RefusesSecondCluster && own is not null && named is not null
+            ? Conflict ?? TwoClusters(own, named)
+            : null;
+        if (own is not null || successor is null || !options.FollowsRestoredCluster)
+            return false;
+        logger.ClusterReplaced(successor.Endpoint, successor.Cluster!.Value, Id);
+        Take(successor.Cluster.Value);
+        return true;
+    }
+
+    private void Choose(long nowMs)
+    {
+        Connection? first = null, other = null;
+        bool isComplete = true;
+        foreach (Connection connection in connections.All)
+        {
+            isComplete &= !connection.Configured || connection.Cluster is not null
+                || (!connection.IsConnected && (connection.Monitor.WasRefused || connection.Objection is not null));
+            if (connection.Cluster is not { } id || id == Guid.Empty)
+                continue;
+            // The named servers come first in the list.
+            first ??= connection;
+            if (connection.Configured && id != first.Cluster)
+                other = connection;
+        }
+        if (other is not null && Conflict is null)
+            logger.TwoClusters(first!.Endpoint, first.Cluster!.Value, other.Endpoint, other.Cluster!.Value);
+        Conflict = other is null ? null : Conflict ?? TwoClusters(first!, other);
+        _surveyUntilMs = first is null ? long.MaxValue : Math.Min(_surveyUntilMs, nowMs + SurveyMs);
+        if (first is not null && other is null && (isComplete || nowMs >= _surveyUntilMs))
+            Take(first.Cluster!.Value);
+    }
+
+    private void Take(Guid id)
+    {
+        (Id, _shown) = (id, id);
+        _rivals.Clear();
+        foreach (Connection connection in connections.All.Where(connection => connection.Cluster == id))
+            connection.EarlierCluster = id;
+    }
+
+    private static ClientResult TwoClusters(Connection one, Connection other) => new(
+        Code.Refused, default, 0,
+        $"the servers belong to two clusters: {one.Endpoint} to {one.Cluster}, {other.Endpoint} to {other.Cluster}; "
+            + "nothing was done",
+        "Name servers of one cluster. A node that was started without -join has begun a cluster of its own");
+}
