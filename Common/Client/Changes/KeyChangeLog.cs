@@ -1,11 +1,12 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Runtime.CompilerServices;
 using System.Threading.Channels;
 using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
-using Chorus.Common.Replica;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -34,6 +35,7 @@ public sealed class KeyChangeLog
     public const string MeterName = "Chorus.Client";
 
     private const int SilentSecondsMax = 1;
+    private const int AskAgainMs = 100;
 
     private static readonly ConcurrentDictionary<Reading, Reading> Readings = new();
     private static readonly Meter Meter = new(MeterName);
@@ -61,16 +63,45 @@ public sealed class KeyChangeLog
     public KeyChangeLog(IEnumerable<string> clusters, ILoggerFactory? loggers = null) =>
         (_clusters, _loggers) = ([.. clusters], loggers ?? NullLoggerFactory.Instance);
 
+    /// <summary>The CURVE keys with which it connects; null: those chosen for the process, or none.</summary>
+    public Keyring? Keys { get; init; }
+
+    /// <summary>
+    /// How long a reading may be unable to deliver before it throws a <see cref="ChangesUnavailableException"/>, or
+    /// calls <see cref="Unavailable"/>. Default 20 s.
+    /// </summary>
+    /// <exception cref="ArgumentOutOfRangeException">It is not positive.</exception>
+    public TimeSpan UnavailableAfter
+    {
+        get;
+        init => field = value > TimeSpan.Zero ? value : throw new ArgumentOutOfRangeException(
+            nameof(UnavailableAfter), value, "it must be positive; set Unavailable to keep reading during an outage");
+    } = ChangesUnavailableException.DefaultAfter;
+
+    /// <summary>
+    /// If set, it is called once for each outage, on any thread, and the reading keeps trying instead of throwing.
+    /// </summary>
+    public Action<ChangesUnavailableException>? Unavailable { get; init; }
+
+    /// <summary>Called after each round of a reading with its outage, or null.</summary>
+    internal Action<ChangesUnavailableException?>? RoundEnded { get; init; }
+
     /// <summary>Reads the changes of one cluster, and goes on as they come, until it is cancelled.</summary>
     /// <param name="cursor">Of the last change that was taken; null: begins with the first of all.</param>
-    /// <param name="cancellation">Ends it with an <see cref="OperationCanceledException"/>.</param>
+    /// <param name="cancellation">
+    /// Ends it with an <see cref="OperationCanceledException"/>, never between the changes of one command.
+    /// </param>
     /// <exception cref="HistoryGapException">
     /// What comes next is no longer kept: see <see cref="ReadStateAsync"/>.
     /// </exception>
     /// <exception cref="UnknownOutcomeException">
     /// Nobody can tell whether a conditional write took place: read the key, and begin behind its cursor.
     /// </exception>
-    /// <exception cref="WrongClusterException">The cursor is of another cluster.</exception>
+    /// <exception cref="WrongClusterException">
+    /// The cursor is of another log, or the cluster was restored or replaced during the reading.
+    /// </exception>
+    /// <exception cref="ChangesUnavailableException">See <see cref="UnavailableAfter"/>.</exception>
+    /// <exception cref="UnknownCommandException">The servers are of a newer version.</exception>
     [OverloadResolutionPriority(1)]
     public IAsyncEnumerable<KeyChange> ReadAsync(
         FeedCursor? cursor = null, CancellationToken cancellation = default) =>
@@ -104,7 +135,7 @@ public sealed class KeyChangeLog
         Cluster cluster = clusters.FirstOrDefault(cluster => cluster.Id == gap.ClusterId)
             ?? throw new WrongClusterException(gap.ClusterId);
         return await Task.Factory.StartNew(
-            () => KeySnapshot.Fetch(cluster.Id, gap.KeptFrom - 1, cluster.Sources, cancellation), cancellation,
+            () => KeySnapshot.Fetch(cluster.Id, gap.KeptFrom - 1, cluster.Sources, Keys, cancellation), cancellation,
             TaskCreationOptions.LongRunning, TaskScheduler.Default).ConfigureAwait(false);
     }
 
@@ -124,20 +155,17 @@ public sealed class KeyChangeLog
             foreach (Reading reading in readings)
             {
                 int at = Array.FindIndex(cursors, cursor => cursor.ClusterId == reading.ClusterId);
-                reading.Begin(at < 0 ? null : cursors[at], from, _loggers);
+                reading.Begin(at < 0 ? null : cursors[at], from, this);
                 Readings[reading] = reading;
             }
             while (true)
             {
                 Arrival next = await queue.Reader.ReadAsync(cancellation).ConfigureAwait(false);
-                // Another member that keeps more may not have been heard yet.
-                if (next.Error is HistoryGapException
-                    && !await next.Reading.StaysInGapAsync(cancellation).ConfigureAwait(false))
-                    continue;
-                if (next.Change is null)
-                    throw next.Error!;
-                next.Reading.Taken(next.Change);
-                yield return next.Change;
+                foreach (KeyChange change in next.Changes ?? throw next.Error!)
+                {
+                    next.Reading.Taken(change);
+                    yield return change;
+                }
             }
         }
         finally
@@ -159,49 +187,68 @@ public sealed class KeyChangeLog
     }
 
     // The servers know where each member publishes its log, and to which cluster it belongs.
-    private static async Task<Cluster> FindAsync(string servers, CancellationToken cancellation)
+    private async Task<Cluster> FindAsync(string servers, CancellationToken cancellation)
     {
         var options = new ChorusClientOptions
         {
             Servers = [servers],
+            Keys = Keys,
             Timeout = TimeSpan.FromSeconds(SilentSecondsMax),
             ThrowsWhenCancelled = true,
         };
         await using var client = new ChorusClient(options);
-        while (true)
+        long start = Stopwatch.GetTimestamp();
+        for (bool isReported = false; ; await Task.Delay(AskAgainMs, cancellation).ConfigureAwait(false))
         {
-            Status?[] answers = await Task.WhenAll(
-                servers.Split(',').Select(server => client.StatusAsync(server, cancellation))).ConfigureAwait(false);
-            Status[] found = [.. answers.OfType<Status>().Where(status => status.ClusterId.Length == 16)];
-            if (found.Length == 0)
+            ClientResult[] answers = await Task.WhenAll(servers.Split(',').Select(
+                server => client.AskStatusAsync(server, cancellation).AsTask())).ConfigureAwait(false);
+            Status[] found =
+            [
+                .. answers.Where(answer => answer.IsOk).Select(answer => Status.Parser.ParseFrom(answer.Payload.Span))
+                    .Where(status => status.ClusterId.Length == 16),
+            ];
+            if (found.Length > 0)
+            {
+                var id = new Guid(found[0].ClusterId.Span);
+                if (found.Any(status => new Guid(status.ClusterId.Span) != id))
+                    throw new ArgumentException($"{servers} belong to different clusters: name each cluster by itself");
+                return new Cluster(id, SourcesOf(found));
+            }
+            if (isReported || Stopwatch.GetElapsedTime(start) < UnavailableAfter)
                 continue;
-            var id = new Guid(found[0].ClusterId.Span);
-            if (found.Any(status => new Guid(status.ClusterId.Span) != id))
-                throw new ArgumentException($"{servers} belong to different clusters: name each cluster by itself");
-            return new Cluster(id, SourcesOf(found));
+            isReported = true;
+            Report(Explain(servers, answers));
         }
     }
 
-    private static FollowSource[] SourcesOf(Status[] found) =>
+    // A failed handshake says more than silence does.
+    private static ChangesUnavailableException Explain(string servers, ClientResult[] answers) =>
+        answers.FirstOrDefault(answer => answer.Code == Code.BadRequest) is { Code: Code.BadRequest } refusal
+            ? new ChangesUnavailableException(refusal.Message, refusal.Cure)
+            : new ChangesUnavailableException(
+                $"no member of a cluster answers at {servers}",
+                "Check that the replicas run and that these are their client addresses");
+
+    private void Report(ChangesUnavailableException outage) => (Unavailable ?? throw outage)(outage);
+
+    /// <summary>The nodes that have answered, and the members that they name.</summary>
+    internal static FollowSource[] SourcesOf(params Status[] found) =>
     [
         .. found.Select(status => new FollowSource(status.Id, status.FeedAddress, status.TransferAddress, false))
-            .Concat(found.SelectMany(status => status.Members).Select(status => status.Member).Select(
-                member => new FollowSource(
-                    member.Id, MemberAddresses.FeedOf(member), MemberAddresses.TransferOf(member),
-                    member.Kind == Protocol.Member.Types.Kind.Observer)))
+            .Concat(found.SelectMany(status => status.Members)
+                .Select(status => SubscriptionDiagnosis.SourceOf(status.Member)))
             .Where(source => source.FeedAddress.Length > 0)
             .DistinctBy(source => source.FeedAddress),
     ];
 
     private sealed record Cluster(Guid Id, FollowSource[] Sources);
 
-    private readonly record struct Arrival(Reading Reading, KeyChange? Change, Exception? Error);
+    private readonly record struct Arrival(Reading Reading, KeyChange[]? Changes, Exception? Error);
 
     /// <summary>The subscription to one cluster, and how far its changes were read.</summary>
     private sealed class Reading(Cluster cluster, ChannelWriter<Arrival> queue) : IDisposable
     {
         private const int BytesBeside = 256;
-        private const int GapPatienceMs = 1_000;
 
         private LogSubscription? _subscription;
         private long _waitingBytes;
@@ -222,7 +269,7 @@ public sealed class KeyChangeLog
             }
         }
 
-        public void Begin(FeedCursor? cursor, LogIndex from, ILoggerFactory loggers)
+        public void Begin(FeedCursor? cursor, LogIndex from, KeyChangeLog log)
         {
             var options = new LogSubscriptionOptions
             {
@@ -234,12 +281,15 @@ public sealed class KeyChangeLog
                     End(new HistoryGapException(cluster.Id, gap));
                     return false;
                 },
-                UnknownOutcome = change => End(new UnknownOutcomeException(change)),
+                Keys = log.Keys,
+                Unavailable = log.Report,
+                UnavailableAfter = log.UnavailableAfter,
+                RoundEnded = (_, outage) => log.RoundEnded?.Invoke(outage),
                 HasRoom = () => Volatile.Read(ref _waitingBytes) < WaitingBytesMax,
                 Name = "changes",
-                Loggers = loggers,
+                Loggers = log._loggers,
             };
-            _subscription = new LogSubscription(options, Arrived);
+            _subscription = LogSubscription.OfCommands(options, Arrived);
             _subscription.Completion.ContinueWith(
                 ended => End(ended.Exception!.InnerException!), CancellationToken.None,
                 TaskContinuationOptions.OnlyOnFaulted, TaskScheduler.Default);
@@ -253,21 +303,20 @@ public sealed class KeyChangeLog
                 _subscription!.GoOn();
         }
 
-        public async Task<bool> StaysInGapAsync(CancellationToken cancellation)
-        {
-            await Task.Delay(GapPatienceMs, cancellation).ConfigureAwait(false);
-            return _subscription!.Status.State == FollowerState.Gap;
-        }
-
         public void Dispose() => _subscription?.Dispose();
 
         private static long BytesOf(KeyChange change) => BytesBeside + change.Key.Length + change.Value.Length;
 
-        private void Arrived(KeyChange change)
+        private void Arrived(KeyChange[] changes, bool isCertain)
         {
-            Interlocked.Add(ref _waitingBytes, BytesOf(change));
-            Volatile.Write(ref _arrived, change.Index);
-            queue.TryWrite(new Arrival(this, change, null));
+            if (!isCertain)
+            {
+                End(new UnknownOutcomeException(changes[^1]) { Changes = changes });
+                return;
+            }
+            Interlocked.Add(ref _waitingBytes, changes.Sum(BytesOf));
+            Volatile.Write(ref _arrived, changes[0].Index);
+            queue.TryWrite(new Arrival(this, changes, null));
         }
 
         private void End(Exception error) => queue.TryWrite(new Arrival(this, null, error));
@@ -291,12 +340,28 @@ public sealed class HistoryGapException(Guid clusterId, FollowerGap gap) : Excep
     public ulong KeptFrom => gap.KeptFrom.Value;
 }
 
-/// <summary>A cursor is of a cluster to which none of the servers belongs.</summary>
-/// <param name="clusterId">The cluster of the cursor.</param>
-public sealed class WrongClusterException(Guid clusterId) : Exception(
-    $"the cursor is of cluster {clusterId}, to which none of the servers belongs. Name its servers, or begin without "
-        + "the cursor and make everything anew")
+/// <summary>
+/// The servers have another log than the one that a cursor or a running reader belongs to: the cluster was restored or
+/// replaced, or the addresses are those of another one.
+/// </summary>
+public sealed class WrongClusterException : Exception
 {
+    /// <summary>What to do about it.</summary>
+    internal const string Cure = "Name the servers of that log, or discard the cursor and what was made from it";
+
+    /// <summary>A cursor is of a cluster to which none of the servers belongs.</summary>
+    /// <param name="clusterId">The cluster of the cursor.</param>
+    public WrongClusterException(Guid clusterId)
+        : this(clusterId, $"the cursor is of cluster {clusterId}, to which none of the servers belongs")
+    {
+    }
+
+    internal WrongClusterException(Guid clusterId, string why)
+        : base($"{why}. {Cure}") => (ClusterId, Why) = (clusterId, why);
+
     /// <summary>The cluster of the cursor.</summary>
-    public Guid ClusterId => clusterId;
+    public Guid ClusterId { get; }
+
+    /// <summary>The cause, without the cure.</summary>
+    internal string Why { get; }
 }

@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Chorus.Common.Feed;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
@@ -35,6 +36,7 @@ public sealed class KeyChangeReader(Guid clusterId)
         Applied,
         Refused,
         Unknown,
+        Unreadable,
     }
 
     /// <summary>Memory that is held back.</summary>
@@ -55,11 +57,19 @@ public sealed class KeyChangeReader(Guid clusterId)
     public void Add(in RecordHeader header, ReadOnlySpan<byte> payload)
     {
         FeedCursor behind = FeedCursor.Behind(clusterId, header);
-        FeedCursor before = _before ?? behind;
+        // Where the reading begins at a bare index, the chain of the record before it is not known.
+        FeedCursor before = _before is { } known && known.Index.Next == header.Index
+            ? known
+            : new FeedCursor(clusterId, header.Index.Previous, 0);
         _before = behind;
         if (header.Kind == RecordKind.NoOp)
         {
             ReadOutcomes(payload);
+            return;
+        }
+        if (header.CommandVersion > KvStateMachine.CommandVersionMax)
+        {
+            _held.Enqueue(new Held([]) { Outcome = Outcome.Unreadable, Header = header });
             return;
         }
         if (!CommandPayload.TryRead(header.Kind, payload, out ReadOnlySpan<byte> bytes)
@@ -86,20 +96,35 @@ public sealed class KeyChangeReader(Guid clusterId)
     /// write it down, or all replicas were killed at once before they had. Read the key to see.
     /// </param>
     /// <returns>False when there is none yet.</returns>
+    /// <exception cref="UnknownCommandException">The next command is of a newer version.</exception>
     public bool TryTake([NotNullWhen(true)] out KeyChange? change, out bool isCertain)
+    {
+        Held? first = FirstDecided();
+        (change, isCertain) = (first?.Changes[first.Taken++], first?.Outcome == Outcome.Applied);
+        return change is not null;
+    }
+
+    /// <summary>Takes all changes of the next command; otherwise as <see cref="TryTake"/>.</summary>
+    internal bool TryTakeCommand([NotNullWhen(true)] out KeyChange[]? changes, out bool isCertain)
+    {
+        Held? first = FirstDecided();
+        (changes, isCertain) = (first?.Changes, first?.Outcome == Outcome.Applied);
+        first?.Taken = first.Changes.Length;
+        return changes is not null;
+    }
+
+    private Held? FirstDecided()
     {
         while (_held.TryPeek(out Held? first) && first.Outcome != Outcome.Undecided)
         {
+            if (first.Outcome == Outcome.Unreadable)
+                throw new UnknownCommandException(first.Header.Index.Value, first.Header.CommandVersion);
             if (first.Outcome != Outcome.Refused && first.Taken < first.Changes.Length)
-            {
-                (change, isCertain) = (first.Changes[first.Taken++], first.Outcome == Outcome.Applied);
-                return true;
-            }
+                return first;
             _held.Dequeue();
             HeldBytes -= first.Bytes;
         }
-        (change, isCertain) = (null, false);
-        return false;
+        return null;
     }
 
     private void ReadOutcomes(ReadOnlySpan<byte> payload)
@@ -154,5 +179,21 @@ public sealed class KeyChangeReader(Guid clusterId)
         public long Bytes { get; } = changes.Sum(change => (long)BytesBeside + change.Key.Length + change.Value.Length);
 
         public Outcome Outcome { get; set; }
+
+        public RecordHeader Header { get; init; }
     }
+}
+
+/// <summary>The log holds a command of a newer version, whose changes this library cannot tell.</summary>
+/// <param name="index">Index of the command.</param>
+/// <param name="version">Its version.</param>
+public sealed class UnknownCommandException(ulong index, byte version) : Exception(
+    $"the command at index {index} has version {version}, and this program reads changes up to version "
+        + $"{KvStateMachine.CommandVersionMax}. Upgrade it to the version of the servers, and continue at its cursor")
+{
+    /// <summary>Index of the command.</summary>
+    public ulong Index => index;
+
+    /// <summary>Version of the command.</summary>
+    public byte Version => version;
 }

@@ -48,9 +48,10 @@ public sealed class KeySnapshot : IDisposable
     /// <param name="clusterId">The cluster.</param>
     /// <param name="atLeast">Index that it must have at least.</param>
     /// <param name="sources">Who is asked, in this order.</param>
+    /// <param name="keys">The CURVE keys; null: those of the process, or none.</param>
     /// <param name="stop">Ends it.</param>
     internal static KeySnapshot Fetch(
-        Guid clusterId, ulong atLeast, IEnumerable<FollowSource> sources, CancellationToken stop)
+        Guid clusterId, ulong atLeast, IEnumerable<FollowSource> sources, Keyring? keys, CancellationToken stop)
     {
         var storage = new PosixStorage(Directory.CreateTempSubdirectory("chorus-state-").FullName);
         try
@@ -58,7 +59,7 @@ public sealed class KeySnapshot : IDisposable
             List<string> refusals = [];
             foreach (FollowSource source in sources)
             {
-                if (TryFetch(storage, clusterId, new LogIndex(atLeast), source.TransferAddress, refusals, stop))
+                if (TryFetch(storage, clusterId, new LogIndex(atLeast), source.TransferAddress, refusals, keys, stop))
                 {
                     SnapshotInfo found = SnapshotReader.Verify(storage, SnapshotNames.Fetched);
                     return new KeySnapshot(storage, FeedCursor.Behind(clusterId, found.Header.Last));
@@ -75,12 +76,12 @@ public sealed class KeySnapshot : IDisposable
     }
 
     private static bool TryFetch(
-        PosixStorage storage, Guid clusterId, LogIndex atLeast, string address, List<string> refusals,
+        PosixStorage storage, Guid clusterId, LogIndex atLeast, string address, List<string> refusals, Keyring? keys,
         CancellationToken stop)
     {
         var clock = new SystemClock();
         var poller = new Poller();
-        ZmqContext context = SharedContext.Take();
+        ZmqContext context = SharedContext.Take(keys);
         try
         {
             if (storage.Exists(SnapshotNames.Fetched))

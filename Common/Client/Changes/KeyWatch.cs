@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Chorus.Common.Feed;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
@@ -22,7 +23,8 @@ public sealed class KeyWatch : IDisposable
     private const int ReconnectIntervalMaxMs = 1_000;
     private const int LookMs = 200;
 
-    private readonly ZmqContext _context = SharedContext.Take();
+    private readonly ZmqContext _context;
+    private readonly FeedSurvey _survey;
     private readonly ZmqMessage _topic = new();
     private readonly ZmqMessage _header = new();
     private readonly ZmqMessage _records = new();
@@ -34,6 +36,7 @@ public sealed class KeyWatch : IDisposable
     private SocketMonitor? _monitor;
     private int _at;
     private long _heardTimestamp = Stopwatch.GetTimestamp();
+    private long _movedTimestamp;
     private readonly List<byte[]> _lastKeys = [];
     private ulong _lastIndex;
 
@@ -43,7 +46,19 @@ public sealed class KeyWatch : IDisposable
     /// <param name="prefix">What the keys begin with; empty: any key.</param>
     /// <exception cref="FormatException">An address is invalid; the message says why.</exception>
     public KeyWatch(Guid clusterId, IReadOnlyList<string> feeds, ReadOnlySpan<byte> prefix)
+        : this(clusterId, feeds, prefix, null)
     {
+    }
+
+    /// <summary>Connects in the background, with CURVE keys of its own.</summary>
+    /// <param name="clusterId">The cluster; messages of others are dropped.</param>
+    /// <param name="feeds"><c>host:port</c> of feeds, the best one first; one at least.</param>
+    /// <param name="prefix">What the keys begin with; empty: any key.</param>
+    /// <param name="keys">Null: those chosen for the process, or none.</param>
+    /// <exception cref="FormatException">An address is invalid; the message says why.</exception>
+    public KeyWatch(Guid clusterId, IReadOnlyList<string> feeds, ReadOnlySpan<byte> prefix, Keyring? keys)
+    {
+        _context = SharedContext.Take(keys);
         (_clusterId, _feeds) = (clusterId, feeds);
         _prefix = prefix.ToArray();
         // Publishers take no longer ones; the rest of it is compared here.
@@ -51,6 +66,7 @@ public sealed class KeyWatch : IDisposable
         try
         {
             _socket = Open(feeds[0]);
+            _survey = new FeedSurvey(_context, clusterId, feeds);
         }
         catch
         {
@@ -71,10 +87,24 @@ public sealed class KeyWatch : IDisposable
     /// <summary>Messages that made no sense, or came from another cluster.</summary>
     public long GarbageTotal { get; private set; }
 
+    /// <summary>How long an outage lasts before <see cref="Outage"/> shows it. Default 20 s.</summary>
+    public TimeSpan UnavailableAfter { get; init; } = ChangesUnavailableException.DefaultAfter;
+
+    /// <summary>
+    /// Set while the watch cannot tell a quiet log from missed changes: no feed is heard, or none of a leader. Updated
+    /// by <see cref="TryReceive"/>, which keeps trying.
+    /// </summary>
+    public ChangesUnavailableException? Outage { get; private set; }
+
+    /// <summary>Whether the last change belongs to a command that asks for several.</summary>
+    internal bool IsInTransaction { get; private set; }
+
     /// <summary>Waits for the next change.</summary>
     /// <param name="wait">How long at most; whole milliseconds.</param>
     /// <param name="change">The change.</param>
     /// <returns>False when none came in that time; <see cref="Feed"/> may be another one by now.</returns>
+    /// <exception cref="WrongClusterException">The feeds now belong to another cluster.</exception>
+    /// <exception cref="UnknownCommandException">A watched key was changed by a command of a newer version.</exception>
     public bool TryReceive(TimeSpan wait, out KeyChange? change)
     {
         change = null;
@@ -83,13 +113,16 @@ public sealed class KeyWatch : IDisposable
         {
             TimeSpan left = wait - Stopwatch.GetElapsedTime(start);
             _socket.Options.ReceiveTimeoutMs = (int)Math.Clamp(left.TotalMilliseconds, 0, LookMs);
+            _survey.Work();
+            Outage = _survey.Judge(UnavailableAfter);
             if (_socket.ReceiveFrame(_topic))
             {
                 change = Read();
                 if (change is not null)
                     return true;
             }
-            if (Stopwatch.GetElapsedTime(_heardTimestamp) > Patience)
+            if (Stopwatch.GetElapsedTime(_heardTimestamp) > Patience
+                || (Stopwatch.GetElapsedTime(_movedTimestamp) > Patience && _survey.IsBehind(Feed)))
                 Move();
             if (left <= TimeSpan.Zero)
                 return false;
@@ -99,6 +132,7 @@ public sealed class KeyWatch : IDisposable
     /// <inheritdoc/>
     public void Dispose()
     {
+        _survey.Dispose();
         _monitor?.Dispose();
         _socket.Dispose();
         _topic.Dispose();
@@ -118,15 +152,20 @@ public sealed class KeyWatch : IDisposable
         if (header.Kind != FeedMessageKind.Key)
             return null;
         var reader = new RecordReader(hasRecords ? _records.Span : default, header.First, verify: true);
-        if (!reader.Read()
-            || !CommandPayload.TryRead(reader.Header.Kind, reader.Payload, out ReadOnlySpan<byte> payload)
+        if (!reader.Read())
+            return Garbage();
+        if (reader.Header.CommandVersion > KvStateMachine.CommandVersionMax)
+            throw new UnknownCommandException(reader.Header.Index.Value, reader.Header.CommandVersion);
+        if (!CommandPayload.TryRead(reader.Header.Kind, reader.Payload, out ReadOnlySpan<byte> payload)
             || !KvCommandView.TryRead(payload, out KvCommandView command))
             return Garbage();
         // One command may have changed several keys, and comes for each of them.
         ReadOnlySpan<byte> key = _topic.Span[FeedTopics.Key.Length..];
         if (!key.StartsWith(_prefix) || !IsNews(header.First.Value, key))
             return null;
-        foreach (KeyChange change in KeyChange.AllOf(_clusterId, reader.Header, payload, command, default))
+        KeyChange[] changes = KeyChange.AllOf(_clusterId, reader.Header, payload, command, default);
+        IsInTransaction = changes.Length > 1;
+        foreach (KeyChange change in changes)
         {
             if (change.Key.Span.SequenceEqual(key))
                 return change with { HasMore = false, Cursor = FeedCursor.Behind(_clusterId, reader.Header) };
@@ -179,7 +218,7 @@ public sealed class KeyWatch : IDisposable
         oldMonitor?.Dispose();
         old.Dispose();
         (_socket, _at, IsHeard) = (socket, next, false);
-        _heardTimestamp = Stopwatch.GetTimestamp();
+        _heardTimestamp = _movedTimestamp = Stopwatch.GetTimestamp();
     }
 
     private SubscriberSocket Open(string feed)

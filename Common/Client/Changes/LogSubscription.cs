@@ -5,7 +5,6 @@ using Chorus.Common.Feed;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
-using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 
@@ -19,20 +18,28 @@ namespace Chorus.Common.Hosting;
 /// <remarks>
 /// Exactly once needs the application's help: it stores a <see cref="FeedCursor"/> with what it makes of the records
 /// and begins there the next time. A handler that throws ends the subscription; what it threw is in <see
-/// cref="Completion"/>.
+/// cref="Completion"/>. So is a <see cref="WrongClusterException"/> when the sources have another log, and an <see
+/// cref="UnknownCommandException"/>. It outlasts outages: see <see cref="LogSubscriptionOptions.Unavailable"/>.
 /// </remarks>
 public sealed class LogSubscription : ILogSink, IDisposable
 {
-    private const long AskAgainMicros = 500_000;
+    private const long ExamineMicros = 100_000;
     private const long WaitMicrosMax = 1_000_000;
-    private const long OutcomePatienceMicros = 5_000_000;
-    private const int ClusterIdBytes = 16;
+
+    // Nothing is asked of the sources while records arrive more often than this.
+    private const long IdleMicros = 250_000;
+
+    // The time in which other members, which may keep more or know a leader, are heard.
+    private const long SettleMicros = 1_000_000;
+    private const long OtherLogMicros = 2_000_000;
+    private const long ShowMicros = 5_000_000;
 
     private readonly LogSubscriptionOptions _options;
     private readonly RecordHandler? _handler;
-    private readonly Action<KeyChange>? _changeHandler;
+    private readonly Action<KeyChange[], bool>? _commandHandler;
     private readonly ILogger _logger;
     private readonly SystemClock _clock = new();
+    private readonly Outage _outage = new();
     private readonly Wakeup _wakeup = new();
     private readonly TaskCompletionSource _completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Thread _thread;
@@ -40,7 +47,9 @@ public sealed class LogSubscription : ILogSink, IDisposable
     private volatile bool _isStopping;
     private Guid _clusterId;
     private KeyChangeReader? _changes;
-    private long _waitingSinceMicros;
+    private (ulong Index, long SinceMicros) _waitingFor;
+    private IReadOnlyList<FollowSource> _sources;
+    private FollowerGap? _refusedGap;
     private LogFollower? _follower;
     private Configuration _members = Configuration.Empty;
     private bool _membersChanged;
@@ -52,7 +61,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
     /// out.
     /// </param>
     public LogSubscription(LogSubscriptionOptions options, Action<KeyChange> handler)
-        : this(options, null, handler)
+        : this(options, null, (changes, isCertain) => Deliver(options, handler, changes, isCertain))
     {
     }
 
@@ -65,10 +74,10 @@ public sealed class LogSubscription : ILogSink, IDisposable
     }
 
     private LogSubscription(
-        LogSubscriptionOptions options, RecordHandler? handler, Action<KeyChange>? changeHandler)
+        LogSubscriptionOptions options, RecordHandler? handler, Action<KeyChange[], bool>? commandHandler)
     {
         options.Validate();
-        (_options, _handler, _changeHandler) = (options, handler, changeHandler);
+        (_options, _handler, _commandHandler, _sources) = (options, handler, commandHandler, options.Sources);
         _logger = options.Loggers.CreateLogger("subscription");
         _status = new LogSubscriptionStatus(
             FollowerState.Searching, options.Cursor?.Index ?? LogIndex.Zero, LogIndex.Zero, "", "", "", 0);
@@ -95,6 +104,12 @@ public sealed class LogSubscription : ILogSink, IDisposable
         _wakeup.Dispose();
     }
 
+    /// <summary>Starts to follow the changes of keys, a whole command at a time.</summary>
+    /// <param name="options">What, and from where on.</param>
+    /// <param name="handler">Takes the changes of a command, and whether it is certain that they took place.</param>
+    internal static LogSubscription OfCommands(LogSubscriptionOptions options, Action<KeyChange[], bool> handler) =>
+        new(options, null, handler);
+
     bool ILogSink.HasRoom(long bytes) => _options.HasRoom?.Invoke() ?? true;
 
     void ILogSink.Append(ReadOnlySpan<byte> records, in RecordHeader last)
@@ -113,26 +128,28 @@ public sealed class LogSubscription : ILogSink, IDisposable
         }
     }
 
+    private static void Deliver(
+        LogSubscriptionOptions options, Action<KeyChange> handler, KeyChange[] changes, bool isCertain)
+    {
+        Action<KeyChange> handle = isCertain
+            ? handler
+            : options.UnknownOutcome ?? throw new UnknownOutcomeException(changes[^1]) { Changes = changes };
+        foreach (KeyChange change in changes)
+            handle(change);
+    }
+
     private void HandleChanges(in RecordHeader header, ReadOnlySpan<byte> payload)
     {
-        _changes ??= new KeyChangeReader(_clusterId) { Begin = _options.Cursor };
-        _changes.Add(header, payload);
-        while (_changes.TryTake(out KeyChange? change, out bool isCertain))
-        {
-            if (isCertain)
-                _changeHandler!(change);
-            else if (_options.UnknownOutcome is { } handle)
-                handle(change);
-            else
-                throw new UnknownOutcomeException(change);
-        }
+        _changes!.Add(header, payload);
+        while (_changes.TryTakeCommand(out KeyChange[]? changes, out bool isCertain))
+            _commandHandler!(changes, isCertain);
     }
 
     private void Run()
     {
         try
         {
-            using var context = new ZmqContext();
+            using ZmqContext context = _options.Keys is { } keys ? new ZmqContext(keys) : new ZmqContext();
             var poller = new Poller();
             poller.Add(_wakeup);
             using var fetch = new ZmqTransferClient(context, poller, null, _logger);
@@ -146,18 +163,22 @@ public sealed class LogSubscription : ILogSink, IDisposable
                         poller.Remove(socket);
                 },
             };
-            if (TryFindStart(fetch, poller, out RecordHeader position))
-                Follow(position, inlet, fetch, poller);
+            var probe = new SourceProbe(fetch, _clock);
+            if (TryFindStart(probe, poller, out RecordHeader position))
+                Follow(position, inlet, probe, poller);
             _completion.SetResult();
         }
         catch (Exception error)
         {
+            if (_status.Why.Length == 0)
+                _status = _status with { Why = error.Message };
+            _logger.SubscriptionEnded(_options.Name, _status.Position, error.Message);
             _completion.SetException(error);
         }
     }
 
     /// <summary>Asks the sources what they have, where the application does not know.</summary>
-    private bool TryFindStart(ZmqTransferClient fetch, Poller poller, out RecordHeader position)
+    private bool TryFindStart(SourceProbe probe, Poller poller, out RecordHeader position)
     {
         position = default;
         if (_options.Cursor is { } cursor)
@@ -165,21 +186,19 @@ public sealed class LogSubscription : ILogSink, IDisposable
             position = new RecordHeader(0, cursor.Index, Term.Zero, cursor.Chain, 0, RecordKind.NoOp);
             return true;
         }
-        long askMicros = 0;
+        var silence = new Obstacle(
+            $"no source answers at {string.Join(", ", _sources.Select(source => source.TransferAddress))}",
+            SubscriptionDiagnosis.UnreachableCure);
         while (!_isStopping)
         {
             _wakeup.Clear();
-            if (_clock.MonotonicMicros >= askMicros)
+            foreach (FollowSource source in _sources)
+                probe.Ask(source.TransferAddress);
+            while (probe.TryReceive(out _, out _, out _))
             {
-                askMicros = _clock.MonotonicMicros + AskAgainMicros;
-                foreach (FollowSource source in _options.Sources)
-                    TransferRequests.TrySendDescribe(fetch, source.TransferAddress, Guid.Empty);
             }
-            while (fetch.TryReceive(out _, out ReadOnlySpan<byte> header, out ReadOnlySpan<byte> body))
+            if (probe.Descriptions.FirstOrDefault() is { } found)
             {
-                if (!TransferRequests.TryReadDescription(header, body, out LogDescription found)
-                    || found.ClusterId.Length != ClusterIdBytes)
-                    continue;
                 _clusterId = new Guid(found.ClusterId.Span);
                 if (_options.FromEnd)
                 {
@@ -187,14 +206,19 @@ public sealed class LogSubscription : ILogSink, IDisposable
                         0, new LogIndex(found.LastIndex), new Term(found.LastTerm), found.LastChain,
                         found.LastTimeMicros, RecordKind.NoOp);
                 }
+                Note(null);
                 return true;
             }
-            Wait(poller, askMicros);
+            Note(silence);
+            Report();
+            if (ShownObstacle is not null)
+                _status = _status with { Why = silence.Why, Cure = silence.Cure };
+            Wait(poller, _clock.MonotonicMicros + ExamineMicros);
         }
         return false;
     }
 
-    private void Follow(in RecordHeader position, ZmqFeedInlet inlet, ZmqTransferClient fetch, Poller poller)
+    private void Follow(in RecordHeader position, ZmqFeedInlet inlet, SourceProbe probe, Poller poller)
     {
         var options = new LogFollowerOptions
         {
@@ -202,67 +226,132 @@ public sealed class LogSubscription : ILogSink, IDisposable
             Name = _options.Name,
             Seed = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))),
         };
-        _follower = new LogFollower(options, position, inlet, fetch, _clock, this, _logger);
-        _follower.Use(_options.Sources);
-        if (_options.From > position.Index.Next)
-            _follower.SkipTo(_options.From);
-        FollowerGap? refused = null;
+        bool isChainKnown = position.Chain != 0;
+        _changes = new KeyChangeReader(_clusterId) { Begin = FeedCursor.Behind(_clusterId, position) };
+        _follower = new LogFollower(
+            _options.Limits?.Invoke(options) ?? options, isChainKnown ? position : default, inlet, probe, _clock, this,
+            _logger);
+        _follower.Use(_sources);
+        _follower.SkipTo(LogIndex.Max(_options.From, position.Index.Next));
+        var diagnosis = new SubscriptionDiagnosis(_clusterId, _follower, probe);
+        (LogIndex Index, long Micros) progress = (_follower.Position.Index, 0);
+        long examineMicros = 0;
         while (!_isStopping)
         {
             _wakeup.Clear();
             _follower.DoWork();
             if (_membersChanged)
-                UseMembers();
-            if (_follower.Gap is null)
-                refused = null;
-            else if (_follower.Gap is { } gap && gap != refused)
+                Use(FollowSources.Of(_members.Members, NodeId.None));
+            long now = _clock.MonotonicMicros;
+            if (progress.Index != _follower.Position.Index || !((ILogSink)this).HasRoom(0))
+                progress = (_follower.Position.Index, now);
+            if (now >= examineMicros)
             {
-                refused = gap;
-                if (_options.AcceptsGap?.Invoke(gap) ?? false)
-                    _follower.SkipTo(gap.KeptFrom);
+                examineMicros = now + ExamineMicros;
+                Note((now - progress.Micros >= IdleMicros ? diagnosis.Examine(_sources) : null) ?? UndecidedCommand());
+                Handle(diagnosis);
+                Report();
             }
             Show();
+            _options.RoundEnded?.Invoke(
+                _changes.WaitsFor is { } held ? new LogIndex(held.Index - 1) : _follower.Position.Index,
+                _outage.Reported);
             Wait(poller, _follower.NextWorkMicros);
         }
     }
 
-    private void UseMembers()
+    private Obstacle? ShownObstacle =>
+        _outage.Micros >= ShowMicros || _outage.Reported is not null || _outage.Obstacle is { Gap: not null }
+            ? _outage.Obstacle
+            : null;
+
+    private void Note(Obstacle? obstacle)
+    {
+        if (obstacle is null && _outage.Reported is not null)
+            _logger.ChangesAvailable(_options.Name);
+        _outage.Note(obstacle, _clock.MonotonicMicros);
+    }
+
+    // Once for each outage, when it has lasted long enough.
+    private void Report()
+    {
+        Obstacle? obstacle = _outage.Obstacle;
+        // These two get an error of their own in a moment.
+        bool isSettling = obstacle is { IsOtherLog: true } or { IsLost: true } && _outage.KindMicros < OtherLogMicros;
+        if (obstacle is null || isSettling || _outage.Reported is not null
+            || _outage.Micros < _options.UnavailableAfter.TotalMicroseconds)
+            return;
+        _outage.Reported = new ChangesUnavailableException(obstacle.Why, obstacle.Cure)
+        {
+            Gap = obstacle.Gap is { } gap ? new HistoryGapException(_clusterId, gap) : null,
+        };
+        _logger.ChangesUnavailable(_options.Name, obstacle.Why, obstacle.Cure);
+        _options.Unavailable?.Invoke(_outage.Reported);
+    }
+
+    private void Handle(SubscriptionDiagnosis diagnosis)
+    {
+        if (_outage.Obstacle is not { } obstacle)
+        {
+            _refusedGap = null;
+            return;
+        }
+        if (_outage.Micros >= IdleMicros && diagnosis.Members.Count > 0)
+            Use(diagnosis.Members);
+        if (obstacle is { IsLost: true, Gap: { } gap } && _outage.KindMicros >= SettleMicros && gap != _refusedGap)
+        {
+            _refusedGap = gap;
+            if (_options.AcceptsGap?.Invoke(gap) ?? false)
+                _follower!.SkipTo(gap.KeptFrom);
+        }
+        // A source that does not answer may still have the right log, so it gets the time of an outage.
+        if (obstacle.IsOtherLog && _outage.KindMicros >= OtherLogMicros
+            && (diagnosis.AllAnswer(_sources) || _outage.Micros >= OtherLogMicrosMax))
+        {
+            _status = _status with { State = _follower!.State, Why = obstacle.Why, Cure = obstacle.Cure };
+            throw new WrongClusterException(_clusterId, obstacle.Why);
+        }
+    }
+
+    private double OtherLogMicrosMax => Math.Min(
+        _options.UnavailableAfter.TotalMicroseconds, ChangesUnavailableException.DefaultAfter.TotalMicroseconds);
+
+    private void Use(IEnumerable<FollowSource> members)
     {
         _membersChanged = false;
-        var sources = new List<FollowSource>(_options.Sources);
-        foreach (FollowSource member in FollowSources.Of(_members.Members, NodeId.None))
-        {
-            if (!sources.Exists(source => source.FeedAddress == member.FeedAddress))
-                sources.Add(member);
-        }
-        _follower!.Use(sources);
+        FollowSource[] sources = [.. _options.Sources.Concat(members).DistinctBy(source => source.FeedAddress)];
+        if (!sources.SequenceEqual(_sources))
+            _follower!.Use(_sources = sources);
     }
 
     private void Show()
     {
         LogFollower follower = _follower!;
         LogSubscriptionStatus shown = _status;
-        (string why, string cure) = follower.Why.Length > 0 ? (follower.Why, follower.Cure) : WhyChangesWait();
-        if (shown.State == follower.State && shown.Position == follower.Position.Index
+        (string why, string cure) =
+            ShownObstacle is { } obstacle ? (obstacle.Why, obstacle.Cure) : (follower.Why, follower.Cure);
+        // Nothing is known to be lost while a logger may keep it.
+        FollowerState state = _outage.Obstacle is { Gap: not null, IsLost: false }
+            ? FollowerState.Searching
+            : follower.State;
+        if (shown.State == state && shown.Position == follower.Position.Index
             && shown.Commit == follower.Commit && shown.Why == why && shown.Source == follower.Source)
             return;
         _status = new LogSubscriptionStatus(
-            follower.State, follower.Position.Index, follower.Commit, follower.Source, why, cure,
-            follower.HeldBytes + (_changes?.HeldBytes ?? 0));
+            state, follower.Position.Index, follower.Commit, follower.Source, why, cure,
+            follower.HeldBytes + _changes!.HeldBytes);
     }
 
-    private (string Why, string Cure) WhyChangesWait()
+    private Obstacle? UndecidedCommand()
     {
-        if (_changes?.WaitsFor is not { } change)
-        {
-            _waitingSinceMicros = 0;
-            return ("", "");
-        }
-        if (_waitingSinceMicros == 0)
-            _waitingSinceMicros = _clock.MonotonicMicros;
-        return _clock.MonotonicMicros - _waitingSinceMicros < OutcomePatienceMicros
-            ? ("", "")
-            : ($"the log does not say yet what came of the {UnknownOutcomeException.NameOf(change)} at index "
+        if (_changes!.WaitsFor is not { } change || !((ILogSink)this).HasRoom(0))
+            return null;
+        if (_waitingFor.Index != change.Index)
+            _waitingFor = (change.Index, _clock.MonotonicMicros);
+        return _clock.MonotonicMicros - _waitingFor.SinceMicros < SettleMicros
+            ? null
+            : new Obstacle(
+                $"the log does not say yet what came of the {UnknownOutcomeException.NameOf(change)} at index "
                     + $"{change.Index}",
                 "Upgrade the leader: the subscription continues when a replica of this version or a newer one leads");
     }
@@ -298,6 +387,9 @@ public sealed class UnknownOutcomeException(KeyChange change) : Exception(
 {
     /// <summary>What was asked for; its cursor stands behind it.</summary>
     public KeyChange Change => change;
+
+    /// <summary>All changes that the command asked for; <see cref="Change"/> is the last. Read each key.</summary>
+    public IReadOnlyList<KeyChange> Changes { get; init; } = [change];
 
     internal static string NameOf(KeyChange change) =>
         change.Operation == KvCommand.Types.Operation.Increment ? "increment" : "compare-and-set";

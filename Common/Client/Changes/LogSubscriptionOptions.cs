@@ -1,6 +1,7 @@
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
 using Chorus.Common.Log;
+using Chorus.Common.Messaging;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -41,7 +42,8 @@ public sealed record LogSubscriptionOptions
     public Func<bool>? HasRoom { get; init; }
 
     /// <summary>
-    /// Called when no source keeps the next records any more: true continues after the gap. Null: wait.
+    /// Called when no source keeps the next records any more: true continues after the gap. Null: wait. It is not
+    /// called while a logger that may keep them does not answer.
     /// </summary>
     public Func<FollowerGap, bool>? AcceptsGap { get; init; }
 
@@ -52,6 +54,26 @@ public sealed record LogSubscriptionOptions
     /// </summary>
     public Action<KeyChange>? UnknownOutcome { get; init; }
 
+    /// <summary>
+    /// The CURVE keys with which it connects; null: those chosen for the process, or none. Default null.
+    /// </summary>
+    public Keyring? Keys { get; init; }
+
+    /// <summary>
+    /// Called on the subscription's thread, once for each outage, when it has been unable to deliver for <see
+    /// cref="UnavailableAfter"/>. The subscription keeps trying; throw to end it. The outage is logged in any case.
+    /// </summary>
+    public Action<ChangesUnavailableException>? Unavailable { get; init; }
+
+    /// <summary>How long an outage lasts before <see cref="Unavailable"/> is called. Default 20 s.</summary>
+    public TimeSpan UnavailableAfter { get; init; } = ChangesUnavailableException.DefaultAfter;
+
+    /// <summary>Called after each round with the index up to which all was delivered, and the outage if any.</summary>
+    internal Action<LogIndex, ChangesUnavailableException?>? RoundEnded { get; init; }
+
+    /// <summary>Changes the limits of the follower.</summary>
+    internal Func<LogFollowerOptions, LogFollowerOptions>? Limits { get; init; }
+
     /// <summary>Name in lines about it. Default <c>subscription</c>.</summary>
     public string Name { get; init; } = "subscription";
 
@@ -59,10 +81,12 @@ public sealed record LogSubscriptionOptions
     public ILoggerFactory Loggers { get; init; } = NullLoggerFactory.Instance;
 
     /// <summary>Stops at settings that cannot work.</summary>
-    /// <exception cref="ArgumentException">There is no source.</exception>
+    /// <exception cref="ArgumentException">There is no source, or the time is not positive.</exception>
     public void Validate()
     {
         if (Sources.Count == 0)
             throw new ArgumentException("a subscription needs at least one source to begin with");
+        if (UnavailableAfter <= TimeSpan.Zero)
+            throw new ArgumentException($"{nameof(UnavailableAfter)} must be positive");
     }
 }

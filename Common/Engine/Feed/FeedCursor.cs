@@ -11,7 +11,7 @@ namespace Chorus.Common.Feed;
 /// </summary>
 /// <param name="ClusterId">The cluster.</param>
 /// <param name="Index">Last index that was handled; 0 before the first.</param>
-/// <param name="Chain">Chain of that record: tells another log from this one.</param>
+/// <param name="Chain">Chain of that record: tells another log from this one. 0: not known.</param>
 public readonly record struct FeedCursor(Guid ClusterId, LogIndex Index, ulong Chain)
 {
     /// <summary>The cursor behind a record.</summary>

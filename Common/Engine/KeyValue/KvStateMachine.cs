@@ -64,7 +64,10 @@ public sealed class KvStateMachine : IStateMachine
     public LogIndex RestoredIndex => _restored;
 
     /// <summary>1: the edits.</summary>
-    public byte CommandVersion => 1;
+    public byte CommandVersion => CommandVersionMax;
+
+    /// <summary>The <see cref="CommandVersion"/>; readers of changes refuse newer commands.</summary>
+    internal const byte CommandVersionMax = 1;
 
     /// <inheritdoc/>
     public byte VersionOf(ReadOnlySpan<byte> command) => KvCommandView.IsEdit(command) ? (byte)1 : (byte)0;

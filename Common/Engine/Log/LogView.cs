@@ -10,6 +10,7 @@ public sealed class LogView
     private volatile LogExtent? _extent;
     private volatile Configuration _configuration = Configuration.Empty;
     private volatile int _replacements;
+    private volatile bool _isLeaderless;
 
     /// <summary>The newest extent; null before the first.</summary>
     public LogExtent? Extent => _extent;
@@ -22,6 +23,13 @@ public sealed class LogView
     /// <see cref="Extent"/>: it changes before the extent of new files is shown.
     /// </summary>
     public int Replacements => _replacements;
+
+    /// <summary>Whether the owner is a replica that knows no leader.</summary>
+    internal bool IsLeaderless
+    {
+        get => _isLeaderless;
+        set => _isLeaderless = value;
+    }
 
     /// <summary>Shows a new extent, of files that may have been replaced by a repair.</summary>
     public void Replace(LogExtent extent)

@@ -51,6 +51,7 @@ public sealed record TransferSource
         LastChain = extent.Limit.Chain,
         LastTimeMicros = extent.Limit.TimeMicros,
         StateBase = StateBase,
+        Leaderless = View.IsLeaderless,
         Members = { View.Configuration.All.Select(MemberMessage.Of) },
         Following = Describe(Following?.Newest),
         SnapshotIndex = Snapshots?.Newest?.Index.Value ?? 0,

@@ -573,6 +573,7 @@ public sealed class Replica
     {
         if (_view is null)
             return;
+        _view.IsLeaderless = _node.Leader.IsNone;
         LogExtent extent = _log.ExtentUpTo(Mutants.TransferBeforeCommit ? _log.LastIndex : _node.Commit);
         if (!ReferenceEquals(extent, _view.Extent))
             _view.Show(extent);

@@ -105,6 +105,24 @@ public sealed class KeyChangeReaderTests
         Assert.Empty(Taken());
     }
 
+    [Fact]
+    public void A_command_of_a_newer_version_stops_the_reader_after_the_changes_before_it()
+    {
+        Add(Operation.Increment, "a", "");
+        _reader.Add(
+            new RecordHeader(1, new LogIndex(++_index), new Term(1), _index, 1_000, RecordKind.Command)
+            {
+                CommandVersion = 200,
+            },
+            [0xff]);
+        Add(Operation.Set, "b", "1");
+        Assert.Empty(Taken());
+        Tell(1, 4, (1, true, 5));
+        Assert.True(_reader.TryTake(out _, out _));
+        UnknownCommandException unknown = Assert.Throws<UnknownCommandException>(Taken);
+        Assert.Equal((2ul, 200), (unknown.Index, unknown.Version));
+    }
+
     private static byte[] Envelope()
     {
         byte[] envelope = new byte[SessionEnvelope.SizeBytes];

@@ -1,0 +1,22 @@
+using Chorus.Raft;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Client;
+
+/// <summary>Lines of readers of changes, and of their registration. Event ids 750 to 769.</summary>
+internal static partial class ChangesLog
+{
+    [LoggerMessage(750, LogLevel.Warning, "{Name} cannot deliver: {Why}. {Cure}")]
+    public static partial void ChangesUnavailable(this ILogger logger, string name, string why, string cure);
+
+    [LoggerMessage(751, LogLevel.Information, "{Name} can deliver again")]
+    public static partial void ChangesAvailable(this ILogger logger, string name);
+
+    [LoggerMessage(752, LogLevel.Warning, "{Name} has ended after index {Index}: {Why}")]
+    public static partial void SubscriptionEnded(this ILogger logger, string name, LogIndex index, string why);
+
+    [LoggerMessage(753, LogLevel.Warning,
+        "the registration of a Chorus client for {Ignored} is ignored, because one for {Used} came first. Use "
+            + "AddKeyedChorusClient, with a different key for each cluster")]
+    public static partial void RegistrationIgnored(this ILogger logger, string ignored, string used);
+}
