@@ -39,23 +39,111 @@ public static class ChorusClientServices
     /// <param name="services">Where to.</param>
     /// <param name="options">The servers at least.</param>
     /// <exception cref="ArgumentException">There is no server.</exception>
-    public static IServiceCollection AddChorusClient(this IServiceCollection services, ChorusClientOptions options)
+    /// <remarks>The first call counts. A later one with other servers is ignored with a warning in the log.</remarks>
+    public static IServiceCollection AddChorusClient(this IServiceCollection services, ChorusClientOptions options) =>
+        services.AddSingleton(new Registration(null, Checked(options))).AddDefaultChorusClient(options);
+
+    /// <summary>Adds the clients of one of several clusters, as keyed services.</summary>
+    /// <param name="services">Where to.</param>
+    /// <param name="key">The service key, as in <c>[FromKeyedServices("orders")] KvClient kv</c>.</param>
+    /// <param name="servers">Client addresses of some members, <c>host:port</c>, with commas between.</param>
+    public static IServiceCollection AddKeyedChorusClient(
+        this IServiceCollection services, object key, string servers) =>
+        services.AddKeyedChorusClient(key, new ChorusClientOptions { Servers = [servers] });
+
+    /// <summary>Adds the clients of one of several clusters, as keyed services.</summary>
+    /// <param name="services">Where to.</param>
+    /// <param name="key">The service key.</param>
+    /// <param name="configuration">A section with settings of <see cref="ChorusClientOptions"/>.</param>
+    /// <exception cref="FormatException">A setting is unknown, or its value does not fit.</exception>
+    public static IServiceCollection AddKeyedChorusClient(
+        this IServiceCollection services, object key, IConfiguration configuration) =>
+        services.AddKeyedChorusClient(
+            key, SettingsReader.Read(configuration, new ChorusClientOptions { Servers = [] }));
+
+    /// <summary>
+    /// Adds the clients of one of several clusters, as keyed services: all but a <see
+    /// cref="StateClient{TCommand,TQuery,TAnswer}"/>, which is made from the keyed <see cref="ICommandClient"/>.
+    /// </summary>
+    /// <param name="services">Where to.</param>
+    /// <param name="key">The service key.</param>
+    /// <param name="options">The servers at least.</param>
+    /// <exception cref="ArgumentException">There is no server.</exception>
+    public static IServiceCollection AddKeyedChorusClient(
+        this IServiceCollection services, object key, ChorusClientOptions options)
     {
-        if (options.Servers is not { Count: > 0 })
-        {
-            throw new ArgumentException(
-                "a client needs the address of at least one server: set Servers, as \"host:11000\"", nameof(options));
-        }
-        services.TryAddSingleton(options);
-        services.TryAddSingleton(provider => new ChorusClient(
-            provider.GetRequiredService<ChorusClientOptions>() with { ThrowsWhenCancelled = true },
-            provider.GetService<ILoggerFactory>()?.CreateLogger<ChorusClient>()));
-        services.TryAddSingleton<ICommandClient>(provider => provider.GetRequiredService<ChorusClient>());
-        services.TryAddSingleton(provider => new KvClient(provider.GetRequiredService<ChorusClient>()));
-        services.TryAddSingleton(provider => new KeyChangeLog(
-            string.Join(',', provider.GetRequiredService<ChorusClientOptions>().Servers),
-            provider.GetService<ILoggerFactory>()));
+        ArgumentNullException.ThrowIfNull(key);
+        services.AddSingleton(new Registration(key, Checked(options)));
+        return AddClients(services, key, options);
+    }
+
+    /// <summary>Adds the clients without a key, unless there are some; never the cause of a warning.</summary>
+    internal static IServiceCollection AddDefaultChorusClient(
+        this IServiceCollection services, ChorusClientOptions options)
+    {
         services.TryAddSingleton(typeof(StateClient<,,>));
+        return AddClients(services, null, options);
+    }
+
+    private static ChorusClientOptions Checked(ChorusClientOptions options) => options.Servers is { Count: > 0 }
+        ? options
+        : throw new ArgumentException(
+            "a client needs the address of at least one server: set Servers, as \"host:11000\"", nameof(options));
+
+    private static IServiceCollection AddClients(IServiceCollection services, object? key, ChorusClientOptions options)
+    {
+        services.TryAdd(
+            key is null ? ServiceDescriptor.Singleton(options) : ServiceDescriptor.KeyedSingleton(key, options));
+        Add(provider => new ChorusClient(
+            OptionsOf(provider, key) with { ThrowsWhenCancelled = true },
+            provider.GetService<ILoggerFactory>()?.CreateLogger<ChorusClient>()));
+        Add<ICommandClient>(provider => Get<ChorusClient>(provider, key));
+        Add(provider => new KvClient(Get<ChorusClient>(provider, key)));
+        Add(provider =>
+        {
+            ChorusClientOptions used = OptionsOf(provider, key);
+            return new KeyChangeLog(string.Join(',', used.Servers), provider.GetService<ILoggerFactory>())
+            {
+                Keys = used.Keys,
+            };
+        });
         return services;
+
+        void Add<T>(Func<IServiceProvider, T> make)
+            where T : class => services.TryAdd(key is null
+            ? ServiceDescriptor.Singleton(make)
+            : ServiceDescriptor.KeyedSingleton(key, (provider, _) => make(provider)));
+    }
+
+    private static T Get<T>(IServiceProvider provider, object? key)
+        where T : notnull =>
+        key is null ? provider.GetRequiredService<T>() : provider.GetRequiredKeyedService<T>(key);
+
+    // There is no logger while services are added, so the warning comes when a client is made.
+    private static ChorusClientOptions OptionsOf(IServiceProvider provider, object? key)
+    {
+        ChorusClientOptions used = Get<ChorusClientOptions>(provider, key);
+        foreach (Registration other in provider.GetServices<Registration>())
+        {
+            if (!Equals(other.Key, key) || ServersOf(other.Options).SetEquals(ServersOf(used)) || !other.TryWarn())
+                continue;
+            provider.GetService<ILoggerFactory>()?.CreateLogger<ChorusClient>()
+                .RegistrationIgnored(string.Join(',', other.Options.Servers), string.Join(',', used.Servers));
+        }
+        return used;
+    }
+
+    private static HashSet<string> ServersOf(ChorusClientOptions options) =>
+        [.. options.Servers.SelectMany(some => some.Split(',', StringSplitOptions.TrimEntries))];
+
+    private sealed class Registration(object? key, ChorusClientOptions options)
+    {
+        private int _hasWarned;
+
+        public object? Key => key;
+
+        public ChorusClientOptions Options => options;
+
+        public bool TryWarn() => Interlocked.Exchange(ref _hasWarned, 1) == 0;
     }
 }

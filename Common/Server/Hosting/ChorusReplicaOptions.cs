@@ -1,3 +1,4 @@
+using Chorus.Common.Messaging;
 using Chorus.Raft;
 
 namespace Chorus.Common.Hosting;
@@ -55,11 +56,21 @@ public sealed record ChorusReplicaOptions
     /// </summary>
     public bool Insecure { get; init; }
 
+    /// <summary>
+    /// The CURVE keys of this node, which the clients that come with it use, too. Default: those of <see
+    /// cref="KeyringFolder"/>, else those chosen for the process, or none.
+    /// </summary>
+    public Keyring? Keys { get; init; }
+
+    /// <summary>A folder with the CURVE key named <see cref="Id"/>, for configuration files.</summary>
+    public string? KeyringFolder { get; init; }
+
     /// <summary>Changes what no other setting names. Default: nothing.</summary>
     public Func<ReplicaHostOptions, ReplicaHostOptions>? Host { get; init; }
 
     /// <summary>The options of the host below.</summary>
     /// <exception cref="ChorusException">They make no sense; says which, and what to write.</exception>
+    /// <exception cref="KeyringException">The keys in <see cref="KeyringFolder"/> cannot be read.</exception>
     public ReplicaHostOptions ToHostOptions()
     {
         if (Id.Length == 0)
@@ -87,6 +98,7 @@ public sealed record ChorusReplicaOptions
             DataDirectory = DataDirectory ?? Path.Combine("data", Id),
             InMemory = InMemory,
             Insecure = Insecure,
+            Keys = Keys ?? (KeyringFolder is { Length: > 0 } folder ? Keyring.Open(folder, Id) : null),
             AppliesOnThread = true,
         };
         return Host is { } change ? change(options) : options;

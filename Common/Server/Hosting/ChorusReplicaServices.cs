@@ -71,7 +71,8 @@ public sealed class ChorusReplicaBuilder(IServiceCollection services, ReplicaHos
         services.TryAddSingleton(provider => make(provider) is StateMachine machine
             ? machine.Serializer
             : JsonStateSerializer.Default);
-        return services.AddChorusClient(options.AdvertisedClientEndpoint.ToString());
+        return services.AddDefaultChorusClient(
+            new ChorusClientOptions { Servers = [options.AdvertisedClientEndpoint.ToString()], Keys = options.Keys });
     }
 
     private static IStateMachine Make(

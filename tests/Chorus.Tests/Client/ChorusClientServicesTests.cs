@@ -1,10 +1,12 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Tests.Hosting;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Logging;
 
 namespace Chorus.Tests.Client;
 
@@ -56,6 +58,25 @@ public sealed class ChorusClientServicesTests
     public void A_section_without_servers_is_refused() =>
         Assert.Contains("host:11000", Assert.Throws<ArgumentException>(() => Provide()).Message);
 
+    [Fact]
+    public async Task A_second_cluster_needs_a_key_and_without_one_it_is_ignored_with_a_warning()
+    {
+        using var folder = new TemporaryDirectory();
+        using var cluster = new RunningCluster(folder.Path);
+        await cluster.SetAsync(0, 1);
+        string unused = $"127.0.0.1:{RunningCluster.FreePorts(1)[0]}";
+        var heard = new Heard();
+        await using ServiceProvider services = new ServiceCollection()
+            .AddSingleton<ILoggerFactory>(new OneLogger(heard))
+            .AddChorusClient(unused).AddChorusClient(unused).AddChorusClient(cluster.ClientAddress)
+            .AddKeyedChorusClient("orders", cluster.ClientAddress).BuildServiceProvider();
+        services.GetRequiredService<KeyChangeLog>();
+        Assert.Contains($"{cluster.ClientAddress} is ignored", Assert.Single(heard.Warnings));
+        Assert.Equal("value 0", (await services.GetRequiredKeyedService<KvClient>("orders").GetAsync("key/0")).Text);
+        KeyChange change = await services.GetRequiredKeyedService<KeyChangeLog>("orders").ReadAsync().FirstAsync();
+        Assert.Equal("key/0"u8.ToArray(), change.Key);
+    }
+
     private static Task<HealthCheckResult> CheckAsync(IServiceProvider services)
     {
         var check = ActivatorUtilities.CreateInstance<ChorusHealthCheck>(services);
@@ -72,5 +93,16 @@ public sealed class ChorusClientServicesTests
         services.AddLogging();
         services.AddChorusClient(configuration.GetSection("Chorus"));
         return services.BuildServiceProvider();
+    }
+
+    private sealed class OneLogger(ILogger logger) : ILoggerFactory
+    {
+        public ILogger CreateLogger(string categoryName) => logger;
+
+        public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
+
+        public void Dispose()
+        {
+        }
     }
 }

@@ -4,6 +4,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Messaging;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Keys;
@@ -133,6 +134,37 @@ public sealed class KeyedClusterTests : IDisposable
         await using KvClient client = Client(name, seconds: 1);
         return (await client.GetAsync("none")).Code is Chorus.Common.Protocol.Code.NotFound
             or Chorus.Common.Protocol.Code.Ok;
+    }
+
+    [Fact]
+    public async Task Changes_are_read_with_the_keys_of_the_options_and_an_untrusted_key_is_named()
+    {
+        var options = new ChorusClientOptions { Servers = [_ports[0].ToString()], Keys = _keys.Open("client") };
+        await using ServiceProvider services = new ServiceCollection().AddChorusClient(options).BuildServiceProvider();
+        Assert.True((await services.GetRequiredService<KvClient>().SetAsync("key", "value")).IsOk);
+        KeyChange change = await services.GetRequiredService<KeyChangeLog>().ReadAsync().FirstAsync();
+        Assert.Equal("value"u8.ToArray(), change.Value);
+        _keys.Make("stranger");
+        var log = new KeyChangeLog(_ports[0].ToString())
+        {
+            Keys = _keys.Open("stranger"),
+            UnavailableAfter = TimeSpan.FromTicks(1),
+        };
+        await Waiting.UntilAsync(
+            async () => (await Record.ExceptionAsync(async () => await log.ReadAsync().FirstAsync()))
+                is ChangesUnavailableException outage && outage.Why.Contains("the key of stranger"),
+            "the key is named");
+    }
+
+    [Fact]
+    public void A_hosted_replica_takes_its_keys_from_its_options()
+    {
+        var options = new ChorusReplicaOptions { Id = "a", KeyringFolder = _keys.Path };
+        Assert.Equal("a", options.ToHostOptions().Keys?.Name);
+        Keyring keys = _keys.Open("a");
+        using ServiceProvider services = new ServiceCollection().AddChorusReplica(_ => options with { Keys = keys })
+            .AddStateMachine(_ => new KvStateMachine()).BuildServiceProvider();
+        Assert.Same(keys, services.GetRequiredService<ChorusClientOptions>().Keys);
     }
 
     private string Join(string id, string key)
