@@ -3,8 +3,10 @@ using System.Diagnostics;
 using System.Globalization;
 using Chorus.Client.CommandLine;
 using Chorus.Common.Client;
+using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
+using Chorus.Raft;
 
 namespace Chorus.Client.Commands;
 
@@ -15,6 +17,12 @@ internal sealed class WatchCommand
     private const double TimerSecondsMax = 4e6;
 
     private static readonly TimeSpan Look = TimeSpan.FromMilliseconds(100);
+
+    // The changes of a transaction are published together.
+    private static readonly TimeSpan RestOfTransaction = TimeSpan.FromMilliseconds(500);
+
+    // Shorter outages are elections, or the time that connecting takes.
+    private static readonly TimeSpan OutageMin = TimeSpan.FromSeconds(2);
 
     private readonly CommandContext _context;
     private readonly Argument<string> _prefix = new("PREFIX")
@@ -27,17 +35,27 @@ internal sealed class WatchCommand
         "time", "SECONDS", "stop after this time (default: never)", text => ParseEnd("-time", text, SecondsMax),
         double.PositiveInfinity, null);
     private readonly FlagOption<double> _count = Flag.Value(
-        "count", "N", "stop after N changes (default: never)", text => ParseEnd("-count", text, long.MaxValue),
+        "count", "N", "stop after N changes and the rest of their transaction (default: never)",
+        text => ParseEnd("-count", text, long.MaxValue),
         double.PositiveInfinity, null);
     private readonly FlagOption<ulong> _from = Flag.Value(
-        "from", "INDEX", "every change from this index of the log on, none left out (default: from now on, as a hint)",
+        "from", "INDEX", "every change from this index of the log on, INDEX included (default: from now on, as a hint)",
         text => Flag.ParseNumber<ulong>("-from", text, 1, long.MaxValue), 0ul, null);
+    private readonly FlagOption<FeedCursor?> _cursor = Flag.Value<FeedCursor?>(
+        "cursor", "CURSOR", "every change after this cursor of an earlier watch; fails if the log is another one",
+        text => FeedCursor.TryParse(text, out FeedCursor cursor) && cursor.Index.Value < long.MaxValue
+            ? cursor
+            : throw ChorusException.Usage(
+                $"-cursor: '{text}' is not a cursor",
+                "Use CLUSTER/INDEX/CHAIN as watch -o json prints it, or -from for a bare index"),
+        null, null);
 
     private WatchCommand(CommandContext context)
     {
         _context = context;
         // CHORUS_FROM is the server that answers the reads of other commands.
         _from.DefaultValueFactory = _ => 0;
+        _cursor.DefaultValueFactory = _ => null;
     }
 
     public static Command Create(CommandContext context)
@@ -53,7 +71,8 @@ internal sealed class WatchCommand
         }
             .WithFlags(
                 [
-                    .. context.ClusterFlags, context.Hex, watch._exact, watch._from, watch._time, watch._count,
+                    .. context.ClusterFlags, context.Hex, watch._exact, watch._from, watch._cursor, watch._time,
+                    watch._count,
                 ])
             .WithExamples(
                 new("Client watch user/", "every change of a key that begins with user/"),
@@ -66,12 +85,13 @@ internal sealed class WatchCommand
     private async Task<int> RunAsync(ParseResult parsed, CancellationToken stop)
     {
         Answer answer = _context.AnswerFor(parsed);
-        TimeSpan timeout = _context.TimeoutOf(parsed);
-        double seconds = parsed.GetValue(_time);
-        double count = parsed.GetValue(_count);
-        bool isExact = parsed.GetValue(_exact);
         KeyText text = _context.KeyTextFor(parsed);
-        byte[] prefix = text.Read(parsed.GetRequiredValue(_prefix), "prefix");
+        var request = new Request(
+            text.Read(parsed.GetRequiredValue(_prefix), "prefix"), parsed.GetValue(_exact), parsed.GetValue(_time),
+            parsed.GetValue(_count), _context.TimeoutOf(parsed));
+        (ulong from, FeedCursor? cursor) = (parsed.GetValue(_from), parsed.GetValue(_cursor));
+        if (from > 0 && cursor is not null)
+            throw ChorusException.Usage("-from and -cursor exclude each other");
         IReadOnlyList<string> servers = _context.ServersOf(parsed);
         ClusterStatus status;
         await using (ClusterAccess cluster = _context.Open(parsed, stop))
@@ -79,81 +99,126 @@ internal sealed class WatchCommand
         List<NodeStatus> nodes = [.. Best(status)];
         if (nodes.Count == 0)
             return answer.Fail(status.Silence);
-        if (parsed.GetValue(_from) is > 0 and var from)
-        {
-            var printed = new WatchOutput(_context.Terminal, answer, text, nodes);
-            bool IsWanted(KeyChange change) =>
-                isExact ? change.Key.Span.SequenceEqual(prefix) : change.Key.Span.StartsWith(prefix);
-            return await FollowAsync(servers, from, IsWanted, printed, answer, seconds, count, stop)
-                .ConfigureAwait(false);
-        }
-        using var watch = new KeyWatch(
-            new Guid(nodes[0].Status!.ClusterId.Span), [.. nodes.Select(node => node.Status!.FeedAddress)], prefix);
         var output = new WatchOutput(_context.Terminal, answer, text, nodes);
+        var clusterId = new Guid(nodes[0].Status!.ClusterId.Span);
+        try
+        {
+            if (from > 0)
+                cursor = new FeedCursor(clusterId, new LogIndex(from - 1), 0);
+            if (cursor?.ClusterId == clusterId && status.Leader?.Status is { } leader
+                && cursor.Value.Index.Value > leader.LastIndex)
+            {
+                output.Warn(
+                    $"index {cursor.Value.Index.Next} is beyond the end of the log, which is {leader.LastIndex}");
+            }
+            if (cursor is { } start)
+                await FollowAsync(servers, start, from, request, output, stop).ConfigureAwait(false);
+            else
+                Listen(clusterId, nodes, request, output, stop);
+            // An empty result must not pass for a quiet log.
+            return output.Outage is { } outage && !stop.IsCancellationRequested
+                ? answer.Fail(new ChorusException(ExitCodes.Unreachable, "unavailable", outage.Why, outage.Cure))
+                : ExitCodes.Ok;
+        }
+        catch (Exception error) when (Explain(error) is { } known)
+        {
+            return answer.Fail(known);
+        }
+    }
+
+    private static ChorusException? Explain(Exception error) => error switch
+    {
+        HistoryGapException gap => ChorusException.Failed(
+            "gap", $"the log is kept from index {gap.KeptFrom} on",
+            $"Watch with -from {gap.KeptFrom}, and read the keys for what is missing"),
+        WrongClusterException other => ChorusException.Failed(
+            "other_log", other.Why, "Check -servers. After a restore, read the keys again and start a new watch"),
+        UnknownCommandException unknown => ChorusException.Failed("unknown_command", unknown.Message),
+        _ => error as ChorusException,
+    };
+
+    private static void Listen(
+        Guid clusterId, List<NodeStatus> nodes, Request request, WatchOutput output, CancellationToken stop)
+    {
+        string[] feeds = [.. nodes.Select(node => node.Status!.FeedAddress)];
+        using var watch = new KeyWatch(clusterId, feeds, request.Prefix) { UnavailableAfter = request.OutageAfter };
         long start = Stopwatch.GetTimestamp();
         long told = 0;
-        while (!stop.IsCancellationRequested && told < count)
+        ulong transaction = 0;
+        while (!stop.IsCancellationRequested && told < request.Count)
         {
             TimeSpan passed = Stopwatch.GetElapsedTime(start);
-            if (passed.TotalSeconds >= seconds)
+            if (passed.TotalSeconds >= request.Seconds)
                 break;
-            if (watch.TryReceive(Look, out KeyChange? change)
-                && (!isExact || change!.Key.Span.SequenceEqual(prefix)))
+            bool hasChange = watch.TryReceive(Look, out KeyChange? change);
+            transaction = 0;
+            if (hasChange && request.Wants(change!))
             {
                 output.Tell(change!);
                 told++;
+                transaction = watch.IsInTransaction && !request.IsExact ? change!.Index : 0;
             }
             output.Note(watch);
-            if (!output.HasHeard && passed > timeout)
-                return answer.Fail(new ChorusException(
-                    ExitCodes.Unreachable, "no_feed",
-                    $"nothing came from {string.Join(", ", nodes.Select(node => node.Status!.FeedAddress))}",
+            if (!output.HasHeard && passed > request.Timeout)
+            {
+                throw new ChorusException(
+                    ExitCodes.Unreachable, "no_feed", $"nothing came from {string.Join(", ", feeds)}",
                     "The feed of a replica is at the port of -raft + 4000 unless -feed says otherwise: it must be "
-                        + "reachable from here."));
+                        + "reachable from here.");
+            }
+            output.Note(output.HasHeard ? watch.Outage : null);
         }
-        return ExitCodes.Ok;
+        while (transaction > 0 && watch.TryReceive(RestOfTransaction, out var rest) && rest!.Index == transaction)
+            output.Tell(rest);
     }
 
     // Out of the log, so that nothing is missing.
-    private async Task<int> FollowAsync(
-        IReadOnlyList<string> servers, ulong from, Func<KeyChange, bool> isWanted, WatchOutput output, Answer answer,
-        double seconds, double count, CancellationToken stop)
+    private static async Task FollowAsync(
+        IReadOnlyList<string> servers, FeedCursor cursor, ulong from, Request request, WatchOutput output,
+        CancellationToken stop)
     {
         using var end = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        if (double.IsFinite(seconds))
-            end.CancelAfter(TimeSpan.FromSeconds(Math.Min(seconds, TimerSecondsMax)));
-        var log = new KeyChangeLog(string.Join(',', servers));
+        if (double.IsFinite(request.Seconds))
+            end.CancelAfter(TimeSpan.FromSeconds(Math.Min(request.Seconds, TimerSecondsMax)));
+        var log = new KeyChangeLog(string.Join(',', servers))
+        {
+            UnavailableAfter = request.OutageAfter,
+            Unavailable = output.Note,
+            RoundEnded = output.Note,
+        };
+        List<KeyChange> command = [];
         long told = 0;
-        while (true)
+        while (told < request.Count && !end.IsCancellationRequested)
         {
             try
             {
-                await foreach (KeyChange change in log.ReadFromAsync(from, end.Token).ConfigureAwait(false))
+                IAsyncEnumerable<KeyChange> changes =
+                    cursor.Index.Value < from ? log.ReadFromAsync(from, end.Token) : log.ReadAsync(cursor, end.Token);
+                await foreach (KeyChange change in changes.ConfigureAwait(false))
                 {
-                    if (!isWanted(change))
+                    if (request.Wants(change))
+                        command.Add(change);
+                    if (change.HasMore)
                         continue;
-                    output.Tell(change);
-                    if (++told >= count)
-                        return ExitCodes.Ok;
+                    cursor = change.Cursor;
+                    output.Tell(command, cursor);
+                    told += command.Count;
+                    command.Clear();
+                    if (told >= request.Count)
+                        break;
                 }
             }
             catch (OperationCanceledException) when (end.IsCancellationRequested)
             {
-                return ExitCodes.Ok;
-            }
-            catch (HistoryGapException gap)
-            {
-                return answer.Fail(new ChorusException(
-                    ExitCodes.Failed, "gap", $"the log is kept from index {gap.KeptFrom} on",
-                    $"Watch with -from {gap.KeptFrom}, or name a Logger that keeps more in a subscription"));
             }
             catch (UnknownOutcomeException unknown)
             {
-                _context.Terminal.Error.WriteLine(
-                    $"whether the conditional write at index {unknown.Change.Index} took place is not known");
-                from = unknown.Change.Index + 1;
+                cursor = unknown.Change.Cursor;
+                if (unknown.Changes.Any(request.Wants))
+                    output.Warn($"whether the conditional write at index {cursor.Index} took place is not known");
             }
         }
+        output.NoteEnd(cursor);
     }
 
     /// <summary>Nodes with a feed: followers first, so that the leader has nothing to do with it.</summary>
@@ -166,4 +231,12 @@ internal sealed class WatchCommand
             && number > 0 && number <= most
             ? number
             : throw ChorusException.Usage($"{flag}: '{text}' is not a number above 0");
+
+    private sealed record Request(byte[] Prefix, bool IsExact, double Seconds, double Count, TimeSpan Timeout)
+    {
+        public TimeSpan OutageAfter => Timeout > OutageMin ? Timeout : OutageMin;
+
+        public bool Wants(KeyChange change) =>
+            IsExact ? change.Key.Span.SequenceEqual(Prefix) : change.Key.Span.StartsWith(Prefix);
+    }
 }

@@ -14,6 +14,10 @@ internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text
     private const int TextMax = 200;
 
     private string _feed = "";
+    private ChangesUnavailableException? _outage;
+
+    /// <summary>Why changes cannot be delivered at present; null if they can.</summary>
+    public ChangesUnavailableException? Outage => Volatile.Read(ref _outage);
 
     /// <summary>Whether any feed has spoken.</summary>
     public bool HasHeard => _feed.Length > 0;
@@ -32,8 +36,46 @@ internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text
         _feed = watch.Feed;
     }
 
-    /// <summary>Prints a change.</summary>
+    /// <summary>Says when an outage begins, and when it ends (null). Any thread.</summary>
+    public void Note(ChangesUnavailableException? outage)
+    {
+        if (Interlocked.Exchange(ref _outage, outage) != outage)
+            Warn(outage is null ? "changes are available again" : $"{outage.Message}. The watch keeps trying");
+    }
+
+    /// <summary>Says where a later watch continues. In JSON each change says it.</summary>
+    public void NoteEnd(FeedCursor cursor)
+    {
+        if (!answer.IsJson)
+            Warn($"continue with -cursor {cursor}");
+    }
+
+    /// <summary>Prints a line to standard error.</summary>
+    public void Warn(string line)
+    {
+        terminal.Error.WriteLine(line);
+        terminal.Error.Flush();
+    }
+
+    /// <summary>Prints a change that came from the feed.</summary>
     public void Tell(KeyChange change) => answer.Tell(Line(change), () => Node(change));
+
+    /// <summary>Prints the changes of one command. Only the last one has a cursor after the command.</summary>
+    public void Tell(List<KeyChange> command, FeedCursor after)
+    {
+        for (int i = 0; i < command.Count; i++)
+        {
+            (KeyChange change, bool hasMore) = (command[i], i < command.Count - 1);
+            answer.Tell(Line(change), () =>
+            {
+                JsonObject json = Node(change);
+                json["cursor"] = (hasMore ? change.Cursor : after).ToString();
+                if (hasMore)
+                    json["more"] = true;
+                return json;
+            });
+        }
+    }
 
     private string Line(KeyChange change)
     {
