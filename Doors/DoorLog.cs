@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Doors;
 
-/// <summary>Lines of the front doors. Event ids 520 to 529.</summary>
+/// <summary>Lines of the front doors. Event ids 520 to 529, and 770.</summary>
 internal static partial class DoorLog
 {
     [LoggerMessage(520, LogLevel.Information, "{Protocol} at {Address}")]
@@ -14,4 +14,8 @@ internal static partial class DoorLog
     [LoggerMessage(522, LogLevel.Warning,
         "{Protocol}: a write whose client wants no answer was not made ({Why}); its connection was closed")]
     public static partial void WriteLost(this ILogger logger, string protocol, string why);
+
+    [LoggerMessage(770, LogLevel.Warning,
+        "streams of /watch closed because their clients read too slowly: {Count}. They can resume from their last id")]
+    public static partial void StreamsLagged(this ILogger logger, int count);
 }

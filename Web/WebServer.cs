@@ -36,6 +36,9 @@ public sealed class WebServer : IDisposable
     // A prefix and an `after` of 4 KiB each need 24 KiB when every byte is escaped.
     private const int RequestLineBytesMax = 64 << 10;
 
+    // What waits for each client that does not read; thousands of streams may be open.
+    private const int WriteBufferBytes = 16 << 10;
+
     private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(2);
 
     private readonly WebApplication _application;
@@ -52,6 +55,7 @@ public sealed class WebServer : IDisposable
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel => Configure(kestrel, endpoint));
+        builder.WebHost.UseSockets(sockets => sockets.MaxWriteBufferSize = WriteBufferBytes);
         builder.Services.AddRoutingCore();
         // The usual one listens for SIGTERM too, and would end HTTP before the leadership is handed over.
         builder.Services.AddSingleton<IHostLifetime, NoLifetime>();

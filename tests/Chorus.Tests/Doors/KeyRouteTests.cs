@@ -104,9 +104,11 @@ public sealed class KeyRouteTests(DoorServers servers)
         await SendAsync(HttpMethod.Post, "key", """{"place/1": "x", "elsewhere": "y"}""");
         await SendAsync(HttpMethod.Put, "key/place/2?ttl=0.001", "z");
         string text = "";
-        while (!text.Contains("event: expire"))
+        while (!text.Contains("event: expire") || !text.EndsWith("\n\n", StringComparison.Ordinal))
             text += (await reader.ReadLineAsync(patience.Token) ?? throw new EndOfStreamException(text)) + "\n";
-        Assert.Matches(@"^:.*\nid: \d+\n\nevent: set\ndata: .*""index"":(\d+).*\n\nid: \1\n\nevent: set\n", text);
+        Assert.Matches(@"^:.*\nid: [-\w]{36}/\d+/\w+\n\nevent: set\nid: (\d+)\ndata: .*""index"":\1,", text);
+        string? position = await reader.ReadLineAsync(patience.Token);
+        Assert.Matches(@"^id: [-\w]{36}/\d+/(?!0{16})\w{16}$", position);
     }
 
     [Fact]

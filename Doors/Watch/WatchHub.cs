@@ -1,0 +1,173 @@
+using Chorus.Common.Client;
+using Chorus.Common.Feed;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
+using Chorus.Common.Transfer;
+using Chorus.Raft;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Doors;
+
+/// <summary>
+/// Reads the log for all streams of a process. One subscription fills the live window. Streams that resume before it
+/// share at most two more, which end when their streams have reached the live one. Thread-safe.
+/// </summary>
+internal sealed class WatchHub
+{
+    /// <summary>How long the log may be unavailable before the streams are told.</summary>
+    public static readonly TimeSpan UnavailableAfter = TimeSpan.FromSeconds(10);
+
+    private const int HistoryWindowsMax = 2;
+
+    // Waiting for a slow stream delays the others, which matters more to those that are live.
+    private const long LiveGraceMs = 1_000;
+    private const long HistoryGraceMs = 10_000;
+
+    // The live window outlasts its streams for a while, so that they find it when they reconnect.
+    private const int LingerMs = 30_000;
+
+    private static readonly long LiveBytesMax = MemoryBudget.Share(32, 64 << 20);
+
+    private readonly Lock _gate = new();
+    private readonly Dictionary<ChangeWindow, LogSubscription> _subscriptions = [];
+    private readonly KvClient _store;
+    private readonly ReplicaSurroundings _replica;
+    private readonly ILogger _logger;
+    private volatile ChangeWindow? _live;
+    private int _readers;
+    private long _attachments;
+
+    public WatchHub(KvClient store, ReplicaSurroundings replica)
+    {
+        (_store, _replica, _logger) = (store, replica, replica.Loggers.CreateLogger("watch"));
+        replica.Stop.Register(() => EndUnused(Interlocked.Read(ref _attachments)));
+    }
+
+    /// <summary>The status of this replica; null while it opens its data.</summary>
+    public Status? Status => _replica.View.Newest?.Status;
+
+    /// <summary>This replica, which is preferred, and the other members.</summary>
+    public static FollowSource[] SourcesOf(Status status) =>
+        [.. KeyChangeLog.SourcesOf(status).Select(source => source with { IsPreferred = source.Id == status.Id })];
+
+    /// <summary>Attaches a reader to a window that reaches back to its position.</summary>
+    /// <returns>Null if none can be opened now.</returns>
+    public ChangeWindow? TryAttach(WatchReader reader)
+    {
+        lock (_gate)
+        {
+            if (Status is not { } status)
+                return null;
+            FeedCursor position = reader.Given == reader.Cursor.Index.Value
+                ? reader.Cursor
+                : new FeedCursor(reader.Cursor.ClusterId, new LogIndex(reader.Given), 0);
+            if (_live is not { IsClosed: false })
+            {
+                EndIfUnused(_live, _live is { IsEmpty: true });
+                var commit = new FeedCursor(position.ClusterId, new LogIndex(status.CommitIndex), 0);
+                _live = Open(commit.Index == position.Index ? position : commit, status, isLive: true);
+            }
+            ChangeWindow? found = _live.TryAttach(reader) ? _live : TryAttachToHistory(reader, position, status);
+            if (found is not null)
+                (_readers, _attachments) = (_readers + 1, _attachments + 1);
+            return found;
+        }
+    }
+
+    /// <summary>Whether a reader of a history window has come as far as the live one.</summary>
+    public bool HasCaughtUp(ChangeWindow window, ulong index) =>
+        _live is { } live && live != window && live.Reaches(index);
+
+    /// <summary>Lets a reader go, and ends what is no longer needed.</summary>
+    public void Detach(ChangeWindow window, WatchReader reader)
+    {
+        lock (_gate)
+        {
+            window.Detach(reader);
+            EndIfUnused(window, window.IsEmpty && (window != _live || window.IsClosed));
+            if (--_readers > 0)
+                return;
+            long attachments = _attachments;
+            _ = Task.Delay(LingerMs, _replica.Stop).ContinueWith(_ => EndUnused(attachments), TaskScheduler.Default);
+        }
+    }
+
+    private ChangeWindow? TryAttachToHistory(WatchReader reader, FeedCursor position, Status status)
+    {
+        ChangeWindow[] history = [.. _subscriptions.Keys.Where(window => window != _live && !window.IsClosed)];
+        bool mayOpen = history.Length < HistoryWindowsMax;
+        // A window that has yet to come to the position is the last choice: it may have far to go.
+        return history.Where(window => !mayOpen || window.End >= reader.Given).OrderByDescending(window => window.End)
+            .FirstOrDefault(window => window.TryAttach(reader))
+            ?? (mayOpen ? Open(position, status, isLive: false, reader) : null);
+    }
+
+    private void EndUnused(long attachments)
+    {
+        lock (_gate)
+            EndIfUnused(_live, _readers == 0 && _attachments == attachments);
+    }
+
+    private void EndIfUnused(ChangeWindow? window, bool isUnused)
+    {
+        if (window is null || !isUnused || !_subscriptions.Remove(window, out LogSubscription? subscription))
+            return;
+        window.Close(new OperationCanceledException());
+        window.Clear();
+        // Disposing waits for the subscription's thread.
+        _ = Task.Run(subscription.Dispose);
+    }
+
+    private ChangeWindow Open(FeedCursor origin, Status status, bool isLive, WatchReader? first = null)
+    {
+        ChangeWindow window = isLive
+            ? new(origin, LiveBytesMax, LiveGraceMs, MemoryBudget.Process)
+            : new(origin, LiveBytesMax / 4, HistoryGraceMs, MemoryBudget.Process);
+        if (first is not null)
+            window.TryAttach(first);
+        var options = new LogSubscriptionOptions
+        {
+            Sources = SourcesOf(status),
+            Cursor = origin,
+            HasRoom = () => MakeRoom(window),
+            AcceptsGap = gap => throw new HistoryGapException(origin.ClusterId, gap),
+            // A history window would keep other streams from getting one.
+            Unavailable = isLive ? null : outage => throw outage,
+            UnavailableAfter = UnavailableAfter,
+            RoundEnded = (index, outage) => window.Advance(index.Value, outage, wakesAll: !isLive),
+            Limits = limits => limits with
+            {
+                HeldBytesMax = LiveBytesMax / 4,
+                Fetch = new TransferStreamOptions { WindowChunks = 4 },
+            },
+            Name = isLive ? "/watch" : "the history for /watch",
+            Loggers = _replica.Loggers,
+        };
+        LogSubscription subscription = LogSubscription.OfCommands(options, (changes, isCertain) => window.Append(new(
+            changes[^1].Cursor, [.. changes.Select(change => isCertain ? WatchEvent.Of(change) : Present(change))])));
+        window.Moved = subscription.GoOn;
+        subscription.Completion.ContinueWith(
+            ended => window.Close(ended.Exception!.InnerException!), CancellationToken.None,
+            TaskContinuationOptions.OnlyOnFaulted, TaskScheduler.Default);
+        _subscriptions.Add(window, subscription);
+        return window;
+    }
+
+    private bool MakeRoom(ChangeWindow window)
+    {
+        bool hasRoom = window.MakeRoom(out int lagged);
+        if (lagged > 0)
+            _logger.StreamsLagged(lagged);
+        return hasRoom;
+    }
+
+    // The log does not say whether the change took place; the present value is true in any case.
+    private WatchEvent Present(KeyChange change)
+    {
+        ClientResult result = _store.ReadAsync(change.Key, ReadMode.Index).AsTask().GetAwaiter().GetResult();
+        return KeyEntry.Of(result.EnsureAnswered()) is { } entry
+            ? WatchEvent.Of(entry with { Key = change.Key })
+            : WatchEvent.Of(change with { Operation = KvCommand.Types.Operation.Delete });
+    }
+}

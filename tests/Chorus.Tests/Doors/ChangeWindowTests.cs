@@ -1,0 +1,106 @@
+using System.Text;
+using Chorus.Common.Client;
+using Chorus.Common.Feed;
+using Chorus.Common.Storage;
+using Chorus.Doors;
+using Chorus.Raft;
+
+namespace Chorus.Tests.Doors;
+
+public sealed class ChangeWindowTests
+{
+    private const int ValueBytes = 100_000;
+    private const int WindowBytes = 4_000_000;
+
+    private static readonly Guid Cluster = Guid.NewGuid();
+
+    private readonly List<string> _lagged = [];
+    private ulong _index;
+
+    [Fact]
+    public void Only_a_stream_that_does_not_read_is_closed_and_the_memory_stays_within_the_window()
+    {
+        var budget = new MemoryBudget(long.MaxValue);
+        var window = new ChangeWindow(At(0), WindowBytes, graceMs: 0, budget);
+        using WatchReader fast = Attach(window, "fast", "a"), stuck = Attach(window, "stuck", "a");
+        using WatchReader idle = Attach(window, "idle", "b");
+        Assert.Empty(Read(window, idle));
+        List<ulong> seen = [];
+        for (int i = 0; i < 200; i++)
+        {
+            Assert.True(window.MakeRoom(out _));
+            Append(window, "a");
+            seen.AddRange(Read(window, fast));
+            Assert.InRange(budget.UsedBytes, 1, WindowBytes + (2 * ValueBytes));
+        }
+        Append(window, "b");
+        Assert.Equal(Enumerable.Range(1, 200).Select(i => (ulong)i), seen);
+        Assert.Equal([201ul], Read(window, idle));
+        Assert.Equal(["stuck"], _lagged);
+        Assert.False(window.TryAttach(stuck));
+        window.Close(new OperationCanceledException());
+        window.Clear();
+        Assert.Equal(0, budget.UsedBytes);
+    }
+
+    [Theory]
+    [InlineData(long.MaxValue, 40)]
+    [InlineData(0, 11)]
+    public void Within_the_grace_time_a_full_window_waits_for_a_slow_stream(long budgetBytes, int fits)
+    {
+        var window = new ChangeWindow(At(0), WindowBytes, graceMs: int.MaxValue, new MemoryBudget(budgetBytes));
+        using WatchReader slow = Attach(window, "slow", "");
+        while (window.MakeRoom(out _))
+            Append(window, "a");
+        Assert.Equal(fits, Read(window, slow).Length);
+        Assert.False(window.MakeRoom(out _));
+        Assert.Empty(Read(window, slow));
+        Assert.True(window.MakeRoom(out _));
+        Assert.Empty(_lagged);
+    }
+
+    [Fact]
+    public void A_position_with_another_chain_is_of_another_log()
+    {
+        var window = new ChangeWindow(At(0), WindowBytes, 0, new MemoryBudget(long.MaxValue));
+        Append(window, "a");
+        Append(window, "a");
+        using WatchReader same = new([], At(1), () => { }), other = new([], At(1) with { Chain = 99 }, () => { });
+        Assert.True(window.TryAttach(same) && window.TryAttach(other));
+        Assert.Equal([2ul], Read(window, same));
+        Assert.IsType<WrongClusterException>(window.Read(other, [], out _, out _));
+    }
+
+    [Fact]
+    public void An_outage_reaches_a_stream_after_the_changes_before_it_and_passes()
+    {
+        var window = new ChangeWindow(At(0), WindowBytes, 0, new MemoryBudget(long.MaxValue));
+        using WatchReader reader = Attach(window, "reader", "");
+        Append(window, "a");
+        var outage = new ChangesUnavailableException("why", "cure");
+        window.Advance(1, outage, wakesAll: false);
+        Assert.Equal([1ul], Read(window, reader));
+        Assert.Same(outage, window.Read(reader, [], out _, out _));
+        window.Advance(1, null, wakesAll: false);
+        Assert.Empty(Read(window, reader));
+    }
+
+    private static FeedCursor At(ulong index) => new(Cluster, new LogIndex(index), index);
+
+    private static ulong[] Read(ChangeWindow window, WatchReader reader)
+    {
+        List<WatchedCommand> commands = [];
+        Assert.Null(window.Read(reader, commands, out _, out _));
+        return [.. commands.Select(command => command.Index)];
+    }
+
+    private WatchReader Attach(ChangeWindow window, string name, string prefix)
+    {
+        var reader = new WatchReader(Encoding.UTF8.GetBytes(prefix), At(0), () => _lagged.Add(name));
+        Assert.True(window.TryAttach(reader));
+        return reader;
+    }
+
+    private void Append(ChangeWindow window, string key) => window.Append(
+        new WatchedCommand(At(++_index), [new WatchEvent("set", Encoding.UTF8.GetBytes(key), new byte[ValueBytes])]));
+}
