@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Chorus.Common.Feed;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
@@ -30,20 +31,24 @@ internal static class Page
         await Task.Delay(Timeout.Infinite, stop).ContinueWith(static _ => { }, TaskScheduler.Default);
     }
 
-    // A browser that lost its connection sends the index of its last line, and misses nothing.
+    // A browser that lost its connection sends the cursor of its last line, and misses nothing.
     private static async Task SendLinesAsync(
         Rooms rooms, string room, ulong from, HttpContext http, CancellationToken stop)
     {
-        if (ulong.TryParse(http.Request.Headers["Last-Event-ID"], out ulong last))
+        string? id = http.Request.Headers["Last-Event-ID"];
+        FeedCursor? cursor = FeedCursor.TryParse(id, out FeedCursor after) ? after : null;
+        if (ulong.TryParse(id, out ulong last))
             from = last + 1;
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(stop, http.RequestAborted);
         http.Response.ContentType = "text/event-stream";
         http.Response.Headers.CacheControl = "no-store";
         await http.Response.Body.FlushAsync(ended.Token);
-        await foreach (Line line in rooms.ListenAsync(room, from, ended.Token))
+        await foreach (Line line in rooms.ListenAsync(room, from, cursor, ended.Token))
         {
-            string json = JsonSerializer.Serialize(line, JsonSerializerOptions.Web);
-            await http.Response.WriteAsync($"id: {line.Index}\ndata: {json}\n\n", ended.Token);
+            string json = JsonSerializer.Serialize(
+                new { line.Index, line.Time, line.Nick, line.Text }, JsonSerializerOptions.Web);
+            string position = line.Cursor is null ? "" : $"id: {line.Cursor}\n";
+            await http.Response.WriteAsync($"{position}data: {json}\n\n", ended.Token);
         }
     }
 

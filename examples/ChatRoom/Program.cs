@@ -6,6 +6,7 @@
 //   -nick NAME    -room ROOM    -from INDEX: begin there in the log    -http PORT: serve the page as well
 //
 // In the terminal: a line says itself. /join ROOM [INDEX], /nick NAME, /quit.
+using System.Runtime.InteropServices;
 using Chorus.Examples.ChatRoom;
 using Tomlyn;
 
@@ -29,6 +30,12 @@ Console.CancelKeyPress += (_, pressed) =>
     pressed.Cancel = true;
     stop.Cancel();
 };
+// The web host takes SIGTERM, and leaves it to the program to end.
+using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, signal =>
+{
+    signal.Cancel = true;
+    stop.Cancel();
+});
 await using var rooms = new Rooms(string.Join(',', settings.SvrIps));
 int port = int.Parse(Flag("-http", "0"));
 Task page = port > 0 ? Page.ServeAsync(rooms, port, stop.Token) : Task.CompletedTask;
@@ -47,7 +54,7 @@ while (!stop.IsCancellationRequested && await ReadLineAsync() is { } line && lin
     }
     else if (line.StartsWith('/'))
         Console.WriteLine("commands: /join ROOM [INDEX], /nick NAME, /quit");
-    else if (words.Length > 0 && await rooms.SayAsync(room, nick, line, stop.Token) is { } error)
+    else if (words.Length > 0 && await SayAsync(line) is { } error)
         Console.WriteLine($"not said: {error}");
 }
 if (port != 0 && Console.IsInputRedirected)
@@ -55,6 +62,18 @@ if (port != 0 && Console.IsInputRedirected)
 stop.Cancel();
 await page;
 return 0;
+
+async Task<string?> SayAsync(string text)
+{
+    try
+    {
+        return await rooms.SayAsync(room, nick, text, stop.Token);
+    }
+    catch (OperationCanceledException)
+    {
+        return "the program was stopped before the cluster answered";
+    }
+}
 
 CancellationTokenSource Join(string from)
 {

@@ -67,9 +67,23 @@ public sealed class FollowingCache(KeyChangeLog log, KvClient kv) : BackgroundSe
             }
             catch (UnknownOutcomeException unknown)
             {
-                ClientResult now = (await kv.GetAsync(unknown.Change.Key, stoppingToken)).EnsureAnswered();
-                Set(unknown.Change.Key, now.IsOk, now.Payload);
+                foreach (KeyChange change in unknown.Changes)
+                {
+                    ClientResult now = (await kv.GetAsync(change.Key, stoppingToken)).EnsureAnswered();
+                    Set(change.Key, now.IsOk, now.Payload);
+                }
                 cursor = unknown.Change.Cursor;
+            }
+            catch (ChangesUnavailableException outage)
+            {
+                await Console.Error.WriteLineAsync($"the cache is stale: {outage.Message}");
+            }
+            catch (WrongClusterException)
+            {
+                // The cluster was restored or replaced: nothing of the copy holds.
+                _values.Clear();
+                MoveTo(default);
+                cursor = null;
             }
         }
     }

@@ -50,8 +50,11 @@ public sealed class KeyTable : IDisposable
             }
             catch (UnknownOutcomeException unknown)
             {
-                ClientResult now = (await kv.GetAsync(unknown.Change.Key, stop)).EnsureAnswered();
-                Write(unknown.Change.Key, now.IsOk, now.Payload, unknown.Change.Cursor);
+                foreach (KeyChange change in unknown.Changes)
+                {
+                    ClientResult now = (await kv.GetAsync(change.Key, stop)).EnsureAnswered();
+                    Write(change.Key, now.IsOk, now.Payload, change.Cursor);
+                }
             }
         }
     }

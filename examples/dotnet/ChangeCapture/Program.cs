@@ -19,7 +19,13 @@ using var table = new KeyTable(args[1]);
 await using var kv = new KvClient(args[0]);
 try
 {
-    await table.FollowAsync(new KeyChangeLog(args[0]), kv, stop.Token);
+    var log = new KeyChangeLog(args[0]) { Unavailable = outage => Console.Error.WriteLine(outage.Message) };
+    await table.FollowAsync(log, kv, stop.Token);
+}
+catch (Exception error) when (error is WrongClusterException or UnknownCommandException)
+{
+    Console.Error.WriteLine(error.Message);
+    return 1;
 }
 catch (OperationCanceledException)
 {
