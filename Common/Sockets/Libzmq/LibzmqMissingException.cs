@@ -15,5 +15,5 @@ public sealed class LibzmqMissingException : Exception
     }
 
     private static string Install =>
-        $"run scripts/setup, or \"{(OperatingSystem.IsMacOS() ? "brew install zeromq" : "apt-get install libzmq5")}\"";
+        $"run \"{(OperatingSystem.IsMacOS() ? "brew install zeromq" : "apt-get install libzmq5")}\"";
 }

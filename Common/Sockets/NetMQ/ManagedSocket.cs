@@ -431,7 +431,7 @@ internal sealed class ManagedSocket : ISocketDriver
     };
 
     private static ZmqException Missing(SocketOption option) => new(
-        $"NetMQ has no socket option {option}: install libzmq with scripts/setup", Errno.Invalid);
+        $"NetMQ has no socket option {option}: install libzmq (package libzmq5 or zeromq)", Errno.Invalid);
 
     [UnsafeAccessor(UnsafeAccessorKind.Method, Name = "get_SocketHandle")]
     [return: UnsafeAccessorType("NetMQ.Core.SocketBase, NetMQ")]

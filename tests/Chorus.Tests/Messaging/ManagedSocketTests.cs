@@ -107,7 +107,7 @@ public sealed class ManagedSocketTests : IDisposable
     {
         using XPublisherSocket publisher = new(_context);
         ZmqException refused = Assert.Throws<ZmqException>(() => publisher.Options.XPublisherNoDrop = true);
-        Assert.Contains("scripts/setup", refused.Message);
+        Assert.Contains("libzmq5", refused.Message);
     }
 
     [Fact]
