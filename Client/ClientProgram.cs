@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Chorus.Client.Cluster;
 using Chorus.Client.Commands;
 using Chorus.Common.Hosting;
 
@@ -48,6 +49,7 @@ internal static class ClientProgram
             VerifyCommand.Create(context),
             HistoryCommand.Create(context),
             CheckHistoryCommand.Create(context),
+            LaunchCommands.Create(context),
             ChaosCommands.Create(context),
             BenchCommand.Create(context),
             CompletionCommand.Create(context, root),

@@ -29,7 +29,7 @@ internal sealed class ChaosCommands
         foreach (Command command in (Command[])
             [
                 commands.Upload(), commands.Edit(), commands.Get(), commands.Kill(), commands.Revive(),
-                commands.KillRandom(), commands.Partition(), commands.Heal(),
+                commands.KillRandom(), commands.Partition(), commands.Heal(), ChaosTestCommand.Create(context),
             ])
             chaos.Subcommands.Add(command);
         return chaos;

@@ -71,7 +71,8 @@ internal static class CheckHistoryCommand
         }
     }
 
-    private static int Run(
+    /// <summary>Checks a history, prints the verdict and writes the page. Returns the exit code.</summary>
+    public static int Run(
         CommandContext context, Answer answer, RecordedHistory history, string title, string? page, string defaultPage,
         CancellationToken stop)
     {

@@ -1,0 +1,90 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>The command line of <c>cluster boot</c>.</summary>
+internal sealed class BootFlags
+{
+    private readonly FlagOption<string?> _on = Flag.Text(
+        "on", "local|ssh:FILE|k8s", "where the nodes run; each line of FILE has a host as ssh takes it, then its "
+            + "address if that differs (default local)");
+    private readonly FlagOption<string?> _program = Flag.Text(
+        "program", "Kvstore|DiskStorage", "the server (default Kvstore)");
+    private readonly FlagOption<string?> _loggers = Flag.Text("loggers", "N", "also start N Loggers (default 0)");
+    private readonly FlagOption<string?> _port = Flag.Text(
+        "port", "PORT", $"client port of node0; all other ports follow from it (default {ClusterPlan.PortDefault})");
+    private readonly FlagOption<string?> _rsh = Flag.Text(
+        "rsh", "COMMAND", "runs a shell on a machine, as in COMMAND HOST sh -s (default ssh)");
+    private readonly FlagOption<string?> _context = Flag.Text(
+        "context", "NAME", "Kubernetes context (default: the current one)");
+    private readonly FlagOption<string?> _namespace = Flag.Text(
+        "namespace", "NAME", "Kubernetes namespace, which must exist (default: that of the context)");
+    private readonly FlagOption<string?> _image = Flag.Text(
+        "image", "IMAGE", "container image on Kubernetes (default: that of the manifests)");
+    private readonly FlagOption<string?> _components = Flag.Text(
+        "components", "LIST", "further components of the manifests: one-machine, logfolder");
+    private readonly FlagOption<string?> _manifests = Flag.Text(
+        "manifests", "FOLDER", "your copy of deploy/kubernetes (default: the manifests inside this program)");
+
+    public Argument<string> Count { get; } = new("N") { Description = "number of nodes" };
+
+    public Argument<string[]> NodeFlags { get; } = new("FLAG")
+    {
+        Description = "flags for every node, after --",
+        Arity = ArgumentArity.ZeroOrMore,
+    };
+
+    public IEnumerable<Option> All =>
+        [_on, _program, _loggers, _port, _rsh, _context, _namespace, _image, _components, _manifests];
+
+    /// <summary>Reads and checks each option by itself.</summary>
+    /// <param name="parsed">The command line.</param>
+    /// <param name="folder">Where relative paths start.</param>
+    /// <param name="context">For variables and warnings.</param>
+    public BootRequest Read(ParseResult parsed, string folder, LaunchContext context)
+    {
+        string? Full(string? path) => path is null ? null : Path.GetFullPath(path, folder);
+        string[] flags = parsed.GetValue(NodeFlags) ?? [];
+        if (flags is [var first, ..] && !first.StartsWith('-'))
+            throw ChorusException.Usage($"unexpected argument '{first}'", "boot takes one number, and flags after --");
+        if (parsed.Given(_program) is not (null or ClusterPlan.Kvstore or ClusterPlan.DiskStorage))
+            throw ChorusException.Usage("-program must be Kvstore or DiskStorage");
+        string? on = parsed.Given(_on);
+        string? hostFile = on is not null && on.StartsWith(ClusterPlan.SshPrefix, StringComparison.Ordinal)
+            ? on[ClusterPlan.SshPrefix.Length..]
+            : null;
+        if (hostFile is not { Length: > 0 } && on is not (null or ClusterPlan.Local or ClusterPlan.Kubernetes))
+            throw ChorusException.Usage("-on must be local, ssh:FILE or k8s");
+        bool namesKeyring = parsed.GetResult("-keyring") is OptionResult { Implicit: false };
+        return new BootRequest(ExplicitFlags.Integer(parsed.GetRequiredValue(Count), "N", 1, ClusterPlan.NodesMax))
+        {
+            On = on,
+            Hosts = hostFile is null ? [] : HostFile.Parse(SettingsFile.Read(Full(hostFile)!), hostFile, context.Warn),
+            Program = parsed.Given(_program),
+            Loggers = parsed.Given(_loggers, 0, ClusterPlan.NodesMax),
+            Port = parsed.Given(_port, 1024, 59_999),
+            Rsh = parsed.Given(_rsh) is { } rsh ? Anchored(rsh, folder) : null,
+            Flags = flags.Length > 0 ? flags : null,
+            Keyring = namesKeyring ? Full(Keyring.ChosenFolder) : null,
+            ExportedKeyring = Full(Keyring.ChosenFolder),
+            Context = parsed.Given(_context),
+            Kubeconfig = KubernetesTarget.KubeconfigOf(context.Variable),
+            Namespace = parsed.Given(_namespace),
+            Image = parsed.Given(_image),
+            Manifests = Full(parsed.Given(_manifests)),
+            Components = parsed.Given(_components)?.Split(',', StringSplitOptions.TrimEntries),
+        };
+    }
+
+    // Later commands may run in another working directory.
+    private static string Anchored(string rsh, string folder)
+    {
+        if (rsh.Contains('/') && File.Exists(Path.GetFullPath(rsh, folder)))
+            return Path.GetFullPath(rsh, folder);
+        string[] words = MachineShell.WordsOf(rsh);
+        return words[0].Contains('/') ? ShellWords.Join([Path.GetFullPath(words[0], folder), .. words[1..]]) : rsh;
+    }
+}

@@ -1,0 +1,135 @@
+using System.Net;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>The options of <c>boot</c>; null where one was not given. Each is applied or refused.</summary>
+internal sealed record BootRequest(int Count)
+{
+    public string? On { get; init; }
+
+    /// <summary>The machines in the file that <see cref="On"/> names.</summary>
+    public IReadOnlyList<ClusterHost> Hosts { get; init; } = [];
+
+    public string? Program { get; init; }
+
+    public int? Loggers { get; init; }
+
+    public int? Port { get; init; }
+
+    public string? Rsh { get; init; }
+
+    public IReadOnlyList<string>? Flags { get; init; }
+
+    /// <summary>The folder that -keyring names.</summary>
+    public string? Keyring { get; init; }
+
+    /// <summary>The folder that CHORUS_KEYRING names, which only a local cluster uses.</summary>
+    public string? ExportedKeyring { get; init; }
+
+    public string? Context { get; init; }
+
+    public string Kubeconfig { get; init; } = "";
+
+    public string? Namespace { get; init; }
+
+    public string? Image { get; init; }
+
+    public string? Manifests { get; init; }
+
+    public IReadOnlyList<string>? Components { get; init; }
+
+    /// <summary>Refuses a plan whose ports do not exist or would collide.</summary>
+    public static void CheckSize(ClusterPlan plan)
+    {
+        if (plan.Count > ClusterPlan.NodesMax)
+            throw ChorusException.Usage($"a cluster has at most {ClusterPlan.NodesMax} nodes");
+        int highest = plan.Processes.SelectMany(process => plan.PortsOf(process).All).Max();
+        if (highest > IPEndPoint.MaxPort)
+            throw ChorusException.Usage($"-port: {plan.Port} needs ports up to {highest}", "Choose a lower one");
+    }
+
+    /// <summary>The plan of a new cluster.</summary>
+    public ClusterPlan NewPlan()
+    {
+        var plan = new ClusterPlan();
+        plan = plan with
+        {
+            On = On ?? plan.On,
+            Hosts = Hosts,
+            Program = Program ?? plan.Program,
+            Count = Count,
+            Founders = On == ClusterPlan.Kubernetes ? Math.Min(Count, KubernetesManifests.Founders) : Count,
+            Loggers = Loggers ?? 0,
+            Port = Port ?? plan.Port,
+            Rsh = Rsh ?? plan.Rsh,
+            Flags = Flags ?? [],
+            Context = Context ?? "",
+            Kubeconfig = Kubeconfig,
+            Namespace = Namespace ?? "",
+            Image = Image ?? "",
+            Manifests = Manifests ?? "",
+            Components = Components ?? [],
+        };
+        CheckTarget(plan);
+        CheckSize(plan);
+        foreach (string name in ServerFlags.Reserved.Where(name => ServerFlags.Has(plan.Flags, name)))
+            throw ChorusException.Usage($"-{name} cannot follow --: boot sets it for each node", "Leave it out");
+        string? keyring = ServerFlags.ValueOf(plan.Flags, "keyring") ?? Keyring ?? ExportedKeyring;
+        return plan.Target == TargetKind.Local && keyring is not null
+            ? plan with { Keyring = Path.GetFullPath(keyring) }
+            : plan;
+    }
+
+    /// <summary>Why this request does not continue a plan; null if it does.</summary>
+    public ChorusException? Conflict(ClusterPlan plan, ClusterFolder folder)
+    {
+        string cure = $"boot {plan.Count} without options continues it; for another cluster name another -dir, or "
+            + "remove this one after shutdown";
+        if (Count != plan.Count)
+            return ChorusException.Failed("other_cluster", $"{folder.Path} holds a cluster of {plan.Count}", cure);
+        (string Name, bool Differs)[] options =
+        [
+            ("-on", On is not null && (Hosts.Count > 0 ? !Hosts.SequenceEqual(plan.Hosts) : On != plan.On)),
+            ("-program", (Program ?? plan.Program) != plan.Program),
+            ("-loggers", (Loggers ?? plan.Loggers) != plan.Loggers),
+            ("-port", (Port ?? plan.Port) != plan.Port),
+            ("-rsh", (Rsh ?? plan.Rsh) != plan.Rsh),
+            ("-keyring", (Keyring ?? plan.Keyring) != plan.Keyring),
+            ("-context", (Context ?? plan.Context) != plan.Context),
+            ("-namespace", (Namespace ?? plan.Namespace) != plan.Namespace),
+            ("-image", (Image ?? plan.Image) != plan.Image),
+            ("-manifests", Manifests is not null && plan.Target != TargetKind.Kubernetes),
+            ("-components", Components is not null && !Components.SequenceEqual(plan.Components)),
+            ("flags after --", Flags is not null && !Flags.SequenceEqual(plan.Flags)),
+        ];
+        string[] different = [.. options.Where(option => option.Differs).Select(option => option.Name)];
+        return different.Length == 0 ? null : ChorusException.Usage(
+            $"{folder.Path} holds a cluster that was started with other options ({string.Join(", ", different)})",
+            cure);
+    }
+
+    /// <summary>A plan without <see cref="Conflict"/>, with what may change: the place of the manifests.</summary>
+    public ClusterPlan Continue(ClusterPlan plan) => plan with { Manifests = Manifests ?? plan.Manifests };
+
+    private void CheckTarget(ClusterPlan plan)
+    {
+        bool isKubernetes = plan.Target == TargetKind.Kubernetes;
+        bool namesKeyring = Keyring is not null || ServerFlags.Has(plan.Flags, "keyring");
+        (bool IsWrong, string Message)[] rules =
+        [
+            (Rsh is not null && plan.Target != TargetKind.Ssh, "-rsh needs -on ssh:FILE"),
+            (Context is not null && !isKubernetes, "-context needs -on k8s"),
+            (Namespace is not null && !isKubernetes, "-namespace needs -on k8s"),
+            (Image is not null && !isKubernetes, "-image needs -on k8s"),
+            (Manifests is not null && !isKubernetes, "-manifests needs -on k8s"),
+            (Components is not null && !isKubernetes, "-components needs -on k8s"),
+            (plan.Port != ClusterPlan.PortDefault && isKubernetes,
+                $"-port does not apply to Kubernetes, where every pod listens on {ClusterPlan.PortDefault}"),
+            (namesKeyring && plan.Target != TargetKind.Local,
+                "-keyring applies to local clusters only: elsewhere, boot keeps the CURVE keys in 'keys' under -dir"),
+        ];
+        foreach ((_, string message) in rules.Where(rule => rule.IsWrong))
+            throw ChorusException.Usage(message);
+    }
+}

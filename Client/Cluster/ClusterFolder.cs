@@ -1,0 +1,144 @@
+using System.Globalization;
+using Chorus.Client.Commands;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>
+/// The folder of a cluster, and the file <c>plan</c> in it. The file consists of shell assignments, because
+/// scripts/launch of 0.2.0 wrote it and can still source it.
+/// </summary>
+internal sealed class ClusterFolder(string path)
+{
+    private static readonly TimeSpan LockPause = TimeSpan.FromMilliseconds(100);
+
+    public string Path { get; } = System.IO.Path.TrimEndingDirectorySeparator(System.IO.Path.GetFullPath(path));
+
+    /// <summary>The keyring that the tool makes for machines and pods.</summary>
+    public string Keys => PathOf("keys");
+
+    private string PlanPath => PathOf("plan");
+
+    public string PathOf(string name) => System.IO.Path.Combine(Path, name);
+
+    /// <summary>Keeps other commands from changing the plan or starting processes, until it is disposed.</summary>
+    public async Task<IDisposable> LockAsync(CancellationToken stop)
+    {
+        Directory.CreateDirectory(Path);
+        string file = PathOf("plan.lock");
+        while (true)
+        {
+            try
+            {
+                return new FileStream(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
+            }
+            catch (IOException error) when (IsLocked(error))
+            {
+                await Task.Delay(LockPause, stop).ConfigureAwait(false);
+            }
+        }
+    }
+
+    /// <summary>The plan; null if nothing was started here.</summary>
+    public ClusterPlan? Read()
+    {
+        if (new FileInfo(PlanPath) is not { Exists: true, Length: > 0 })
+            return null;
+        try
+        {
+            return Parse(File.ReadAllText(PlanPath));
+        }
+        catch (Exception error) when (error is FormatException or OverflowException)
+        {
+            throw ChorusException.Failed(
+                "bad_plan", $"{PlanPath} is not a valid plan: {error.Message}", "Correct it, or name another -dir");
+        }
+    }
+
+    public void Write(ClusterPlan plan)
+    {
+        using var file = new WholeFile(PlanPath);
+        void One(string name, object value) =>
+            file.Writer.WriteLine($"{name}={ShellWords.Quote(Convert.ToString(value, CultureInfo.InvariantCulture)!)}");
+        void Many(string name, IEnumerable<string> words) =>
+            file.Writer.WriteLine($"{name}=( {ShellWords.Join(words)} )");
+        file.Writer.WriteLine("# Made by Client cluster; describes what it started here.");
+        One("on", plan.On);
+        One("program", plan.Program);
+        One("loggers", plan.Loggers);
+        One("port", plan.Port);
+        One("rsh", plan.Rsh);
+        One("count", plan.Count);
+        One("founders", plan.Founders);
+        Many("machines", plan.Hosts.Select(host => host.Host));
+        Many("addresses", plan.Hosts.Select(host => host.Address));
+        Many("flags", plan.Flags);
+        One("formed", plan.HasFormed ? "yes" : "no");
+        One("abandoned", plan.IsAbandoned ? "yes" : "no");
+        One("found_data", plan.FoundData ? "yes" : "no");
+        One("keyring", plan.Keyring);
+        Many("logger_machines", plan.LoggerHosts.Select(index => $"{index}"));
+        if (plan.Target == TargetKind.Kubernetes)
+        {
+            One("context", plan.Context);
+            One("kubeconfig", plan.Kubeconfig);
+            One("namespace", plan.Namespace);
+            One("image", plan.Image);
+            One("manifests", plan.Manifests);
+            Many("components", plan.Components);
+        }
+        file.Complete();
+    }
+
+    public void DeletePlan() => File.Delete(PlanPath);
+
+    // EWOULDBLOCK of Linux and of macOS, and the sharing violation of Windows.
+    private static bool IsLocked(IOException error) => error.HResult is 11 or 35 or unchecked((int)0x80070020);
+
+    private static ClusterPlan Parse(string text)
+    {
+        Dictionary<string, string[]> values = [];
+        foreach (List<string> line in ShellWords.Split(text))
+        {
+            if (line[0].Split('=', 2) is not [var name, var value] || (line.Count > 1 && line[^1] != ")"))
+                throw new FormatException($"'{string.Join(' ', line)}' is not an assignment");
+            values[name] = line.Count > 1 ? [.. line[1..^1]] : value == "()" ? [] : [value];
+        }
+        string[] Many(string name) => values.GetValueOrDefault(name, []);
+        string Optional(string name) => Many(name).FirstOrDefault("");
+        string One(string name) => Many(name) is [var value] ? value : throw new FormatException($"{name} is missing");
+        int Number(string digits) => int.Parse(digits, NumberStyles.None, CultureInfo.InvariantCulture);
+        var plan = new ClusterPlan
+        {
+            On = One("on"),
+            Program = One("program"),
+            Loggers = Number(One("loggers")),
+            Port = Number(One("port")),
+            Rsh = One("rsh"),
+            Count = Number(One("count")),
+            Founders = Number(One("founders")),
+            Hosts = [.. Many("machines").Zip(
+                Many("addresses"), (host, address) => new ClusterHost(host, address.Trim('[', ']')))],
+            Flags = Many("flags"),
+            HasFormed = Optional("formed") != "no",
+            IsAbandoned = Optional("abandoned") == "yes",
+            FoundData = Optional("found_data") == "yes",
+            Keyring = Optional("keyring"),
+            LoggerHosts = [.. Many("logger_machines").Select(Number)],
+            Context = Optional("context"),
+            Kubeconfig = Optional("kubeconfig"),
+            Namespace = Optional("namespace"),
+            Image = Optional("image"),
+            Manifests = Optional("manifests"),
+            Components = Many("components"),
+        };
+        if (plan.Count is < 1 or > ClusterPlan.NodesMax || plan.Loggers > ClusterPlan.NodesMax)
+            throw new FormatException("count or loggers is out of range");
+        if (plan.Target == TargetKind.Ssh && plan.Hosts.Count == 0)
+            throw new FormatException("it names no machine");
+        // 0.2.0 stored these options for Kubernetes without applying them.
+        return plan.Target == TargetKind.Kubernetes && !values.ContainsKey("formed")
+            ? plan with { Program = ClusterPlan.Kvstore, Flags = [], Founders = KubernetesManifests.Founders }
+            : plan;
+    }
+}

@@ -1,0 +1,81 @@
+using System.Net;
+using System.Text.RegularExpressions;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>Reads a list of machines: on each line a destination for ssh, then optionally an address.</summary>
+internal static partial class HostFile
+{
+    private const string Form = "Write one machine on each line: HOST or USER@HOST, then its address if that differs";
+
+    /// <summary>Reads the text of a file.</summary>
+    /// <param name="text">The content.</param>
+    /// <param name="name">The file, for messages.</param>
+    /// <param name="warn">Is told about words that are ignored.</param>
+    public static List<ClusterHost> Parse(string text, string name, Action<string> warn)
+    {
+        (int Number, string Text, string[] Fields)[] lines =
+        [
+            .. from line in text.ReplaceLineEndings("\n").Split('\n').Index()
+               let content = Ignored().Replace(line.Item, "").Trim()
+               let fields = Field().Matches(content).Select(match => match.Value).ToArray()
+               where fields.Length > 0 && !IsGroup(content)
+               select (line.Index + 1, content, fields),
+        ];
+        if (lines.Length > 0 && Header().IsMatch(string.Join(' ', lines[0].Fields)))
+            lines = lines[1..];
+        else if (lines is [var only] && IsList(only.Text, only.Fields))
+            throw ChorusException.Usage($"{name}:{only.Number}: '{only.Text}' may be several machines", Form);
+        if (lines.Length == 0)
+            throw ChorusException.Usage($"{name} names no machine", Form);
+        List<ClusterHost> hosts = [];
+        foreach ((int number, _, string[] fields) in lines)
+        {
+            hosts.Add(HostOf(fields, $"{name}:{number}"));
+            if (fields.Length > 2)
+                warn($"{name}:{number}: ignoring '{string.Join(' ', fields[2..])}' after the host and its address");
+        }
+        return hosts;
+    }
+
+    private static ClusterHost HostOf(string[] fields, string place)
+    {
+        string host = fields[0];
+        if (host.StartsWith('-') || host.Any(char.IsControl))
+            throw ChorusException.Usage($"{place}: '{host}' is not a machine", Form);
+        string address = fields.Length > 1 ? fields[1]
+            : host.StartsWith("ssh://", StringComparison.Ordinal) && Uri.TryCreate(host, UriKind.Absolute, out Uri? uri)
+                ? uri.Host
+                : host[(host.LastIndexOf('@') + 1)..];
+        if (address is ['[', .. var inner, ']'])
+            address = inner;
+        // The parser of addresses also takes a single number, such as a port or a count.
+        if (Uri.CheckHostName(address) != UriHostNameType.Unknown && !address.All(char.IsAsciiDigit)
+            && !address.Contains(']'))
+            return new ClusterHost(host, address);
+        bool hasPort = fields.Length == 1 && HostEndpoint.TryParse(address, out _, out _);
+        throw ChorusException.Usage(
+            $"{place}: '{address}' is not a host name or an IP address",
+            hasPort ? $"Write ssh://{host} for another port of ssh; -port sets the ports of the nodes" : Form);
+    }
+
+    // The heading of a group in an inventory, such as [servers].
+    private static bool IsGroup(string line) =>
+        line is ['[', .. var inner, ']'] && !inner.Contains(']') && !IPAddress.TryParse(inner, out _);
+
+    private static bool IsList(string line, string[] fields) =>
+        fields.Length > 2 || (fields.Length == 2 && line.AsSpan().ContainsAny(',', ';'));
+
+    // Comments, and the invisible characters that editors and web pages add.
+    [GeneratedRegex(@"(#|^\s*;\s*\w|^\s*//|^sep=).*|[\p{Cf}\x1A]")]
+    private static partial Regex Ignored();
+
+    [GeneratedRegex("""[^\s,;|"'\u201C\u201D\u2018\u2019]+""")]
+    private static partial Regex Field();
+
+    [GeneratedRegex(
+        @"^((ssh_?)?host(s|_?name)?|machine|server|name) (ip|address|ip[ _]?address)\b(?![.:-])|^host(s|name)$",
+        RegexOptions.IgnoreCase)]
+    private static partial Regex Header();
+}

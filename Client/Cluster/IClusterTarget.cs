@@ -1,0 +1,98 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>What is known about a process.</summary>
+internal enum ProcessState
+{
+    Running,
+
+    /// <summary>Its machine or Kubernetes reported that it does not run.</summary>
+    Stopped,
+
+    /// <summary>Kubernetes is about to start it.</summary>
+    Pending,
+
+    /// <summary>Kubernetes keeps trying to start it, without success.</summary>
+    Failing,
+
+    /// <summary>Its machine did not respond, so it may or may not run.</summary>
+    Unreachable,
+}
+
+/// <summary>What was seen of a process at one moment.</summary>
+internal sealed record Observation(ServerProcess Process, ProcessState State)
+{
+    public int? ProcessId { get; init; }
+
+    /// <summary>Whether it is stopped and has a data directory.</summary>
+    public bool HasData { get; init; }
+
+    /// <summary>The node's response; null if there was none, or the target cannot ask.</summary>
+    public Status? Status { get; init; }
+
+    /// <summary>Whether it responds to requests.</summary>
+    public bool Responds { get; init; }
+
+    /// <summary>Whether it responds, and takes part in a cluster with a leader.</summary>
+    public bool IsReady { get; init; }
+
+    /// <summary>Whether it shows that the cluster has a leader.</summary>
+    public bool ShowsLeader { get; init; }
+
+    /// <summary>Why it is unreachable, pending or failing.</summary>
+    public string Reason { get; init; } = "";
+}
+
+/// <summary>
+/// Controls the processes of a plan where they run. Every call takes the plan and a target keeps no other state of the
+/// cluster, so a sequence over single processes or over several plans needs nothing more from it.
+/// </summary>
+internal interface IClusterTarget : IAsyncDisposable
+{
+    /// <summary>How long to pause between two observations.</summary>
+    TimeSpan PollInterval { get; }
+
+    /// <summary>The name of a process in the cluster.</summary>
+    string NameOf(ServerProcess process);
+
+    /// <summary>The client address of a node, or the transfer address of a Logger.</summary>
+    string AddressOf(ClusterPlan plan, ServerProcess process);
+
+    /// <summary>Where the data is, for messages.</summary>
+    string DataPlace(ClusterPlan plan);
+
+    /// <summary>Completes a plan with what only the target knows, and with what has changed there.</summary>
+    Task<ClusterPlan> ResolveAsync(ClusterPlan plan);
+
+    /// <summary>Checks that processes can start, and brings programs and CURVE keys to them. Starts nothing.</summary>
+    /// <param name="plan">The cluster.</param>
+    /// <param name="only">The process that is about to be added or restarted; null for all of them.</param>
+    Task PrepareAsync(ClusterPlan plan, ServerProcess? only);
+
+    /// <summary>Starts the processes that do not run, and does not wait for them.</summary>
+    /// <param name="plan">The cluster.</param>
+    /// <param name="only">The process to start; null for all of them.</param>
+    Task StartAsync(ClusterPlan plan, ServerProcess? only);
+
+    /// <summary>Finds out which processes run, in the order of the plan, without a request to them.</summary>
+    Task<IReadOnlyList<Observation>> FindAsync(ClusterPlan plan);
+
+    /// <summary>Like <see cref="FindAsync"/>, and also finds out whether they are ready.</summary>
+    Task<IReadOnlyList<Observation>> ObserveAsync(ClusterPlan plan);
+
+    /// <summary>Ends a process as a crash does. Returns false if it did not run.</summary>
+    Task<bool> KillAsync(ClusterPlan plan, ServerProcess process);
+
+    /// <summary>Stops all processes in an orderly way. Returns only when it has seen that all have ended.</summary>
+    Task StopAllAsync(ClusterPlan plan, TimeSpan wait);
+
+    /// <summary>Moves away what a failed first boot has stored, where that is possible. Deletes nothing.</summary>
+    Task SetDataAsideAsync(ClusterPlan plan);
+
+    /// <summary>The last lines that a process wrote, as one line.</summary>
+    Task<string> LastOutputAsync(ClusterPlan plan, ServerProcess process);
+
+    /// <summary>The table of <c>list</c>.</summary>
+    Task<string> TableAsync(ClusterPlan plan, IReadOnlyList<Observation> seen);
+}

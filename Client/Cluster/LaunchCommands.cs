@@ -1,0 +1,208 @@
+using System.CommandLine;
+using System.Text.Json.Nodes;
+using Chorus.Client.CommandLine;
+using Chorus.Client.Commands;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary><c>cluster</c>: starts a cluster and controls each of its nodes.</summary>
+internal sealed class LaunchCommands
+{
+    private const string FolderDefault = "data/launch";
+
+    private readonly CommandContext _context;
+    private readonly FlagOption<string?> _folder = Flag.Path(
+        "dir", "FOLDER", $"holds the plan, and the data and output of local nodes (default {FolderDefault})");
+    private readonly FlagOption<double> _wait = Flag.Number<double>(
+        "wait", "SECONDS", "how long to wait for servers that run but are not ready",
+        LaunchContext.WaitSecondsDefault, 0, 1e6);
+
+    private LaunchCommands(CommandContext context) => _context = context;
+
+    public static Command Create(CommandContext context)
+    {
+        var commands = new LaunchCommands(context);
+        return new Command(
+            "cluster", "Starts a cluster and controls its nodes: on this machine, by ssh, or on Kubernetes. It ends "
+                + "only processes that it started.")
+        {
+            commands.Boot(), commands.List(), commands.Kill(), commands.Launch(), commands.ClientUrl(),
+            commands.Shutdown(),
+        }.WithExamples(
+            new("Client cluster boot 3", "three nodes on this machine"),
+            new("Client cluster kill 2", "crash node2"),
+            new("Client cluster shutdown", "stop all nodes and keep their data"));
+    }
+
+    /// <summary>The context of a command. Steps are left out of JSON output.</summary>
+    public static LaunchContext ContextOf(Terminal terminal, Answer answer, string folder, CancellationToken stop) =>
+        new(
+            new ClusterFolder(folder),
+            terminal.Variable,
+            line =>
+            {
+                if (!answer.IsJson)
+                    answer.Tell(line, () => line);
+            },
+            terminal.Error.WriteLine,
+            stop);
+
+    private Command Boot()
+    {
+        var flags = new BootFlags();
+        return Define(
+            new Command(
+                "boot", "Starts N nodes and waits until they are ready. In a folder that holds a cluster, continues "
+                    + "that one. The flags from -on to -manifests are remembered, and have no environment variables.")
+            {
+                flags.Count, flags.NodeFlags,
+            },
+            async (parsed, context, answer) =>
+            {
+                BootRequest request = flags.Read(parsed, _context.Terminal.Folder, context);
+                await using Launcher launcher = await Launcher.BootAsync(context, request).ConfigureAwait(false);
+                return await ShowAsync(launcher, context, answer).ConfigureAwait(false);
+            },
+            [.. flags.All, _wait]).WithExamples(
+                new("Client cluster boot 3", "node0 to node2 on this machine"),
+                new("Client cluster boot 5 -loggers 1 -- -snapshot 4G", "with a Logger, and a flag for every node"),
+                new("Client cluster boot 3 -on ssh:hosts.txt", "on three machines, encrypted"),
+                new("Client cluster boot 3 -on k8s -components one-machine", "on kind or minikube"));
+    }
+
+    private Command List() => Define(
+        new Command("list", "Shows the address, process, role and applied index of each node."),
+        async (_, context, answer) =>
+        {
+            await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
+            return await ShowAsync(launcher, context, answer).ConfigureAwait(false);
+        }).WithExamples(new CommandExample("Client cluster list", "which nodes run, and which one leads"));
+
+    private Command Kill()
+    {
+        var numbers = new Argument<string[]>("N") { Description = "node numbers", Arity = ArgumentArity.OneOrMore };
+        return Define(
+            new Command("kill", "Ends nodes as a crash does. The exit code is 1 if one did not run.") { numbers },
+            async (parsed, context, answer) =>
+            {
+                await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
+                int exitCode = ExitCodes.Ok;
+                foreach (ServerProcess node in NodesOf(parsed.GetRequiredValue(numbers), launcher.Plan))
+                {
+                    string name = launcher.Target.NameOf(node);
+                    try
+                    {
+                        bool ran = await launcher.Target.KillAsync(launcher.Plan, node).ConfigureAwait(false);
+                        answer.Tell(
+                            $"{name} {(ran ? "killed" : "does not run")}",
+                            () => new JsonObject { ["node"] = name, ["killed"] = ran });
+                        exitCode = ran ? exitCode : ExitCodes.Failed;
+                    }
+                    catch (ChorusException error)
+                    {
+                        exitCode = answer.Fail(
+                            ChorusException.Failed(error.Code, $"{name} may still run: {error.Message}", error.Cure));
+                    }
+                }
+                return exitCode;
+            }).WithExamples(new CommandExample("Client cluster kill 1 2", "crash two nodes"));
+    }
+
+    private Command Launch()
+    {
+        var number = new Argument<string>("N") { Description = "node number" };
+        return Define(
+            new Command("launch", "Starts a node again. The next free number adds a node to the cluster.") { number },
+            async (parsed, context, answer) =>
+            {
+                var node = ServerProcess.Node(NumberOf(parsed.GetRequiredValue(number)));
+                await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
+                bool started = await launcher.LaunchAsync(node.Number).ConfigureAwait(false);
+                string name = launcher.Target.NameOf(node);
+                string address = launcher.Target.AddressOf(launcher.Plan, node);
+                answer.Tell(
+                    started ? $"{name} runs at {address}" : $"{name} runs already",
+                    () => new JsonObject { ["node"] = name, ["address"] = address, ["started"] = started });
+                return ExitCodes.Ok;
+            },
+            _wait).WithExamples(new CommandExample("Client cluster launch 2", "restart node2"));
+    }
+
+    private Command ClientUrl()
+    {
+        var numbers = new Argument<string[]>("N") { Description = "node numbers", Arity = ArgumentArity.ZeroOrMore };
+        return Define(
+            new Command("client-url", "Prints the client addresses of some nodes, or of all as one list.") { numbers },
+            async (parsed, context, answer) =>
+            {
+                ClusterPlan plan = Launcher.PlanOf(context.Folder);
+                await using IClusterTarget target = context.TargetOf(plan);
+                ServerProcess[] named = NodesOf(parsed.GetValue(numbers) ?? [], plan);
+                string[] addresses =
+                    [.. (named.Length > 0 ? named : plan.Nodes).Select(node => target.AddressOf(plan, node))];
+                answer.Tell(
+                    string.Join(named.Length > 0 ? '\n' : ',', addresses),
+                    () => new JsonObject { ["servers"] = new JsonArray([.. addresses.Select(one => (JsonNode)one)]) });
+                return ExitCodes.Ok;
+            }).WithExamples(new CommandExample("Client status -servers $(Client cluster client-url)", "ask all nodes"));
+    }
+
+    private Command Shutdown() => Define(
+        new Command("shutdown", "Stops all nodes and keeps their data. The exit code is 1 if one may still run."),
+        async (_, context, answer) =>
+        {
+            await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
+            await launcher.ShutdownAsync().ConfigureAwait(false);
+            string place = launcher.Target.DataPlace(launcher.Plan);
+            answer.Tell($"all nodes have ended; their data is in {place}", () => new JsonObject { ["data"] = place });
+            return ExitCodes.Ok;
+        },
+        _wait).WithExamples(new CommandExample("Client cluster shutdown", "boot continues with the data"));
+
+    private Command Define(
+        Command command, Func<ParseResult, LaunchContext, Answer, Task<int>> run, params Option[] flags) => command
+        .WithFlags([.. flags, _folder, _context.Output])
+        .Does((parsed, stop) =>
+        {
+            Answer answer = _context.AnswerFor(parsed);
+            string folder = Path.Combine(_context.Terminal.Folder, parsed.GetValue(_folder) ?? FolderDefault);
+            LaunchContext context = ContextOf(_context.Terminal, answer, folder, stop);
+            if (flags.Contains(_wait))
+                context = context with { Wait = TimeSpan.FromSeconds(parsed.GetValue(_wait)) };
+            return run(parsed, context, answer);
+        });
+
+    private static async Task<int> ShowAsync(Launcher launcher, LaunchContext context, Answer answer)
+    {
+        IReadOnlyList<Observation> seen = await launcher.ObserveAsync().ConfigureAwait(false);
+        string table = answer.IsJson ? "" : await launcher.Target.TableAsync(launcher.Plan, seen).ConfigureAwait(false);
+        answer.Tell(table, () => new JsonObject
+        {
+            ["nodes"] = new JsonArray([.. seen.Select(one => new JsonObject
+            {
+                ["node"] = launcher.Target.NameOf(one.Process),
+                ["address"] = launcher.Target.AddressOf(launcher.Plan, one.Process),
+                ["state"] = one.State.ToString().ToLowerInvariant(),
+                ["ready"] = one.IsReady,
+                ["pid"] = one.ProcessId,
+                ["role"] = one.Process.IsLogger ? "logger" : one.Status?.Role.ToLowerInvariant(),
+                ["applied_index"] = one.Status?.AppliedIndex,
+                ["reason"] = one.Reason.Length > 0 ? one.Reason : null,
+            })]),
+        });
+        foreach (string reason in seen.Where(one => one.State == ProcessState.Unreachable && !answer.IsJson)
+            .Select(one => one.Reason).Distinct())
+            context.Warn(reason);
+        return ExitCodes.Ok;
+    }
+
+    private static int NumberOf(string text) => ExplicitFlags.Integer(text, "N", 0, ClusterPlan.NodesMax);
+
+    private static ServerProcess[] NodesOf(string[] numbers, ClusterPlan plan) =>
+    [
+        .. numbers.Select(NumberOf).Select(number => number < plan.Count
+            ? ServerProcess.Node(number)
+            : throw ChorusException.Usage($"there is no node{number}", "The command list shows the nodes")),
+    ];
+}

@@ -1,0 +1,264 @@
+using System.Diagnostics;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>The steps of the commands, the same on every target, for the cluster in one folder.</summary>
+internal sealed class Launcher : IAsyncDisposable
+{
+    private static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(15);
+
+    private readonly LaunchContext _context;
+
+    /// <summary>Takes a plan as it is. <see cref="OpenAsync"/> is for a stored one.</summary>
+    public Launcher(LaunchContext context, ClusterPlan plan) =>
+        (_context, Plan, Target) = (context, plan, context.TargetOf(plan));
+
+    public ClusterPlan Plan { get; private set; }
+
+    public IClusterTarget Target { get; }
+
+    private ClusterFolder Folder => _context.Folder;
+
+    /// <summary>The plan of a folder in which a cluster was started.</summary>
+    public static ClusterPlan PlanOf(ClusterFolder folder) => folder.Read() ?? throw ChorusException.Failed(
+        "no_cluster", $"nothing was started in {folder.Path}", "Start a cluster with boot 3, or name another -dir");
+
+    /// <summary>Opens the cluster of a folder.</summary>
+    public static async Task<Launcher> OpenAsync(LaunchContext context)
+    {
+        ClusterPlan stored = PlanOf(context.Folder);
+        var launcher = new Launcher(context, stored);
+        launcher.Plan = await launcher.Target.ResolveAsync(stored).ConfigureAwait(false);
+        if (launcher.Plan != stored)
+            await launcher.UpdateAsync(now => now.Count == stored.Count ? launcher.Plan : now).ConfigureAwait(false);
+        return launcher;
+    }
+
+    /// <summary>Starts a new cluster, or continues the one in the folder. Waits until all of it is ready.</summary>
+    public static async Task<Launcher> BootAsync(LaunchContext context, BootRequest request)
+    {
+        Launcher launcher;
+        bool isNew;
+        using (await context.Folder.LockAsync(context.Stop).ConfigureAwait(false))
+        {
+            ClusterPlan? kept = await KeptPlanAsync(context, request).ConfigureAwait(false);
+            isNew = kept is null;
+            launcher = new Launcher(context, kept ?? request.NewPlan());
+            await launcher.StartAllAsync(isNew).ConfigureAwait(false);
+        }
+        try
+        {
+            await launcher.WaitAsync(launcher.Plan.Processes, one => one.IsReady).ConfigureAwait(false);
+        }
+        catch (ChorusException error) when (isNew && error.Code == "process_ended")
+        {
+            await launcher.AbandonAsync().ConfigureAwait(false);
+            throw;
+        }
+        catch (ChorusException error) when (error.Code == "not_ready")
+        {
+            // It has a leader, so it may be used.
+            await launcher.MarkFormedAsync().ConfigureAwait(false);
+            throw;
+        }
+        await launcher.MarkFormedAsync().ConfigureAwait(false);
+        return launcher;
+    }
+
+    /// <summary>Looks at all processes.</summary>
+    public async Task<IReadOnlyList<Observation>> ObserveAsync()
+    {
+        IReadOnlyList<Observation> seen = await Target.ObserveAsync(Plan).ConfigureAwait(false);
+        if (seen.Any(one => one.ShowsLeader))
+            await MarkFormedAsync().ConfigureAwait(false);
+        return seen;
+    }
+
+    /// <summary>Restarts a node, or adds the next one, and waits until it responds. False if it ran already.</summary>
+    public async Task<bool> LaunchAsync(int number)
+    {
+        var node = ServerProcess.Node(number);
+        if (number > Plan.Count)
+            throw ChorusException.Usage($"{node.Name} would leave a gap: the next new node is node{Plan.Count}");
+        IReadOnlyList<Observation> seen = await ObserveAsync().ConfigureAwait(false);
+        Observation? known = seen.FirstOrDefault(one => one.Process == node);
+        if (known is { State: ProcessState.Unreachable })
+            throw ChorusException.Failed("machine_unreachable", $"{node.Name} was not started: {known.Reason}");
+        if (known is null && !seen.Any(one => one.ShowsLeader))
+        {
+            throw new ChorusException(
+                ExitCodes.Unreachable, "no_leader", $"the cluster has no leader that could add {node.Name}",
+                "Start the stopped nodes first");
+        }
+        bool wasRunning = known is { State: ProcessState.Running };
+        if (!wasRunning)
+        {
+            using IDisposable held = await Folder.LockAsync(_context.Stop).ConfigureAwait(false);
+            ClusterPlan plan = Plan with { Count = Math.Max(PlanOf(Folder).Count, number + 1), IsAbandoned = false };
+            BootRequest.CheckSize(plan);
+            await Target.PrepareAsync(plan, node).ConfigureAwait(false);
+            Folder.Write(Plan = plan);
+            await Target.StartAsync(Plan, node).ConfigureAwait(false);
+        }
+        if (!wasRunning || Plan.Target == TargetKind.Kubernetes)
+            await WaitAsync([node], one => one.Responds, needsLeader: false).ConfigureAwait(false);
+        return !wasRunning;
+    }
+
+    /// <summary>Stops all processes and keeps their data.</summary>
+    public async Task ShutdownAsync()
+    {
+        // A cluster that formed after its boot timed out may hold data: a later boot must not set that aside.
+        if (!Plan.HasFormed)
+            await ObserveAsync().ConfigureAwait(false);
+        await Target.StopAllAsync(Plan, _context.Wait).ConfigureAwait(false);
+    }
+
+    /// <summary>Waits until some processes meet a condition. Fails at once when one of them ends.</summary>
+    /// <param name="processes">The processes to wait for.</param>
+    /// <param name="isDone">The condition.</param>
+    /// <param name="needsLeader">Whether a timeout without a leader has the exit code for that.</param>
+    public async Task WaitAsync(
+        IEnumerable<ServerProcess> processes, Func<Observation, bool> isDone, bool needsLeader = true)
+    {
+        HashSet<ServerProcess> wanted = [.. processes];
+        long start = Stopwatch.GetTimestamp();
+        TimeSpan nextProgress = ProgressInterval;
+        while (true)
+        {
+            IReadOnlyList<Observation> seen = await Target.ObserveAsync(Plan).ConfigureAwait(false);
+            Observation[] open = [.. seen.Where(one => wanted.Contains(one.Process) && !isDone(one))];
+            if (open.Length == 0)
+                return;
+            if (open.FirstOrDefault(one => one.State is ProcessState.Stopped or ProcessState.Failing) is { } ended)
+                throw await EndedAsync(ended).ConfigureAwait(false);
+            TimeSpan passed = Stopwatch.GetElapsedTime(start);
+            string state = $"after {passed.TotalSeconds:0} s, {string.Join("; ", open.Select(Describe))}";
+            if (passed >= _context.Wait)
+            {
+                const string Cure = "Nothing was stopped: see list and the servers' output, or wait longer with -wait";
+                throw needsLeader && !seen.Any(one => one.ShowsLeader)
+                    ? new ChorusException(ExitCodes.Unreachable, "no_leader", $"the nodes have no leader {state}", Cure)
+                    : ChorusException.Failed("not_ready", state, Cure);
+            }
+            if (passed >= nextProgress)
+            {
+                _context.Warn($"still waiting {state}");
+                nextProgress = passed + ProgressInterval;
+            }
+            await Task.Delay(Target.PollInterval, _context.Stop).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>The error for a process that should run and does not.</summary>
+    public async Task<ChorusException> EndedAsync(Observation seen)
+    {
+        string output = await Target.LastOutputAsync(Plan, seen.Process).ConfigureAwait(false);
+        string what = seen.State == ProcessState.Failing ? $"does not start ({seen.Reason})" : "has ended";
+        return ChorusException.Failed(
+            "process_ended",
+            $"{Target.NameOf(seen.Process)} {what}{(output.Length > 0 ? $"; its last output: {output}" : "")}");
+    }
+
+    public ValueTask DisposeAsync() => Target.DisposeAsync();
+
+    // The plan to continue with; null if the folder is free for a new one. The caller holds the lock.
+    private static async Task<ClusterPlan?> KeptPlanAsync(LaunchContext context, BootRequest request)
+    {
+        if (context.Folder.Read() is not { } plan)
+            return null;
+        await using IClusterTarget target = context.TargetOf(plan);
+        plan = await target.ResolveAsync(plan).ConfigureAwait(false);
+        if (!plan.HasFormed)
+        {
+            // Wrong options must be refused before anything is stopped.
+            _ = request.NewPlan();
+            IReadOnlyList<Observation> seen = await target.ObserveAsync(plan).ConfigureAwait(false);
+            if (seen.Any(one => one.ShowsLeader))
+            {
+                context.Folder.Write(plan = plan with { HasFormed = true });
+            }
+            else if (plan.IsAbandoned || request.Conflict(plan, context.Folder) is not null)
+            {
+                await target.StopAllAsync(plan, context.Wait).ConfigureAwait(false);
+                if (!plan.FoundData)
+                    await target.SetDataAsideAsync(plan).ConfigureAwait(false);
+                context.Folder.DeletePlan();
+                return null;
+            }
+        }
+        if (request.Conflict(plan, context.Folder) is { } conflict)
+            throw conflict;
+        context.Report($"continuing with the data in {context.Folder.Path}");
+        return request.Continue(plan);
+    }
+
+    private async Task StartAllAsync(bool isNew)
+    {
+        if (isNew)
+        {
+            Plan = await Target.ResolveAsync(Plan).ConfigureAwait(false);
+            await CheckUnusedAsync().ConfigureAwait(false);
+        }
+        await Target.PrepareAsync(Plan, null).ConfigureAwait(false);
+        // Stored before the first process starts, so that shutdown finds every one.
+        Folder.Write(Plan);
+        await Target.StartAsync(Plan, null).ConfigureAwait(false);
+    }
+
+    // Machines and namespaces have one place for a cluster, whichever folder its plan is in.
+    private async Task CheckUnusedAsync()
+    {
+        IReadOnlyList<Observation> seen = await Target.FindAsync(Plan).ConfigureAwait(false);
+        if (seen.FirstOrDefault(one => one.State == ProcessState.Unreachable) is { } unknown)
+            throw ChorusException.Failed("machine_unreachable", unknown.Reason, "Nothing was started");
+        if (seen.FirstOrDefault(one => one.State != ProcessState.Stopped) is { } other)
+        {
+            throw ChorusException.Failed(
+                "place_in_use",
+                $"{Target.NameOf(other.Process)} of another cluster runs with its data in {Target.DataPlace(Plan)}",
+                "Shut that cluster down with its own -dir, or start this one elsewhere");
+        }
+        // Data that this boot did not make is never set aside.
+        Plan = Plan with { FoundData = seen.Any(one => one.HasData) };
+    }
+
+    // Half a new cluster is of no use, and would keep the ports that the corrected command needs.
+    private async Task AbandonAsync()
+    {
+        try
+        {
+            await Target.StopAllAsync(Plan, _context.Wait).ConfigureAwait(false);
+            await UpdateAsync(stored => stored with { IsAbandoned = true }).ConfigureAwait(false);
+            _context.Warn("the boot failed, and all its processes were stopped; boot accepts other options now");
+        }
+        catch (ChorusException error)
+        {
+            _context.Warn(error.Message);
+        }
+    }
+
+    private async Task MarkFormedAsync()
+    {
+        if (Plan.HasFormed)
+            return;
+        Plan = Plan with { HasFormed = true };
+        await UpdateAsync(stored => stored with { HasFormed = true }).ConfigureAwait(false);
+    }
+
+    private async Task UpdateAsync(Func<ClusterPlan, ClusterPlan> change)
+    {
+        using IDisposable held = await Folder.LockAsync(_context.Stop).ConfigureAwait(false);
+        Folder.Write(change(PlanOf(Folder)));
+    }
+
+    private string Describe(Observation seen) => $"{Target.NameOf(seen.Process)} " + seen switch
+    {
+        { Reason.Length: > 0 } => $"is not ready ({seen.Reason})",
+        { Process.IsLogger: true } => "has not joined",
+        { Responds: false } => $"does not respond at {Target.AddressOf(Plan, seen.Process)}",
+        { IsReady: false } => "knows no leader",
+        _ => "is not a voter yet",
+    };
+}

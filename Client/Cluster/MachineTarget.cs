@@ -1,0 +1,310 @@
+using System.Globalization;
+using System.Net.Sockets;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
+using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>Servers as plain processes: on this machine, or on machines that ssh reaches.</summary>
+internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClusterTarget
+{
+    private static readonly TimeSpan StatusTimeout = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan StopTimeMax = TimeSpan.FromSeconds(3 * ProcessScripts.StopSeconds);
+
+    private readonly ServerPrograms _programs = new(context.SearchPath);
+    private ChorusClient? _client;
+
+    public TimeSpan PollInterval => TimeSpan.FromMilliseconds(isRemote ? 500 : 200);
+
+    public string NameOf(ServerProcess process) => process.Name;
+
+    public string AddressOf(ClusterPlan plan, ServerProcess process) =>
+        plan.EndpointOf(process, plan.PortsOf(process).Client ?? plan.PortsOf(process).Transfer);
+
+    public string DataPlace(ClusterPlan plan) =>
+        isRemote ? $"{MachineInstaller.Home} on each machine" : context.Folder.Path;
+
+    public async Task<ClusterPlan> ResolveAsync(ClusterPlan plan)
+    {
+        if (OperatingSystem.IsWindows())
+        {
+            throw ChorusException.Failed(
+                "unsupported_platform", "starting servers on this machine or by ssh needs Linux or macOS, not Windows");
+        }
+        if (!isRemote || plan.LoggerHosts.Count == plan.Loggers)
+            return plan;
+        List<int> places = [];
+        foreach (ServerProcess logger in plan.Processes.Where(process => process.IsLogger))
+        {
+            if (await FindLoggerAsync(plan, logger).ConfigureAwait(false) is not { } place)
+                return plan;
+            places.Add(place);
+        }
+        return plan with { LoggerHosts = places };
+    }
+
+    public async Task PrepareAsync(ClusterPlan plan, ServerProcess? only)
+    {
+        if (isRemote)
+        {
+            var installer = new MachineInstaller(plan, host => ShellOf(plan, host), context.Report, context.Stop);
+            var keys = new ClusterKeys(context.Folder.Keys);
+            await installer.CopyProgramsAsync(_programs, only).ConfigureAwait(false);
+            // A restart must not depend on the other machines. A new node does: they must trust it.
+            if (plan.MakesKeys && (only is null || context.Folder.Read()?.Count != plan.Count))
+                await installer.CopyKeysAsync(keys).ConfigureAwait(false);
+        }
+        foreach (ServerProcess process in await StoppedAsync(plan, only).ConfigureAwait(false))
+        {
+            _ = ExecutableOf(plan, process);
+            await CheckPortsAsync(plan, process).ConfigureAwait(false);
+        }
+        _ = ClientOf(plan);
+    }
+
+    public async Task StartAsync(ClusterPlan plan, ServerProcess? only)
+    {
+        IReadOnlyList<Observation> seen = await ProbeAsync(plan, plan.Processes).ConfigureAwait(false);
+        HashSet<ServerProcess> running =
+            [.. seen.Where(one => one.State == ProcessState.Running).Select(one => one.Process)];
+        foreach (ServerProcess process in only is { } one ? [one] : plan.Processes)
+        {
+            ServerProcess contact = plan.Nodes.Where(node => node != process)
+                .OrderByDescending(running.Contains).FirstOrDefault(process);
+            string keyring = plan.MakesKeys ? MachineInstaller.KeyFolder : plan.Keyring;
+            List<string> flags = ServerFlags.Of(plan, process, DataOf(process), keyring, contact);
+            await ShellOf(plan, plan.HostOf(process)).RunAsync(
+                ProcessScripts.Start(DataOf(process), [ExecutableOf(plan, process), .. flags]), 1, context.Stop)
+                .ConfigureAwait(false);
+            running.Add(process);
+        }
+    }
+
+    public Task<IReadOnlyList<Observation>> FindAsync(ClusterPlan plan) => ProbeAsync(plan, plan.Processes);
+
+    public async Task<IReadOnlyList<Observation>> ObserveAsync(ClusterPlan plan)
+    {
+        IReadOnlyList<Observation> seen = await ProbeAsync(plan, plan.Processes).ConfigureAwait(false);
+        seen = await Task.WhenAll(seen.Select(one => AskAsync(plan, one)).ToArray()).ConfigureAwait(false);
+        Status? leader = seen.Where(one => one.ShowsLeader).Select(one => one.Status).MaxBy(status => status!.Term);
+        bool IsReady(Observation one) => leader is not null && one.State == ProcessState.Running
+            && (one.Process.IsLogger
+                ? leader.Members.Any(member => member.Member.Id == one.Process.Name && member.RecentlyActive)
+                : one.Status is { Leader.Length: > 0 });
+        return [.. seen.Select(one => one with { IsReady = IsReady(one) })];
+    }
+
+    public Task<bool> KillAsync(ClusterPlan plan, ServerProcess process) => SignalAsync(plan, process, "KILL");
+
+    // All at once, so that no node waits to hand the leadership to one that is stopping too.
+    public async Task StopAllAsync(ClusterPlan plan, TimeSpan wait)
+    {
+        (string Name, string? Failure)[] results = await Task.WhenAll(plan.Processes.Select(async process =>
+        {
+            try
+            {
+                await SignalAsync(plan, process, "TERM").ConfigureAwait(false);
+                return (process.Name, null);
+            }
+            catch (ChorusException error)
+            {
+                return (process.Name, (string?)error.Message);
+            }
+        })).ConfigureAwait(false);
+        string[] failures =
+        [
+            .. results.Where(one => one.Failure is not null).GroupBy(one => one.Failure, one => one.Name)
+                .Select(same => $"{string.Join(", ", same)} may still run: {same.Key}"),
+        ];
+        if (failures.Length > 0)
+            throw ChorusException.Failed("not_stopped", string.Join("; ", failures), "Fix that and repeat the command");
+    }
+
+    public async Task SetDataAsideAsync(ClusterPlan plan)
+    {
+        string suffix = string.Create(CultureInfo.InvariantCulture, $".failed-{DateTime.UtcNow:yyyyMMdd-HHmmss.fff}");
+        foreach (ServerProcess process in plan.Processes)
+        {
+            string[] result = await ShellOf(plan, plan.HostOf(process))
+                .RunAsync(ProcessScripts.Rename(DataOf(process), suffix), 1, context.Stop).ConfigureAwait(false);
+            if (result is [ProcessScripts.Done])
+                context.Warn($"what {process.Name} stored during the failed boot is now in {DataOf(process)}{suffix}");
+        }
+    }
+
+    public async Task<string> LastOutputAsync(ClusterPlan plan, ServerProcess process)
+    {
+        string[] lines = await ShellOf(plan, plan.HostOf(process))
+            .RunAsync(ProcessScripts.Tail($"{DataOf(process)}.log"), null, context.Stop).ConfigureAwait(false);
+        // The log continues over restarts, so an error that ended the process says more than the lines before it.
+        return ProgramResult.LastLines(
+            lines is [.., var last] && last.StartsWith("error: ", StringComparison.Ordinal)
+                ? last
+                : string.Join('\n', lines));
+    }
+
+    public Task<string> TableAsync(ClusterPlan plan, IReadOnlyList<Observation> seen)
+    {
+        static string Row(string node, string address, string process, string role, string applied) =>
+            $"{node,-8} {address,-22} {process,-9} {role,-10} {applied}";
+        ServerProcess first = ServerProcess.Node(0);
+        string[] lines =
+        [
+            Row("NODE", "ADDRESS", "PROCESS", "ROLE", "APPLIED"),
+            .. seen.Select(one => Row(
+                one.Process.Name,
+                AddressOf(plan, one.Process),
+                one.State == ProcessState.Unreachable ? "unreachable" : $"{one.ProcessId as object ?? "not running"}",
+                one.Process.IsLogger ? "logger"
+                    : one.Status?.Role.ToLowerInvariant() ?? (one.State == ProcessState.Stopped ? "-" : "no answer"),
+                $"{one.Status?.AppliedIndex as object ?? "-"}")),
+            $"live page: http://{plan.EndpointOf(first, plan.PortsOf(first).Http ?? 0)}/",
+            .. KeyringOf(plan) is { } keys ? [$"clients need: export {Keyring.FolderVariable}={keys}"] : (string[])[],
+        ];
+        return Task.FromResult(string.Join('\n', lines));
+    }
+
+    public ValueTask DisposeAsync() => _client?.DisposeAsync() ?? default;
+
+    private string DataOf(ServerProcess process) =>
+        isRemote ? $"{MachineInstaller.Home}/{process.Name}" : context.Folder.PathOf(process.Name);
+
+    private string ExecutableOf(ClusterPlan plan, ServerProcess process)
+    {
+        string name = process.IsLogger ? ClusterPlan.Logger : plan.Program;
+        return isRemote ? $"{MachineInstaller.ProgramFolder}/{name}" : _programs.PathOf(name);
+    }
+
+    private MachineShell ShellOf(ClusterPlan plan, ClusterHost? host) => new(host, plan.Rsh, context.SearchPath);
+
+    private string? KeyringOf(ClusterPlan plan) =>
+        plan.MakesKeys ? context.Folder.Keys : plan.Keyring.Length > 0 ? plan.Keyring : null;
+
+    private ChorusClient ClientOf(ClusterPlan plan)
+    {
+        // A client without keys of its own would take those that the user has exported for another cluster.
+        if (isRemote && !plan.MakesKeys && Keyring.IsChosen)
+        {
+            Keyring.Choose(null, null);
+            Environment.SetEnvironmentVariable(Keyring.FolderVariable, null);
+        }
+        return _client ??= new ChorusClient(new ChorusClientOptions
+        {
+            Servers = [AddressOf(plan, ServerProcess.Node(0))],
+            Timeout = StatusTimeout,
+            UseSession = false,
+            Keys = KeyringOf(plan) is { } keys && (isRemote || !Keyring.IsChosen)
+                ? Keyring.Open(keys, Keyring.ClientName)
+                : null,
+        });
+    }
+
+    private async Task<bool> SignalAsync(ClusterPlan plan, ServerProcess process, string signal) =>
+        await ShellOf(plan, plan.HostOf(process))
+            .RunAsync(ProcessScripts.Stop(DataOf(process), signal), 1, context.Stop, StopTimeMax)
+            .ConfigureAwait(false) is [ProcessScripts.Done];
+
+    // One command for each machine.
+    private async Task<IReadOnlyList<Observation>> ProbeAsync(ClusterPlan plan, IEnumerable<ServerProcess> processes)
+    {
+        Observation[][] machines = await Task.WhenAll(processes.GroupBy(plan.HostOf).Select(async machine =>
+        {
+            try
+            {
+                string[] states = await ShellOf(plan, machine.Key)
+                    .RunAsync(ProcessScripts.Probe(machine.Select(DataOf)), machine.Count(), context.Stop)
+                    .ConfigureAwait(false);
+                return machine.Zip(states, (process, state) => int.TryParse(state, out int id)
+                    ? new Observation(process, ProcessState.Running) { ProcessId = id }
+                    : new Observation(process, ProcessState.Stopped) { HasData = state == ProcessScripts.Stopped })
+                    .ToArray();
+            }
+            catch (ChorusException error)
+            {
+                return [.. machine.Select(
+                    process => new Observation(process, ProcessState.Unreachable) { Reason = error.Message })];
+            }
+        })).ConfigureAwait(false);
+        return [.. machines.SelectMany(seen => seen).OrderBy(one => (one.Process.IsLogger, one.Process.Number))];
+    }
+
+    private async Task<IEnumerable<ServerProcess>> StoppedAsync(ClusterPlan plan, ServerProcess? only) =>
+        (await ProbeAsync(plan, only is { } process ? [process] : plan.Processes).ConfigureAwait(false))
+            .Where(one => one.State == ProcessState.Stopped).Select(one => one.Process);
+
+    // A node may respond although ssh does not reach its machine.
+    private async Task<Observation> AskAsync(ClusterPlan plan, Observation seen)
+    {
+        if (seen.Process.IsLogger || seen.State == ProcessState.Stopped)
+            return seen;
+        try
+        {
+            Status? status = await ClusterProbe
+                .AskStatusAsync(ClientOf(plan), AddressOf(plan, seen.Process), context.Stop).ConfigureAwait(false);
+            return status?.Id != seen.Process.Name ? seen : seen with
+            {
+                Status = status,
+                Responds = true,
+                ShowsLeader = status.Role.Equals("leader", StringComparison.OrdinalIgnoreCase),
+            };
+        }
+        catch (ChorusException error)
+        {
+            return seen with { Reason = error.Message };
+        }
+    }
+
+    // Otherwise the node of another cluster could respond in place of one that is about to fail.
+    private async Task CheckPortsAsync(ClusterPlan plan, ServerProcess process)
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(context.Stop);
+        deadline.CancelAfter(ConnectTimeout);
+        int[] used = await Task.WhenAll(plan.PortsOf(process).All.Select(async port =>
+        {
+            using var socket = new Socket(System.Net.Sockets.SocketType.Stream, ProtocolType.Tcp);
+            await socket.ConnectAsync(plan.AddressOf(process), port, deadline.Token).AsTask()
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            return socket.Connected && !Equals(socket.LocalEndPoint, socket.RemoteEndPoint) ? port : 0;
+        })).ConfigureAwait(false);
+        if (used.FirstOrDefault(port => port > 0) is > 0 and var taken)
+        {
+            throw ChorusException.Failed(
+                "address_in_use", $"port {taken} is in use on {plan.AddressOf(process)}, and {process.Name} needs it",
+                plan.HasCompactPorts ? "Choose another port_start with -config"
+                    : plan.HasFormed ? "Stop the program that listens there"
+                    : "Stop the program that listens there, or choose other ports with -port");
+        }
+    }
+
+    // 0.2.0 put Logger L on machine (L + number of nodes at the last boot) and did not store that. Returns null
+    // while a machine that may have it is unreachable.
+    private async Task<int?> FindLoggerAsync(ClusterPlan plan, ServerProcess logger)
+    {
+        int[] candidates =
+        [
+            .. Enumerable.Range(plan.Founders, Math.Max(1, plan.Count - plan.Founders + 1))
+                .Select(count => (count + logger.Number) % plan.Hosts.Count).Distinct(),
+        ];
+        int? withData = null;
+        foreach (int index in candidates.Length > 1 ? candidates : [])
+        {
+            try
+            {
+                string[] state = await ShellOf(plan, plan.Hosts[index])
+                    .RunAsync(ProcessScripts.Probe([DataOf(logger)]), 1, context.Stop).ConfigureAwait(false);
+                if (state is [not (ProcessScripts.Stopped or ProcessScripts.Absent)])
+                    return index;
+                withData ??= state is [ProcessScripts.Stopped] ? index : null;
+            }
+            catch (ChorusException)
+            {
+                return null;
+            }
+        }
+        return withData ?? candidates[0];
+    }
+}

@@ -1,0 +1,85 @@
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>The command lines of the servers of a plan.</summary>
+internal static class ServerFlags
+{
+    /// <summary>Flags that have another value on every node, so the tool sets them.</summary>
+    public static readonly string[] Reserved = ["id", "data", "port", "raft", "hjoin", "join", "http"];
+
+    private static readonly string[] LoggerSwitches = ["insecure", "chaos"];
+    private static readonly string[] LoggerValues = ["keyring", "zmq", "logformat"];
+
+    /// <summary>One line for the first start, a restart and an additional node.</summary>
+    /// <param name="plan">The cluster.</param>
+    /// <param name="process">The server to start.</param>
+    /// <param name="data">Its data directory, on its machine.</param>
+    /// <param name="keyring">Its keyring, on its machine; empty if the tool names none.</param>
+    /// <param name="contact">The node through which it joins if it is empty.</param>
+    public static List<string> Of(
+        ClusterPlan plan, ServerProcess process, string data, string keyring, ServerProcess contact)
+    {
+        List<string> line = ["-id", process.Name];
+        void Add(string flag, ServerProcess at, int? port)
+        {
+            if (port is { } number)
+                line.AddRange(flag, plan.EndpointOf(at, number));
+        }
+        ServerPorts ports = plan.PortsOf(process);
+        // ProcessScripts recognizes a process by "-logfolder DATA -join" or "-data DATA -port".
+        line.AddRange(process.IsLogger ? "-logfolder" : "-data", data);
+        Add("-port", process, ports.Client);
+        if (plan.HasCompactPorts)
+        {
+            // Founders must keep the default distances between their ports, so the first node begins alone.
+            Add("-join", ServerProcess.Node(0), process.Number == 0 ? null : plan.PortsOf(ServerProcess.Node(0)).Join);
+            Add("-hrecov", process, ports.Transfer);
+            Add("-feed", process, ports.Feed);
+        }
+        else
+        {
+            Add("-join", contact, plan.PortsOf(contact).Join);
+            foreach (ServerProcess founder in plan.Nodes.Take(process.IsLogger ? 0 : plan.Founders))
+                line.AddRange("-peer", $"{founder.Name}={plan.EndpointOf(founder, plan.PortsOf(founder).Raft)}");
+        }
+        Add("-raft", process, ports.Raft);
+        Add("-hjoin", process, ports.Join);
+        Add("-http", process, ports.Http);
+        if (keyring.Length > 0 && !Has(plan.Flags, "keyring"))
+            line.AddRange("-keyring", keyring);
+        line.AddRange(process.IsLogger ? ForLoggers(plan.Flags) : plan.Flags);
+        return line;
+    }
+
+    /// <summary>The flags of the nodes that a Logger needs too.</summary>
+    public static IEnumerable<string> ForLoggers(IReadOnlyList<string> flags) =>
+    [
+        .. LoggerSwitches.Where(name => IsOn(flags, name)).Select(name => $"-{name}"),
+        .. from name in LoggerValues let value = ValueOf(flags, name) where value is not null select $"-{name}={value}",
+    ];
+
+    public static bool Has(IReadOnlyList<string> flags, string name) => Find(flags, name) is not null;
+
+    /// <summary>Whether a switch is given and not turned off.</summary>
+    public static bool IsOn(IReadOnlyList<string> flags, string name) => Find(flags, name) switch
+    {
+        null => false,
+        { Attached: { } value } => Flag.ParseSwitch($"-{name}", value),
+        { Next: var next } => !bool.TryParse(next, out bool isOn) || isOn,
+    };
+
+    public static string? ValueOf(IReadOnlyList<string> flags, string name) =>
+        Find(flags, name) is { } found ? found.Attached ?? found.Next : null;
+
+    private static (string? Attached, string? Next)? Find(IReadOnlyList<string> flags, string name)
+    {
+        for (int i = 0; i < flags.Count; i++)
+        {
+            string[] parts = flags[i].Split(['=', ':'], 2);
+            if (parts[0] == $"-{name}" || parts[0] == $"--{name}")
+                return (parts.ElementAtOrDefault(1), flags.ElementAtOrDefault(i + 1));
+        }
+        return null;
+    }
+}

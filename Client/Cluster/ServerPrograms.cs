@@ -1,0 +1,97 @@
+using System.Security.Cryptography;
+using System.Text;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>Finds the other programs of Chorus, beside this one or on the PATH, and packs them for a machine.</summary>
+internal sealed class ServerPrograms(string? searchPath)
+{
+    /// <summary>The file in a package that identifies its content.</summary>
+    public const string FingerprintFile = ".fingerprint";
+
+    private static readonly string[] Names =
+        [ClusterPlan.Kvstore, ClusterPlan.DiskStorage, ClusterPlan.Logger, "Client", "Recovery"];
+
+    /// <summary>The executable of a program.</summary>
+    /// <exception cref="ChorusException">It is not installed.</exception>
+    public string PathOf(string name) => Find(name) ?? throw ChorusException.Failed(
+        "no_program", $"{name} is neither beside Client nor on the PATH",
+        $"Install it where Client is: dotnet tool install Chorus.Tools.{name}");
+
+    /// <summary>A folder <c>bin</c> for another machine, with all programs that are installed here.</summary>
+    /// <param name="required">The programs that must be in it.</param>
+    public (string Fingerprint, FileArchive Files) Pack(IEnumerable<string> required)
+    {
+        foreach (string name in required.Where(name => FolderOf(PathOf(name), name) is null))
+        {
+            throw ChorusException.Failed(
+                "no_program", $"cannot copy {PathOf(name)} to other machines: {name}.dll was not found",
+                "Put the folder into which it was built or installed on the PATH");
+        }
+        var archive = new FileArchive();
+        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        foreach (string name in Names)
+        {
+            if (Find(name) is not { } executable || FolderOf(executable, name) is not { } folder)
+                continue;
+            foreach (string file in Directory.GetFiles(folder, "*", SearchOption.AllDirectories)
+                .Order(StringComparer.Ordinal))
+            {
+                string entry = $"lib/{name}/{Path.GetRelativePath(folder, file)}";
+                using FileStream content = File.OpenRead(file);
+                hash.AppendData(Encoding.UTF8.GetBytes(entry));
+                hash.AppendData(SHA256.HashData(content));
+                archive.AddFile(entry, file);
+            }
+            archive.AddScript(name, Launcher(name));
+        }
+        string fingerprint = Convert.ToHexStringLower(hash.GetHashAndReset());
+        archive.AddScript(FingerprintFile, fingerprint + "\n");
+        return (fingerprint, archive);
+    }
+
+    private string? Find(string name)
+    {
+        string own = AppContext.BaseDirectory;
+        string[] build = [.. Path.TrimEndingDirectorySeparator(own).Split(Path.DirectorySeparatorChar).TakeLast(3)];
+        string[] folders =
+        [
+            own, // the container image
+            Path.Combine(own, "..", name), // bin/lib of scripts/build
+            Path.GetDirectoryName(Environment.ProcessPath) ?? own, // .NET tools
+            Path.Combine([own, "..", "..", "..", "..", name, .. build]), // dotnet build
+        ];
+        return ExternalProgram.FindIn(folders, name) ?? ExternalProgram.Find(name, searchPath);
+    }
+
+    // The folder with the assemblies that an executable runs.
+    private static string? FolderOf(string executable, string name)
+    {
+        string beside = Path.GetDirectoryName(File.ResolveLinkTarget(executable, true)?.FullName ?? executable)!;
+        string store = Path.Combine(beside, ".store", $"chorus.tools.{name.ToLowerInvariant()}");
+        string[] candidates =
+        [
+            Path.Combine(beside, $"{name}.dll"),
+            Path.Combine(beside, "lib", name, $"{name}.dll"),
+            .. Directory.Exists(store) ? Directory.GetFiles(store, $"{name}.dll", SearchOption.AllDirectories) : [],
+        ];
+        return Path.GetDirectoryName(candidates.FirstOrDefault(File.Exists));
+    }
+
+    // The package of a .NET tool has no native executable.
+    private static string Launcher(string name) => $$"""
+        #!/bin/sh
+        program=$(dirname "$0")/lib/{{name}}/{{name}}
+        PATH=$PATH:${DOTNET_ROOT:-$HOME/.dotnet}:/usr/share/dotnet:/usr/lib/dotnet
+        if [ -z "${DOTNET_ROOT:-}" ] && command -v dotnet >/dev/null 2>&1; then
+          DOTNET_ROOT=$(dirname "$(readlink -f "$(command -v dotnet)")")
+          export DOTNET_ROOT
+        fi
+        [ ! -x "$program" ] || exec "$program" "$@"
+        command -v dotnet >/dev/null 2>&1 && exec dotnet "$program.dll" "$@"
+        echo "dotnet is not installed on this machine: install the ASP.NET Core runtime 10" >&2
+        exit 1
+
+        """;
+}

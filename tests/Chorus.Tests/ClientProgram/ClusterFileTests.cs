@@ -1,0 +1,132 @@
+using Chorus.Client.Chaos;
+using Chorus.Client.Cluster;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Tests.ClientProgram;
+
+/// <summary>The files and options of <c>Client cluster</c> and <c>Client chaos test</c>.</summary>
+public sealed class ClusterFileTests : IDisposable
+{
+    private const string ReleasedPlan = """
+        # Made by scripts/launch; describes what it started here.
+        on='ssh:hosts'
+        program='DiskStorage'
+        loggers='1'
+        port='21700'
+        rsh='ssh'
+        count='3'
+        founders='2'
+        machines=( 'me@a' 'b' )
+        addresses=( 'a' '[::2]' )
+        flags=( '-file' 'it'\''s #1 )' '-insecure' )
+
+        """;
+
+    private readonly ProgramRun _program = new();
+    private readonly List<string> _notes = [];
+
+    public void Dispose() => _program.Dispose();
+
+    [Theory]
+    [InlineData("a\nme@b 10.0.0.2")]
+    [InlineData("\uFEFFa # first\r\n\r\nme@b\t10.0.0.2#second\r\n")]
+    [InlineData("[servers]\ra\rme@b\u00A010.0.0.2\r")]
+    [InlineData("Host,Address\n\"a\",\n,\n\"me@b\", \"10.0.0.2\"\n")]
+    public void Host_files_are_read_as_people_write_them(string text)
+    {
+        Assert.Equal([new("a", "a"), new("me@b", "10.0.0.2")], HostFile.Parse(text, "hosts", _notes.Add));
+        Assert.Empty(_notes);
+    }
+
+    [Theory]
+    [InlineData("ssh://me@a:2222", "a")]
+    [InlineData("me@fd00::1", "fd00::1")]
+    [InlineData("[fd00::1]", "fd00::1")]
+    public void The_address_follows_from_the_destination(string line, string address) =>
+        Assert.Equal(new ClusterHost(line, address), HostFile.Parse(line, "hosts", _notes.Add).Single());
+
+    [Theory]
+    [InlineData("# none", "names no machine")]
+    [InlineData("a,b", "several machines")]
+    [InlineData("a b c", "several machines")]
+    [InlineData("a\nb:2222", "hosts:2: 'b:2222'")]
+    [InlineData("a 22", "hosts:1: '22'")]
+    [InlineData("a slots=4", "hosts:1: 'slots=4'")]
+    [InlineData("-v", "is not a machine")]
+    public void A_doubtful_host_file_is_refused(string text, string message) => Assert.Contains(
+        message, Assert.Throws<ChorusException>(() => HostFile.Parse(text, "hosts", _notes.Add)).Message);
+
+    [Fact]
+    public void A_plan_of_the_last_release_opens_and_survives_being_written()
+    {
+        var folder = new ClusterFolder(_program.Folder);
+        File.WriteAllText(folder.PathOf("plan"), ReleasedPlan);
+        folder.Write(folder.Read()!);
+        ClusterPlan plan = folder.Read()!;
+        Assert.Equal(["-file", "it's #1 )", "-insecure"], plan.Flags);
+        Assert.Equal(("DiskStorage", 2, true, false), (plan.Program, plan.Founders, plan.HasFormed, plan.MakesKeys));
+        Assert.Equal(0, _program.Run("cluster", "client-url", "-dir", "."));
+        Assert.Equal("a:21700,[::2]:21701,a:21702\n", _program.Out);
+    }
+
+    [Fact]
+    public void A_logger_stays_on_its_machine_when_nodes_are_added_and_shares_their_security()
+    {
+        ClusterPlan plan = new BootRequest(2)
+        {
+            On = "ssh:hosts",
+            Hosts = [new("a", "a"), new("b", "b"), new("c", "c")],
+            Loggers = 1,
+            Flags = ["-snapshot", "4G", "--insecure=yes"],
+        }.NewPlan() with { Count = 3 };
+        List<string> line = ServerFlags.Of(plan, new ServerProcess(true, 0), "log0", "", ServerProcess.Node(0));
+        Assert.Equal(
+            "-id log0 -logfolder log0 -join a:13000 -raft c:12500 -http c:18500 -insecure", string.Join(' ', line));
+    }
+
+    [Theory]
+    [InlineData("boot 0", "N must be an integer")]
+    [InlineData("boot 3 4", "unexpected argument")]
+    [InlineData("boot 3 -rsh ssh", "-rsh needs -on ssh")]
+    [InlineData("boot 3 -namespace test", "-namespace needs -on k8s")]
+    [InlineData("boot 3 -on k8s -port 12000", "-port does not apply")]
+    [InlineData("boot 3 -port 59000", "needs ports up to 66002")]
+    [InlineData("boot 3 -- -data here", "-data cannot follow --")]
+    [InlineData("boot 3 -on ssh:missing", "cannot read")]
+    public void An_option_that_cannot_be_applied_is_refused(string line, string message)
+    {
+        Assert.Equal(2, _program.Run(["cluster", .. line.Split(' ')]));
+        Assert.Contains(message, _program.Error);
+        Assert.False(File.Exists(Path.Combine(_program.Folder, "data", "launch", "plan")));
+    }
+
+    [Theory]
+    [InlineData("heartbeat_timeout = 250\nelection_timeout_start = 1000 # slow\nrpc_timeout 2000", false)]
+    [InlineData("\uFEFFheartbeat_timeout=0.25s\r\nelection_timeout_start=1000 ms\r\nrpc_timeout=2 s\r\n", false)]
+    [InlineData("""{"heartbeat_timeout": 250, "election_timeout_start": "1000", "rpc_timeout": 2000}""", false)]
+    [InlineData("heartbeat_timeout: 0.25\nelection_timeout_start: 1\nelection_timeout_end: 2\nrpc_timeout: 2", true)]
+    public void Times_of_a_chaos_test_are_milliseconds_unless_they_cannot_be(string text, bool isSeconds)
+    {
+        var config = ChaosConfig.Parse(text, "times", startsServers: true, _notes.Add);
+        Assert.Equal(["-heartbeat", "250", "-election", "1000"], config.Flags);
+        Assert.Equal(TimeSpan.FromSeconds(2), config.RequestTimeout);
+        Assert.Equal(isSeconds ? 1 : 0, _notes.Count);
+    }
+
+    [Fact]
+    public void A_chaos_configuration_may_count_the_servers_of_this_machine()
+    {
+        var config = ChaosConfig.Parse(
+            "servers: [\"127.0.0.1\", \"localhost\"]\nnum_of_nodes_in_each_aws: 2\nport_start: 5001", "times",
+            startsServers: true, _notes.Add);
+        Assert.Equal((4, 5001), (config.ServerCount, config.Port));
+    }
+
+    [Theory]
+    [InlineData("heartbeat_timeout: 0.25\nelection_timeout_start: 300", "is read as 300000 ms")]
+    [InlineData("heartbeat_timeout: 0,25", "not '0,25'")]
+    [InlineData("\nheartbeat: 50", "times:2: there is no setting 'heartbeat'")]
+    [InlineData("servers: [\"far\"]", "servers names far")]
+    public void A_doubtful_chaos_configuration_is_refused(string text, string message) => Assert.Contains(
+        message, Assert.Throws<ChorusException>(() => ChaosConfig.Parse(text, "times", true, _notes.Add)).Message);
+}
