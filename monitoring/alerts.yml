@@ -74,6 +74,13 @@ groups:
         annotations:
           summary: "{{ $labels.member }} is {{ $value | humanizeDuration }} behind"
           description: See Client status. If it stays behind, it cannot keep up with the writes.
+      - alert: ChorusLoggerDoesNotRecord
+        expr: chorus_record_recording == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.observer }} does not record"
+          description: Client status names the cause. Fix it before the replicas remove the records that it needs.
       - alert: ChorusClockDiffers
         expr: chorus_clock_ahead_seconds < -1
         for: 5m

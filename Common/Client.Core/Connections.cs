@@ -75,7 +75,7 @@ internal sealed class Connections : IDisposable
         Connection? oldest = All
             .Where(connection => !connection.Configured && connection != keep && connection != Current)
             .Where(static connection => connection.Unanswered == 0 && connection.Own.Count == 0)
-            .Where(static connection => connection.StatusRequests.Count == 0)
+            .Where(static connection => connection.NodeRequests.Count == 0)
             .MinBy(static connection => connection.UsedAtMs);
         if (oldest is null)
             return false;
@@ -160,11 +160,14 @@ internal sealed class Connection : IDisposable
     /// <summary>When it was used last.</summary>
     internal long UsedAtMs { get; set; }
 
-    /// <summary>Operations for this very server.</summary>
+    /// <summary>Reads for this very server.</summary>
     internal Queue<(Operation Operation, uint Stamp)> Own { get; } = new();
 
-    /// <summary>Requests for its status, which a server of any cluster may answer.</summary>
-    internal Queue<(Operation Operation, uint Stamp)> StatusRequests { get; } = new();
+    /// <summary>
+    /// Requests about the server itself, its status or its faults. They do not wait for <see cref="Cluster"/>, which a
+    /// server that <c>Client chaos</c> has silenced never names.
+    /// </summary>
+    internal Queue<(Operation Operation, uint Stamp)> NodeRequests { get; } = new();
 
     public void Dispose()
     {

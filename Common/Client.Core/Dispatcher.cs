@@ -79,8 +79,8 @@ internal sealed class Dispatcher(
         IsHeldUp = false;
         foreach (Connection connection in connections.All)
         {
-            if (connection.IsConnected && connection.StatusRequests.Count > 0)
-                SendAll(connection, connection.StatusRequests, nowMs);
+            if (connection.IsConnected && connection.NodeRequests.Count > 0)
+                SendAll(connection, connection.NodeRequests, nowMs);
             if (!connection.IsConnected || connection.Own.Count == 0)
                 continue;
             if (cluster.Admits(connection))
@@ -394,7 +394,7 @@ internal sealed class Dispatcher(
         if (operation.Target is not { } target)
             _ready.Enqueue(entry);
         else if (connections.GetOrOpen(target, search.Leader) is { } connection)
-            (operation.Kind == OperationKind.Status ? connection.StatusRequests : connection.Own).Enqueue(entry);
+            (operation.Kind == OperationKind.Read ? connection.Own : connection.NodeRequests).Enqueue(entry);
     }
 
     private void Unsend(Operation operation)

@@ -44,7 +44,8 @@ internal sealed class LoggerHealth(LoggerView view, IClock clock, CancellationTo
             return "has recorded nothing yet";
         ulong lag = following.CommitIndex > log.LastIndex ? following.CommitIndex - log.LastIndex : 0;
         note = string.Create(CultureInfo.InvariantCulture, $"{following.State}, {lag} entries behind");
-        if (following.CommitIndex == 0)
+        // Before it has a source, all that it knows to be committed is its own record.
+        if (following.CommitIndex == 0 || (following.State == "searching" && !_goals.ContainsKey(log.Id)))
             return following.State;
         ulong goal = _goals.GetOrAdd(log.Id, following.CommitIndex);
         return log.LastIndex >= goal

@@ -22,6 +22,9 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
         "Start a source that keeps more. Or start this logger with -newrecord: it keeps the present record in a "
             + "subfolder and begins a new one with a snapshot";
 
+    private const string ForeignCure =
+        "Start a replica of its own cluster. To record a restored or a new cluster, start it with another -logfolder";
+
     // Longer than a subscriber needs to leave a stalled source and to try the next one.
     private const long StallMicros = 10_000_000;
 
@@ -46,6 +49,8 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
                 ("fetching snapshot", fetch.Failure, "It tries again by itself, also at other sources"),
             _ when isFetching => ("fetching snapshot", "", ""),
             _ when isStalled && follower.Why.Length == 0 => Stall(),
+            _ when follower is { State: FollowerState.Searching, Why.Length: > 0, Counters.MessagesForeign: > 0 } =>
+                ("searching", follower.Why, ForeignCure),
             _ => (WordsFor(follower.State), follower.Why, follower.Cure),
         };
         if (state == "stalled" && !_wasStalled)

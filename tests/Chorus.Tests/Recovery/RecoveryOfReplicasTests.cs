@@ -3,8 +3,10 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
+using Chorus.Common.Replica;
 using Chorus.Recovery;
 using Chorus.Tests.Log;
 
@@ -32,6 +34,32 @@ public sealed class RecoveryOfReplicasTests : IDisposable
         await WriteAsync(first, 10);
         await UntilAsync(
             second, status => status.Role == "follower" && status.AppliedIndex > reached, "it votes and applies");
+        Assert.True((bool)Recover(second)["equal"]!);
+    }
+
+    [Fact]
+    public async Task A_log_that_was_cut_is_recovered_from_a_snapshot_into_a_directory_for_a_new_replica()
+    {
+        var slots = new SlotGeometry(4096, 512);
+        using var first = new RunningReplica(
+            "a", Folder("a"), slots: slots, segmentBytes: 400_000,
+            snapshots: new SnapshotOptions { EveryBytes = 20_000, KeepBytes = 0, KeepMicros = 0 });
+        await Waiting.UntilAsync(
+            async () =>
+            {
+                await WriteAsync(first, 300);
+                return LogFolder.Open(Folder("a")).Extent.First.Value > 1;
+            },
+            "the log is cut");
+        JsonObject answer = Recover(first, options => options with { OutDirectory = Folder("b"), NodeName = "b" });
+        Assert.True((bool)answer["equal"]!);
+        Assert.Equal((ulong)answer["first_index"]! - 1, (ulong)answer["snapshot_index"]!);
+        Assert.Equal(
+            "gap", Assert.Throws<ChorusException>(() => Recover(first, options => options with { To = 1 })).Code);
+
+        using var second = new RunningReplica("b", Folder("b"), join: first, slots: slots);
+        ulong reached = (ulong)answer["last_index"]!;
+        await UntilAsync(second, status => status.Role == "follower" && status.AppliedIndex > reached, "it applies");
         Assert.True((bool)Recover(second)["equal"]!);
     }
 

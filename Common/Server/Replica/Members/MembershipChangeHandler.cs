@@ -45,7 +45,9 @@ internal sealed class MembershipChangeHandler(
             string kind = known.Kind == MemberKind.Observer ? "an observer" : "a replica";
             done(new OperatorAnswer(
                 Code.BadRequest, $"{wanted.Id} is a member already, as {kind}, and stays one",
-                "Choose another -id"));
+                known.Kind == MemberKind.Voter
+                    ? "Choose another -id"
+                    : $"Choose another -id, or remove it first (Client members remove {wanted.Id})"));
             return;
         }
         if (known is not null && known.Incarnation != 0 && known.Incarnation != wanted.Incarnation)
