@@ -36,8 +36,8 @@ public static class StateMachineCheck
     {
         IStateSerializer serializer = make().Serializer;
         IsDeterministic(
-            make, [.. commands.Select(command => StateBytes.Write(serializer, command))],
-            [.. (queries ?? []).Select(query => StateBytes.Write(serializer, query))]);
+            make, [.. commands.Select(command => StateBytes.WriteRequest(serializer, command))],
+            [.. (queries ?? []).Select(query => StateBytes.WriteRequest(serializer, query))]);
     }
 
     /// <summary>Checks any state machine.</summary>
@@ -51,6 +51,7 @@ public static class StateMachineCheck
     {
         var first = new Run(make(), queries);
         byte[][] answers = [.. commands.Select(first.Apply)];
+        CheckComparers(first.Machine, "");
         CultureInfo culture = CultureInfo.CurrentCulture;
         try
         {
@@ -94,11 +95,22 @@ public static class StateMachineCheck
         // Equal dictionaries may write their entries in another order, and that is no difference.
         if (!before.Save().Order().SequenceEqual(after.Save().Order()))
             throw Differs($"a snapshot written {place} is another one", Forgotten);
+        CheckComparers(after.Machine, " after ReadSnapshot");
         before.ExpectSameAnswers(after, place, Forgotten);
         for (int i = restoredAt; i < commands.Count; i++)
         {
             if (!after.Apply(commands[i]).AsSpan().SequenceEqual(answers[i]))
                 throw Differs($"command {i + 1}, {TextOf(commands[i])}, is answered differently {place}", Forgotten);
+        }
+    }
+
+    private static void CheckComparers(IStateMachine machine, string when)
+    {
+        if (CultureOrderSearch.Find(machine) is { } finding)
+        {
+            throw Differs(
+                $"{finding}{when}, and other machines may order or merge them differently",
+                "Create the collection with StringComparer.Ordinal, in ReadSnapshot too");
         }
     }
 
@@ -124,10 +136,12 @@ public static class StateMachineCheck
 
     private static string TextOf(byte[] bytes) => Encoding.UTF8.GetString(bytes.AsSpan(0, Math.Min(bytes.Length, 200)));
 
-    // Works where the program has no cultures of its own.
+    // Turkish has its own upper case of i. The formats are set by hand, for programs that run without cultures.
     private static CultureInfo OtherCulture()
     {
-        var culture = (CultureInfo)CultureInfo.InvariantCulture.Clone();
+        var culture = (CultureInfo)(Array.Find(
+            CultureInfo.GetCultures(CultureTypes.SpecificCultures), known => known.Name == "tr-TR")
+            ?? CultureInfo.InvariantCulture).Clone();
         culture.NumberFormat.NumberDecimalSeparator = ",";
         culture.NumberFormat.NegativeSign = "~";
         culture.DateTimeFormat.ShortDatePattern = "dd.MM.yyyy";

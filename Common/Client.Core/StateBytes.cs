@@ -6,6 +6,13 @@ internal static class StateBytes
     internal static byte[] Write<T>(IStateSerializer serializer, T value) =>
         value is byte[] bytes ? bytes : serializer.Write(value);
 
+    /// <summary>The bytes of a command or a query.</summary>
+    /// <exception cref="ArgumentException">JSON would drop a part of it.</exception>
+    internal static byte[] WriteRequest<T>(IStateSerializer serializer, T value) =>
+        serializer is JsonStateSerializer json && value is not byte[]
+            ? json.WriteWhole(value)
+            : Write(serializer, value);
+
     internal static T Read<T>(IStateSerializer serializer, ReadOnlySpan<byte> bytes) =>
         typeof(T) == typeof(byte[]) ? (T)(object)bytes.ToArray() : serializer.Read<T>(bytes);
 }

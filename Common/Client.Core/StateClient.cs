@@ -18,18 +18,21 @@ public sealed class StateClient<TCommand, TQuery, TAnswer>(ICommandClient client
     /// <summary>Has a command applied, on every replica.</summary>
     /// <param name="command">What to do.</param>
     /// <param name="cancellation">Ends the wait, not the command: it may still be applied.</param>
+    /// <exception cref="ArgumentException">JSON would drop a part of it; nothing was sent.</exception>
     /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
     public async ValueTask<ClientResult<TAnswer>> SendAsync(
         TCommand command, CancellationToken cancellation = default) =>
-        Typed(await client.WriteAsync(StateBytes.Write(_serializer, command), cancellation).ConfigureAwait(false));
+        Typed(await client.WriteAsync(StateBytes.WriteRequest(_serializer, command), cancellation)
+            .ConfigureAwait(false));
 
     /// <summary>Asks the state, which holds everything that was answered before.</summary>
     /// <param name="query">What to ask.</param>
     /// <param name="cancellation">Ends the wait.</param>
+    /// <exception cref="ArgumentException">JSON would drop a part of it; nothing was sent.</exception>
     /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
     public async ValueTask<ClientResult<TAnswer>> QueryAsync(
         TQuery query, CancellationToken cancellation = default) =>
-        Typed(await client.ReadAsync(StateBytes.Write(_serializer, query), cancellation).ConfigureAwait(false));
+        Typed(await client.ReadAsync(StateBytes.WriteRequest(_serializer, query), cancellation).ConfigureAwait(false));
 
     private ClientResult<TAnswer> Typed(ClientResult result)
     {

@@ -19,7 +19,7 @@ public sealed record Add(string Name, long Amount);
 
 public sealed class Counters : StateMachine<Add, string, long>
 {
-    private SortedDictionary<string, long> _sums = [];
+    private SortedDictionary<string, long> _sums = new(StringComparer.Ordinal);
 
     public override long Apply(Add command, LogEntry entry) =>
         _sums[command.Name] = _sums.GetValueOrDefault(command.Name) + command.Amount;
@@ -29,5 +29,5 @@ public sealed class Counters : StateMachine<Add, string, long>
     public override byte[] WriteSnapshot() => JsonSerializer.SerializeToUtf8Bytes(_sums);
 
     public override void ReadSnapshot(byte[] snapshot) =>
-        _sums = JsonSerializer.Deserialize<SortedDictionary<string, long>>(snapshot)!;
+        _sums = new(JsonSerializer.Deserialize<Dictionary<string, long>>(snapshot)!, StringComparer.Ordinal);
 }

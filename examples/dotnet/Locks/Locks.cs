@@ -23,7 +23,7 @@ public sealed record LockHolder(string? Owner, ulong Fence, DateTimeOffset Until
 /// <summary>Locks with leases. They end by the time of the log, which is the same on every replica.</summary>
 public sealed class Locks : StateMachine<LockRequest, string, LockHolder>
 {
-    private SortedDictionary<string, LockHolder> _held = [];
+    private SortedDictionary<string, LockHolder> _held = new(StringComparer.Ordinal);
 
     /// <inheritdoc/>
     public override LockHolder Apply(LockRequest command, LogEntry entry)
@@ -50,5 +50,5 @@ public sealed class Locks : StateMachine<LockRequest, string, LockHolder>
 
     /// <inheritdoc/>
     public override void ReadSnapshot(byte[] snapshot) =>
-        _held = JsonSerializer.Deserialize<SortedDictionary<string, LockHolder>>(snapshot)!;
+        _held = new(JsonSerializer.Deserialize<Dictionary<string, LockHolder>>(snapshot)!, StringComparer.Ordinal);
 }

@@ -32,11 +32,39 @@ public sealed class StateMachineCheckTests
     public void What_a_snapshot_leaves_out_is_found() =>
         Expect(() => new Sum { Saves = _ => "0" }, "once the state of command 1 was restored", "leave something out");
 
+    [Theory]
+    [InlineData("alice", "Bob")]
+    [InlineData("caf\u00e9", "cafe")]
+    public void A_collection_that_sorts_by_culture_is_found_where_its_keys_make_it_matter(string one, string other)
+    {
+        StateMachineCheck.IsDeterministic(() => new Tally(), [new Add(one, 1), new Add(other, 1)]);
+        StateMachineCheck.IsDeterministic(() => new Names(null), ["alice", "bob"]);
+        Assert.Contains("Names._names compares", Failure(null), StringComparison.Ordinal);
+        Assert.Contains("after ReadSnapshot", Failure(StringComparer.Ordinal), StringComparison.Ordinal);
+
+        string Failure(StringComparer? first) => Assert.Throws<NotDeterministicException>(
+            () => StateMachineCheck.IsDeterministic(() => new Names(first), [one, other])).Message;
+    }
+
     private static void Expect(Func<Sum> make, params string[] words)
     {
         string message = Assert.Throws<NotDeterministicException>(
             () => StateMachineCheck.IsDeterministic(make, Commands, [""])).Message;
         Assert.All(words, word => Assert.Contains(word, message));
+    }
+
+    private sealed class Names(StringComparer? first) : StateMachine<string, string, bool>
+    {
+        private SortedSet<string> _names = new(first);
+
+        public override bool Apply(string command, LogEntry entry) => _names.Add(command);
+
+        public override bool Query(string query) => _names.Contains(query);
+
+        public override byte[] WriteSnapshot() => Encoding.UTF8.GetBytes(string.Join(' ', _names));
+
+        public override void ReadSnapshot(byte[] snapshot) =>
+            _names = [.. Encoding.UTF8.GetString(snapshot).Split(' ')];
     }
 
     private sealed class Sum : StateMachine<string, string, string>

@@ -8,7 +8,7 @@ internal sealed record Add(string Name, long Amount);
 /// <summary>Sums by name: the state machine of these tests.</summary>
 internal sealed class Tally : StateMachine<Add, string, long>
 {
-    private SortedDictionary<string, long> _sums = [];
+    private SortedDictionary<string, long> _sums = new(StringComparer.Ordinal);
 
     /// <summary>Whether the state began with a snapshot.</summary>
     public bool IsRestored { get; private set; }
@@ -26,7 +26,7 @@ internal sealed class Tally : StateMachine<Add, string, long>
 
     public override void ReadSnapshot(byte[] snapshot)
     {
-        _sums = JsonSerializer.Deserialize<SortedDictionary<string, long>>(snapshot)!;
+        _sums = new(JsonSerializer.Deserialize<Dictionary<string, long>>(snapshot)!, StringComparer.Ordinal);
         IsRestored = true;
     }
 }
