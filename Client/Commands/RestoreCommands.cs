@@ -123,6 +123,8 @@ internal sealed class RestoreCommands
         LogIndex? to = isForced ? null : parsed.GetValue(_to);
         ReplayedState state = StateReplay.Run(source, to, withUncommitted: isForced, stop);
         Guid? clusterId = parsed.GetValue(_dryRun) ? null : RestoredDirectory.Create(data, founder, state);
+        if (state.Warning is { } warning)
+            _context.Terminal.Error.WriteLine($"warning: {warning}");
         answer.Tell(
             Text(state, founder, data, clusterId),
             () => Node(state, founder, clusterId));
@@ -130,10 +132,19 @@ internal sealed class RestoreCommands
     }
 
     // Nobody goes on writing there meanwhile, or afterwards by mistake: its process must be gone.
-    private static NodeDirectory? Lock(string source) =>
-        LogFolder.Open(source).Identity is { } identity
-            ? NodeDirectory.Open(source, identity.NodeId, identity.IsObserver)
-            : null;
+    private static NodeDirectory? Lock(string source)
+    {
+        if (LogFolder.Open(source).Identity is not { } identity)
+            return null;
+        try
+        {
+            return NodeDirectory.Open(source, identity.NodeId, identity.IsObserver);
+        }
+        catch (NodeDirectoryException error)
+        {
+            throw error.ForTool("Stop the survivor's process, and run this as a user who may write to its directory");
+        }
+    }
 
     // What of its log is committed a replica knows only together with the others.
     private static void RefuseReplica(string source)
@@ -194,6 +205,7 @@ internal sealed class RestoreCommands
         ["snapshot"] = state.Snapshot.Value,
         ["records"] = state.Records,
         ["left_out"] = state.LeftOut,
+        ["complete"] = state.Warning is null,
         ["keys"] = state.Store.Count,
         ["digest"] = state.Store.Digest.ToString("x16", CultureInfo.InvariantCulture),
         ["cluster"] = clusterId?.ToString(),

@@ -17,7 +17,7 @@ namespace Chorus.Common.Backup;
 /// those read it, too. It belongs to a node that no cluster has.
 /// </remarks>
 /// <param name="options">What to do.</param>
-/// <param name="stop">Ends it early; what has come so far is a backup.</param>
+/// <param name="stop">Ends it early; the next run continues with what is missing.</param>
 public sealed class BackupRun(BackupOptions options, CancellationToken stop)
 {
     /// <summary>Name in the identity of every backup.</summary>
@@ -58,8 +58,7 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
 
     private Fetched Fetch(Pump pump, SourceChoice sources, string stateBase, Comparison comparison)
     {
-        using NodeDirectory directory = NodeDirectory.Open(options.Directory, NodeName, isObserver: true);
-        directory.CheckCluster(sources.ClusterId);
+        using NodeDirectory directory = OpenDirectory(sources.ClusterId);
         bool isNew = directory.ClusterId == Guid.Empty;
         if (isNew)
             directory.SetCluster(sources.ClusterId, stateBase);
@@ -67,6 +66,10 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
         long bytes = 0;
         SnapshotInfo? fetched = null;
         SnapshotInfo? newest = SnapshotStore.Open(directory.Storage, sources.ClusterId).Newest;
+        LogIndex end = LogIndex.Max(LogFolder.Open(options.Directory).Extent.Limit.Index, newest?.Index ?? default);
+        bool hasCompleteRun = isIncremental
+            && UnfinishedBackup.Find(directory.Storage, end) is null or { HasCompleteRun: true };
+        new UnfinishedBackup(comparison.Index, hasCompleteRun).Write(directory.Storage);
         RecordLogFile log = OpenLog(directory, newest);
         bool isKept = sources.Sources.Any(source => source.First <= log.Last.Index.Next);
         if (!isIncremental || !isKept)
@@ -96,7 +99,24 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
             bytes += target.Bytes;
         }
         log.Complete();
+        UnfinishedBackup.Clear(directory.Storage);
         return new Fetched(fetched?.Index ?? LogIndex.Zero, previous.Index.Next, bytes, isIncremental);
+    }
+
+    private NodeDirectory OpenDirectory(Guid clusterId)
+    {
+        NodeDirectory? directory = null;
+        try
+        {
+            directory = NodeDirectory.Open(options.Directory, NodeName, isObserver: true);
+            directory.CheckCluster(clusterId);
+            return directory;
+        }
+        catch (NodeDirectoryException error)
+        {
+            directory?.Dispose();
+            throw error.ForTool("Give -out a new directory, or an earlier backup of this cluster that is not in use");
+        }
     }
 
     private RecordLogFile OpenLog(NodeDirectory directory, SnapshotInfo? newest) =>
@@ -120,7 +140,7 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
             $"no source keeps index {wanted} any more (the oldest that one has is "
                 + $"{sources.Sources.Min(source => source.First)}), or has a snapshot behind it: "
                 + string.Join("; ", refusals),
-            $"Name a replica among the sources, or a logger that keeps more; {options.Directory} is unchanged");
+            $"Name a replica among the sources, or a logger that keeps more; {options.Directory} keeps its data");
 
     private sealed class LogTarget(RecordLogFile log) : IChunkTarget
     {

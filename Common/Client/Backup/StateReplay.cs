@@ -22,6 +22,7 @@ public sealed class StateReplay
     private readonly LogIndex _until;
     private readonly CancellationToken _stop;
     private readonly List<string> _notes = [];
+    private readonly string? _warning;
     private LogCorruptionException? _damage;
     private KvStateMachine _store = new();
 
@@ -36,6 +37,19 @@ public sealed class StateReplay
                 "not_there", $"-to {to}: what {folder.Location} holds ends at index {end}", "Name an earlier one");
         }
         _until = to ?? end;
+        if (folder.Damages.Count == 0 && folder.Identity is { IsObserver: true, NodeId: BackupRun.NodeName }
+            && UnfinishedBackup.Find(folder.Storage, end) is { } unfinished)
+        {
+            _warning = $"the backup in {folder.Location} is incomplete: it ends at index {end} of {unfinished.Target}";
+            if (to is null && !unfinished.HasCompleteRun)
+            {
+                throw ChorusException.Failed(
+                    "incomplete_backup", _warning,
+                    "Run Client backup again to complete it" + (end == LogIndex.Zero
+                        ? ""
+                        : $", or accept the loss of later writes with Client restore -to {end}"));
+            }
+        }
     }
 
     /// <summary>Makes the state.</summary>
@@ -84,6 +98,7 @@ public sealed class StateReplay
             Records = records,
             LeftOut = extent.Limit.Index > last.Index ? extent.Limit.Index - last.Index : 0,
             Notes = _notes,
+            Warning = _warning,
         };
     }
 
@@ -147,7 +162,7 @@ public sealed class StateReplay
                     CultureInfo.InvariantCulture,
                     $"the log in {_folder.Location} goes from {extent.First} to {extent.Limit.Index}, and its snapshot "
                         + $"up to {begin}: the state at {_until} cannot be made of them"),
-                "Name another -to, or another directory");
+                "Restore another index, or name another directory");
         }
         if (snapshot is null || begin < extent.First || begin > extent.Limit.Index)
             return;
@@ -191,4 +206,7 @@ public sealed record ReplayedState
 
     /// <summary>Sentences about what was passed over.</summary>
     public required IReadOnlyList<string> Notes { get; init; }
+
+    /// <summary>Says that the last run of a backup did not finish; null if it did.</summary>
+    internal string? Warning { get; init; }
 }

@@ -28,7 +28,15 @@ public sealed class DataDirectoryWriter : IDisposable
     public static DataDirectoryWriter Create(string path, string nodeId, Guid clusterId, string stateBase)
     {
         RefuseUsed(path, "-out");
-        NodeDirectory directory = NodeDirectory.Open(path, nodeId);
+        NodeDirectory directory;
+        try
+        {
+            directory = NodeDirectory.Open(path, nodeId);
+        }
+        catch (NodeDirectoryException error)
+        {
+            throw error.ForTool("Give -out a new directory that this user may write to");
+        }
         try
         {
             directory.SetCluster(clusterId, stateBase, isFounder: false);

@@ -18,7 +18,7 @@ public static class FetchErrors
                 "Name a source that keeps more, such as a replica or a logger with a larger -keep"),
             FetchFailureKind.NotYetThere => ChorusException.Failed(
                 "not_there", $"no source has index {failure.At}, and none came to have it.{why}",
-                "Name the source that has it, or an earlier -to"),
+                "Name the source that has it, or ask for an earlier index"),
             FetchFailureKind.Damaged => new ChorusException(
                 ExitCodes.Corruption, "corruption", $"index {failure.At} cannot be had undamaged.{why}",
                 "Name another source; check the data of this one with Logger verify"),

@@ -291,4 +291,8 @@ public sealed class NodeDirectoryException(string message, string cure) : Except
 {
     /// <summary>What to do about it.</summary>
     public string Cure { get; } = cure;
+
+    /// <summary>The same error for a tool, with another cure if this one names a flag of the servers.</summary>
+    internal NodeDirectoryException ForTool(string toolCure) =>
+        ((string[])["-data", "-id", "-logfolder"]).Any(Cure.Contains) ? new(Message, toolCure) : this;
 }

@@ -142,6 +142,36 @@ public sealed class BackupTests : IDisposable
     }
 
     [Fact]
+    public async Task A_backup_that_broke_off_is_not_restored_as_a_whole_one()
+    {
+        using RunningReplica a = Start("a", onDisk: false);
+        await WriteAsync(a, 0, 3);
+        LogIndex end = BackUp(a).Last;
+        var storage = new PosixStorage(Folder("backup"));
+        ReplayedState Replay(LogIndex? to) => StateReplay.Run(Folder("backup"), to, false, default);
+        Assert.Null(Replay(null).Warning);
+
+        new UnfinishedBackup(end.Next, HasCompleteRun: true).Write(storage);
+        Assert.Contains("incomplete", Replay(null).Warning, StringComparison.Ordinal);
+        new UnfinishedBackup(end.Next, HasCompleteRun: false).Write(storage);
+        Assert.Equal("incomplete_backup", Assert.Throws<ChorusException>(() => Replay(null)).Code);
+        Assert.Equal(3, Replay(end).Store.Count);
+
+        await WriteAsync(a, 3, 5);
+        Assert.Null(BackUp(a).State.Warning);
+        Assert.False(storage.Exists("unfinished"));
+    }
+
+    [Fact]
+    public async Task A_refused_backup_names_its_own_flag()
+    {
+        using RunningReplica a = Start("a", onDisk: false);
+        await WriteAsync(a, 0, 1);
+        Directory.CreateDirectory(Path.Combine(Folder("backup"), "photos"));
+        Assert.Contains("-out", Assert.Throws<NodeDirectoryException>(() => BackUp(a)).Cure, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task What_stands_in_a_directory_is_never_overwritten()
     {
         using RunningReplica a = Start("a", onDisk: false);
