@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Doors;
 
-/// <summary>Lines of the front doors. Event ids 520 to 529, and 770.</summary>
+/// <summary>Lines of the front doors. Event ids 520 to 529, 770 and 850.</summary>
 internal static partial class DoorLog
 {
     [LoggerMessage(520, LogLevel.Information, "{Protocol} at {Address}")]
@@ -18,4 +18,9 @@ internal static partial class DoorLog
     [LoggerMessage(770, LogLevel.Warning,
         "streams of /watch closed because their clients read too slowly: {Count}. They can resume from their last id")]
     public static partial void StreamsLagged(this ILogger logger, int count);
+
+    [LoggerMessage(850, LogLevel.Warning,
+        "-memcached: closed a connection that uses memcached's binary protocol, which is not supported. "
+            + "Configure the client for the text protocol")]
+    public static partial void BinaryProtocolRefused(this ILogger logger);
 }

@@ -1,8 +1,10 @@
+using System.Globalization;
 using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using Serilog.Events;
 using Serilog.Formatting;
+using Serilog.Formatting.Display;
 
 namespace Chorus.Common.Hosting;
 
@@ -16,6 +18,9 @@ internal sealed class JsonLine : ITextFormatter
     {
         Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
     };
+
+    // RenderMessage would put every string in quotes.
+    private static readonly MessageTemplateTextFormatter Message = new("{Message:l}", CultureInfo.InvariantCulture);
 
     /// <inheritdoc/>
     public void Format(LogEvent logEvent, TextWriter output)
@@ -33,11 +38,12 @@ internal sealed class JsonLine : ITextFormatter
                 foreach (LogEventProperty part in id.Properties)
                     Write(json, part.Name == "Id" ? "event" : "name", part.Value);
             }
-            json.WriteString("message", logEvent.RenderMessage(System.Globalization.CultureInfo.InvariantCulture));
+            json.WriteString("message", MessageOf(logEvent));
             json.WriteStartObject("fields");
             foreach ((string name, LogEventPropertyValue value) in logEvent.Properties)
             {
-                if (name is not ("Node" or "SourceContext" or "EventId"))
+                // At is an optional part of a sentence; its value is in the field index.
+                if (name is not ("Node" or "SourceContext" or "EventId" or "At"))
                     Write(json, JsonNamingPolicy.SnakeCaseLower.ConvertName(name), value);
             }
             json.WriteEndObject();
@@ -47,6 +53,13 @@ internal sealed class JsonLine : ITextFormatter
         }
         output.Write(Encoding.UTF8.GetString(bytes.GetBuffer(), 0, (int)bytes.Length));
         output.Write('\n');
+    }
+
+    private static string MessageOf(LogEvent logEvent)
+    {
+        using var text = new StringWriter();
+        Message.Format(logEvent, text);
+        return text.ToString();
     }
 
     private static string LevelOf(LogEventLevel level) => level switch

@@ -23,6 +23,7 @@ internal sealed class MemcachedSession
     // Some thousand keys at once.
     private const int GetLineBytesMax = 1 << 20;
     private const byte BinaryMagic = 0x80;
+    private const long BinaryWarningPauseMs = 60_000;
     private const string BadFormat = "CLIENT_ERROR bad command line format\r\n";
 
     private readonly DoorConnection _connection;
@@ -32,6 +33,7 @@ internal sealed class MemcachedSession
     private readonly StorageCommands _storage;
     private readonly MetaCommands _meta;
     private readonly ServerCommands _server;
+    private bool _hasSpokenText;
 
     public MemcachedSession(
         DoorConnection connection, KvClient store, MemcachedOptions options, DoorCounters counters, RecentReads reads,
@@ -61,8 +63,12 @@ internal sealed class MemcachedSession
     /// <summary>Serves it to its end.</summary>
     public async Task RunAsync()
     {
-        while (!IsOver && await _connection.ReadLineAsync(LengthMaxOf).ConfigureAwait(false) is { } line)
+        Func<ReadOnlyMemory<byte>, int> lengthMax = LengthMaxOf;
+        while (!IsOver && await _connection.ReadLineAsync(lengthMax).ConfigureAwait(false) is { } line)
         {
+            if (!line.IsEmpty && RefusesBinary(line.Span[0]))
+                break;
+            _hasSpokenText = true;
             await DoAsync(Words.Of(line)).ConfigureAwait(false);
             await _connection.FlushMuchAsync().ConfigureAwait(false);
         }
@@ -102,9 +108,22 @@ internal sealed class MemcachedSession
     private static string OneLine(string text) =>
         string.Concat(text.Select(letter => letter is >= ' ' and <= '~' ? letter : '?')).Trim();
 
+    // As in memcached, the first byte of a connection decides its protocol.
+    private bool RefusesBinary(byte first)
+    {
+        if (_hasSpokenText || first != BinaryMagic)
+            return false;
+        long now = Environment.TickCount64;
+        long next = Interlocked.Read(ref _counters.NextBinaryWarningMs);
+        if (now >= next
+            && Interlocked.CompareExchange(ref _counters.NextBinaryWarningMs, now + BinaryWarningPauseMs, next) == next)
+            _logger.BinaryProtocolRefused();
+        return true;
+    }
+
     // A client of the binary protocol never ends its line: it fails at once, not by a time-out.
-    private static int LengthMaxOf(ReadOnlyMemory<byte> line) =>
-        line.Span[0] == BinaryMagic ? 0
+    private int LengthMaxOf(ReadOnlyMemory<byte> line) =>
+        RefusesBinary(line.Span[0]) ? 0
         : line.Span.StartsWith("get "u8) || line.Span.StartsWith("gets "u8) || line.Span.StartsWith("gat"u8)
             ? GetLineBytesMax
             : LineBytesMax;

@@ -156,6 +156,9 @@ internal sealed class DoorCounters
     /// <summary>Writes without an answer that were not made, or of which nobody knows.</summary>
     public long LostWrites;
 
+    /// <summary>When the log may next mention a client of the binary protocol, as a tick count.</summary>
+    public long NextBinaryWarningMs;
+
     /// <summary>Bytes that clients have sent.</summary>
     public long ReadBytes;
 

@@ -29,9 +29,9 @@ internal sealed class EventLines(NodeId node, IClock clock, ILogger logger)
         // Most events concern no entry.
         string at = e.Index == LogIndex.Zero ? "" : $", index {e.Index}";
         if (cure.Length == 0)
-            logger.RaftEvent(node, e.Kind, e.Node, e.Term, at);
+            logger.RaftEvent(node, e.Kind, e.Node, e.Term, at, e.Index.Value);
         else
-            logger.RaftEventToActOn(level, node, e.Kind, e.Node, e.Term, at, cure);
+            logger.RaftEventToActOn(level, node, e.Kind, e.Node, e.Term, at, e.Index.Value, cure);
     }
 
     /// <summary>What the disk's work waits for; null: nothing.</summary>

@@ -9,12 +9,12 @@ internal static partial class LogMessages
 {
     [LoggerMessage(1, LogLevel.Information, "{What}: {About}, term {Term}{At}")]
     public static partial void RaftEvent(
-        this ILogger logger, NodeId node, RaftEventKind what, NodeId about, Term term, string at);
+        this ILogger logger, NodeId node, RaftEventKind what, NodeId about, Term term, string at, ulong index);
 
     [LoggerMessage(EventId = 14, Message = "{What}: {About}, term {Term}{At}. {Cure}")]
     public static partial void RaftEventToActOn(
         this ILogger logger, LogLevel level, NodeId node, RaftEventKind what, NodeId about, Term term, string at,
-        string cure);
+        ulong index, string cure);
 
     [LoggerMessage(15, LogLevel.Warning,
         "has known of no leader for {Seconds} s and looks for one: too few voters answer, or they refuse. Check the "
