@@ -24,6 +24,7 @@ internal static class ClientProgram
                 + "without a command are those of 'load'. Servers come from -servers, else from "
                 + "client-config.toml in this folder, else the replica at :11000 is asked. See 'Client COMMAND "
                 + "-help'.").WithExamples(
+            new("Client init", "write a client-config.toml for the quick start"),
             new("Client set greeting hello", "write"),
             new("Client get greeting -servers :11000,:11001,:11002", "read, linearizably"),
             new("Client status", "all members: role, indexes, lag, digest"),
@@ -52,11 +53,20 @@ internal static class ClientProgram
             LaunchCommands.Create(context),
             ChaosCommands.Create(context),
             BenchCommand.Create(context),
+            InitCommand.Create(context),
             CompletionCommand.Create(context, root),
         ];
         foreach (Command command in commands)
             root.Subcommands.Add(command);
         load.AddTo(root);
+        CommandHelp.SetGroups(
+            root,
+            new("data", "get", "set", "delete", "cas", "incr", "ls", "txn", "watch", "export", "import", "repl"),
+            new("monitoring", "status", "top", "wait", "doctor"),
+            new("administration", "cluster", "members", "transfer-leader", "keys", "backup", "restore",
+                "force-recovery"),
+            new("loads and tests", "load", "verify", "bench", "history", "check-history", "chaos"),
+            new("setup", "init", "completion"));
         return root;
     }
 }

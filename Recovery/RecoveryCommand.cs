@@ -18,7 +18,8 @@ internal sealed class RecoveryCommand
         "recov", "HOST:PORT,...", "transfer addresses (-hrecov) of replicas or loggers to get the state from",
         text => HostEndpoint.ParseList(text, "-recov"));
     private readonly FlagOption<string?> _logFolder = Flag.Text(
-        "logfolder", "PATH", "instead of -recov: install what a replica wrote to its -logfolder");
+        "logfolder", "PATH", "instead of -recov: install what a replica wrote to its -logfolder")
+        .WithVariableUnlessGiven("-recov");
     private readonly FlagOption<IReadOnlyList<IReadOnlyList<HostEndpoint>>> _servers = Flag.List(
         "servers", "HOST:PORT,...", "client addresses of replicas whose digest is compared (default: all members)",
         text => HostEndpoint.ParseList(text, "-servers"));
@@ -26,7 +27,7 @@ internal sealed class RecoveryCommand
         "after", "TIME", "wait before the first request, as in 30s or 500ms", ParseTime, TimeSpan.Zero, null);
     private readonly FlagOption<ulong> _from = Flag.Value(
         "from", "INDEX", "first index; a complete state needs the log from index 1",
-        text => ParseIndex("-from", text), 1ul, "1");
+        text => ParseIndex("-from", text), 1ul, "1").WithVariableIf(text => !text.Contains(':'));
     private readonly FlagOption<ulong?> _to = Flag.Value<ulong?>(
         "to", "INDEX", "last index (default: the newest)", text => ParseIndex("-to", text), null, null);
     private readonly FlagOption<bool> _compact = Flag.Switch("compact", "receive only the last command of each key");
@@ -88,7 +89,10 @@ internal sealed class RecoveryCommand
         Compact = parsed.GetValue(_compact),
         Image = parsed.GetValue(_image),
         OutDirectory = parsed.GetValue(_out),
-        NodeName = parsed.GetValue(_id) ?? "",
+        // Without -out, CHORUS_ID is the name of a server that shares this environment.
+        NodeName = parsed.GetValue(_out) is null && parsed.GetResult(_id) is not { Implicit: false }
+            ? ""
+            : parsed.GetValue(_id) ?? "",
         Preload = parsed.GetValue(_preload),
         Json = parsed.GetValue(Format) == Line,
         CpuProfile = parsed.GetValue(_cpuProfile),

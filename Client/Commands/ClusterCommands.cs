@@ -15,7 +15,8 @@ internal static class ClusterCommands
     private static Command Status(CommandContext context)
     {
         FlagOption<IReadOnlyList<HostEndpoint>> loggers = Flag.Endpoints(
-            "recov", "ask only loggers, at their transfer addresses (-hrecov)");
+            "recov", "ask only loggers, at their transfer addresses (-hrecov)")
+            .WithVariableUnlessGiven("-check", "-servers", "-only");
         FlagOption<bool> only = Flag.Switch("only", "ask only the named servers, not the members that they know of");
         FlagOption<bool> check = Flag.Switch(
             "check", "exit code 4 unless all members answer, one leads, all loggers record, and no disk is full or "

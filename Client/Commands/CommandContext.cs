@@ -22,7 +22,8 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
         "timeout", "SECONDS", "deadline of one operation", TimeoutSecDefault, TimeoutSecMin, TimeoutSecMax);
 
     public FlagOption<AnswerForm> Output { get; } = Flag.Value(
-        "o", "table|json", "output format, of errors too", Answer.ParseForm, AnswerForm.Table, "table");
+        "o", "table|json", "output format, of errors too", Answer.ParseForm, AnswerForm.Table, "table")
+        .WithVariableIf(text => text != "ndjson");
 
     public FlagOption<string?> Configuration { get; } = Flag.Path(
         "config", "FILE", $"configuration (default: {DefaultFile}, if it is there)");

@@ -8,7 +8,8 @@ namespace Chorus.Client.Commands;
 /// <summary><c>export</c>: prints keys as lines of JSON.</summary>
 internal sealed class ExportCommand(CommandContext context)
 {
-    private readonly FlagOption<string?> _file = Flag.Path("file", "FILE", "file of the lines (default: standard)");
+    private readonly FlagOption<string?> _file = Flag.Path("file", "FILE", "file of the lines (default: standard)")
+        .WithoutVariable();
 
     private readonly FlagOption<bool> _consistent = Flag.Switch(
         "consistent", "print the state at one index of the log; copies the whole store first, as backup does");

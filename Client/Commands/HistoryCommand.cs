@@ -73,6 +73,12 @@ internal sealed class HistoryCommand
         }
         var run = new HistoryRun(plan, connections);
         await run.RunAsync(stop).ConfigureAwait(false);
+        // Links, devices and pipes are written to, not replaced.
+        if (new FileInfo(path) is { Exists: true, LinkTarget: null, Length: > 0 })
+        {
+            File.Copy(path, path + ".old", overwrite: true);
+            _context.Terminal.Error.WriteLine($"note: the earlier history is now in {parsed.GetValue(_out)}.old");
+        }
         if (path.EndsWith(HistoryLines.Extension, StringComparison.OrdinalIgnoreCase))
             HistoryLines.Write(path, run.Entries, HistoryRun.EpochMicros());
         else

@@ -122,7 +122,8 @@ internal sealed class KeyCommands
             Description = "the same; without it, standard input",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        FlagOption<string?> file = Flag.Path("file", "FILE", "take the value from this file, byte by byte");
+        FlagOption<string?> file = Flag.Path("file", "FILE", "take the value from this file, byte by byte")
+            .WithoutVariable();
         FlagOption<TimeSpan?> lifetime = Flag.Value<TimeSpan?>(
             "ttl", "SECONDS", "remove the key after so long", text => KeyText.ReadLifetime(text), null, null);
         var command = new Command(

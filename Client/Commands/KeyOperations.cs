@@ -210,14 +210,10 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
     }
 
     private int NotFound(byte[] key) =>
-        answer.Fail(ChorusException.Failed("not_found", Harmless($"there is no key '{text.Show(key)}'")));
-
-    // Tab brings keys into a line that somebody else has chosen, with any control characters.
-    private string Harmless(string message) =>
-        terminal.Keyboard is null || answer.IsJson ? message : KeyText.Printable(message);
+        answer.Fail(ChorusException.Failed("not_found", $"there is no key '{text.Show(key)}'"));
 
     private int FailedCondition(byte[] key, string what) => answer.Fail(new ChorusException(
-        ExitCodes.Failed, "condition_failed", Harmless($"nothing was changed: '{text.Show(key)}' {what}"),
+        ExitCodes.Failed, "condition_failed", $"nothing was changed: '{text.Show(key)}' {what}",
         "Read the key, and decide again"));
 
     private JsonObject NodeOf(byte[] key)

@@ -22,7 +22,7 @@ internal sealed class KeyText(bool hex)
                 ? bytes
                 : throw ChorusException.Usage(
                     $"{what} '{ByteText.Show(text)}' has bytes that are not UTF-8, and they did not arrive as typed",
-                    "Write keys and values in hexadecimal, with -hex.");
+                    "Write it in UTF-8, or in hexadecimal if the command has -hex.");
         }
         try
         {
@@ -47,9 +47,11 @@ internal sealed class KeyText(bool hex)
     public static TimeSpan ReadLifetime(string text) =>
         double.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double seconds)
             && seconds is > 0 and < 1e10
-            ? TimeSpan.FromSeconds(seconds)
+            // Rounded to zero, it would remove the key at once.
+            ? TimeSpan.FromSeconds(Math.Max(seconds, 0.001))
             : throw ChorusException.Usage(
-                $"-ttl: '{ByteText.Show(text)}' is no number of seconds", "Write -ttl 60, or -ttl 0.5");
+                $"-ttl: '{ByteText.Show(text)}' is not a number of seconds above 0",
+                "Write -ttl 60, or -ttl 0.5");
 
     /// <summary>Text of bytes that are to be shown; of those that are no UTF-8 each as <c>\xfc</c>.</summary>
     public string Show(ReadOnlySpan<byte> bytes) =>
@@ -59,8 +61,7 @@ internal sealed class KeyText(bool hex)
     public string OneLine(ReadOnlySpan<byte> bytes) => Printable(Show(bytes));
 
     /// <summary>Replaces the control characters of a text.</summary>
-    public static string Printable(string text) =>
-        string.Concat(ByteText.Show(text).Select(letter => char.IsControl(letter) ? '\ufffd' : letter));
+    public static string Printable(string text) => CommandErrors.Printable(text);
 
     /// <summary>Whether <see cref="Show"/> loses nothing.</summary>
     public bool IsExact(ReadOnlySpan<byte> bytes) => hex || System.Text.Unicode.Utf8.IsValid(bytes);

@@ -52,9 +52,10 @@ internal sealed class KeyringCommands
             .Does((parsed, _) =>
             {
                 KeyRole? role = parsed.GetValue(_role);
-                string[] owners = parsed.GetRequiredValue(names).Split(',', StringSplitOptions.TrimEntries);
+                string[] owners =
+                    [.. parsed.GetRequiredValue(names).Split(',', StringSplitOptions.TrimEntries).Distinct()];
                 foreach (string owner in owners)
-                    CheckNew(owner);
+                    CheckNew(owner, isTrusted: role is not null);
                 KeyFile[] made = [.. owners.Select(KeyFile.Make)];
                 foreach (KeyFile key in made)
                 {
@@ -82,9 +83,16 @@ internal sealed class KeyringCommands
             .Does((parsed, _) =>
             {
                 KeyFile key = KeyFile.Read(Path.Combine(_context.Terminal.Folder, parsed.GetRequiredValue(file)));
-                KeyRole role = parsed.GetValue(_role) ?? key.Role ?? KeyRole.Client;
                 CheckName(key.Name);
+                KeyFile? before = ReadIfValid(TrustedPath(key.Name));
+                bool isSame = before?.PublicKey == key.PublicKey;
+                KeyRole role = parsed.GetValue(_role) ?? (isSame ? before!.Role : null) ?? key.Role ?? KeyRole.Client;
                 key.WritePublic(TrustedPath(key.Name), role);
+                if (before is not null && !isSame)
+                {
+                    _context.Terminal.Error.WriteLine(
+                        $"note: the earlier key of {key.Name} ({before.PublicKey}) is no longer trusted");
+                }
                 return Tell(parsed, $"trusted as {Text(role)}", key);
             });
     }
@@ -135,6 +143,7 @@ internal sealed class KeyringCommands
                 CheckName(owner);
                 KeyFile old = KeyFile.Read(Path.Combine(Folder(), owner + KeyFile.PublicEnd));
                 string trusted = TrustedPath(owner);
+                RefuseUnfinishedRotation(owner);
                 var key = KeyFile.Make(owner);
                 // The new key is trusted before anybody shows it.
                 if (File.Exists(trusted))
@@ -150,14 +159,46 @@ internal sealed class KeyringCommands
             });
     }
 
-    private void CheckNew(string owner)
+    // The secret half may have been moved to its owner's machine, where it is in use.
+    private void CheckNew(string owner, bool isTrusted)
     {
         CheckName(owner);
-        string secret = Path.Combine(Folder(), owner + KeyFile.SecretEnd);
-        if (File.Exists(secret))
+        string path = Path.Combine(Folder(), owner);
+        if (Array.Find([path + KeyFile.SecretEnd, path + KeyFile.PublicEnd], File.Exists) is { } existing)
         {
             throw ChorusException.Failed(
-                "key_exists", $"{secret} is there already", $"Replace it with Client keys rotate {owner}");
+                "key_exists", $"{existing} is there already", $"Replace it with Client keys rotate {owner}");
+        }
+        if (isTrusted && File.Exists(TrustedPath(owner)))
+        {
+            throw ChorusException.Failed(
+                "key_exists", $"another key is already trusted as {owner}",
+                $"Choose another name, or remove {TrustedPath(owner)} to revoke that key");
+        }
+    }
+
+    // A second rotation would discard the old key, which running processes may still use.
+    private void RefuseUnfinishedRotation(string owner)
+    {
+        string name = owner + OldMark + KeyFile.PublicEnd;
+        string[] places = [Path.Combine(Folder(), name), Path.Combine(Folder(), Keyring.TrustFolder, name)];
+        if (Array.Find(places, File.Exists) is { } old)
+        {
+            throw ChorusException.Failed(
+                "rotation_unfinished", $"the previous key of {owner} may still be in use; nothing was changed",
+                $"When all processes use the current key, remove {old} and rotate again");
+        }
+    }
+
+    private static KeyFile? ReadIfValid(string path)
+    {
+        try
+        {
+            return KeyFile.Read(path);
+        }
+        catch (KeyringException)
+        {
+            return null;
         }
     }
 

@@ -66,9 +66,20 @@ internal sealed class LoadCommand
         .Does(RunAsync);
 
     /// <summary>Has flags without a command do the same.</summary>
-    public void AddTo(RootCommand root) => root.WithFlags(Flags).Does((parsed, stop) => parsed.Tokens.Count > 0
-        ? RunAsync(parsed, stop)
-        : throw ChorusException.Usage("no command given", "See Client -help"));
+    public void AddTo(RootCommand root)
+    {
+        root.WithFlags(Flags).Does((parsed, stop) => parsed.Tokens.Count > 0
+            ? RunAsync(parsed, stop)
+            : throw ChorusException.Usage("no command given", "See Client -help"));
+        CommandHelp.Unlist(root, _settings.Where(IsOnlyForLoads));
+    }
+
+    private bool IsOnlyForLoads(Option flag) => _context.ClusterFlags.All(common => common.Name != flag.Name);
+
+    // Such a line may be an attempt to get a prompt, or come from a script whose command variable was empty.
+    private bool IsImplied(ParseResult parsed) => parsed.CommandResult.Command is RootCommand
+        && !_settings.Where(IsOnlyForLoads).Append(_context.Configuration)
+            .Any(flag => parsed.GetResult(flag) is { Implicit: false });
 
     private IEnumerable<Option> Flags => [_context.Configuration, .. _settings, _context.Output];
 
@@ -87,10 +98,17 @@ internal sealed class LoadCommand
                 connections.Add(_context.Connect(
                     settings.Servers, settings.Timeout, true, settings.UseSession, settings.Reads, default));
             await ProbeAsync(settings, connections[0]).ConfigureAwait(false);
+            if (IsImplied(parsed))
+            {
+                settings = await ImpliedLoad.ProtectAsync(settings, connections[0].Send, terminal.Error, stop)
+                    .ConfigureAwait(false);
+            }
             RunFolder folder = RunFolder.Create(terminal.Folder, settings.Folder, DateTime.UtcNow);
             LoadResult result = await MeasureAsync(terminal, settings, connections, stop)
                 .ConfigureAwait(false);
             WriteAcked(terminal, settings, result);
+            if (folder.MoveEarlierReport() is { } earlier)
+                terminal.Error.WriteLine($"note: the earlier report is now in {earlier}");
             folder.Write(settings, result, Machine.Commit(AppContext.BaseDirectory));
             LoadReport report = new(settings, result);
             answer.Tell(report.Table() + $"  {"report",-30} {folder.Shown}", () => report.Results());
@@ -159,6 +177,10 @@ internal sealed class LoadCommand
         if (result.Operations == 0 && errors[Code.NotLeader] > 0)
             return answer.Fail(new ChorusException(
                 ExitCodes.Unreachable, "no_leader", errors.LastMessage, errors.LastCure));
+        if (result.GaveUp)
+            return answer.Fail(ChorusException.Failed(
+                "load_failed", $"the load was stopped because every operation failed for {settings.Plan.GiveUpSec:0} s"
+                    + $"; the last error: {errors.LastMessage}", errors.LastCure));
         if (result.Stuck > 0)
             return answer.Fail(ChorusException.Failed(
                 "never_answered", $"{result.Stuck} operations were never answered nor given up",

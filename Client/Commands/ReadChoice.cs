@@ -26,9 +26,11 @@ internal sealed class ReadFlags
 {
     private readonly FlagOption<ReadMode> _mode = Flag.Value(
         "reads", "index|lease|log|stale", "read mode (default: that of the server)",
-        text => ReadModes.ParseForClient(text, "-reads"), ReadMode.Server, null);
+        text => ReadModes.ParseForClient(text, "-reads"), ReadMode.Server, null)
+        .WithVariableIf(text => !Flag.IsNumber(text));
     private readonly FlagOption<HostEndpoint?> _from = Flag.Endpoint(
-        "from", "server that answers, leader or not (default: the leader)");
+        "from", "server that answers, leader or not (default: the leader)")
+        .WithVariableIf(text => !Flag.IsNumber(text));
 
     public IEnumerable<Option> All => [_mode, _from];
 

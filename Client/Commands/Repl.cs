@@ -35,7 +35,7 @@ internal sealed class Repl(
         version            of this program
         help               this
         exit               leave (or end of input)
-        Quote what has spaces: 'as it stands', or "with \n \t \" \\ \r \0".
+        Quote what has spaces: 'as it stands', or "with \n \t \" \\ \r \0". JSON needs no quoting.
         The text form of the wire works too: get-[KEY], set-[KEY]-[VALUE], delete-[KEY],
         cas-[KEY]-[OLD]-[NEW], incr-[KEY]-[DELTA]. There nothing is quoted.
         """;
@@ -68,6 +68,8 @@ internal sealed class Repl(
             string? line = await ReadLineAsync(stop).ConfigureAwait(false);
             if (IsEnd(line))
                 break;
+            if (!TextCommand.IsShort(line.TrimStart()) && !line.TrimStart().StartsWith("txn", StringComparison.Ordinal))
+                TransactionCommand.NoteQuotes(terminal, line);
             if (!terminal.IsInputTerminal && _transaction is null && TryBegin(line))
                 continue;
             worst = Math.Max(worst, await FinishAsync().ConfigureAwait(false));

@@ -40,18 +40,31 @@ internal static class TransactionCommand
         KeyText text = context.KeyTextFor(parsed);
         var reader = new TransactionReader(text);
         foreach (string line in lines)
-            reader.Add(line);
+            Add(line);
         if (lines.Length == 0)
         {
             if (terminal.IsInputTerminal)
                 terminal.Error.WriteLine("Type conditions, then writes, one a line. Ctrl-D commits, Ctrl-C aborts.");
             while (await terminal.ReadLineAsync(stop).ConfigureAwait(false) is { } line)
-                reader.Add(line);
+                Add(line);
         }
         stop.ThrowIfCancellationRequested();
         IReadOnlyList<KeyEdit> steps = reader.Finish();
         await using ClusterAccess cluster = context.Open(parsed, stop);
         return await new KeyOperations(terminal, cluster, context.AnswerFor(parsed), text).TransactAsync(steps)
             .ConfigureAwait(false);
+
+        void Add(string line)
+        {
+            NoteQuotes(terminal, line);
+            reader.Add(line);
+        }
+    }
+
+    /// <summary>Reports quotes that a line loses inside a word. In a condition they are ordinary syntax.</summary>
+    public static void NoteQuotes(Terminal terminal, string line)
+    {
+        if (WordReader.NoteOnInnerQuotes(line) is { } note && !TransactionReader.IsCondition(line.Trim()))
+            terminal.Error.WriteLine(note);
     }
 }

@@ -29,6 +29,8 @@ internal sealed class LoadEngine
     private long _operations;
     private long _errors;
     private long _completedInWindow;
+    private double? _failingSinceSec;
+    private bool _gaveUp;
 
     /// <param name="plan">What to do.</param>
     /// <param name="connections">The callers are dealt out over these in turn.</param>
@@ -76,7 +78,7 @@ internal sealed class LoadEngine
         _completedInWindow = _operations;
         bool interrupted = stop.IsCancellationRequested;
         _state.Stop(Stopwatch.GetTimestamp());
-        if (interrupted)
+        if (interrupted || _gaveUp)
             _state.Abandon();
         PhaseChanged?.Invoke(LoadPhase.Drain);
         Totals? early = _plan.CountLateAnswers ? null : Sum();
@@ -116,9 +118,23 @@ internal sealed class LoadEngine
             toSec = Stopwatch.GetElapsedTime(start).TotalSeconds;
             TakeSample(fromSec, toSec, onlyIfAny: false);
             Tell(lengthSec, toSec);
+            _gaveUp = _state.Phase == LoadPhase.Measure && ShouldGiveUp(_samples[^1]);
+            if (_gaveUp)
+                return;
             fromSec = toSec;
         }
         while (lengthSec - fromSec > ShortestSec && !_allFinished.Task.IsCompleted && !stop.IsCancellationRequested);
+    }
+
+    // Against a dead cluster, each of the remaining requests would wait for its timeout.
+    private bool ShouldGiveUp(in Sample sample)
+    {
+        if (sample.Operations > 0)
+            _failingSinceSec = null;
+        else if (sample.Errors > 0)
+            _failingSinceSec ??= sample.FromSec;
+        return _plan.Requests > 0 && sample.Errors > 0 && sample.ToSec - _failingSinceSec >= _plan.GiveUpSec
+            && !_allFinished.Task.IsCompleted;
     }
 
     private void TakeSample(double fromSec, double toSec, bool onlyIfAny)
@@ -178,6 +194,7 @@ internal sealed class LoadEngine
             Unsent = _open?.Stop() ?? 0,
             Stuck = Volatile.Read(ref _running),
             Interrupted = interrupted,
+            GaveUp = _gaveUp,
             Acked = _plan.TrackAcknowledged ? [.. _acked.SelectMany(keys => keys.Result())] : null,
             Run = Run,
             WrongReads = _acked.Sum(keys => keys.WrongReads),

@@ -42,6 +42,9 @@ internal sealed record LoadPlan
     /// <summary>Longest wait, after the end, for operations that are still outstanding.</summary>
     public double DrainSec { get; init; } = 8;
 
+    /// <summary>A load that ends after <see cref="Requests"/> stops once it has had only errors for so long.</summary>
+    public double GiveUpSec { get; init; } = 30;
+
     /// <summary>Whether every caller keeps account of its acknowledged writes, on keys of its own.</summary>
     public bool TrackAcknowledged { get; init; }
 

@@ -29,6 +29,9 @@ internal sealed record LoadResult
     /// <summary>Whether the run was stopped before its end.</summary>
     public required bool Interrupted { get; init; }
 
+    /// <summary>Whether the run ended early, after <see cref="LoadPlan.GiveUpSec"/> without a success.</summary>
+    public bool GaveUp { get; init; }
+
     /// <summary>Keys that were written; null when no account was kept.</summary>
     public IReadOnlyList<AckedKey>? Acked { get; init; }
 

@@ -16,6 +16,7 @@ internal sealed class LatencyRecorder(bool openLoop)
     private Interval _interval = new();
     private Interval _spare = new();
     private long _reads;
+    private long _readsNotFound;
 
     /// <summary>Counts one completion.</summary>
     /// <param name="result">How it ended.</param>
@@ -43,6 +44,8 @@ internal sealed class LatencyRecorder(bool openLoop)
             _response?.Record(responseUs);
             if (!write)
                 _reads++;
+            if (!write && result.Code == Code.NotFound)
+                _readsNotFound++;
         }
     }
 
@@ -67,6 +70,7 @@ internal sealed class LatencyRecorder(bool openLoop)
                 totals.Response?.Add(_response);
             totals.Errors.Add(_errors);
             totals.Reads += _reads;
+            totals.ReadsNotFound += _readsNotFound;
         }
     }
 }

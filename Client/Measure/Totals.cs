@@ -13,4 +13,7 @@ internal sealed class Totals(bool openLoop)
 
     /// <summary>How many of the successful operations were reads.</summary>
     public long Reads { get; set; }
+
+    /// <summary>How many of those reads found no value.</summary>
+    public long ReadsNotFound { get; set; }
 }

@@ -47,13 +47,17 @@ internal sealed class Chart
     public static string LatencyOverTime(
         string subtitle, IReadOnlyList<Measure.Sample> samples, IReadOnlyList<Shade>? shades = null)
     {
-        Chart chart = new("Latency over time", subtitle);
+        Chart chart = new(
+            "Latency over time",
+            samples.All(sample => sample.Operations > 0)
+                ? subtitle
+                : $"{subtitle}{(subtitle.Length > 0 ? "; " : "")}gaps: no operation succeeded");
         chart.Draw(shades ?? [], TimeScale(samples));
         List<Series> lines =
         [
-            new("maximum", "#9ca3af", Steps(samples, s => s.MaxUs)),
-            new("99 %", Orange, Steps(samples, s => s.P99Us)),
-            new("median", Blue, Steps(samples, s => s.P50Us)),
+            new("maximum", "#9ca3af", Steps(samples, s => Latency(s, s.MaxUs))),
+            new("99 %", Orange, Steps(samples, s => Latency(s, s.P99Us))),
+            new("median", Blue, Steps(samples, s => Latency(s, s.P50Us))),
         ];
         chart.Draw(TimeScale(samples), "time since the begin of the measurement (s)", Units.Short,
             LatencyScale(lines), "latency", Units.AxisDuration, lines);
@@ -76,6 +80,9 @@ internal sealed class Chart
         chart.Draw(x, "percentile", null, LatencyScale(lines), "latency", Units.AxisDuration, lines);
         return chart._canvas.ToString();
     }
+
+    // A second without a success has no latency: 0 would be drawn as the best of the run.
+    private static double Latency(Measure.Sample sample, long us) => sample.Operations > 0 ? us : double.NaN;
 
     private static string PercentileName(int nines) => nines switch
     {
@@ -143,7 +150,8 @@ internal sealed class Chart
         foreach (Series line in lines)
         {
             List<(double X, double Y)> points =
-                [.. line.Points.Select(point => (x.Place(point.X), y.Place(point.Y)))];
+                [.. line.Points.Select(point => (
+                    x.Place(point.X), double.IsNaN(point.Y) ? point.Y : y.Place(point.Y)))];
             if (line.Filled)
                 _canvas.Path(points, $"fill='{line.Color}' fill-opacity='0.12'", Bottom);
             _canvas.Path(points, $"fill='none' stroke='{line.Color}' stroke-width='2' stroke-linejoin='round'");

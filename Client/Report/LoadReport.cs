@@ -5,6 +5,7 @@ using System.Text.Json.Nodes;
 using Chorus.Client.Load;
 using Chorus.Client.Measure;
 using Chorus.Client.Settings;
+using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Report;
 
@@ -41,6 +42,8 @@ internal sealed class LoadReport(LoadSettings settings, LoadResult result)
         string split = reads == 0 || reads == result.Operations ? ""
             : $" ({Units.Count(result.Operations - reads)} writes, {Units.Count(reads)} reads)";
         yield return ("operations", Units.Count(result.Operations) + split);
+        if (result.Totals.ReadsNotFound is > 0 and var notFound)
+            yield return ("reads that found no value", $"{Units.Count(notFound)} of {Units.Count(reads)}");
         yield return ("throughput",
             $"{Units.Rate(result.OperationsPerSec)} operations/s over {Units.Seconds(result.WindowSec)}");
         yield return ("errors", Units.Count(result.Totals.Errors.Total));
@@ -48,7 +51,7 @@ internal sealed class LoadReport(LoadSettings settings, LoadResult result)
             yield return ($"  {CodeNames.Of(code)}",
                 Units.Count(count) + (settings.Tolerated.Contains(code) ? " (tolerated)" : ""));
         if (result.Totals.Errors.LastMessage.Length > 0)
-            yield return ("  the last one", result.Totals.Errors.LastMessage);
+            yield return ("  the last one", CommandErrors.Printable(result.Totals.Errors.LastMessage));
         if (result.Unsent > 0)
             yield return ("due but never sent", $"{Units.Count(result.Unsent)}: all callers were busy, raise -clients");
         if (result.Stuck > 0)
@@ -87,6 +90,7 @@ internal sealed class LoadReport(LoadSettings settings, LoadResult result)
         {
             ["operations"] = result.Operations,
             ["reads"] = result.Totals.Reads,
+            ["reads_not_found"] = result.Totals.ReadsNotFound,
             ["window_s"] = Math.Round(result.WindowSec, 6),
             ["ops_s"] = Math.Round(result.OperationsPerSec, 2),
             ["errors"] = result.Totals.Errors.Total,

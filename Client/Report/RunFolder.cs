@@ -8,6 +8,12 @@ namespace Chorus.Client.Report;
 /// <summary>The folder that a load leaves behind.</summary>
 internal sealed class RunFolder
 {
+    private static readonly string[] Files =
+    [
+        "run.json", "throughput.csv", "latency.hgrm", "response.hgrm", "throughput.svg", "latency.svg",
+        "latency-over-time.svg", "index.html",
+    ];
+
     private RunFolder(string path, string shown) => (Path, Shown) = (path, shown);
 
     public string Path { get; }
@@ -37,6 +43,21 @@ internal sealed class RunFolder
                 "Name another one with -log DIR.", error);
         }
         return new RunFolder(path, System.IO.Path.GetRelativePath(home, path));
+    }
+
+    /// <summary>Moves the files of an earlier report into a new subfolder.</summary>
+    /// <returns>The subfolder as the user would name it; null if there was no report.</returns>
+    public string? MoveEarlierReport()
+    {
+        string[] found = [.. Files.Where(name => File.Exists(System.IO.Path.Combine(Path, name)))];
+        if (found.Length == 0)
+            return null;
+        string earlier = Enumerable.Range(1, int.MaxValue).Select(number => $"earlier-{number}")
+            .First(name => !System.IO.Path.Exists(System.IO.Path.Combine(Path, name)));
+        Directory.CreateDirectory(System.IO.Path.Combine(Path, earlier));
+        foreach (string name in found)
+            File.Move(System.IO.Path.Combine(Path, name), System.IO.Path.Combine(Path, earlier, name));
+        return System.IO.Path.Combine(Shown, earlier);
     }
 
     public void Write(LoadSettings settings, LoadResult result, string? commit)

@@ -18,14 +18,20 @@ internal sealed class SvgCanvas(int width, int height)
     public void Text(double x, double y, string text, string style) =>
         Add($"<text x='{x:0.##}' y='{y:0.##}' {style}>{WebUtility.HtmlEncode(text)}</text>");
 
-    /// <summary>A line through points; closed down to a base line and filled when one is given.</summary>
+    /// <summary>
+    /// A line through points, with a gap where Y is NaN; closed down to a base line and filled when one is given.
+    /// </summary>
     public void Path(IReadOnlyList<(double X, double Y)> points, string style, double? baseLine = null)
     {
         if (points.Count == 0)
             return;
         StringBuilder path = new();
         for (int i = 0; i < points.Count; i++)
-            path.Append(CultureInfo.InvariantCulture, $"{(i == 0 ? 'M' : 'L')}{points[i].X:0.#},{points[i].Y:0.#}");
+        {
+            char step = i == 0 || double.IsNaN(points[i - 1].Y) ? 'M' : 'L';
+            if (!double.IsNaN(points[i].Y))
+                path.Append(CultureInfo.InvariantCulture, $"{step}{points[i].X:0.#},{points[i].Y:0.#}");
+        }
         if (baseLine is { } y)
             path.Append(CultureInfo.InvariantCulture, $"L{points[^1].X:0.#},{y:0.#}L{points[0].X:0.#},{y:0.#}Z");
         Add($"<path d='{path}' {style}/>");

@@ -43,12 +43,13 @@ internal sealed class LoadSettingsReader
             AddFile(file);
         foreach (SettingSpec spec in LoadSettingSpecs.All)
         {
-            if (variable(spec.Variable) is { Length: > 0 } text)
+            if (variable(spec.Variable) is { Length: > 0 } text && !HasOtherMeaning(spec, text))
                 _values[spec] = SettingReader.FromText(spec, text, SettingOrigin.Environment, spec.Variable);
             if (flags.TryGetValue(spec.Flag, out string? given))
                 _values[spec] = SettingReader.FromText(spec, given, SettingOrigin.Flag, "-" + spec.Flag);
         }
-        if (variable("CHORUS_DATA") is { Length: > 0 } data && !flags.ContainsKey("size"))
+        // Anything but a number is a server's data directory.
+        if (variable("CHORUS_DATA") is { } data && Flag.IsNumber(data) && !flags.ContainsKey("size"))
             _values[LoadSettingSpecs.ValueBytes] = DataSize(data, SettingOrigin.Environment, "CHORUS_DATA");
         if (flags.TryGetValue("data", out string? preset))
             _values[LoadSettingSpecs.ValueBytes] = DataSize(preset, SettingOrigin.Flag, "-data");
@@ -64,7 +65,11 @@ internal sealed class LoadSettingsReader
         return new LoadSettings
         {
             Servers = ReadServers(),
-            Plan = plan with { DrainSec = timeoutSec + DrainSlackSec },
+            Plan = plan with
+            {
+                DrainSec = timeoutSec + DrainSlackSec,
+                GiveUpSec = Math.Max(plan.GiveUpSec, 2 * timeoutSec),
+            },
             Reads = Reads(),
             Connections = (int)Math.Min(plan.Clients, _values[LoadSettingSpecs.Connections].Whole),
             Timeout = TimeSpan.FromSeconds(timeoutSec),
@@ -98,6 +103,11 @@ internal sealed class LoadSettingsReader
             CheckDistinct(servers, addresses);
         return addresses;
     }
+
+    // CHORUS_READS is also the read mode of servers and of get, and CHORUS_KEY the prefix of Logger dump.
+    private static bool HasOtherMeaning(SettingSpec spec, string text) =>
+        (spec == LoadSettingSpecs.ReadShare && ReadModes.TryParse(text, out _))
+        || (spec == LoadSettingSpecs.Keys && !Flag.IsNumber(text));
 
     private static void CheckDistinct(SettingValue servers, string[] addresses)
     {

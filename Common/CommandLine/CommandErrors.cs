@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json;
+using Chorus.Common.Protocol;
 using Chorus.Common.Toml;
 
 namespace Chorus.Common.Hosting;
@@ -31,7 +32,7 @@ public static class CommandErrors
     {
         if (!asJson)
         {
-            output.WriteLine($"error: {Sentences(error)}");
+            output.WriteLine($"error: {Printable(Sentences(error))}");
             return;
         }
         using var buffer = new MemoryStream();
@@ -39,10 +40,14 @@ public static class CommandErrors
         {
             json.WriteStartObject();
             json.WriteString("code", error.Code);
-            json.WriteString("message", error.Message);
-            json.WriteString("cure", error.Cure);
+            json.WriteString("message", ByteText.Show(error.Message));
+            json.WriteString("cure", ByteText.Show(error.Cure));
             json.WriteEndObject();
         }
         output.WriteLine(Encoding.UTF8.GetString(buffer.ToArray()));
     }
+
+    /// <summary>Replaces control characters: messages quote keys, values and files, and terminals obey them.</summary>
+    internal static string Printable(string text) =>
+        string.Concat(ByteText.Show(text).Select(letter => char.IsControl(letter) ? '\ufffd' : letter));
 }

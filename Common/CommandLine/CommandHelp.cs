@@ -13,6 +13,8 @@ public static class CommandHelp
     private const int NameWidthMax = 24;
 
     private static readonly ConditionalWeakTable<Command, CommandExample[]> ExamplesOf = [];
+    private static readonly ConditionalWeakTable<Command, CommandGroup[]> GroupsOf = [];
+    private static readonly ConditionalWeakTable<Command, Option[]> UnlistedOf = [];
 
     /// <summary>Gives a command examples for its help.</summary>
     public static TCommand WithExamples<TCommand>(this TCommand command, params CommandExample[] examples)
@@ -21,6 +23,14 @@ public static class CommandHelp
         ExamplesOf.AddOrUpdate(command, examples);
         return command;
     }
+
+    /// <summary>Lists the subcommands of a command under headings. Those in no group follow at the end.</summary>
+    internal static void SetGroups(Command command, params CommandGroup[] groups) =>
+        GroupsOf.AddOrUpdate(command, groups);
+
+    /// <summary>Leaves flags out of the help of one command. They still work there.</summary>
+    internal static void Unlist(Command command, IEnumerable<Option> flags) =>
+        UnlistedOf.AddOrUpdate(command, [.. flags]);
 
     /// <summary>Puts this help, and the version, in the place of those of System.CommandLine.</summary>
     internal static void Install(RootCommand root, TextWriter output)
@@ -47,9 +57,7 @@ public static class CommandHelp
             output.WriteLine(line);
         output.WriteLine();
         output.WriteLine($"usage: {Usage(parsed)}");
-        WriteRows(output, "commands:", command.Subcommands
-            .Where(sub => !sub.Hidden)
-            .Select(sub => (CommandSynopsis(sub), FirstSentence(sub.Description ?? ""))));
+        WriteCommands(output, command);
         WriteRows(output, "arguments:", command.Arguments
             .Where(argument => !string.IsNullOrEmpty(argument.Description))
             .Select(argument => (argument.Name.ToUpperInvariant(), argument.Description!)));
@@ -72,6 +80,18 @@ public static class CommandHelp
         }
     }
 
+    private static void WriteCommands(TextWriter output, Command command)
+    {
+        CommandGroup[] groups = GroupsOf.TryGetValue(command, out CommandGroup[]? given) ? given : [];
+        ILookup<string?, (string, string)> rows = command.Subcommands.Where(sub => !sub.Hidden).ToLookup(
+            sub => groups.FirstOrDefault(group => group.Names.Contains(sub.Name))?.Title,
+            sub => (CommandSynopsis(sub), FirstSentence(sub.Description ?? "")));
+        int nameWidthMin = groups.Length > 0 ? NameWidthMax : 0;
+        foreach (CommandGroup group in groups)
+            WriteRows(output, $"{group.Title}:", rows[group.Title], nameWidthMin);
+        WriteRows(output, groups.Length > 0 ? "other commands:" : "commands:", rows[null], nameWidthMin);
+    }
+
     private static string Usage(ParseResult parsed)
     {
         Command command = parsed.CommandResult.Command;
@@ -90,11 +110,12 @@ public static class CommandHelp
     private static IEnumerable<Option> Options(ParseResult parsed)
     {
         Command own = parsed.CommandResult.Command;
+        Option[] unlisted = UnlistedOf.TryGetValue(own, out Option[]? flags) ? flags : [];
         for (var at = parsed.CommandResult; at is not null; at = at.Parent as CommandResult)
         {
             foreach (Option option in at.Command.Options)
             {
-                if (!option.Hidden && (at.Command == own || option.Recursive))
+                if (!option.Hidden && (at.Command == own || option.Recursive) && !unlisted.Contains(option))
                     yield return option;
             }
         }
@@ -130,12 +151,13 @@ public static class CommandHelp
         return option is IFlag { DefaultText: { Length: > 0 } whenAbsent } ? $"{text} (default {whenAbsent})" : text;
     }
 
-    private static void WriteRows(TextWriter output, string title, IEnumerable<(string Name, string Text)> rows)
+    private static void WriteRows(
+        TextWriter output, string title, IEnumerable<(string Name, string Text)> rows, int nameWidthMin = 0)
     {
         (string Name, string Text)[] all = [.. rows];
         if (all.Length == 0)
             return;
-        int nameWidth = Math.Min(NameWidthMax, all.Max(row => row.Name.Length));
+        int nameWidth = Math.Clamp(all.Max(row => row.Name.Length), nameWidthMin, NameWidthMax);
         output.WriteLine();
         output.WriteLine(title);
         foreach ((string name, string text) in all)
@@ -180,6 +202,9 @@ public static class CommandHelp
         }
     }
 }
+
+/// <summary>A heading in the help, and the names of the commands below it.</summary>
+internal sealed record CommandGroup(string Title, params string[] Names);
 
 /// <summary>An example in the help of a command.</summary>
 /// <param name="Line">What to type.</param>

@@ -81,8 +81,8 @@ internal sealed class CommandWords
     private Option? ReadFlag(string[] args, ref int at)
     {
         string word = args[at];
-        int end = _flags.ContainsKey(word) ? -1 : word.AsSpan().IndexOfAny('=', ':');
-        string name = end < 0 ? word : word[..end];
+        string name = NameOf(word);
+        int end = name.Length < word.Length ? name.Length : -1;
         if (!_flags.TryGetValue(name, out Option? flag))
             return null;
         if (flag is FlagOption<bool> && !NeedsValue(flag))
@@ -96,7 +96,7 @@ internal sealed class CommandWords
         if (!NeedsValue(flag) || end >= 0 || at + 1 == args.Length || args[at + 1] == EndOfFlags)
             return flag;
         string value = args[++at];
-        if (IsFlag(value))
+        if (_flags.ContainsKey(NameOf(value)))
         {
             Error ??= ChorusException.Usage(
                 $"{flag.Name} needs a value: {flag.Name} {flag.HelpName}, and the next word is '{value}'",
@@ -105,6 +105,9 @@ internal sealed class CommandWords
         _others.Add(value);
         return flag;
     }
+
+    private string NameOf(string word) =>
+        !_flags.ContainsKey(word) && word.AsSpan().IndexOfAny('=', ':') is >= 0 and var end ? word[..end] : word;
 
     // System.CommandLine knows true and false, and takes any other word for an argument.
     private string SwitchValue(string name, string text)

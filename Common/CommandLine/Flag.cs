@@ -134,7 +134,8 @@ public static class Flag
             Arity = ArgumentArity.ExactlyOne,
             CustomParser = result => Read(result, () => parse(result.Tokens[0].Value)),
             DefaultValueFactory = result => Read(
-                result, () => FromVariable(result, VariableOf(name)) is { } text ? parse(text) : whenAbsent),
+                result, () => FromVariable(result, VariableOf(name)) is { } text ? parse(text) : whenAbsent,
+                VariableOf(name)),
         };
 
     /// <summary>
@@ -156,7 +157,7 @@ public static class Flag
             CustomParser = result => Read<IReadOnlyList<T>>(
                 result, () => [.. result.Tokens.Select(token => parse(token.Value))]),
             DefaultValueFactory = result => Read<IReadOnlyList<T>>(
-                result, () => [.. Split(FromVariable(result, VariableOf(name))).Select(parse)]),
+                result, () => [.. Split(FromVariable(result, VariableOf(name))).Select(parse)], VariableOf(name)),
         };
 
     /// <summary>A flag with an endpoint: <c>:port</c> or <c>host:port</c>.</summary>
@@ -190,6 +191,30 @@ public static class Flag
         return flag;
     }
 
+    /// <summary>Ignores the flag's variable, which means something else to another command or program.</summary>
+    internal static FlagOption<T> WithoutVariable<T>(this FlagOption<T> flag) => flag.WithVariableIf(_ => false);
+
+    /// <summary>Shares the flag's variable with a flag of another meaning, whose values have another form.</summary>
+    /// <param name="flag">The flag.</param>
+    /// <param name="isOwn">Whether a value is meant for this flag.</param>
+    internal static FlagOption<T> WithVariableIf<T>(this FlagOption<T> flag, Func<string, bool> isOwn)
+    {
+        flag.VariableFilter = (text, _) => isOwn(text);
+        return flag;
+    }
+
+    /// <summary>Ignores the flag's variable when the command line has a flag that asks for something else.</summary>
+    internal static FlagOption<T> WithVariableUnlessGiven<T>(this FlagOption<T> flag, params string[] others)
+    {
+        flag.VariableFilter = (_, command) => !command.Children.OfType<OptionResult>()
+            .Any(given => !given.Implicit && others.Contains(given.Option.Name));
+        return flag;
+    }
+
+    /// <summary>Whether a value is a number, by which <see cref="WithVariableIf"/> can tell meanings apart.</summary>
+    internal static bool IsNumber(string text) =>
+        double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out _);
+
     /// <summary>Environment variable of a flag.</summary>
     /// <param name="name">Without hyphens.</param>
     public static string VariableOf(string name) =>
@@ -204,12 +229,17 @@ public static class Flag
     /// <param name="variable">Name of the variable.</param>
     internal static string? FromVariable(SymbolResult at, string variable)
     {
+        var option = at.Parent as OptionResult;
         while (at.Parent is { } parent)
             at = parent;
         string? text = at is CommandResult root && VariablesOf.TryGetValue(root.Command, out var lookUp)
             ? lookUp(variable)
             : Environment.GetEnvironmentVariable(variable);
-        return text is { Length: > 0 } ? text : null;
+        if (text is not { Length: > 0 })
+            return null;
+        return option is { Option: IFlag flag, Parent: CommandResult command } && !flag.TakesVariable(text, command)
+            ? null
+            : text;
     }
 
     private static string[] Split(string? list) => list?.Split(',', StringSplitOptions.TrimEntries) ?? [];
@@ -223,7 +253,7 @@ public static class Flag
         _ => throw ChorusException.Usage($"{name}: '{text}' is neither true nor false"),
     };
 
-    private static T Read<T>(ArgumentResult result, Func<T> read)
+    private static T Read<T>(ArgumentResult result, Func<T> read, string? variable = null)
     {
         try
         {
@@ -231,7 +261,8 @@ public static class Flag
         }
         catch (ChorusException error)
         {
-            result.AddError(CommandErrors.Sentences(error));
+            string origin = variable is null ? "" : $" The value comes from the variable {variable}.";
+            result.AddError(CommandErrors.Sentences(error) + origin);
             return default!;
         }
     }
@@ -249,6 +280,11 @@ public sealed class FlagOption<T> : Option<T>, IFlag
 
     /// <summary>The default in words; null: none.</summary>
     public string? DefaultText { get; init; }
+
+    /// <summary>Whether a value of the variable applies to a command line; null: always.</summary>
+    internal Func<string, CommandResult, bool>? VariableFilter { get; set; }
+
+    bool IFlag.TakesVariable(string text, CommandResult command) => VariableFilter?.Invoke(text, command) ?? true;
 }
 
 /// <summary>What the help says about a flag beside its description, whatever the type of its value.</summary>
@@ -259,4 +295,7 @@ internal interface IFlag
 
     /// <summary>The default in words; null: none.</summary>
     string? DefaultText { get; }
+
+    /// <summary>Whether a value of the variable applies to a command line.</summary>
+    bool TakesVariable(string text, CommandResult command);
 }

@@ -37,7 +37,8 @@ public sealed class ReplicaFlags
         "logfolder", "FOLDER", "also write each applied command to a log in this folder, and flush it before the "
             + "answer");
     private readonly FlagOption<string?> _reads = Flag.Text(
-        "reads", "index|lease|log", "read mode for requests that name none (default index)");
+        "reads", "index|lease|log", "read mode for requests that name none (default index)")
+        .WithVariableIf(text => text != "stale" && !Flag.IsNumber(text));
     private readonly FlagOption<long> _snapshot = Flag.Value(
         "snapshot", "SIZE",
         "take a snapshot after this much log, such as 64M or 4G, or after as much log as the last snapshot is long, "

@@ -20,7 +20,8 @@ internal sealed class DumpCommand
     private readonly FlagOption<RecordKind?> _kind = Flag.Value<RecordKind?>(
         "kind", "KIND", "only command, configuration, session or noop", ToolFlags.ParseKind, null, null);
     private readonly FlagOption<string?> _key = Flag.Text(
-        "key", "PREFIX", "only key-value commands on keys with this prefix");
+        "key", "PREFIX", "only key-value commands on keys with this prefix")
+        .WithVariableIf(text => !Flag.IsNumber(text));
 
     private DumpCommand(ToolContext context) => _context = context;
 

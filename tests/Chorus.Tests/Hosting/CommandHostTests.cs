@@ -183,8 +183,6 @@ public sealed class CommandHostTests
     [Theory]
     [InlineData("-inmem-of-test")]
     [InlineData("-count-of-test=3")]
-    [InlineData("--nothing")]
-    [InlineData("-x")]
     public void A_flag_does_not_take_the_next_one_for_its_value(string next)
     {
         (int code, _, string error) = Run(_ => Assert.Fail("The command must not run."), "-hostname-of-test", next);
@@ -193,6 +191,13 @@ public sealed class CommandHostTests
         Assert.Contains($"Write -hostname-of-test={next} if that is the value", error, StringComparison.Ordinal);
         Run(parsed => Assert.Equal(next, parsed.GetValue(_name)), $"-hostname-of-test={next}");
     }
+
+    [Theory]
+    [InlineData("--nothing")]
+    [InlineData("-x")]
+    [InlineData("-x=1")]
+    public void A_value_may_begin_with_a_hyphen_if_it_is_not_a_flag(string value) => Assert.Equal(
+        0, Run(parsed => Assert.Equal(value, parsed.GetValue(_name)), "-hostname-of-test", value).Code);
 
     [Theory]
     [InlineData("-inmem-of-test=on", true)]
