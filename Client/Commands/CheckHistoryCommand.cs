@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Report;
@@ -14,13 +15,16 @@ internal static class CheckHistoryCommand
     {
         var file = new Argument<string>("FILE")
         {
-            Description = "a JSON object a line, or the file of 'Client history'",
+            Description = "a JSON object a line, a history of Jepsen in EDN, or the file of 'Client history'",
         };
         FlagOption<string?> notes = Flag.Path(
             "notes", "FILE", "what else happened meanwhile: lines of type info with time, until, op and value");
         FlagOption<string?> title = Flag.Text("title", "TEXT", "heading of the page (default: the name of FILE)");
         FlagOption<string?> page = Flag.Path(
-            "out", "PAGE", "HTML page with the verdict (default: FILE.html, only if the history is not linearizable)");
+            "out", "PAGE", "HTML page with the verdict (default: FILE.html, only if the history is not linearizable)")
+            .WithoutVariable();
+        FlagOption<bool> convert = Flag.Switch("convert", "print an EDN history as JSON lines instead of checking it")
+            .WithoutVariable();
         return new Command(
             "check-history", "Checks that the history of any key-value store is linearizable: that some order of "
                 + "the operations explains all answers. FILE has a line for each call and each answer: process, "
@@ -30,15 +34,28 @@ internal static class CheckHistoryCommand
         {
             file,
         }
-            .WithFlags([page, title, notes, context.Output])
+            .WithFlags([page, title, notes, convert, context.Output])
             .WithExamples(
                 new("Client check-history history.ndjson", "check it"),
+                new("Client check-history store/latest/history.edn", "check a history of Jepsen"),
                 new("Client history -out h.txt && Client check-history h.txt", "record and check this cluster"))
             .Does((parsed, stop) => Task.Run(
                 () =>
                 {
                     string name = parsed.GetRequiredValue(file);
-                    RecordedHistory history = Read(Path.Combine(context.Terminal.Folder, name), name);
+                    string path = Path.Combine(context.Terminal.Folder, name);
+                    if (parsed.GetValue(convert))
+                        return Read(path, name, text => Convert(text, context.Terminal.Out));
+                    RecordedHistory history = Read(path, name);
+                    if (history.Operations.Count == 0)
+                    {
+                        throw ChorusException.Failed(
+                            "no_history", $"{name} has no operations, so there is nothing to check",
+                            "Check that the program that recorded it ran.");
+                    }
+                    if (parsed.GetValue(page) is { } output
+                        && Path.GetFullPath(output, context.Terminal.Folder) == Path.GetFullPath(path))
+                        throw ChorusException.Usage("-out would overwrite the history", "Name another file.");
                     if (parsed.GetValue(notes) is { } beside)
                     {
                         RecordedHistory more = Read(Path.Combine(context.Terminal.Folder, beside), beside);
@@ -52,14 +69,30 @@ internal static class CheckHistoryCommand
                 stop));
     }
 
-    /// <summary>Reads a history of either form.</summary>
-    public static RecordedHistory Read(string path, string shown)
+    /// <summary>Reads a history of any form.</summary>
+    public static RecordedHistory Read(string path, string shown) => Read(path, shown, text =>
+        text.AsSpan().TrimStart().StartsWith("chorus-") ? ChorusHistoryFile.Read(new StringReader(text))
+        : EdnHistory.IsEdn(text) ? HistoryReader.Read(EdnHistory.Lines(text))
+        : HistoryReader.Read(new StringReader(text)));
+
+    private static int Convert(string edn, TextWriter output)
+    {
+        foreach ((_, string json) in EdnHistory.Lines(edn))
+            output.Write(json + "\n");
+        output.Flush();
+        return ExitCodes.Ok;
+    }
+
+    private static T Read<T>(string path, string shown, Func<string, T> parse)
     {
         try
         {
-            using StreamReader text = new(path);
-            // The first letter tells: JSON, or the title of the other form.
-            return text.Peek() == ChorusHistoryFile.Title[0] ? ChorusHistoryFile.Read(text) : HistoryReader.Read(text);
+            // Replacing invalid bytes would make different values equal.
+            return parse(File.ReadAllText(path, new UTF8Encoding(false, throwOnInvalidBytes: true)));
+        }
+        catch (DecoderFallbackException error)
+        {
+            throw ChorusException.Failed("no_history", $"{shown} is not UTF-8", "Save it as UTF-8.", error);
         }
         catch (HistoryFormatException error)
         {
@@ -85,7 +118,7 @@ internal static class CheckHistoryCommand
                 Path.Combine(context.Terminal.Folder, page), HistoryPage.Of(title, history, verdict));
         }
         string reasons = string.Concat(verdict.Bad.Select(
-            key => $"key {HistoryPage.Named(key.Key)}: {HistoryPage.Reason(key)}\n"));
+            key => KeyText.Printable($"key {HistoryPage.Named(key.Key)}: {HistoryPage.Reason(key)}") + "\n"));
         answer.Tell(reasons + verdict.Summary, () => Node(verdict, page));
         if (verdict.Bad.Count > 0)
         {

@@ -17,7 +17,8 @@ public static class ChorusHistoryFile
     /// <exception cref="HistoryFormatException">It is none, or not whole.</exception>
     public static RecordedHistory Read(TextReader text)
     {
-        string[] lines = text.ReadToEnd().Split('\n', StringSplitOptions.RemoveEmptyEntries);
+        string[] lines = text.ReadToEnd().Split(
+            ['\n', '\r'], StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
         if (lines.Length == 0 || lines[0].TrimEnd() != Title)
             throw new HistoryFormatException($"it does not begin with '{Title}'", Cure);
         if (lines[^1].TrimEnd() != string.Create(CultureInfo.InvariantCulture, $"end {lines.Length - 2}"))

@@ -19,6 +19,7 @@ public sealed class HistoryReader
     private readonly Dictionary<string, Call> _underWay = new(StringComparer.Ordinal);
     private readonly List<(decimal At, decimal Until, string Text)> _notes = [];
     private int _line;
+    private int _position;
     private bool? _hasTimes;
     private bool _isInSeconds;
 
@@ -38,16 +39,30 @@ public sealed class HistoryReader
     /// <summary>Reads a history.</summary>
     /// <param name="text">One object a line; empty lines do not count.</param>
     /// <exception cref="HistoryFormatException">A line does not belong to a history.</exception>
-    public static RecordedHistory Read(TextReader text)
+    public static RecordedHistory Read(TextReader text) => Read(LinesOf(text));
+
+    /// <summary>Reads a history from objects with the numbers of their lines.</summary>
+    internal static RecordedHistory Read(IEnumerable<(int Line, string Json)> lines)
     {
         var reader = new HistoryReader();
-        while (text.ReadLine() is { } line)
+        foreach ((int number, string json) in lines)
         {
-            reader._line++;
-            if (!string.IsNullOrWhiteSpace(line))
-                reader.Take(line);
+            reader._line = number;
+            // Several operations of an EDN file may share a line, and must keep their order.
+            reader._position = Math.Max(number, reader._position + 1);
+            reader.Take(json);
         }
         return reader.End();
+    }
+
+    private static IEnumerable<(int Line, string Json)> LinesOf(TextReader text)
+    {
+        for (int number = 1; text.ReadLine() is { } line; number++)
+        {
+            // Concatenated files have a byte order mark at the start of each.
+            if (line.TrimStart('\uFEFF') is var json && !string.IsNullOrWhiteSpace(json))
+                yield return (number, json);
+        }
     }
 
     private RecordedHistory End()
@@ -85,6 +100,10 @@ public sealed class HistoryReader
         {
             throw Wrong($"this is no JSON from byte {error.BytePositionInLine} on", Example);
         }
+        catch (InvalidOperationException)
+        {
+            throw Wrong("a string has half of a surrogate pair", "Write valid Unicode.");
+        }
     }
 
     private void Take(JsonElement entry)
@@ -93,6 +112,12 @@ public sealed class HistoryReader
         string type = Text(entry, "type") ?? throw Wrong("'type' is missing", Example);
         decimal time = TimeOf(entry);
         _underWay.TryGetValue(process, out Call? call);
+        if (type is "ok" or "fail" && time < call?.CalledAt)
+        {
+            throw Wrong(
+                $"the operation of process {process} ends before it begins",
+                "Take all times from one monotonic clock.");
+        }
         switch (type)
         {
             case "invoke" when call is not null:
@@ -196,7 +221,7 @@ public sealed class HistoryReader
         if ((_hasTimes ??= hasTime) != hasTime)
             throw Wrong("some lines have a time, others have none", "Give it on all of them, or leave it out.");
         if (!hasTime)
-            return _line;
+            return _position;
         if (time.ValueKind != JsonValueKind.Number || !time.TryGetDecimal(out decimal at))
             throw Wrong($"'{name}' is no number", "Give nanoseconds as whole numbers, or seconds with a fraction.");
         _isInSeconds |= at != decimal.Truncate(at);
@@ -213,8 +238,26 @@ public sealed class HistoryReader
         JsonValueKind.Null or JsonValueKind.Undefined => null,
         JsonValueKind.String => value.GetString(),
         JsonValueKind.Object or JsonValueKind.Array => JsonSerializer.Serialize(value),
+        JsonValueKind.Number => PlainNumber(value.GetRawText()),
         _ => value.GetRawText(),
     };
+
+    // 5.0 and 5e0 are 5. Done on the digits, because a double or a decimal would round different numbers to one.
+    private static string PlainNumber(string json)
+    {
+        const int ExponentMax = 400;
+        string[] parts = json.TrimStart('-').Split('e', 'E');
+        int exponent = 0;
+        if (parts.Length > 1 && !(int.TryParse(parts[1], CultureInfo.InvariantCulture, out exponent)
+            && exponent is >= -ExponentMax and <= ExponentMax))
+            return json;
+        int point = (parts[0].IndexOf('.') is >= 0 and var at ? at : parts[0].Length) + exponent;
+        string digits = new string('0', Math.Max(0, -point)) + parts[0].Replace(".", "", StringComparison.Ordinal);
+        point = Math.Max(0, point);
+        digits = digits.PadRight(point, '0');
+        string plain = $"{digits[..point].TrimStart('0').PadLeft(1, '0')}.{digits[point..].TrimEnd('0')}".TrimEnd('.');
+        return json[0] == '-' && plain != "0" ? "-" + plain : plain;
+    }
 
     private HistoryFormatException Wrong(string cause, string cure) => new($"line {_line}: {cause}", cure);
 }
