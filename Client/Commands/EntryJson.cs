@@ -1,7 +1,5 @@
 using System.Globalization;
-using System.Text.Json;
 using System.Text.Json.Nodes;
-using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
@@ -10,7 +8,6 @@ namespace Chorus.Client.Commands;
 internal static class EntryJson
 {
     private const string TimeForm = "yyyy-MM-ddTHH:mm:ss.fffZ";
-    private const string AnyTimeForm = "yyyy-MM-ddTHH:mm:ss.FFFFFFFK";
 
     /// <summary>Makes it, with the value.</summary>
     public static JsonObject Of(KeyEntry entry, KeyText text) => Of(
@@ -42,35 +39,4 @@ internal static class EntryJson
         }
         return json;
     }
-
-    /// <summary>Reads a line; null where it is none. The version is not read: the import gives another one.</summary>
-    public static KeyEdit? Read(string line)
-    {
-        try
-        {
-            if (JsonNode.Parse(line) is not JsonObject json || BytesOf(json, "key") is not { Length: > 0 } key
-                || BytesOf(json, "value") is not { } value)
-                return null;
-            string? expires = (string?)json["expires"];
-            return new KeyEdit(key)
-            {
-                Value = value,
-                Flags = (uint?)json["flags"] ?? 0,
-                Expires = expires is null
-                    ? null
-                    : DateTimeOffset.ParseExact(
-                        expires, AnyTimeForm, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal),
-            };
-        }
-        catch (Exception error)
-            when (error is JsonException or FormatException or InvalidOperationException or ArgumentException)
-        {
-            return null;
-        }
-    }
-
-    private static byte[]? BytesOf(JsonObject json, string name) =>
-        (string?)json[name + "_hex"] is { } hex ? Convert.FromHexString(hex)
-        : (string?)json[name] is { } text && ByteText.TryEncode(text, out byte[]? bytes) ? bytes
-        : null;
 }

@@ -1,74 +1,79 @@
 using System.CommandLine;
-using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
+using Chorus.Client.Import;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Commands;
 
-/// <summary><c>import</c>: sets keys from lines of JSON.</summary>
+/// <summary><c>import</c>: sets the keys of a dump.</summary>
 internal sealed class ImportCommand(CommandContext context)
 {
-    private const int AtOnce = 1_000;
-
-    private readonly FlagOption<string?> _file = Flag.Path("file", "FILE", "file of the lines (default: standard)");
+    private readonly FlagOption<string?> _file = Flag.Path("file", "FILE", "the dump (default: standard input)")
+        .WithoutVariable();
+    private readonly FlagOption<DumpFormat> _format = Flag.Value(
+        "format", "auto|chorus|etcd|consul", "the program that wrote the dump", ParseFormat, DumpFormat.Auto, "auto")
+        .WithoutVariable();
+    private readonly FlagOption<bool> _dryRun = Flag.Switch("dry-run", "read and check the dump, but set nothing")
+        .WithoutVariable();
 
     public Command Create() => new Command(
-        "import", "Sets the keys that 'export' has printed, with flags and expiry; their versions are new. Ends at the "
-            + "first line that is wrong.")
-        .WithFlags([.. context.ClusterFlags, _file])
-        .WithExamples(new CommandExample("Client import < keys.ndjson", "set them"))
+        "import", "Sets the keys in a dump of 'Client export', etcdctl or Consul. Flags and expiry are kept; versions "
+            + "are new. Stops at the first entry that is wrong, and names its line and field.")
+        .WithFlags([.. context.ClusterFlags, _file, _format, _dryRun])
+        .WithExamples(
+            new("Client import < keys.ndjson", "the output of Client export"),
+            new("etcdctl get '' --prefix -w json | Client import", "all keys of etcd"),
+            new("consul kv export | Client import", "all keys of Consul"))
         .Does(ImportAsync);
 
     private async Task<int> ImportAsync(ParseResult parsed, CancellationToken stop)
     {
-        await using ClusterAccess cluster = context.Open(parsed, stop);
+        Terminal terminal = context.Terminal;
         await using FileStream? file = parsed.GetValue(_file) is { } path
-            ? File.OpenRead(Path.Combine(context.Terminal.Folder, path))
+            ? File.OpenRead(Path.Combine(terminal.Folder, path))
             : null;
-        TextReader input = file is null ? context.Terminal.In : new ByteLineReader(file);
+        var reader = new DumpReader(
+            file ?? terminal.InBytes, parsed.GetValue(_format),
+            note => terminal.Error.WriteLine($"note: {KeyText.Printable(note)}"));
+        await using ClusterAccess? cluster = parsed.GetValue(_dryRun) ? null : context.Open(parsed, stop);
+        ImportBatch? batch = cluster is null ? null : new ImportBatch(cluster);
         long keys = 0;
-        List<ValueTask<ClientResult>> asked = [];
-        for (long number = 1; input.ReadLine() is { } line; number++)
+        DumpException? wrong = null;
+        try
         {
-            stop.ThrowIfCancellationRequested();
-            if (line.Length == 0)
-                continue;
-            if (EntryJson.Read(line) is not { } edit)
+            foreach ((long line, KeyEdit edit) in reader.Read())
             {
-                keys += await WaitAsync(asked).ConfigureAwait(false);
-                throw ChorusException.Failed(
-                    "wrong_line", string.Create(
-                        CultureInfo.InvariantCulture, $"line {number} is no key with a value; {keys} keys were set"),
-                    """Write lines such as {"key":"a","value":"1"}, in UTF-8, and times as 2030-01-31T12:00:00Z""");
+                stop.ThrowIfCancellationRequested();
+                keys++;
+                if (batch is not null)
+                    await batch.AddAsync(line, edit).ConfigureAwait(false);
             }
-            // What has expired meanwhile is not set again; and what is plain, every version of the store knows.
-            asked.Add(edit is { Flags: 0, Expires: null }
-                ? cluster.SetAsync(edit.Key, edit.Value)
-                : cluster.EditAsync(edit));
-            if (asked.Count == AtOnce)
-                keys += await WaitAsync(asked).ConfigureAwait(false);
         }
-        keys += await WaitAsync(asked).ConfigureAwait(false);
+        catch (DumpException error)
+        {
+            wrong = error;
+        }
+        if (batch is not null)
+            await batch.FlushAsync().ConfigureAwait(false);
+        if (wrong is not null)
+        {
+            throw ChorusException.Failed(
+                "wrong_line", $"{wrong.Message}; {batch?.Done ?? 0} keys were set", wrong.Cure, wrong);
+        }
         context.AnswerFor(parsed).Tell(
-            string.Create(CultureInfo.InvariantCulture, $"{keys} keys set"), () => new JsonObject { ["keys"] = keys });
+            batch is null ? $"{keys} keys read, none set" : $"{keys} keys set",
+            () => new JsonObject { ["keys"] = keys });
         return ExitCodes.Ok;
     }
 
-    private static async Task<long> WaitAsync(List<ValueTask<ClientResult>> asked)
+    private static DumpFormat ParseFormat(string text) => text switch
     {
-        ClientResult? failure = null;
-        long done = 0;
-        foreach (ValueTask<ClientResult> one in asked)
-        {
-            ClientResult result = await one.ConfigureAwait(false);
-            if (result.IsSuccess)
-                done++;
-            else
-                failure ??= result;
-        }
-        asked.Clear();
-        return failure is { } failed ? throw Answer.Explain(failed) : done;
-    }
+        "auto" => DumpFormat.Auto,
+        "chorus" => DumpFormat.Chorus,
+        "etcd" => DumpFormat.Etcd,
+        "consul" => DumpFormat.Consul,
+        _ => throw ChorusException.Usage($"-format: there is no format '{text}'", "Use auto, chorus, etcd or consul"),
+    };
 }

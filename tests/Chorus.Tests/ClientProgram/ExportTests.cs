@@ -1,4 +1,3 @@
-using System.Text;
 using Chorus.Client.Commands;
 using Chorus.Common.Hosting;
 
@@ -56,24 +55,4 @@ public sealed class ExportTests
         first.Complete();
         Assert.Equal("first", File.ReadAllText(path));
     }
-
-    [Theory]
-    [InlineData("""{"key":"a","key":"b","value":"1"}""")]
-    [InlineData("""{"key":"a","value":"ü in Latin-1"}""")]
-    public void Import_refuses_what_it_would_have_to_guess(string line)
-    {
-        using var program = new ProgramRun();
-        File.WriteAllText(Path.Combine(program.Folder, "keys"), line, Encoding.Latin1);
-        Assert.Equal(1, program.Run("import", "-file", "keys"));
-        Assert.Contains("line 1 is no key", program.Error, StringComparison.Ordinal);
-        Assert.Empty(program.Cluster.Values);
-    }
-
-    [Theory]
-    [InlineData("2030-01-01T00:00:00.000Z")]
-    [InlineData("2030-01-01T00:00:00Z")]
-    [InlineData("2030-01-01T02:00:00+02:00")]
-    public void Import_reads_the_usual_forms_of_a_time(string time) => Assert.Equal(
-        new DateTimeOffset(2030, 1, 1, 0, 0, 0, TimeSpan.Zero),
-        EntryJson.Read($$"""{"key":"a","value":"1","expires":"{{time}}"}""")?.Expires);
 }

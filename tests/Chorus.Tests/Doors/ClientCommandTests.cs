@@ -29,7 +29,7 @@ public sealed class ClientCommandTests(DoorServers servers) : IDisposable
         Assert.Equal("from input\n", Run("", "get", "cli/a"));
         Assert.Contains("\"expires\"", Run("", "ls", "cli/c", "-o", "json"), StringComparison.Ordinal);
         Assert.Equal(1, _program.RunWithInput("{}\n", "import", "-servers", servers.ClientAddress));
-        Assert.Contains("line 1 is no key", _program.Error, StringComparison.Ordinal);
+        Assert.Contains("line 1: 'key' is missing", _program.Error, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -1,0 +1,194 @@
+using System.Runtime.InteropServices;
+using System.Text.Json;
+using Chorus.Common.Client;
+
+namespace Chorus.Client.Import;
+
+/// <summary>The program that wrote a dump.</summary>
+internal enum DumpFormat
+{
+    /// <summary>Recognized by its fields.</summary>
+    Auto,
+    Chorus,
+    Etcd,
+    Consul,
+}
+
+/// <summary>Turns a dump of Chorus, etcd or Consul into writes. Whatever it leaves out, it says in a note.</summary>
+internal sealed class DumpReader(Stream input, DumpFormat format, Action<string> note)
+{
+    /// <summary>Most notes about one dump. Further ones are dropped.</summary>
+    private const int NotesMax = 20;
+
+    private const string TextCure = "If keys and values are plain text, add -format chorus";
+
+    private static readonly string[] ChorusFields =
+        ["key", "key_hex", "key_base64", "value", "value_hex", "value_base64", "version", "flags", "expires", "ttl"];
+
+    private static readonly string[] EtcdFields =
+        ["key", "value", "create_revision", "mod_revision", "version", "lease"];
+
+    // Those of 'consul kv export', then those of Consul's HTTP API.
+    private static readonly string[] ConsulFields =
+        ["key", "value", "flags", "Key", "Value", "Flags", "CreateIndex", "ModifyIndex", "LockIndex"];
+
+    private readonly HashSet<string> _notes = [];
+    private DumpFormat? _arrayFormat;
+
+    /// <summary>Reads the entries as they are asked for.</summary>
+    /// <exception cref="DumpException">An entry is wrong; those before it have been returned.</exception>
+    public IEnumerable<(long Line, KeyEdit Edit)> Read()
+    {
+        var scanner = new DumpScanner(input);
+        while (scanner.Peek() >= 0)
+        {
+            foreach (DumpEntry entry in scanner.Peek() == '[' ? ReadArray(scanner) : ReadObject(scanner, false))
+                yield return (entry.Line, EditOf(entry));
+        }
+    }
+
+    private IEnumerable<DumpEntry> ReadArray(DumpScanner scanner)
+    {
+        _arrayFormat = null;
+        scanner.TryTake('[');
+        if (scanner.TryTake(']'))
+            yield break;
+        do
+        {
+            foreach (DumpEntry entry in ReadObject(scanner, isInArray: true))
+                yield return entry;
+        }
+        while (scanner.TryTake(','));
+        if (!scanner.TryTake(']'))
+            throw scanner.Unexpected("',' or ']'");
+    }
+
+    // An entry, or etcd's response with its entries under "kvs".
+    private IEnumerable<DumpEntry> ReadObject(DumpScanner scanner, bool isInArray)
+    {
+        if (!scanner.TryTake('{'))
+            throw scanner.Unexpected("a JSON object");
+        var entry = new DumpEntry(scanner.Line, isInArray);
+        bool hasEntries = false;
+        for (bool isFirst = true; !scanner.TryTake('}'); isFirst = false)
+        {
+            if (!isFirst && !scanner.TryTake(','))
+                throw scanner.Unexpected($"',' or '}}' in the object that begins on line {entry.Line}");
+            JsonElement name = scanner.Peek() == '"'
+                ? scanner.ReadValue()
+                : throw scanner.Unexpected("a field name in double quotes");
+            if (!scanner.TryTake(':'))
+                throw scanner.Unexpected("':'");
+            if (!isInArray && IsKvs(name) && scanner.Peek() == '[' && !entry.Has("key"))
+            {
+                hasEntries = true;
+                foreach (DumpEntry inner in ReadArray(scanner))
+                    yield return inner;
+            }
+            else
+                entry.Add(name, scanner.ReadValue());
+        }
+        bool isResponse = hasEntries
+            || (entry.Has("header") && entry.Names.All(name => name is "header" or "count" or "more"));
+        if (!isResponse)
+            yield return entry;
+        else if (entry.IsTrue("more"))
+            Note("etcd has more keys than this dump holds: it was made with a limit");
+    }
+
+    private static bool IsKvs(JsonElement name) =>
+        JsonMarshal.GetRawUtf8Value(name).SequenceEqual("\"kvs\""u8);
+
+    private KeyEdit EditOf(DumpEntry entry)
+    {
+        // One decision for a whole array: a value must not be decoded in one entry and taken as text in the next.
+        DumpFormat found = format != DumpFormat.Auto ? format
+            : entry.IsInArray ? _arrayFormat ??= Recognize(entry)
+            : Recognize(entry);
+        (KeyEdit edit, string[] known) = found switch
+        {
+            DumpFormat.Etcd => (FromEtcd(entry), EtcdFields),
+            DumpFormat.Consul => (FromConsul(entry), ConsulFields),
+            _ => (FromChorus(entry), ChorusFields),
+        };
+        foreach (string name in entry.Names.Where(name => !known.Contains(name)))
+            Note($"the field '{name}' is not imported", entry);
+        return edit;
+    }
+
+    private DumpFormat Recognize(DumpEntry entry)
+    {
+        if (entry.Has("create_revision") || entry.Has("mod_revision"))
+        {
+            Note("reading a dump of etcd: keys and values are base 64");
+            return DumpFormat.Etcd;
+        }
+        // Chorus writes flags only together with a version.
+        bool hasConsulFields = entry.Has("flags")
+            && entry.Names.All(name => name is "key" or "flags" or "value" or "namespace" or "partition");
+        if (entry.Has("ModifyIndex") || (hasConsulFields && entry.IsInArray))
+        {
+            Note($"reading a dump of Consul: values are base 64. {TextCure}");
+            return DumpFormat.Consul;
+        }
+        if (hasConsulFields && entry.Flags("flags") == 0)
+            Note("values are stored as written. If they are base 64 from Consul, import again with -format consul");
+        return DumpFormat.Chorus;
+    }
+
+    private static KeyEdit FromChorus(DumpEntry entry)
+    {
+        byte[]? BytesOf(string name) =>
+            entry.Hex(name + "_hex") ?? entry.Text(name) ?? entry.Base64(name + "_base64");
+
+        var edit = new KeyEdit(KeyOf(entry, BytesOf("key")))
+        {
+            Value = BytesOf("value")
+                ?? throw entry.Wrong("'value' is missing", "For an empty value write \"value\":\"\""),
+            Flags = entry.Flags("flags"),
+            Expires = entry.Time("expires"),
+        };
+        return edit.Expires is null ? edit with { Lifetime = entry.Lifetime("ttl") } : edit;
+    }
+
+    private KeyEdit FromEtcd(DumpEntry entry)
+    {
+        var edit = new KeyEdit(KeyOf(entry, entry.Base64("key", TextCure))) { Value = entry.Base64("value", TextCure) };
+        if (entry.Has("lease"))
+            Note("a dump of etcd does not say when a lease ends; keys with a lease will not expire", entry);
+        // etcd omits an empty value, and --keys-only all of them.
+        if (!entry.Has("value"))
+            Note("keys without a value get an empty one", entry);
+        return edit;
+    }
+
+    private static KeyEdit FromConsul(DumpEntry entry)
+    {
+        (string key, string value, string flags) =
+            entry.Has("Key") ? ("Key", "Value", "Flags") : ("key", "value", "flags");
+        return new KeyEdit(KeyOf(entry, entry.Text(key)))
+        {
+            Value = entry.Names.Contains(value)
+                ? entry.Base64(value, TextCure)
+                : throw entry.Wrong($"'{value}' is missing", "Export the keys with their values"),
+            Flags = entry.Flags(flags),
+        };
+    }
+
+    private static byte[] KeyOf(DumpEntry entry, byte[]? key) => key switch
+    {
+        null => throw entry.Wrong(
+            entry.Names.Any()
+                ? $"'key' is missing; the fields are {string.Join(", ", entry.Names.Take(5))}"
+                : "'key' is missing",
+            DumpException.Example),
+        [] => throw entry.Wrong("'key' is empty", "A key has at least one byte"),
+        _ => key,
+    };
+
+    private void Note(string text, DumpEntry? first = null)
+    {
+        if (_notes.Count < NotesMax && _notes.Add(text))
+            note(first is null ? text : $"{text} (first on line {first.Line})");
+    }
+}
