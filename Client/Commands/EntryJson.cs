@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;

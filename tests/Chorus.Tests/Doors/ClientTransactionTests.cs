@@ -61,7 +61,7 @@ public sealed class ClientTransactionTests(DoorServers servers) : IDisposable
     [InlineData("version(a) = -1", "cannot be checked")]
     [InlineData("exists()", "one key")]
     [InlineData("set unsent 'open", "not closed")]
-    [InlineData("set unsent 1 -ttl 0", "no number of seconds")]
+    [InlineData("set unsent 1 -ttl 0", "not a number of seconds")]
     public void A_wrong_line_changes_nothing(string lines, string cause)
     {
         Assert.Equal(2, Run(lines, "txn"));
