@@ -10,7 +10,9 @@ internal sealed class RepairSources
 
     private readonly string[] _addresses;
     private readonly long[] _notBefore;
-    private readonly bool[] _areObservers;
+    private readonly bool[] _areVoters;
+    private readonly bool[] _haveNoVote;
+    private readonly int _majority;
     private readonly string[] _troubles;
     private readonly LogIndex?[] _snapshotsInstead;
     private readonly long _pauseMicros;
@@ -35,12 +37,15 @@ internal sealed class RepairSources
                 .Select(MemberAddresses.TransferOf).Concat(more)
                 .Where(address => address.Length > 0 && address != ownAddress).Distinct(),
         ];
-        HashSet<string> observers =
+        // Where the log and the other list differ, a member counts as a voter if either says so.
+        Member[] voters = [.. members.Where(member => member.Kind == MemberKind.Voter).DistinctBy(member => member.Id)];
+        _majority = (voters.Length / 2) + 1;
+        _areVoters = [.. _addresses.Select(voters.Select(MemberAddresses.TransferOf).Contains)];
+        HashSet<string> others =
         [
-            .. members.Where(member => member.Kind == MemberKind.Observer)
-                .Select(MemberAddresses.TransferOf),
+            .. members.Where(member => voters.All(voter => voter.Id != member.Id)).Select(MemberAddresses.TransferOf),
         ];
-        _areObservers = [.. _addresses.Select(observers.Contains)];
+        _haveNoVote = [.. _addresses.Select((address, i) => !_areVoters[i] && others.Contains(address))];
         _notBefore = new long[_addresses.Length];
         _troubles = [.. _addresses.Select(_ => "")];
         _snapshotsInstead = new LogIndex?[_addresses.Length];
@@ -94,17 +99,19 @@ internal sealed class RepairSources
     public void MayHaveThem(string address) => _snapshotsInstead[Array.IndexOf(_addresses, address)] = null;
 
     /// <summary>
-    /// Where every single one has said that it has the records no more: one whose snapshot stands for them. Otherwise
-    /// null. Of an observer it is enough that it was asked and brought nothing: no majority needs what it has, and one
-    /// that was taken off without being removed must not keep a voter from taking part.
+    /// A source whose snapshot stands for the records, once all sources have been asked and none is worth waiting for;
+    /// otherwise null. One that has not said that the records are gone is waited for only if it may be a voter, and
+    /// the voters that have said so are no majority: without one, no leader could bring this node up to date.
     /// </summary>
     /// <param name="until">Index behind the last record that is missing.</param>
     /// <param name="areCommitted">Whether they are known to be committed: then any snapshot will do.</param>
     public string? WhoStandsFor(LogIndex until, bool areCommitted = false)
     {
+        bool hasMajority = _areVoters.Where((votes, i) => votes && _snapshotsInstead[i] is not null).Count()
+            >= _majority;
         for (int i = 0; i < _addresses.Length; i++)
         {
-            if (_snapshotsInstead[i] is null && !(_areObservers[i] && _troubles[i].Length > 0))
+            if (_snapshotsInstead[i] is null && !((hasMajority || _haveNoVote[i]) && _troubles[i].Length > 0))
                 return null;
         }
         int at = Array.FindIndex(

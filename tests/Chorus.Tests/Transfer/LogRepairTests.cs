@@ -171,6 +171,32 @@ public sealed class LogRepairTests
         Assert.Equal((ulong)RecordsPerSegment, driver.Log.LastIndex.Value);
     }
 
+    [Theory]
+    [InlineData(2, MemberKind.Learner, true)]
+    [InlineData(1, MemberKind.Learner, true)]
+    [InlineData(3, MemberKind.Voter, true)]
+    [InlineData(1, MemberKind.Voter, false)]
+    public void An_absent_member_is_waited_for_only_if_no_majority_runs_without_it(
+        int running, MemberKind absent, bool isGivenUp)
+    {
+        static Member Of(string id, MemberKind kind) => new(new NodeId(id), 1, kind, $"{id}:1", "", 50, $"{id}:2");
+        List<Member> members = [Of("n", MemberKind.Voter), Of("absent", absent)];
+        for (int i = 0; i < running; i++)
+        {
+            members.Add(Of($"v{i}", MemberKind.Voter));
+            FakeSource source = _sources.Add($"v{i}:2", _log);
+            (source.FirstKept, source.Snapshot) = (new LogIndex(70), new LogIndex(80));
+        }
+        Assert.Null(LogDriver.TryOpen(_storage, Opening, out DamagedLog? damaged));
+        using var repair = new LogRepair(
+            new NodeId("n"), LogTestOptions.Cluster, damaged!, members, [], _sources, _clock, Options,
+            NullLogger.Instance)
+        {
+            MayBeginAnew = true,
+        };
+        Assert.Equal(isGivenUp, RunUntil(repair, () => repair.State == RepairState.Repaired));
+    }
+
     /// <summary>Whoever has cut the log before some records may still have the next ones.</summary>
     [Fact]
     public void When_records_have_come_everybody_is_asked_for_the_next_ones_before_they_are_given_up()
