@@ -1,3 +1,4 @@
+using Chorus.Common.Storage;
 using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Doors;
@@ -5,12 +6,16 @@ namespace Chorus.Doors;
 /// <summary>
 /// Limits the memory of the bodies that slow clients send or wait for. Small ones always pass. Thread-safe.
 /// </summary>
-/// <param name="bytesMax">For all requests together.</param>
-internal sealed class BodyBudget(long bytesMax = 256 << 20)
+/// <param name="budget">Shared with other buffers.</param>
+internal sealed class BodyBudget(MemoryBudget budget)
 {
+    /// <summary>How many copies of a received value exist on its way to the leader.</summary>
+    public const int Copies = 4;
+
     private const int SmallBytes = 16 << 10;
 
-    private long _bytes;
+    /// <summary>As <see cref="Hold"/>, for a request body with its copies.</summary>
+    public void HoldReceived(HttpContext context, long bytes) => Hold(context, bytes > SmallBytes ? Copies * bytes : 0);
 
     /// <summary>Says how much a request holds from now on; 0 at its end.</summary>
     /// <exception cref="ProblemException">All together hold too much.</exception>
@@ -20,14 +25,16 @@ internal sealed class BodyBudget(long bytesMax = 256 << 20)
         long now = bytes > SmallBytes ? bytes : 0;
         if (now == before)
             return;
-        context.Features.Set(new Held(now));
-        if (Interlocked.Add(ref _bytes, now - before) > bytesMax && now > before)
+        if (now < before)
+            budget.Release(before - now);
+        else if (!budget.TryTake(now - before))
         {
             throw new ProblemException(new Problem(
                 StatusCodes.Status503ServiceUnavailable, "overloaded", "Too many large bodies",
-                $"requests and answers of more than {bytesMax} bytes are under way here",
+                $"the {budget.BytesMax} bytes that this replica has for buffers are in use",
                 "Try again, or ask another replica"));
         }
+        context.Features.Set(new Held(now));
     }
 
     private sealed record Held(long Bytes);

@@ -74,7 +74,7 @@ internal static class KeyRequest
         while ((read = await context.Request.Body.ReadAsync(part, context.RequestAborted).ConfigureAwait(false)) > 0)
         {
             RefuseLong(body.Length + read);
-            budget.Hold(context, body.Length + read);
+            budget.HoldReceived(context, body.Length + read);
             body.Write(part, 0, read);
         }
         return body.ToArray();

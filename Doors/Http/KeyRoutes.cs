@@ -6,6 +6,7 @@ using System.Text.Unicode;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
 using Chorus.Web;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
@@ -25,7 +26,7 @@ public sealed class KeyRoutes
     private readonly ReplicaProcessOptions _options;
     private readonly KeyListRoutes _lists;
     private readonly KeyWatchRoute _watch;
-    private readonly BodyBudget _budget = new();
+    private readonly BodyBudget _budget = new(MemoryBudget.Process);
 
     private KeyRoutes(KeyDoor door, ReplicaSurroundings replica)
     {

@@ -208,24 +208,16 @@ internal sealed class StorageCommands(MemcachedSession session)
     {
         if (!HasRoomFor(results.Max(result => result.Payload.Length)))
             return false;
-        long bytes = results.Sum(result => (long)result.Payload.Length);
-        Interlocked.Add(ref session.Counters.SendingBytes, bytes);
-        try
+        using DoorConnection.Held held = Connection.Hold(results.Sum(result => (long)result.Payload.Length));
+        for (int i = 0; i < keys.Length; i++)
         {
-            for (int i = 0; i < keys.Length; i++)
+            if (!results[i].IsSuccess)
             {
-                if (!results[i].IsSuccess)
-                {
-                    session.AnswerFailure(results[i], isQuiet: false);
-                    return false;
-                }
-                Tell(keys[i], results[i], withVersion);
-                await Connection.FlushMuchAsync().ConfigureAwait(false);
+                session.AnswerFailure(results[i], isQuiet: false);
+                return false;
             }
-        }
-        finally
-        {
-            Interlocked.Add(ref session.Counters.SendingBytes, -bytes);
+            Tell(keys[i], results[i], withVersion);
+            await Connection.FlushMuchAsync().ConfigureAwait(false);
         }
         return true;
     }

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Net.Sockets;
 using System.Text;
+using Chorus.Common.Storage;
 
 namespace Chorus.Doors;
 
@@ -12,14 +13,9 @@ namespace Chorus.Doors;
 /// Who is idle may stay. Who has begun a request must go on with it, and who is answered must read, within <see
 /// cref="Patience"/>; otherwise the connection ends.
 /// </remarks>
-internal sealed class DoorConnection(Socket socket, DoorCounters counters, CancellationToken stop) : IDisposable
+internal sealed class DoorConnection(Socket socket, DoorCounters counters, MemoryBudget budget, CancellationToken stop)
+    : IDisposable
 {
-    /// <summary>Most bytes of values and long lines that all connections of a door may be receiving.</summary>
-    public const long ReceivingBytesMax = 256 << 20;
-
-    /// <summary>From so many bytes of values that wait for their clients on, a door sends only small ones.</summary>
-    public const long SendingBytesMax = 256 << 20;
-
     /// <summary>How long a client may be silent within a request, or not read.</summary>
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
@@ -34,14 +30,24 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Cance
     private int _start;
     private int _end;
     private int _reservedBytes;
+    private long _blockBytes;
     private ArrayBufferWriter<byte> _answers = new();
     private CancellationTokenSource? _patience;
 
-    /// <summary>Whether so much waits for the clients of this door that only small values are sent.</summary>
-    public bool IsCrowded => Interlocked.Read(ref counters.SendingBytes) > SendingBytesMax;
+    /// <summary>Whether half of the budget is taken: then values are fetched one at a time.</summary>
+    public bool IsCrowded => budget.UsedBytes > budget.BytesMax / 2;
 
     /// <summary>Whether a value of some length may be added to the answers.</summary>
-    public bool HasRoomFor(int length) => length <= SmallBytes || !IsCrowded;
+    public bool HasRoomFor(int length) => length <= SmallBytes || length <= budget.BytesMax - budget.UsedBytes;
+
+    /// <summary>Counts bytes that wait for this client until the result is disposed.</summary>
+    public Held Hold(long bytes)
+    {
+        long counted = bytes > SmallBytes ? bytes : 0;
+        if (counted > 0)
+            budget.Take(counted);
+        return new Held(budget, counted);
+    }
 
     /// <summary>Adds to the answers, one byte for each character.</summary>
     public void Write(string text) => Encoding.Latin1.GetBytes(text, _answers);
@@ -56,6 +62,7 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Cance
     /// </returns>
     public async ValueTask<ReadOnlyMemory<byte>?> ReadLineAsync(Func<ReadOnlyMemory<byte>, int> lengthMax)
     {
+        ReleaseBlock();
         int seen = 0;
         while (true)
         {
@@ -84,29 +91,21 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Cance
     {
         // Memory follows what arrives, not what was announced.
         byte[] block = new byte[Math.Min(length, Math.Max(FirstBytes, _end - _start))];
-        long reserved = 0;
         int filled = 0;
-        try
+        while (filled < length)
         {
-            while (filled < length)
+            if (filled == block.Length)
             {
-                if (filled == block.Length)
+                int grown = Math.Min(length, 4 * block.Length);
+                if (grown > SmallBytes && !TryReserveBlock(grown))
                 {
-                    int grown = Math.Min(length, 4 * block.Length);
-                    reserved += grown;
-                    if (Interlocked.Add(ref counters.ReceivingBytes, grown) > ReceivingBytesMax && grown > SmallBytes)
-                    {
-                        await SkipAsync(length - filled + 2).ConfigureAwait(false);
-                        throw new InsufficientMemoryException();
-                    }
-                    Array.Resize(ref block, grown);
+                    ReleaseBlock();
+                    await SkipAsync(length - filled + 2).ConfigureAwait(false);
+                    throw new InsufficientMemoryException();
                 }
-                filled += await ReadAsync(block.AsMemory(filled)).ConfigureAwait(false);
+                Array.Resize(ref block, grown);
             }
-        }
-        finally
-        {
-            Interlocked.Add(ref counters.ReceivingBytes, -reserved);
+            filled += await ReadAsync(block.AsMemory(filled)).ConfigureAwait(false);
         }
         while (_end - _start < 2)
         {
@@ -142,19 +141,12 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Cance
             return;
         ReadOnlyMemory<byte> left = _answers.WrittenMemory;
         int capacity = _answers.Capacity;
-        Interlocked.Add(ref counters.SendingBytes, capacity);
-        try
+        using Held held = Hold(capacity);
+        while (left.Length > 0)
         {
-            while (left.Length > 0)
-            {
-                // In parts: who reads slowly, but reads, has time.
-                ReadOnlyMemory<byte> part = left[..Math.Min(left.Length, SentBytes)];
-                left = left[await socket.SendAsync(part, SocketFlags.None, Wait()).ConfigureAwait(false)..];
-            }
-        }
-        finally
-        {
-            Interlocked.Add(ref counters.SendingBytes, -capacity);
+            // In parts: who reads slowly, but reads, has time.
+            ReadOnlyMemory<byte> part = left[..Math.Min(left.Length, SentBytes)];
+            left = left[await socket.SendAsync(part, SocketFlags.None, Wait()).ConfigureAwait(false)..];
         }
         Interlocked.Add(ref counters.WrittenBytes, _answers.WrittenCount);
         if (capacity > KeptBytes)
@@ -167,8 +159,26 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Cance
     public void Dispose()
     {
         _patience?.Dispose();
-        Interlocked.Add(ref counters.ReceivingBytes, -_reservedBytes);
+        budget.Release(_reservedBytes);
         _reservedBytes = 0;
+        ReleaseBlock();
+    }
+
+    // A block stays counted until the next request is read, since its write is under way until then.
+    private bool TryReserveBlock(int length)
+    {
+        long bytes = (long)BodyBudget.Copies * length;
+        if (!budget.TryTake(bytes - _blockBytes))
+            return false;
+        _blockBytes = bytes;
+        return true;
+    }
+
+    private void ReleaseBlock()
+    {
+        if (_blockBytes > 0)
+            budget.Release(_blockBytes);
+        _blockBytes = 0;
     }
 
     private async ValueTask<int> ReadAsync(Memory<byte> into)
@@ -211,10 +221,11 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Cance
     private void Resize(int length)
     {
         int reserved = length > SmallBytes ? length : 0;
-        long all = Interlocked.Add(ref counters.ReceivingBytes, reserved - _reservedBytes);
-        _reservedBytes = reserved;
-        if (reserved > 0 && all > ReceivingBytesMax)
+        if (reserved <= _reservedBytes)
+            budget.Release(_reservedBytes - reserved);
+        else if (!budget.TryTake(reserved - _reservedBytes))
             throw new IOException("too many long lines are being received");
+        _reservedBytes = reserved;
         Array.Resize(ref _buffer, length);
     }
 
@@ -227,5 +238,16 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Cance
         }
         _patience.CancelAfter(Patience);
         return _patience.Token;
+    }
+
+    /// <summary>Bytes of a budget, released on disposal.</summary>
+    internal readonly struct Held(MemoryBudget from, long bytes) : IDisposable
+    {
+        /// <inheritdoc/>
+        public void Dispose()
+        {
+            if (bytes > 0)
+                from.Release(bytes);
+        }
     }
 }

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using Chorus.Common.Hosting;
+using Chorus.Common.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Doors;
@@ -116,7 +117,7 @@ internal sealed class DoorServer : IDisposable
             if (Interlocked.Increment(ref Counters.Connections) > ConnectionsMax)
                 return;
             socket.NoDelay = true;
-            using var connection = new DoorConnection(socket, Counters, _stop.Token);
+            using var connection = new DoorConnection(socket, Counters, MemoryBudget.Process, _stop.Token);
             await _serve(connection).ConfigureAwait(false);
         }
         catch (Exception error) when (error is OperationCanceledException or SocketException or IOException
@@ -164,10 +165,4 @@ internal sealed class DoorCounters
 
     /// <summary>Bytes that were sent to clients.</summary>
     public long WrittenBytes;
-
-    /// <summary>Bytes of values and long lines that are being received.</summary>
-    public long ReceivingBytes;
-
-    /// <summary>Bytes of values that wait for clients to read them.</summary>
-    public long SendingBytes;
 }

@@ -48,6 +48,9 @@ internal sealed class MemoryBudget(long bytesMax)
         return false;
     }
 
+    /// <summary>Counts bytes that are already allocated, even beyond the limit; <see cref="Release"/> them.</summary>
+    public void Take(long bytes) => Interlocked.Add(ref _usedBytes, bytes);
+
     /// <summary>Gives back bytes that were taken.</summary>
     public void Release(long bytes) => Interlocked.Add(ref _usedBytes, -bytes);
 }

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using Chorus.Common.Storage;
 using Chorus.Doors;
 using Microsoft.AspNetCore.Http;
 
@@ -16,12 +17,9 @@ public sealed class DoorMemoryTests
         listener.Start();
         using var client = new TextLine(((IPEndPoint)listener.LocalEndpoint).Port);
         using Socket socket = await listener.AcceptSocketAsync();
-        var counters = new DoorCounters
-        {
-            ReceivingBytes = DoorConnection.ReceivingBytesMax,
-            SendingBytes = DoorConnection.SendingBytesMax + 1,
-        };
-        using (var connection = new DoorConnection(socket, counters, default))
+        var budget = new MemoryBudget(1 << 20);
+        Assert.True(budget.TryTake(1 << 20));
+        using (var connection = new DoorConnection(socket, new DoorCounters(), budget, default))
         {
             client.Send($"get a\r\n{new string('v', 5_000)}\r\nget {new string('k', 9_000)}\r\n");
             Assert.Equal(5, (await connection.ReadLineAsync(_ => 1 << 20))?.Length);
@@ -29,13 +27,13 @@ public sealed class DoorMemoryTests
             await Assert.ThrowsAsync<IOException>(() => connection.ReadLineAsync(_ => 1 << 20).AsTask());
             Assert.Equal((true, false), (connection.HasRoomFor(5_000), connection.HasRoomFor(1 << 20)));
         }
-        Assert.Equal(DoorConnection.ReceivingBytesMax, counters.ReceivingBytes);
+        Assert.Equal(1 << 20, budget.UsedBytes);
     }
 
     [Fact]
     public void Large_bodies_are_refused_until_others_have_ended()
     {
-        var budget = new BodyBudget(1 << 20);
+        var budget = new BodyBudget(new MemoryBudget(1 << 20));
         DefaultHttpContext slow = new(), other = new();
         budget.Hold(slow, 1 << 20);
         budget.Hold(other, 100);
