@@ -2,6 +2,7 @@ using System.CommandLine;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
+using Chorus.Common.Storage;
 using Chorus.Doors;
 
 namespace Chorus.Kvstore;
@@ -23,6 +24,11 @@ internal sealed class KvstoreCommand
         "keymax", "BYTES", "maximum length of a key", new KvStateMachineOptions().KeyBytesMax, 1, KeyBytesMost);
     private readonly FlagOption<int> _valueMax = Flag.Integer(
         "valuemax", "BYTES", "maximum length of a value", new KvStateMachineOptions().ValueBytesMax, 0, ValueBytesMost);
+    private readonly FlagOption<long?> _maxMemory = Flag.Value<long?>(
+        "maxmemory", "SIZE",
+        "refuse writes that would grow keys and values beyond this, such as 512M; 0: no limit; the smallest value "
+            + "among the voters counts (default: about half of the heap limit)",
+        text => ParseQuota(text), null, null);
     private readonly FlagOption<HostEndpoint?> _memcached = Flag.Endpoint(
         "memcached", "serve memcached's text protocol at this address (default: off)");
     private readonly FlagOption<bool> _flush = Flag.Switch(
@@ -37,8 +43,8 @@ internal sealed class KvstoreCommand
         var command = new KvstoreCommand();
         RootCommand root = command._replica.Declare(
             "Kvstore", "Kvstore: one replica of a replicated key-value store.",
-            command._preload, command._discard, command._keyMax, command._valueMax, command._memcached, command._flush,
-            command._cs733);
+            command._preload, command._discard, command._keyMax, command._valueMax, command._maxMemory,
+            command._memcached, command._flush, command._cs733);
         root.SetAction((parsed, stop) =>
         {
             KvstoreOptions options = command.Read(parsed);
@@ -46,6 +52,15 @@ internal sealed class KvstoreCommand
             return run(options, stop);
         });
         return root;
+    }
+
+    private static long ParseQuota(string text)
+    {
+        long bytes = SizeText.Parse("-maxmemory", text, 0, "0");
+        long most = MemoryBudget.LimitBytes / 4 * 3;
+        return bytes <= most ? bytes : throw ChorusException.Usage(
+            $"-maxmemory: {text} does not fit into the {MemoryBudget.LimitBytes >> 20} MiB that this process may use",
+            $"Choose at most {most >> 20}M, or give the process more memory");
     }
 
     private KvstoreOptions Read(ParseResult parsed)
@@ -57,6 +72,7 @@ internal sealed class KvstoreCommand
             Process = _replica.Read(parsed, host => host with
             {
                 StateBase = discards ? DiscardingStateMachine.Base : preload.Base,
+                MemoryQuotaBytes = parsed.GetValue(_maxMemory),
                 // Not what this replica's limits say: others may propose longer ones, which must still be stored.
                 Log = new LogOptions { PayloadBytesMax = KeyBytesMost + ValueBytesMost + CommandOverheadBytes },
             }),

@@ -57,7 +57,7 @@ public sealed class WebServer : IDisposable
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel => Configure(kestrel, endpoint));
         builder.WebHost.UseSockets(sockets => sockets.MaxWriteBufferSize = WriteBufferBytes);
         // By default each connection may buffer 1 MiB that no route has asked for, outside the memory budget.
-        builder.WebHost.UseSockets(sockets => sockets.MaxReadBufferSize = 64 << 10);
+        builder.WebHost.UseSockets(sockets => sockets.MaxReadBufferSize = 128 << 10);
         builder.Services.AddRoutingCore();
         // The usual one listens for SIGTERM too, and would end HTTP before the leadership is handed over.
         builder.Services.AddSingleton<IHostLifetime, NoLifetime>();

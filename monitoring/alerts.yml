@@ -60,6 +60,27 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full within four hours"
           description: Make room, or keep less log (-keep, -keepfor). A full disk refuses writes.
+      - alert: ChorusDiskFull
+        expr: chorus_disk_full == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full"
+          description: Make room, or enlarge the disk. Writes stop when a majority of the voters has no room.
+      - alert: ChorusMemoryQuotaNear
+        expr: chorus_state_bytes / (chorus_memory_quota_bytes > 0) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The state of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of the memory quota"
+          description: Delete keys, or restart the replicas one by one with more memory or a higher -maxmemory.
+      - alert: ChorusMemoryQuotaReached
+        expr: chorus_state_bytes / (chorus_memory_quota_bytes > 0) > 0.95
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The state of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of the memory quota"
+          description: At the quota, writes that grow the state are refused. Delete keys, or raise -maxmemory.
       - alert: ChorusDown
         expr: up{job="chorus"} == 0
         for: 20m

@@ -14,13 +14,14 @@ internal static class Diagnosis
     private const double TripSecondsMax = 0.05;
     private const long ClockDifferenceMaxMs = 1_000;
     private const ulong LoopMicrosMax = 100_000;
+    private const double QuotaShareMax = 0.8;
 
     /// <summary>All findings.</summary>
     public static IEnumerable<Finding> Of(ClusterStatus status) =>
     [
-        .. status.Problems(only: false).Select(problem => new Finding(
-            "cluster", problem, "Start what is missing; remove members that are gone for good: Client members remove")),
+        .. status.Problems(only: false).Select(problem => new Finding("cluster", problem, CureOf(problem, status))),
         .. Voters(status),
+        .. Memory(status),
         .. status.Answered.SelectMany(node => OfNode(node.Status!)),
         .. Clocks(status),
         .. Versions(status),
@@ -30,6 +31,41 @@ internal static class Diagnosis
             .Select(logger => new Finding(
                 logger.Id ?? logger.Address, logger.Following!.Why, logger.Following.Cure)),
     ];
+
+    private static string CureOf(string problem, ClusterStatus status)
+    {
+        if (status.Answered.Any(node => problem == ClusterStatus.DiskFullText(node.Status!.Id)))
+            return "Make room on it, or enlarge it; the node resumes without a restart";
+        Status newest = (status.Leader ?? status.Answered.MaxBy(node => node.Status!.ConfigurationIndex)!).Status!;
+        string[] voters =
+        [
+            .. from member in newest.Members
+               where member.Member.Kind == Member.Types.Kind.Voter
+               select member.Member.Id,
+        ];
+        int running = status.Answered.Count(node => voters.Contains(node.Status!.Id));
+        // A leader proves a majority, even if its voters cannot be reached from here.
+        if (status.Leader is not null)
+            return "Start what is missing; remove members that are gone for good: Client members remove";
+        return running > voters.Length / 2
+            ? "A majority runs: check the network between the voters, and their logs"
+            : Text($"Start voters until {(voters.Length / 2) + 1} of {voters.Length} run: the members cannot be ")
+                + "changed without a majority. If their data is lost for good, see Client force-recovery -h";
+    }
+
+    private static IEnumerable<Finding> Memory(ClusterStatus status)
+    {
+        foreach (Status node in status.Answered.Select(node => node.Status!).Where(node => node.MemoryQuotaBytes > 0))
+        {
+            double share = (double)node.StateBytes / node.MemoryQuotaBytes;
+            if (share >= QuotaShareMax)
+                yield return new(
+                    node.Id,
+                    Text($"its state takes {share * 100:0} % of its memory quota of ")
+                        + Text($"{node.MemoryQuotaBytes / 1048576.0:0.#} MiB, beyond which writes are refused"),
+                    "Delete keys, or restart it with more memory or a higher -maxmemory");
+        }
+    }
 
     private static IEnumerable<Finding> Voters(ClusterStatus status)
     {

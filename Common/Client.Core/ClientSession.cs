@@ -49,7 +49,12 @@ internal sealed class ClientSession(ClientThread owner, bool isWanted, TimeSpan 
         if (dispatcher.NeedsSession)
         {
             State = SessionState.Opening;
-            Ask(dispatcher, [], nowMs, result => Opened(result, Environment.TickCount64));
+            Ask(dispatcher, [], nowMs, result =>
+            {
+                Opened(result, Environment.TickCount64);
+                if (result.Code == Code.DiskFull)
+                    dispatcher.RefuseHeld(result);
+            });
         }
 
         if (KeepDueMs > nowMs)

@@ -186,6 +186,9 @@ internal sealed class Dispatcher(
             End(oldest, Outcomes.Closed(oldest));
     }
 
+    /// <summary>Ends the writes that wait for a session, because the request to open it was refused.</summary>
+    internal void RefuseHeld(in ClientResult refusal) => RefuseAll(_held, refusal);
+
     private void RefuseAll(Queue<(Operation Operation, uint Stamp)> queue, in ClientResult refusal)
     {
         while (queue.TryDequeue(out var next))
@@ -226,6 +229,10 @@ internal sealed class Dispatcher(
                 search.Refused(connection, response.Leader, nowMs);
                 operation.Refusal = default;
                 Retry(operation);
+                break;
+            case Code.DiskFull when RefusalReason.IsDiskFull(response.Code, response.Payload)
+                && !operation.MayBeApplied:
+                End(operation, response.ToResult());
                 break;
             case Code.Overloaded or Code.DiskFull:
             case Code.OutcomeUnknown when !operation.IsWrite:

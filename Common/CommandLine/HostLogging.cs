@@ -16,7 +16,7 @@ namespace Chorus.Common.Hosting;
 /// </summary>
 public sealed class HostLogging : IDisposable
 {
-    private const long FileBytesMax = 64 << 20;
+    private const long FileBytesMax = 8 << 20;
     private const int FilesMax = 10;
     private const string ConsoleLine = "{Timestamp:HH:mm:ss.fff} {Level:u3} {Node} {Message:l}{NewLine}{Exception}";
     private const string FileLine =

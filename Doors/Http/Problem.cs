@@ -30,7 +30,9 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
             Common.Protocol.Code.BadRequest => (400, "bad_request", "The request makes no sense"),
             Common.Protocol.Code.TooLarge => (413, "too_large", "Key or value is too long"),
             Common.Protocol.Code.ConditionFailed => (412, "condition_failed", "The condition does not hold"),
-            Common.Protocol.Code.DiskFull => (507, "disk_full", "The leader's disk is full"),
+            Common.Protocol.Code.DiskFull => (507, "disk_full", "A disk is full"),
+            _ when Common.Protocol.RefusalReason.IsMemoryFull(result.Code, result.Payload.Span) =>
+                (507, "memory_full", "The memory quota is reached"),
             Common.Protocol.Code.Overloaded => (503, "overloaded", "Too many requests wait"),
             Common.Protocol.Code.NotLeader => (503, "no_leader", "The cluster has no leader"),
             Common.Protocol.Code.OutcomeUnknown => (504, "outcome_unknown", "Nobody knows whether it was done"),

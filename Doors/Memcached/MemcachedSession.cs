@@ -87,6 +87,7 @@ internal sealed class MemcachedSession
         bool isUnknown = result.Code == Code.OutcomeUnknown;
         string why = isUnknown ? "outcome unknown"
             : result.Code == Code.TooLarge ? "object too large for cache"
+            : RefusalReason.IsMemoryFull(result.Code, result.Payload.Span) ? "out of memory storing object"
             : OneLine($"{result.Message}. {result.Cure}");
         IsOver |= isUnknown;
         AnswerFailure($"SERVER_ERROR {why}", isQuiet);

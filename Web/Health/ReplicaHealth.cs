@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 
 namespace Chorus.Web;
@@ -14,6 +15,9 @@ internal sealed class ReplicaHealth(ReplicaView view, IClock clock, Cancellation
 
     /// <summary>An election may take so long before clients are sent elsewhere.</summary>
     public const long LeaderlessMicrosMax = 5_000_000;
+
+    /// <summary>After this long without applying what is committed, reads have reached their default timeout.</summary>
+    public const long StallMicrosMax = 5_000_000;
 
     /// <summary>
     /// Depends on this process alone: not on others, nor on a leader, nor on room on the disk, nor on how far the node
@@ -52,6 +56,18 @@ internal sealed class ReplicaHealth(ReplicaView view, IClock clock, Cancellation
         yield return new HealthCheck("data", repair.Length == 0 ? null : repair);
         yield return new HealthCheck(
             "applied", figures.HasCaughtUp ? null : "not yet what was committed when the node started");
+        Status status = figures.Status;
+        long stall = figures.ApplyStallMicros;
+        yield return new HealthCheck(
+            "reads",
+            status.LogBlocked ? "fail here: the disk is full, so this node is out of date"
+                : stall < StallMicrosMax ? null : $"wait here: nothing has been applied for {Seconds(stall)}");
+        // At the quota the node stays ready, or the deletes that end this state could not reach it.
+        yield return new HealthCheck(
+            "writes", status.WritesRefused.Length == 0 ? null : $"are refused: {status.WritesRefused}",
+            status.ClusterQuotaBytes > 0 && status.StateBytes >= status.ClusterQuotaBytes * 0.95
+                ? "at the memory quota, except those that grow the state"
+                : "");
     }
 
     private static string Seconds(long micros) => string.Create(

@@ -140,7 +140,8 @@ internal sealed class SimulatedRun
     // between the two.
     private void Serve(SimulatedNode node)
     {
-        Ask(OperationKind.Set, node);
+        // At the quota a set may be refused for good; a delete never is.
+        Ask(_context.Plan.MemoryQuotaBytes > 0 ? OperationKind.Delete : OperationKind.Set, node);
         Ask(OperationKind.Get, node);
     }
 

@@ -123,11 +123,14 @@ public sealed record ClusterStatus
         foreach (Status state in Answered.Select(node => node.Status!))
         {
             if (state.DiskFull)
-                yield return $"the disk of {state.Id} is full";
+                yield return DiskFullText(state.Id);
             if (state.Repair.Length > 0)
                 yield return $"{state.Id}: {state.Repair}";
         }
     }
+
+    /// <summary>How <see cref="Problems"/> reports a full disk.</summary>
+    internal static string DiskFullText(string node) => $"the disk of {node} is full";
 
     /// <summary>What the leader knows of a node's progress; null when there is no leader.</summary>
     public MemberStatus? ProgressOf(NodeStatus node) =>

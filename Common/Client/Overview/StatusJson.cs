@@ -37,6 +37,10 @@ public static class StatusJson
         json["session_digest"] = state.SessionDigest;
         json["durable"] = state.Durable;
         json["disk_full"] = state.DiskFull;
+        json["writes_refused"] = state.WritesRefused;
+        json["state_bytes"] = state.StateBytes;
+        json["memory_quota_bytes"] = state.MemoryQuotaBytes;
+        json["cluster_quota_bytes"] = state.ClusterQuotaBytes;
         json["repair"] = state.Repair;
         json["clock_ahead_ms"] = state.ClockAheadMs;
         json["cluster_id"] = ClusterIdText(state.ClusterId);

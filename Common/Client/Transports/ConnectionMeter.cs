@@ -1,4 +1,5 @@
 using Chorus.Common.Replica;
+using Chorus.Common.Storage;
 
 namespace Chorus.Common.Messaging;
 
@@ -222,7 +223,7 @@ internal sealed record ConnectionLimits
     internal required long MessageBytesMax { get; init; }
 
     /// <summary>The same of all connections together; beyond it who has sent most of a message is cut off.</summary>
-    internal long MessageBytesInAllMax { get; init; } = 512L << 20;
+    internal long MessageBytesInAllMax { get; init; } = Math.Max(16 << 20, MemoryBudget.Share(16, 512L << 20));
 
     /// <inheritdoc cref="ZmqTransportOptions.WaitingBytesMax"/>
     internal long WaitingBytesMax { get; init; } = long.MaxValue;

@@ -1,4 +1,5 @@
 using Chorus.Common.Replica;
+using Chorus.Common.Storage;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -47,8 +48,8 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
         var limits = new ConnectionLimits
         {
             MessageBytesMax = options.FrameSizeBytesMax + ConnectionLimits.MessageOverheadBytes,
-            WaitingBytesMax = options.WaitingBytesMax,
-            WaitingBytesInAllMax = options.WaitingBytesInAllMax,
+            WaitingBytesMax = MemoryBudget.Share(32, options.WaitingBytesMax),
+            WaitingBytesInAllMax = MemoryBudget.Share(32, options.WaitingBytesInAllMax),
         };
         _socket = ListenerWatch.OpenRouter(context, endpoint, flag, options, limits, _logger, out _watch);
     }

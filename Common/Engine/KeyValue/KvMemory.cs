@@ -55,6 +55,9 @@ internal sealed class KvMemory(KvTable table, int segmentBytesMax)
     /// <summary>Bytes that all segments take, one that waits to be used again among them.</summary>
     public long HeldBytes => _sharedBytes + _ownBytes + (_spare?.Length ?? 0);
 
+    /// <summary>Bytes of the blocks that are in use.</summary>
+    public long LiveBytes => _living + _ownBytes;
+
     /// <summary>Blocks that were moved so far.</summary>
     public long MovedBlocks { get; private set; }
 

@@ -2,6 +2,8 @@ using System.Buffers;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
+using Chorus.Common.State;
+using Chorus.Common.Storage;
 using Chorus.Raft;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
@@ -11,7 +13,7 @@ namespace Chorus.Common.KeyValue;
 /// Keys and values in memory. A command is a serialized <see cref="KvCommand"/>; a set of a value that fits
 /// where the old one stood allocates nothing.
 /// </summary>
-public sealed class KvStateMachine : IStateMachine
+public sealed class KvStateMachine : IStateMachine, IMeasuredState
 {
     // One turn of the leader: so many commands, each with its keys.
     private const int DueCommandsMax = 64;
@@ -51,6 +53,9 @@ public sealed class KvStateMachine : IStateMachine
         get => _store.DefersDigest;
         set => _store.DefersDigest = value;
     }
+
+    /// <inheritdoc/>
+    IStateSize IMeasuredState.Size => new KvSize(_store.Entries);
 
     /// <summary>Keys that have a value.</summary>
     public int Count => _store.Entries.Count;
@@ -323,9 +328,9 @@ public sealed record KvStateMachineOptions
 
     /// <summary>
     /// Memory for old contents that a snapshot under way still has to hand out, in bytes; a snapshot that would need
-    /// more is given up. Default 128 MiB.
+    /// more is given up. Default 128 MiB, or a sixteenth of the heap limit if that is less.
     /// </summary>
-    public long SnapshotDisplacedBytesMax { get; init; } = 128 << 20;
+    public long SnapshotDisplacedBytesMax { get; init; } = MemoryBudget.Share(16, 128 << 20);
 
     /// <summary>
     /// Entries from which on it wants to know what is coming: fewer are close to the processor anyway. Default 16,384.
@@ -334,7 +339,7 @@ public sealed record KvStateMachineOptions
 
     /// <summary>
     /// Length of the segments of memory that keys and values are in, once there are enough of them, in bytes: 128 to
-    /// 1 GiB. Default 16 MiB.
+    /// 1 GiB. Default 16 MiB, or a 64th of the heap limit if that is less.
     /// </summary>
-    public int SegmentBytesMax { get; init; } = 16 << 20;
+    public int SegmentBytesMax { get; init; } = (int)MemoryBudget.Share(64, 16 << 20);
 }

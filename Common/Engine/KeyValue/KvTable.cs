@@ -49,6 +49,9 @@ internal sealed class KvTable
     /// <summary>Bytes of memory for keys and values, holes among them.</summary>
     public long HeldBytes => _memory.HeldBytes;
 
+    /// <summary>The same without the holes.</summary>
+    public long LiveBytes => _memory.LiveBytes;
+
     /// <summary>Blocks of keys and values that were moved so far, so that their memory has few holes.</summary>
     public long MovedBlocks => _memory.MovedBlocks;
 

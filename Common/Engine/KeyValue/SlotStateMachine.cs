@@ -4,6 +4,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
+using Chorus.Common.Storage;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
@@ -394,7 +395,7 @@ public sealed record SlotStateMachineOptions
     /// Memory for old contents that a snapshot under way still has to hand out, in bytes; a snapshot that would need
     /// more is given up. Default 128 MiB.
     /// </summary>
-    public long SnapshotDisplacedBytesMax { get; init; } = 128 << 20;
+    public long SnapshotDisplacedBytesMax { get; init; } = MemoryBudget.Share(16, 128 << 20);
 
     /// <summary>Room that a journal takes at most, usual sessions included, so that it can be reserved.</summary>
     public long JournalBytes(SlotGeometry geometry) =>

@@ -170,6 +170,16 @@ public sealed class RecordLog : ILogSizes, IDisposable
     /// <summary>Whether the device has no room for another segment.</summary>
     public bool IsDiskFull => _preparer.IsFull;
 
+    /// <summary>Bytes of proposals that a full disk still takes; unlimited while it is not full.</summary>
+    internal long RoomBytes => !IsDiskFull ? long.MaxValue
+        : _catalog.Storage.KeepsRoom ? _planner.RoomBytes - _queue.Bytes - _options.ReservedBytes : 0;
+
+    /// <summary>Whether a record without a payload fits, leaving half of the reserve of a full disk.</summary>
+    internal bool HasRoomForEmptyEntry => HasRoom(RecordHeader.SizeBytes, _options.ReservedBytes / 2);
+
+    /// <summary>Whether files of segments that were cut off are still on the disk.</summary>
+    internal bool IsRemoving => _remover.HasWork;
+
     /// <summary>
     /// What the disk's work waits for until others give it back, in words; null: nothing. It is no failure.
     /// </summary>

@@ -24,6 +24,9 @@ internal sealed class SegmentRemover(IStorage storage, IDiskExecutor executor, L
     /// <summary>Whether a file is being removed.</summary>
     public bool IsBusy => _job is not null;
 
+    /// <summary>Whether a file is being removed, or waits for that.</summary>
+    public bool HasWork => IsBusy || _waiting.Count > 0;
+
     /// <summary>Has files removed, in this order.</summary>
     public void Remove(IEnumerable<string> names)
     {

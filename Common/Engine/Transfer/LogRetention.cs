@@ -18,6 +18,12 @@ internal sealed class LogRetention(
 {
     private const long ReportPatienceMicros = 60_000_000;
 
+    /// <summary>Keeps less than usual while the disk has room for only so many bytes of log; null: it has.</summary>
+    public long? RoomBytes { get; set; }
+
+    /// <summary>Whether <see cref="RoomBytes"/> also limits what is kept for those that still need it.</summary>
+    public bool OverridesNeeds { get; set; }
+
     /// <summary>Cuts, if there is anything to cut.</summary>
     /// <param name="members">The members: reports of others do not count.</param>
     /// <param name="nowMicros">Monotonic time.</param>
@@ -30,11 +36,15 @@ internal sealed class LogRetention(
     public bool Work(
         Configuration members, long nowMicros, LogIndex? limit = null, Func<LogIndex>? needed = null)
     {
-        LogIndex wanted = Budget(keepBytes, limit);
+        long room = RoomBytes ?? long.MaxValue;
+        LogIndex wanted = Budget(Math.Min(keepBytes, room), limit);
         if (wanted <= log.FirstIndex)
             return false;
         if (!Mutants.PinsIgnored && Lowest(members, nowMicros, needed) is var lowest && lowest < wanted)
-            wanted = LogIndex.Max(lowest, Budget(2 * keepBytes, limit));
+        {
+            long neededBytesMax = OverridesNeeds ? Math.Min(2 * keepBytes, room) : 2 * keepBytes;
+            wanted = LogIndex.Max(lowest, Budget(neededBytesMax, limit));
+        }
         return wanted > log.FirstIndex && log.CutBefore(wanted);
     }
 

@@ -1,3 +1,4 @@
+using Chorus.Common.Storage;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
@@ -15,9 +16,10 @@ public sealed record TransferServerOptions
     public int ChunkBytesMax { get; init; } = 1 << 20;
 
     /// <summary>
-    /// Bytes that a stream sends ahead of the receiver's credit at most, one chunk in any case. Default 8 MiB.
+    /// Bytes that a stream sends ahead of the receiver's credit at most, one chunk in any case. Default 8 MiB, or
+    /// a 128th of the heap limit if that is less.
     /// </summary>
-    public long AheadBytesMax { get; init; } = 8 << 20;
+    public long AheadBytesMax { get; init; } = MemoryBudget.Share(128, 8 << 20);
 
     /// <summary>
     /// Chunks that all streams of a connection together send ahead of credit at most. Default 64, half of what the
@@ -33,9 +35,9 @@ public sealed record TransferServerOptions
 
     /// <summary>
     /// Memory for all streams of content Compact together; one that needs more is refused as overloaded. Default
-    /// 512 MiB.
+    /// 512 MiB, or a sixteenth of the heap limit if that is less.
     /// </summary>
-    public long CompactBytesMax { get; init; } = 512L << 20;
+    public long CompactBytesMax { get; init; } = MemoryBudget.Share(16, 512L << 20);
 
     /// <summary>Pause in which a stream that waits for new records looks for them, in microseconds. Default 2 ms.
     /// </summary>

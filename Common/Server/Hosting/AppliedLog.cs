@@ -3,6 +3,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
+using Chorus.Common.State;
 using Chorus.Raft;
 
 namespace Chorus.Common.Hosting;
@@ -17,7 +18,7 @@ namespace Chorus.Common.Hosting;
 /// is applied again, from its start or from where the state in a file or a snapshot ends; what this file already
 /// holds is not written twice, what the state held before is not written at all.
 /// </remarks>
-public sealed class AppliedLog : IStateMachine, IDisposable
+public sealed class AppliedLog : IStateMachine, IMeasuredState, IDisposable
 {
     private const string Extension = ".log";
 
@@ -40,6 +41,9 @@ public sealed class AppliedLog : IStateMachine, IDisposable
 
     /// <inheritdoc/>
     public LogIndex RestoredIndex => _inner.RestoredIndex;
+
+    /// <inheritdoc/>
+    IStateSize? IMeasuredState.Size => (_inner as IMeasuredState)?.Size;
 
     /// <summary>Opens the log of a node.</summary>
     /// <param name="inner">What applies the commands.</param>

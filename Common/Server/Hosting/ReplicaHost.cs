@@ -6,6 +6,7 @@ using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
+using Chorus.Common.State;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Google.Protobuf;
@@ -71,7 +72,7 @@ public sealed class ReplicaHost(
             options.Id);
         if (directory is { IsLocked: false })
             _logger.DirectoryUnlocked(options.DataDirectory);
-        IStorage storage = directory?.Storage ?? new MemoryStorage();
+        IStorage storage = directory?.Storage ?? MemoryLimits.StorageInMemory();
         RefusedDirectory.Check(storage);
         int? code = RunLife(directory, storage, stop);
         // A snapshot of another member stands for more than this node had: it begins anew from it, as after a crash.
@@ -134,6 +135,7 @@ public sealed class ReplicaHost(
         using TransferThread transfer = Serve(sockets.Transfer, source, port);
         using var disk = new DiskThread("disk", wakeup.Signal);
         ReplicaOptions own = OptionsOf(node, bootstrap) with { KnownSources = SourcesIn(storage) };
+        own = MemoryLimits.Fit(own, options);
         using RecordLog? opened = new ReplicaRepair(own, options, sockets, view, _clock, _logger)
             .Open(storage, disk, snapshots, wakeup, stop);
         if (opened is not { } log)
@@ -183,6 +185,8 @@ public sealed class ReplicaHost(
             View?.Clear(stop.IsCancellationRequested ? "it stops" : "it begins anew from a snapshot");
         }
         Drain(log);
+        // Only a state that is restored during a fetch is compared with it; it must not keep the old state alive.
+        _inUse = null;
         apply?.Dispose();
         (_installed, _installation) = (replica.Installed, replica.TakeInstallation());
         if (_installed is not null && !stop.IsCancellationRequested)
@@ -212,6 +216,7 @@ public sealed class ReplicaHost(
             Started?.Invoke();
         _hasStarted = true;
         new IoRetry(() => !stop.IsCancellationRequested).Enter();
+        MemoryTrimmer? trimmer = _inUse is IMeasuredState { Size: { } size } ? new(size, MemoryTrimmer.Collect) : null;
         RunWhile(GoesOn, replica, wakeup, poller);
         // The last answers need a moment to leave the process.
         long end = _clock.MonotonicMicros + HandOverMicrosMax;
@@ -227,6 +232,7 @@ public sealed class ReplicaHost(
         {
             members.Update(replica.Node, _clock.MonotonicMicros);
             sockets.Fetch.LookAfter();
+            trimmer?.Work(_clock.MonotonicMicros);
             return !stop.IsCancellationRequested && replica.Installed is null;
         }
     }

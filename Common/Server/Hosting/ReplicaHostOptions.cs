@@ -131,6 +131,9 @@ public sealed record ReplicaHostOptions
     /// <summary>Settings of the log.</summary>
     public LogOptions Log { get; init; } = new();
 
+    /// <summary>The memory quota of a measured state; 0: none; null: derived from the heap limit.</summary>
+    internal long? MemoryQuotaBytes { get; init; }
+
     /// <summary>Address of the client socket as others connect to it.</summary>
     public HostEndpoint AdvertisedClientEndpoint => ClientEndpoint.At(AdvertisedHost);
 

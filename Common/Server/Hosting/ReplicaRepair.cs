@@ -29,7 +29,7 @@ internal sealed class ReplicaRepair(
         using ZmqTransferClient fetch = sockets.OpenFetch(poller);
         IReadOnlyList<Member> known = MembersFile.Load(storage);
         RecordLog? log = RepairedLog.Open(
-            storage, disk, options.Log,
+            storage, disk, MemoryLimits.Fit(options.Log, options.InMemory),
             new LogOpening
             {
                 ClusterId = own.ClusterId,

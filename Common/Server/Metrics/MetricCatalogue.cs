@@ -41,7 +41,17 @@ public static class MetricCatalogue
         new(
             "chorus_clock_ahead_seconds", MetricKind.Gauge, "",
             "How far the clock of the machine is ahead of the time in the log."),
-        new("chorus_disk_full", MetricKind.Gauge, "", "1 while the node refuses writes because its disk is full."),
+        new("chorus_disk_full", MetricKind.Gauge, "", "1 while the disk has no room for another log segment."),
+        new("chorus_writes_blocked", MetricKind.Gauge, "", "1 while the leader refuses writes for lack of disk space."),
+        new("chorus_state_bytes", MetricKind.Gauge, "", "Memory of keys and values, as the quota counts it."),
+        new("chorus_memory_quota_bytes", MetricKind.Gauge, "", "Smallest -maxmemory among the voters; 0: no quota."),
+        new("chorus_memory_limit_bytes", MetricKind.Gauge, "", "Memory that the heap of the process may use."),
+        new("chorus_buffer_bytes", MetricKind.Gauge, "", "Memory of request bodies, responses and watch events."),
+        new("chorus_buffer_budget_bytes", MetricKind.Gauge, "", "Limit of chorus_buffer_bytes."),
+        new("chorus_buffer_refusals_total", MetricKind.Counter, "", "Buffers that were refused at that limit."),
+        new("chorus_memory_quota_refusals_total", MetricKind.Counter, "", "Writes refused at the memory quota."),
+        new("chorus_disk_full_transfers_total", MetricKind.Counter, "", "Leadership transfers for a full disk."),
+        new("chorus_log_cuts_for_room_total", MetricKind.Counter, "", "Log cuts below -keep for lack of disk space."),
         new("chorus_disk_free_bytes", MetricKind.Gauge, "", "Free space on the disk with the data."),
         new("chorus_disk_size_bytes", MetricKind.Gauge, "", "Size of the disk with the data."),
         new(

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.Storage;
 
 namespace Chorus.Common.Metrics;
 
@@ -16,6 +17,10 @@ public static class ProcessMetrics
         set.Add("process_start_time_seconds", StartSeconds);
         set.Add("process_cpu_seconds_total", Environment.CpuUsage.TotalTime.TotalSeconds);
         set.Add("process_resident_memory_bytes", Environment.WorkingSet);
+        set.Add("chorus_memory_limit_bytes", MemoryBudget.LimitBytes);
+        set.Add("chorus_buffer_bytes", MemoryBudget.Process.UsedBytes);
+        set.Add("chorus_buffer_budget_bytes", MemoryBudget.Process.BytesMax);
+        set.Add("chorus_buffer_refusals_total", MemoryBudget.Process.Refusals);
         try
         {
             var disk = new DriveInfo(Path.GetFullPath(folder));

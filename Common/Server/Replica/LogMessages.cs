@@ -37,7 +37,9 @@ internal static partial class LogMessages
         "dropped a frame from a client: {Why}. Further ones of this kind are only counted")]
     public static partial void ClientFrameDropped(this ILogger logger, NodeId node, string why);
 
-    [LoggerMessage(5, LogLevel.Error, "refuses writes: its disk is full. Make room; it goes on by itself")]
+    [LoggerMessage(5, LogLevel.Error,
+        "its disk is full: it takes writes only until its current segment is used up. It cuts its log where snapshots "
+            + "allow that; otherwise make room, and it resumes without a restart")]
     public static partial void DiskFull(this ILogger logger, NodeId node);
 
     [LoggerMessage(17, LogLevel.Warning,

@@ -3,6 +3,7 @@ using Chorus.Common.Feed;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
+using Chorus.Common.State;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 
@@ -45,6 +46,8 @@ public sealed class Replica
     private readonly LeadershipTransferHandler _leadershipTransfers;
     private readonly OperatorRequestHandler _operators;
     private readonly MemberSurvey _survey;
+    private readonly MemoryQuota? _quota;
+    private readonly FullDiskPolicy? _disks;
     private readonly JoinRequestHandler _joins;
     private readonly AddressUpdater _addresses;
     private readonly Responder _responder;
@@ -114,7 +117,18 @@ public sealed class Replica
         _membership = new MembershipChangeHandler(options, _node, changes, _link.PeerAddressOf, logger);
         _forwarding = new Forwarding(_node, _link, clock);
         _leadershipTransfers = new LeadershipTransferHandler(options, _node, clock);
-        _survey = new MemberSurvey(options, _node, state, _forwarding, clock, logger);
+        IStateSize? size = (stateMachine as IMeasuredState)?.Size;
+        var voters = new VoterResources(options.Id, size is null ? 0 : options.MemoryQuotaBytes, _node, clock);
+        _survey = new MemberSurvey(options, _node, state, _forwarding, clock, logger) { Resources = voters };
+        if (size is not null)
+            _quota = new MemoryQuota(_node, log, size, ports.Apply is null, voters, _responder, Counters, logger);
+        proposals.Quota = _quota;
+        if (options.HasFullDiskPolicy)
+        {
+            proposals.Disks = _disks = new FullDiskPolicy(
+                options, _node, log, voters, _snapshots?.Pressure, _leadershipTransfers, proposals, _responder, _time,
+                Counters, logger);
+        }
         _operators = new OperatorRequestHandler(
             _node, _membership, _leadershipTransfers, _forwarding, _survey, _link, ports.Faults);
         _hearing = new PeerLiveness(clock);
@@ -205,6 +219,7 @@ public sealed class Replica
         worked |= _joins.Receive();
         CarryInTime();
         Filter.Work();
+        _quota?.Work(AppliedIndex);
         _responder.NowMicros = _clock.MonotonicMicros;
         // Commands stand in the log as they come; a change of the members, only when it is carried: so behind them.
         LogIndex before = _log.LastIndex;
@@ -213,6 +228,7 @@ public sealed class Replica
         _times.Appended(begin, before, _log.LastIndex, isLeader: true);
         _outcomes.Work(_applier.AppliedTerm);
         _due.Work();
+        _disks?.Work(_responder.NowMicros);
         _requests.Operate();
         _operators.Work();
         FillBatch();
@@ -364,6 +380,7 @@ public sealed class Replica
             {
                 // Taken for a lost message: the leader sends it again, by when there may be room.
                 Counters.PeerFramesWithoutRoom++;
+                _disks?.NoteDropped();
                 continue;
             }
             ApplyEffects(default);

@@ -33,6 +33,15 @@ public sealed class ReplicaCounters
     /// <summary>Batches that the disk has made durable.</summary>
     public long DiskBatches { get; internal set; }
 
+    /// <summary>Writes refused at the memory quota.</summary>
+    internal long QuotaRefusals { get; set; }
+
+    /// <summary>Leadership transfers begun because the disk was full.</summary>
+    internal long DiskHandOvers { get; set; }
+
+    /// <summary>Log cuts that kept less than the settings ask for, because the disk was nearly full.</summary>
+    internal long LogCutsForRoom { get; set; }
+
     /// <summary>Commands applied.</summary>
     public long Applied { get; internal set; }
 
@@ -113,6 +122,9 @@ public sealed class ReplicaCounters
         yield return new("chorus_requests_overloaded_total", RequestsOverloaded);
         yield return new("chorus_proposals_total", Proposals);
         yield return new("chorus_disk_batches_total", DiskBatches);
+        yield return new("chorus_memory_quota_refusals_total", QuotaRefusals);
+        yield return new("chorus_disk_full_transfers_total", DiskHandOvers);
+        yield return new("chorus_log_cuts_for_room_total", LogCutsForRoom);
         yield return new("chorus_leader_changes_total", LeaderChanges);
         yield return new("chorus_applied_total", Applied);
         yield return new("chorus_session_commands_refused_total", SessionCommandsRefused);

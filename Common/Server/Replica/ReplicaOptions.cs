@@ -133,6 +133,12 @@ public sealed record ReplicaOptions
     /// </summary>
     public long SnapshotFetchBytesPerSecond { get; init; } = 256 << 20;
 
+    /// <summary>The most memory that a measured state may take while this node votes; 0: no limit.</summary>
+    internal long MemoryQuotaBytes { get; init; }
+
+    /// <summary>Whether <see cref="FullDiskPolicy"/> is in force; old seeds of the simulator run without it.</summary>
+    internal bool HasFullDiskPolicy { get; init; } = true;
+
     /// <summary>Seed of the randomised timeouts.</summary>
     public ulong Seed { get; init; } = 1;
 

@@ -15,6 +15,8 @@ internal sealed class StatusPublisher(
     private long _batches = -1;
     private long _busySince;
     private long _leaderlessSince = clock.MonotonicMicros;
+    private long _stalledSince = clock.MonotonicMicros;
+    private LogIndex _applied;
     private LogIndex? _goal;
     private bool _hasCaughtUp;
 
@@ -31,12 +33,15 @@ internal sealed class StatusPublisher(
         _batches = counters.DiskBatches;
         if (!node.Leader.IsNone)
             _leaderlessSince = now;
+        if (applier.AppliedIndex != _applied || _applied >= LogIndex.Max(node.Commit, node.LeaderCommit))
+            (_applied, _stalledSince) = (applier.AppliedIndex, now);
         view.Show(new ReplicaFigures
         {
             Status = report.Describe(),
             AtMicros = now,
             DiskBusyMicros = now - _busySince,
             LeaderlessMicros = now - _leaderlessSince,
+            ApplyStallMicros = now - _stalledSince,
             HasCaughtUp = HasCaughtUp(),
             IsMember = node.Configuration.Find(self) is not null,
         });

@@ -3,17 +3,24 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
+using Chorus.Common.State;
 using Chorus.Raft;
 using Google.Protobuf;
 
 namespace Chorus.Simulation.Checks;
 
 /// <summary>The production state machine, and beside it what every replica applied at each index.</summary>
-internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMachine inner) : IStateMachine
+internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMachine inner)
+    : IStateMachine, IMeasuredState
 {
     private readonly ArrayBufferWriter<byte> _answer = new();
     private ulong _last = inner.RestoredIndex.Value;
     private long _lastTimeMicros;
+
+    /// <summary>Checks the size of the state; null: the state is not measured.</summary>
+    public QuotaWatch? Quota { get; init; }
+
+    public IStateSize? Size => Quota is null ? null : (inner as IMeasuredState)?.Size;
 
     public ulong Digest => inner.Digest;
 
@@ -31,6 +38,7 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
         Code code = inner.Apply(index, timeMicros, command, _answer);
         response.Write(_answer.WrittenSpan);
         log.End(node, index.Value, code, _answer.WrittenSpan, Digest);
+        Quota?.Applied(node, index, inner);
         return code;
     }
 

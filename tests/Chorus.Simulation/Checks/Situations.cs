@@ -22,6 +22,9 @@ internal enum Situation : byte
     SeveralMembersChangedUnderLoss,
     LeaderLostWhileBatchWaits,
     LoggerBeginsAfterSnapshot,
+    WriteRefusedAtQuota,
+    FullLeaderHandedOver,
+    LogCutForRoom,
 }
 
 /// <summary>Counts how often situations occurred.</summary>

@@ -30,6 +30,9 @@ internal sealed class Plan
     /// <summary>In seeds behind this one segments are filled with zeros in several steps.</summary>
     public const ulong LastSeedWithoutFillSteps = 30_000;
 
+    /// <summary>Seeds after this one have memory quotas, and replicas that act on full disks.</summary>
+    public const ulong LastSeedWithoutQuota = 40_000;
+
     public Plan(SeededRandom random, ulong seed)
     {
         Voters = random.Pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]);
@@ -86,6 +89,9 @@ internal sealed class Plan
             BatchWaitMicros = random.Pick([0, 500, TickMicros, TickMicros]);
         if (seed > LastSeedWithoutFillSteps)
             Log = Log with { FillStepBytes = 4 << 10 };
+        ManagesResources = seed > LastSeedWithoutQuota;
+        if (ManagesResources && State.KnowsEdits)
+            MemoryQuotaBytes = random.Pick([0L, 1_000, 2_000]);
         HasLateVoter = seed > LastSeedWithoutLateVoter && Snapshots.CutsLog;
         if (!HasLateVoter)
             return;
@@ -116,6 +122,12 @@ internal sealed class Plan
         SessionsMax = random.Pick([2, 4, 100]),
         AnswerBytesMax = random.Pick([400L, 4_000, 1 << 20]),
     };
+
+    /// <summary>Whether replicas measure their state and act on full disks.</summary>
+    public bool ManagesResources { get; }
+
+    /// <summary>The memory quota of every replica; 0: none.</summary>
+    public long MemoryQuotaBytes { get; }
 
     /// <summary>Voters at the beginning.</summary>
     public int Voters { get; }

@@ -230,7 +230,10 @@ internal sealed class Process : IMachineProcess
     {
         StateMachine = new CheckedStateMachine(
             _node.Name, _context.Applied,
-            plan.State.Open(_node, log, _checkpoints, plan.Snapshots.DisplacedBytesMax));
+            plan.State.Open(_node, log, _checkpoints, plan.Snapshots.DisplacedBytesMax))
+        {
+            Quota = plan.ManagesResources ? new QuotaWatch(plan.MemoryQuotaBytes, plan.Workload.Keys) : null,
+        };
         _context.Invariants.Restored += StateRestoring.Run(StateMachine, store, log) ? 1 : 0;
         if (store.Newest is not null)
             SnapshotStore.RemoveUseless(_node.Storage, store.Kept);
@@ -277,7 +280,13 @@ internal sealed class Process : IMachineProcess
         KnownSources = _node.KnownPeers,
         Reads = plan.Reads,
         Sessions = plan.Sessions,
-        Snapshots = plan.Snapshots.Options,
+        // Observers must get the whole log, so it is not cut for them.
+        Snapshots = plan.Snapshots.Options with
+        {
+            YieldsToFullDisk = plan.ManagesResources && plan.Following.Loggers + plan.Following.Subscribers == 0,
+        },
+        MemoryQuotaBytes = plan.MemoryQuotaBytes,
+        HasFullDiskPolicy = plan.ManagesResources,
         SnapshotFetchBytesPerSecond = plan.Snapshots.FetchBytesPerSecond,
         Seed = _random.NextBits(),
     };
@@ -336,6 +345,7 @@ internal sealed class Process : IMachineProcess
         Replica.DoWork();
         _context.Invariants.Situations.NoteIf(
             heldBatch && Replica.Node.Role != Role.Leader, Situation.LeaderLostWhileBatchWaits);
+        NoteResources(Replica.Counters);
         if (Replica.Installed is not null)
         {
             // In its last round, too, it may have acknowledged entries.
@@ -368,6 +378,14 @@ internal sealed class Process : IMachineProcess
         _shown.AfterStep(_context.Invariants.Committed, _log!);
         _context.Trace.Step(_node.Name, core.Term.Value, core.Commit.Value, core.LastIndex.Value, (byte)core.Role);
         _loop.WakeAt(_node.Clock.TrueTimeOf(Replica.NextWorkMicros));
+    }
+
+    private void NoteResources(ReplicaCounters counters)
+    {
+        Situations seen = _context.Invariants.Situations;
+        seen.NoteIf(counters.QuotaRefusals > 0, Situation.WriteRefusedAtQuota);
+        seen.NoteIf(counters.DiskHandOvers > 0, Situation.FullLeaderHandedOver);
+        seen.NoteIf(counters.LogCutsForRoom > 0, Situation.LogCutForRoom);
     }
 
     private void CheckSessions(RaftNode core)

@@ -11,8 +11,8 @@ public static class Seeds
 
     public static TheoryData<int, int> SecondHalf => Ranges(251, 400);
 
-    /// <summary>Seeds with all kinds of faults, more voters, batches that wait, and segments made in steps.</summary>
-    public static TheoryData<int, int> Newest => Ranges(30_001, 30_025);
+    /// <summary>Seeds with all faults, more voters, batches that wait, segments made in steps, quotas.</summary>
+    public static TheoryData<int, int> Newest => Ranges(40_001, 40_025);
 
     public static void AssertClean(int first, int last)
     {

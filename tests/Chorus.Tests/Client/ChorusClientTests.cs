@@ -200,6 +200,22 @@ public sealed class ChorusClientTests
         Assert.Equal(4, server.Seen);
     }
 
+    [Theory]
+    [InlineData(Code.DiskFull, "disk_full")]
+    [InlineData(Code.Refused, "memory_full")]
+    public async Task A_write_whose_refusal_lasts_ends_at_once(Code code, string reason)
+    {
+        using FakeServer server = new FakeServer(request => new Response
+        {
+            Id = request.Id,
+            Code = code,
+            Payload = Google.Protobuf.ByteString.CopyFromUtf8(reason),
+        }).Leading();
+        await using ChorusClient client = new(server.Options());
+        ClientResult result = await client.WriteAsync(Command);
+        Assert.Equal((code, reason, 1), (result.Code, result.Text, server.Seen));
+    }
+
     [Fact]
     public async Task A_write_that_was_refused_until_the_deadline_says_why()
     {

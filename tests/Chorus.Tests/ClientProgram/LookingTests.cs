@@ -108,6 +108,28 @@ public sealed class LookingTests : IDisposable
         Assert.All(findings, finding => Assert.NotEmpty($"{finding!["cure"]}"));
     }
 
+    [Fact]
+    public void A_doctor_finds_a_state_near_its_quota_and_a_full_disk()
+    {
+        _program.Reach = Reached;
+        Status second = _program.Cluster.Statuses[AddressOf("b")];
+        (second.StateBytes, second.MemoryQuotaBytes, second.DiskFull) = (90 << 20, 100 << 20, true);
+        Assert.Equal(4, _program.Run("doctor", "-servers", ":11000"));
+        Assert.Contains("b: its state takes 90 % of its memory quota of 100 MiB", _program.Out);
+        Assert.Contains("the disk of b is full\n    Make room", _program.Out);
+    }
+
+    [Fact]
+    public void Without_a_majority_a_doctor_proposes_nothing_that_needs_one()
+    {
+        _program.Reach = Reached;
+        _program.Cluster.Statuses.Remove(AddressOf("a"));
+        _program.Cluster.Statuses.Remove(AddressOf("c"));
+        Assert.Equal(4, _program.Run("doctor", "-servers", ":11001"));
+        Assert.Contains("Start voters until 2 of 3 run", _program.Out);
+        Assert.DoesNotContain("members remove", _program.Out);
+    }
+
     private static PortProbe Reached => new()
     {
         LookUp = (_, _) => Task.FromResult<IPAddress[]>([IPAddress.Loopback]),

@@ -63,6 +63,28 @@ public sealed class HealthTests
             Troubles(Health(new CancellationToken(canceled: true)).Ready()));
     }
 
+    [Fact]
+    public void A_node_is_not_ready_where_reads_or_writes_would_fail()
+    {
+        _view.Show(Figures() with { ApplyStallMicros = 6_000_000 });
+        Assert.Equal(["[-]reads wait here: nothing has been applied for 6 s"], Troubles(Health().Ready()));
+        _view.Show(Figures());
+        (_view.Newest!.Status.LogBlocked, _view.Newest.Status.WritesRefused) = (true, "the leader's disk is full");
+        Assert.Equal(
+            ["[-]reads fail here: the disk is full, so this node is out of date",
+                "[-]writes are refused: the leader's disk is full"],
+            Troubles(Health().Ready()));
+    }
+
+    [Fact]
+    public void A_node_at_the_memory_quota_stays_ready_for_deletes_and_says_so()
+    {
+        _view.Show(Figures());
+        (_view.Newest!.Status.StateBytes, _view.Newest.Status.ClusterQuotaBytes) = (99, 100);
+        Assert.Empty(Troubles(Health().Ready()));
+        Assert.Contains(Health().Ready(), check => check.Note.Contains("memory quota", StringComparison.Ordinal));
+    }
+
     private ReplicaHealth Health(CancellationToken stop = default) => new(_view, _clock, stop);
 
     private ReplicaFigures Figures() => new()

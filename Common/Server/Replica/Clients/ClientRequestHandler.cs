@@ -253,7 +253,7 @@ internal sealed class ClientRequestHandler(
         }
         if (envelope != default)
             filter.Write(target, envelope, command, version);
-        else if (proposals.HasRoom(target, command.Length + RecordHeader.SizeBytes))
+        else if (proposals.TryAdmit(target, command.Length + RecordHeader.SizeBytes, command))
             proposals.Await(proposals.Append(RecordKind.Command, time.NowMicros, command, version), target);
     }
 
@@ -301,6 +301,8 @@ internal sealed class ClientRequestHandler(
             applier.Reads.AddStale(target, query);
             return;
         }
+        if (proposals.Disks is { } disks && disks.RefusesRead(target))
+            return;
         ReadKind kind = mode switch
         {
             ReadMode.Lease => ReadKind.Lease,

@@ -188,7 +188,7 @@ internal sealed class DuplicateFilter(
         in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command, byte version, long time)
     {
         int length = SessionEnvelope.SizeBytes + command.Length;
-        if (!proposals.HasRoom(target, RecordHeader.SizeBytes + length))
+        if (!proposals.TryAdmit(target, RecordHeader.SizeBytes + length, command))
             return;
         if (length > _command.Length)
             _command = new byte[Math.Max(length, _command.Length * 2)];

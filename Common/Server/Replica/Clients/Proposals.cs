@@ -8,6 +8,16 @@ namespace Chorus.Common.Replica;
 internal sealed class Proposals(
     RaftNode node, RecordLog log, PendingWrites writes, Responder responder, ReplicaCounters counters)
 {
+    /// <summary>Limits the memory of the state; null: the state is not measured.</summary>
+    public MemoryQuota? Quota { get; set; }
+
+    /// <summary>Decides what clients are told while disks are full.</summary>
+    public FullDiskPolicy? Disks { get; set; }
+
+    /// <summary>Whether a command fits into the log and into the state; if so, the caller must append it.</summary>
+    public bool TryAdmit(in ReplyTarget target, int recordBytes, ReadOnlySpan<byte> command) =>
+        HasRoom(target, recordBytes) && (Quota is null || Quota.TryAdmit(target, command));
+
     /// <summary>Whether a record finds room; says to the client why not.</summary>
     public bool HasRoom(in ReplyTarget target, int recordBytes)
     {
@@ -19,8 +29,10 @@ internal sealed class Proposals(
             return false;
         }
         if (log.HasRoom(recordBytes))
-            return true;
-        if (log.IsDiskFull)
+            return Disks is null || !Disks.RefusesForFollowers(target);
+        if (Disks is not null && recordBytes > log.RoomBytes)
+            Disks.Refuse(target);
+        else if (Disks is null && log.IsDiskFull)
             responder.Fail(target, Code.DiskFull, "the leader's disk is full",
                 "Make room on it; it goes on by itself");
         else

@@ -42,6 +42,10 @@ internal sealed class Responder(IClientTransport transport, ReplicaCounters? cou
     public void Fail(in ReplyTarget target, Code code, string message, string cure = "", string leader = "") =>
         Reply(target, code, default, message, cure, leader, 0);
 
+    /// <summary>Answers a request with a failure that lasts; see <see cref="RefusalReason"/>.</summary>
+    public void Refuse(in ReplyTarget target, Code code, ReadOnlySpan<byte> reason, string message, string cure) =>
+        Reply(target, code, reason, message, cure, "", 0);
+
     /// <summary>Sends what has been gathered.</summary>
     public void Flush()
     {

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Common.State;
 using Chorus.Raft;
 using Google.Protobuf;
 using Member = Chorus.Raft.Member;
@@ -21,6 +22,7 @@ internal sealed class StatusReport(
 
     private readonly IClock _clock = ports.Clock;
     private readonly long _startMicros = ports.Clock.MonotonicMicros;
+    private readonly IStateSize? _size = (applier.State.Machine as IMeasuredState)?.Size;
 
     /// <summary>The status as of now, serialized.</summary>
     public byte[] Make() => Describe().ToByteArray();
@@ -61,6 +63,13 @@ internal sealed class StatusReport(
             ClockAheadMs = time.WallAheadMicros / 1_000,
         };
         status.Marks.AddRange(survey.Marks());
+        if (survey.Resources is { } resources)
+        {
+            resources.Describe(status);
+            status.StateBytes = (ulong)(_size?.UsedBytes ?? 0);
+            status.ClusterQuotaBytes = (ulong)resources.SmallestQuota().Bytes;
+            status.WritesRefused = resources.Refusal;
+        }
         foreach (Member member in node.Configuration.All)
             status.Members.Add(Describe(member, node.Peers));
         foreach (KeyValuePair<string, long> counter in counters.All().Concat(ports.Counters?.Invoke() ?? []))

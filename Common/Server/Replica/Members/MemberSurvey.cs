@@ -21,7 +21,8 @@ internal sealed class MemberSurvey(
     /// <summary>Pause between two rounds of questions.</summary>
     public const long AskMicros = 5_000_000;
 
-    private static readonly byte[] Question = new Request { Status = new StatusRequest() }.ToByteArray();
+    // The same while a disk may be full.
+    private const long UrgentAskMicros = 250_000;
 
     private readonly Dictionary<NodeId, Said> _said = [];
     private readonly HashSet<NodeId> _differing = [];
@@ -30,6 +31,9 @@ internal sealed class MemberSurvey(
     private bool _saidNoDigest;
 
     private readonly record struct Said(ulong Incarnation, uint CommandVersion);
+
+    /// <summary>Exchanges memory quotas and the states of disks in the same requests.</summary>
+    public VoterResources? Resources { get; init; }
 
     /// <summary>What this node answers when it is asked.</summary>
     public Status Describe()
@@ -41,6 +45,7 @@ internal sealed class MemberSurvey(
             CommandVersion = state.Machine.CommandVersion,
         };
         status.Marks.AddRange(Marks());
+        Resources?.Describe(status);
         return status;
     }
 
@@ -61,12 +66,13 @@ internal sealed class MemberSurvey(
             (_term, _nextMicros) = (node.Term, clock.MonotonicMicros);
             _said.Clear();
         }
-        if (clock.MonotonicMicros < _nextMicros)
+        if (clock.MonotonicMicros < _nextMicros - (Resources is { IsUrgent: true } ? AskMicros - UrgentAskMicros : 0))
             return;
         _nextMicros = clock.MonotonicMicros + AskMicros;
+        byte[] question = new Request { Status = Resources?.Request() ?? new StatusRequest() }.ToByteArray();
         foreach (Member member in Others())
         {
-            forwarding.Ask(member.Id, PeerMessageType.ForwardedRequest, Question, answer => Take(member, answer));
+            forwarding.Ask(member.Id, PeerMessageType.ForwardedRequest, question, answer => Take(member, answer));
         }
     }
 
@@ -118,6 +124,7 @@ internal sealed class MemberSurvey(
         if (said.Id != member.Id.Value)
             return;
         _said[member.Id] = new Said(said.Incarnation, said.CommandVersion);
+        Resources?.Take(member.Id, said);
         Compare(member.Id, said);
     }
 

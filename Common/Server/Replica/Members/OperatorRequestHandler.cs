@@ -66,7 +66,11 @@ internal sealed class OperatorRequestHandler(
         if (Parse(body) is not { } request)
             forwarding.Answer(question, Malformed.ToByteArray());
         else if (request.BodyCase == Request.BodyOneofCase.Status)
+        {
+            if (question.Envelope.From == node.Leader)
+                survey.Resources?.Take(request.Status);
             forwarding.Answer(question, new Response { Payload = survey.Describe().ToByteString() }.ToByteArray());
+        }
         else
             Decide(request, response => forwarding.Answer(question, response.ToByteArray()));
     }

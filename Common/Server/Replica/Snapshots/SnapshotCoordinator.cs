@@ -42,12 +42,17 @@ internal sealed class SnapshotCoordinator
         applier.Snapshots = Taker;
         _store = port.Store;
         _retention = new LogRetention(log, options.Snapshots.KeepBytes, port.LowestPinned, ports.Reports);
+        if (options.Snapshots.YieldsToFullDisk)
+            Pressure = new DiskPressure(log, _store);
         if (ports.Fetch is { } fetch)
             Fetch = new SnapshotFetch(options, port, node, fetch, isTermDurable, logger);
     }
 
     /// <summary>Takes snapshots.</summary>
     public SnapshotTaker Taker { get; }
+
+    /// <summary>Watches the free disk space; null: it is ignored.</summary>
+    public DiskPressure? Pressure { get; }
 
     /// <summary>Fetches others'; null: nobody can be asked.</summary>
     public SnapshotFetch? Fetch { get; }
@@ -68,9 +73,19 @@ internal sealed class SnapshotCoordinator
     /// <returns>Whether the log was cut.</returns>
     public bool Work(long nowMicros, long logMicros, LogIndex applied, bool isCatchingUp)
     {
+        if (Pressure is { } pressure)
+        {
+            if (pressure.Look(nowMicros, applied, Taker) && pressure.KeepBytes is not null)
+                _lookAt = nowMicros;
+            Taker.IsUrgent = pressure.WantsSnapshot;
+            (_retention.RoomBytes, _retention.OverridesNeeds) = (pressure.KeepBytes, pressure.IsCritical);
+        }
         Taker.Work(nowMicros, applied, isCatchingUp);
         if (!CutLog(nowMicros, logMicros, applied))
             return false;
+        Pressure?.NoteCut(nowMicros);
+        if (_retention.RoomBytes < _options.Snapshots.KeepBytes && _counters.LogCutsForRoom++ == 0)
+            _logger.KeepsLessLog(_options.Id);
         _counters.LogCuts++;
         _link.Cut(_log.FirstIndex);
         _node.LogCut(_log.Base.Index);
@@ -96,7 +111,9 @@ internal sealed class SnapshotCoordinator
     // What is young is kept for members that are away for a short while.
     private LogIndex NeededByMembers(long logMicros)
     {
-        LogIndex lowest = _log.FirstSince(logMicros - _options.Snapshots.KeepMicros);
+        LogIndex lowest = _retention.RoomBytes is null
+            ? _log.FirstSince(logMicros - _options.Snapshots.KeepMicros)
+            : _log.LastIndex.Next;
         foreach (PeerStatus peer in _node.Peers)
         {
             if (peer.RecentlyActive)

@@ -51,6 +51,9 @@ public sealed record SnapshotOptions
     /// </summary>
     public long RetryMicros { get; init; } = 10_000_000;
 
+    /// <summary>Whether a disk that runs short overrides these settings (<see cref="DiskPressure"/>).</summary>
+    internal bool YieldsToFullDisk { get; init; } = true;
+
     /// <summary>Stops at settings that cannot work.</summary>
     public void Validate()
     {

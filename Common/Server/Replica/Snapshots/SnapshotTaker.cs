@@ -88,6 +88,12 @@ internal sealed class SnapshotTaker
         ? Step.IsPressed ? 0 : _nextPieceAt
         : long.MaxValue;
 
+    /// <summary>Whether a snapshot is needed now, and quickly, to free disk space.</summary>
+    public bool IsUrgent { get; set; }
+
+    /// <summary>Whether it pauses after a snapshot that could not be taken.</summary>
+    public bool IsResting(long nowMicros) => nowMicros < _restUntil;
+
     private bool IsAwaited => _port.View is { IsNewerWanted: true };
 
     /// <summary>Once a round of the loop: sees what the disk has done, and whether a snapshot is due.</summary>
@@ -212,6 +218,8 @@ internal sealed class SnapshotTaker
         LogIndex from = newest?.Index.Next ?? new LogIndex(1);
         if (_applied < from)
             return false;
+        if (IsUrgent)
+            return true;
         long every = Math.Max(_options.Snapshots.EveryBytes, newest?.LengthBytes ?? 0);
         IReadOnlyList<NodeId> voters = _node.Configuration.Voters;
         int place = newest?.Header.Maker == _options.Incarnation ? 0 : Math.Max(0, PlaceAmong(voters));
@@ -265,7 +273,7 @@ internal sealed class SnapshotTaker
         if (Step.Piece is not null || Step.IsComplete || (nowMicros < _nextPieceAt && !Step.IsPressed))
             return;
         SnapshotOptions options = _options.Snapshots;
-        long perSecond = IsAwaited ? HurriedBytesPerSecond(options) : options.BytesPerSecond;
+        long perSecond = IsAwaited || IsUrgent ? HurriedBytesPerSecond(options) : options.BytesPerSecond;
         long took = options.PieceBytes * 1_000_000L / perSecond;
         // Rounds of the loop come when they come; but who was held up for long does not catch up by a burst.
         _nextPieceAt = Math.Max(_nextPieceAt + took, nowMicros - CaughtUpMicros);

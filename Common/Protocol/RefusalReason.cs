@@ -1,0 +1,22 @@
+namespace Chorus.Common.Protocol;
+
+/// <summary>
+/// The payload of a refusal that lasts until an operator acts, so that sending the request again is pointless. Released
+/// clients take an unknown <see cref="Code"/> for a server defect, and ignore the payload of a refusal.
+/// </summary>
+internal static class RefusalReason
+{
+    /// <summary>With <see cref="Code.Refused"/>: the write would exceed the memory quota.</summary>
+    public static ReadOnlySpan<byte> MemoryFull => "memory_full"u8;
+
+    /// <summary>With <see cref="Code.DiskFull"/>: neither a log cut nor another leader will help.</summary>
+    public static ReadOnlySpan<byte> DiskFull => "disk_full"u8;
+
+    /// <summary>Whether a response refuses a write at the memory quota.</summary>
+    public static bool IsMemoryFull(Code code, ReadOnlySpan<byte> payload) =>
+        code == Code.Refused && payload.SequenceEqual(MemoryFull);
+
+    /// <summary>Whether a response says that a disk will stay full.</summary>
+    public static bool IsDiskFull(Code code, ReadOnlySpan<byte> payload) =>
+        code == Code.DiskFull && payload.SequenceEqual(DiskFull);
+}
