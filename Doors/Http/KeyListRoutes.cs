@@ -4,6 +4,7 @@ using System.Text.Json;
 using System.Text.Unicode;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
 using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Doors;
@@ -14,6 +15,13 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
     // A read is first tried with this limit. A larger one is reserved in the budget before the store is asked again.
     private const int FirstBytes = 256 << 10;
     private const int Growth = 4;
+
+    // A page exists as the replica's response, on both sides of a socket, as entries, and as JSON in a growing buffer.
+    private const int Copies = 8;
+
+    // In a small heap pages end earlier, so that one takes at most half of the budget.
+    private static readonly long PageBytesMax =
+        Math.Min(KvListing.BytesMax, MemoryBudget.Process.BytesMax / (2 * Copies));
 
     /// <summary><c>GET /key?prefix=...&amp;after=...&amp;limit=...</c></summary>
     public async Task ListAsync(HttpContext context)
@@ -30,10 +38,10 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
         };
         KeyQueries queries = await QueriesAsync(context, withDetails && !keysOnly).ConfigureAwait(false);
         KeyPage page = await queries.ListAsync(listing).ConfigureAwait(false);
-        while (page.Next is not null && page.Entries.Count < listing.Limit && listing.BytesMax < KvListing.BytesMax)
+        while (page.Next is not null && page.Entries.Count < listing.Limit && listing.BytesMax * Growth <= PageBytesMax)
         {
             listing = listing with { BytesMax = listing.BytesMax * Growth };
-            budget.Hold(context, listing.BytesMax);
+            budget.Hold(context, (long)Copies * listing.BytesMax);
             page = await queries.ListAsync(listing).ConfigureAwait(false);
         }
         if (keysOnly || !withDetails)
@@ -94,7 +102,7 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
             }
             catch (ClientException failed) when (failed.Result.Code == Code.TooLarge && bytesMax < KvListing.BytesMax)
             {
-                budget.Hold(context, bytesMax * Growth);
+                budget.Hold(context, (long)Copies * bytesMax * Growth);
             }
         }
     }
