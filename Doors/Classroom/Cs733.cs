@@ -56,8 +56,11 @@ public static class Cs733
                     break;
                 case "get" or "getm" when isKey && words.Count == 2:
                     bool withVersion = command == "getm";
-                    if (!Redirects())
-                        Tell(await store.ReadAsync(words.Copy(1), withVersion).ConfigureAwait(false), withVersion);
+                    if (Redirects())
+                        break;
+                    ClientResult read = await ReadGate.Process.RunAsync(
+                        () => store.ReadAsync(words.Copy(1), withVersion)).ConfigureAwait(false);
+                    Tell(read, withVersion);
                     break;
                 case "delete" when isKey && words.Count == 2:
                     if (!Redirects())

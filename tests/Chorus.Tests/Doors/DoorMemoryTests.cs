@@ -1,6 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
 using Chorus.Doors;
 using Microsoft.AspNetCore.Http;
@@ -28,6 +30,18 @@ public sealed class DoorMemoryTests
             Assert.Equal((true, false), (connection.HasRoomFor(5_000), connection.HasRoomFor(1 << 20)));
         }
         Assert.Equal(1 << 20, budget.UsedBytes);
+    }
+
+    [Fact]
+    public async Task A_read_beyond_the_limit_does_not_reach_the_store()
+    {
+        var gate = new ReadGate(1, TimeSpan.Zero);
+        var answer = new TaskCompletionSource<ClientResult>();
+        Task<ClientResult> first = gate.RunAsync(() => new(answer.Task));
+        Assert.Equal(Code.Overloaded, (await gate.RunAsync(() => throw new InvalidOperationException())).Code);
+        answer.SetResult(new ClientResult(Code.NotFound, default, 0, "", ""));
+        await first;
+        Assert.Equal(Code.NotFound, (await gate.RunAsync(() => new(answer.Task))).Code);
     }
 
     [Fact]
