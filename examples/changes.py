@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from typing import Any
 
 import zmq
-
 from keys import secure
 
 SET, DELETE, COMPARE_AND_SET, INCREMENT, EDIT = 1, 2, 3, 4, 5  # operations of KvCommand

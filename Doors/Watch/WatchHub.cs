@@ -6,6 +6,7 @@ using Chorus.Common.Storage;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Doors;
 
@@ -141,8 +142,9 @@ internal sealed class WatchHub
                 HeldBytesMax = LiveBytesMax / 4,
                 Fetch = new TransferStreamOptions { WindowChunks = 4 },
             },
-            Name = isLive ? "/watch" : "the history for /watch",
-            Loggers = _replica.Loggers,
+            Name = "/watch",
+            // An old position is the concern of its client, which gets an event.
+            Loggers = isLive ? _replica.Loggers : NullLoggerFactory.Instance,
         };
         LogSubscription subscription = LogSubscription.OfCommands(options, (changes, isCertain) => window.Append(new(
             changes[^1].Cursor, [.. changes.Select(change => isCertain ? WatchEvent.Of(change) : Present(change))])));

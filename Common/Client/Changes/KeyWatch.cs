@@ -36,7 +36,7 @@ public sealed class KeyWatch : IDisposable
     private SocketMonitor? _monitor;
     private int _at;
     private long _heardTimestamp = Stopwatch.GetTimestamp();
-    private long _movedTimestamp;
+    private long _movedTimestamp = Stopwatch.GetTimestamp();
     private readonly List<byte[]> _lastKeys = [];
     private ulong _lastIndex;
 

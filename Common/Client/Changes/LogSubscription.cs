@@ -230,7 +230,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
         _changes = new KeyChangeReader(_clusterId) { Begin = FeedCursor.Behind(_clusterId, position) };
         _follower = new LogFollower(
             _options.Limits?.Invoke(options) ?? options, isChainKnown ? position : default, inlet, probe, _clock, this,
-            _logger);
+            new FollowerLogFilter(_logger, () => _follower?.State == FollowerState.Gap));
         _follower.Use(_sources);
         _follower.SkipTo(LogIndex.Max(_options.From, position.Index.Next));
         var diagnosis = new SubscriptionDiagnosis(_clusterId, _follower, probe);
@@ -261,7 +261,8 @@ public sealed class LogSubscription : ILogSink, IDisposable
     }
 
     private Obstacle? ShownObstacle =>
-        _outage.Micros >= ShowMicros || _outage.Reported is not null || _outage.Obstacle is { Gap: not null }
+        _outage.Micros >= ShowMicros || _outage.Reported is not null
+            || (_outage.Obstacle is { Gap: not null } && _outage.KindMicros >= SettleMicros)
             ? _outage.Obstacle
             : null;
 
@@ -301,6 +302,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
         if (obstacle is { IsLost: true, Gap: { } gap } && _outage.KindMicros >= SettleMicros && gap != _refusedGap)
         {
             _refusedGap = gap;
+            _logger.Waits(_options.Name, gap.LostFrom.Previous, obstacle.Why, obstacle.Cure);
             if (_options.AcceptsGap?.Invoke(gap) ?? false)
                 _follower!.SkipTo(gap.KeptFrom);
         }
@@ -328,12 +330,13 @@ public sealed class LogSubscription : ILogSink, IDisposable
     {
         LogFollower follower = _follower!;
         LogSubscriptionStatus shown = _status;
-        (string why, string cure) =
-            ShownObstacle is { } obstacle ? (obstacle.Why, obstacle.Cure) : (follower.Why, follower.Cure);
-        // Nothing is known to be lost while a logger may keep it.
-        FollowerState state = _outage.Obstacle is { Gap: not null, IsLost: false }
-            ? FollowerState.Searching
+        // Nothing is known to be lost before the loggers have answered.
+        FollowerState state = _outage.Obstacle is { IsLost: true } && _refusedGap is not null ? FollowerState.Gap
+            : follower.State == FollowerState.Gap ? FollowerState.Searching
             : follower.State;
+        (string why, string cure) = ShownObstacle is { } obstacle ? (obstacle.Why, obstacle.Cure)
+            : follower.State == FollowerState.Gap ? ("", "")
+            : (follower.Why, follower.Cure);
         if (shown.State == state && shown.Position == follower.Position.Index
             && shown.Commit == follower.Commit && shown.Why == why && shown.Source == follower.Source)
             return;
