@@ -14,7 +14,7 @@ namespace Chorus.Doors;
 /// </summary>
 internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
 {
-    // A stream whose client does not read holds about 40 KiB. Other requests need connections, too.
+    // A stream whose client does not read holds some tens of KiB. Other requests need connections, too.
     private static readonly long StreamsMax = Math.Min(9_000, MemoryBudget.LimitBytes / (96 << 10));
 
     private readonly WatchHub _hub = new(store, replica);
@@ -59,6 +59,8 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
         response.Headers.CacheControl = "no-store";
         // Or nginx keeps the events for minutes.
         response.Headers["X-Accel-Buffering"] = "no";
+        if (HttpMethods.IsHead(context.Request.Method))
+            return;
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, replica.Stop);
         bool isEventSource =
             context.Request.Headers.Accept.ToString().Contains("text/event-stream", StringComparison.OrdinalIgnoreCase);
