@@ -33,6 +33,9 @@ public sealed class ReplicaFlags
         "data", "FOLDER", "data directory: log, snapshots and votes (default data/NAME)");
     private readonly FlagOption<bool> _inMemory = Flag.Switch(
         "inmem", "keep the log in memory only: nothing survives a restart");
+    private readonly FlagOption<bool> _restored = Flag.Switch(
+        "restored", "the data directory was restored from an older copy: do not vote until it has caught up; for one "
+            + "start");
     private readonly FlagOption<string?> _logFolder = Flag.Text(
         "logfolder", "FOLDER", "also write each applied command to a log in this folder, and flush it before the "
             + "answer");
@@ -85,7 +88,7 @@ public sealed class ReplicaFlags
         _id.Required = true;
         var root = new RootCommand(description)
         {
-            _id, _port, _raft, _hjoin, _join, _hrecov, _feed, _peers, _data, _inMemory, _logFolder,
+            _id, _port, _raft, _hjoin, _join, _hrecov, _feed, _peers, _data, _inMemory, _restored, _logFolder,
         };
         foreach (Option option in own)
             root.Add(option);
@@ -151,6 +154,7 @@ public sealed class ReplicaFlags
             Peers = parsed.GetValue(_peers) ?? [],
             AdvertisedHost = parsed.GetValue(_advertise),
             InMemory = parsed.GetValue(_inMemory),
+            Restored = parsed.GetValue(_restored),
             Insecure = parsed.GetValue(_insecure),
             Chaos = parsed.GetValue(_chaos),
             Priority = parsed.GetValue(_priority),

@@ -59,6 +59,9 @@ internal sealed class Follower(NodeState state, Campaign campaign)
         Term? own = state.Log.TermAt(m.PreviousIndex);
         if (own != m.PreviousTerm && !isBeforeBase)
         {
+            // Here already: a leader that has cut its log would send a snapshot next, which replaces the entry.
+            if (m.PreviousIndex > state.Log.Base)
+                state.NoteConflict(m.PreviousIndex);
             Reject(m, own);
             return;
         }
@@ -72,7 +75,11 @@ internal sealed class Follower(NodeState state, Campaign campaign)
         state.AdvanceVerified(matched);
         LogIndex proven = Mutants.CommitBeyondMatch ? state.Log.Last : matched;
         state.AdvanceCommit(LogIndex.Min(m.Commit, proven));
-        if (state.Durable >= matched || Mutants.FollowerAcksBeforeDurable)
+        // A probe is told no more than it has asked, so the leader sends entries next. If it was elected without what
+        // is committed here, they show that; the usual acknowledgement would hide it.
+        if (m.Entries.Count == 0 && !isBeforeBase && matched < LogIndex.Min(state.Commit, state.Durable))
+            Acknowledge(matched);
+        else if (state.Durable >= matched || Mutants.FollowerAcksBeforeDurable)
             _ackDue = true;
     }
 
@@ -177,10 +184,11 @@ internal sealed class Follower(NodeState state, Campaign campaign)
             return;
         _ackTerm = state.Term;
         _acked = Acknowledgeable;
-        state.Send(
-            new AppendAccepted(state.Self, state.Incarnation, state.Leader, state.Term, _acked),
-            afterHardState: true);
+        Acknowledge(_acked);
     }
+
+    private void Acknowledge(LogIndex match) => state.Send(
+        new AppendAccepted(state.Self, state.Incarnation, state.Leader, state.Term, match), afterHardState: true);
 
     /// <summary>
     /// Accepts the sender as the leader of its term. False for a second leader in one term: it lies.

@@ -68,6 +68,10 @@ internal static class Mutants
     public static bool SessionsExpireByClock;
     /// <summary>A copy of a member's data directory speaks for it like the original.</summary>
     public static bool CopiesBelieved;
+    /// <summary>A copy is recognized by the number of its hard state alone, which rises with each start.</summary>
+    public static bool StartsNotCompared;
+    /// <summary>A node that restarts forgets which starts of its peers it has heard.</summary>
+    public static bool HeardStartsForgotten;
     /// <summary>A founder begins a cluster without waiting for the others.</summary>
     public static bool FoundersNotAwaited;
     /// <summary>A term is believed however far it is ahead.</summary>
@@ -134,6 +138,8 @@ internal static class Mutants
     public const bool SlotsWithoutSessions = false;
     public const bool SessionsExpireByClock = false;
     public const bool CopiesBelieved = false;
+    public const bool StartsNotCompared = false;
+    public const bool HeardStartsForgotten = false;
     public const bool FoundersNotAwaited = false;
     public const bool FarTermsBelieved = false;
     public const bool LogTimeFollowsClock = false;

@@ -93,6 +93,9 @@ internal sealed class NodeState
     /// <summary>Whether entries that were acknowledged may be missing.</summary>
     public bool HasLostEntries { get; private set; }
 
+    /// <summary>A committed entry that a leader has contradicted; 0 while none has.</summary>
+    public LogIndex Contradicted { get; private set; }
+
     /// <summary>Ticks since the start.</summary>
     public ulong Now { get; private set; }
 
@@ -156,6 +159,22 @@ internal sealed class NodeState
         Leader = leader;
         if (redraw)
             Timer.Redraw(Self, Configuration, leader);
+    }
+
+    /// <summary>Enters a higher term as a node that may have lost acknowledged entries.</summary>
+    public void Abstain(Term term)
+    {
+        Check.That(term > Term, "a node that has lost entries leaves the terms in which it acknowledged them");
+        BecomeFollower(term, NodeId.None);
+        HasLostEntries = true;
+    }
+
+    /// <summary>A leader has another entry at an index. Stops the node if its own one is committed.</summary>
+    public void NoteConflict(LogIndex index)
+    {
+        if (index <= Commit)
+            Contradicted = index;
+        Check.That(index > Commit, "a committed entry is about to be dropped: state machine safety, Raft §5.4.3");
     }
 
     /// <summary>Asks around, in the same term.</summary>
@@ -230,7 +249,7 @@ internal sealed class NodeState
     /// <summary>Drops the entries from an index on.</summary>
     public void TruncateFrom(LogIndex from)
     {
-        Check.That(from > Commit, "a committed entry is about to be dropped: state machine safety, Raft §5.4.3");
+        NoteConflict(from);
         Check.That(!HasUntakenAppend && Effects.TruncateFrom is null, "one message a step");
         Log.TruncateFrom(from);
         Durable = LogIndex.Min(Durable, Log.Last);

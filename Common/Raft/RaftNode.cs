@@ -388,6 +388,18 @@ public sealed class RaftNode
     /// </summary>
     internal void HoldEntries(LogIndex? from) => _state.HeldFrom = from;
 
+    /// <summary>
+    /// The committed entry that a leader has contradicted, after <see cref="Receive"/> has thrown for that reason.
+    /// </summary>
+    internal LogIndex ContradictedIndex => _state.Contradicted;
+
+    /// <summary>Enters a higher term with <see cref="HasLostEntries"/>: the disk was restored from a copy.</summary>
+    internal void Abstain(Term term)
+    {
+        BeginInput();
+        _state.Abstain(term);
+    }
+
     /// <summary>Term of an entry, or of the one before the first; 0 at index 0; null elsewhere.</summary>
     public Term? TermAt(LogIndex index) => _state.Log.TermAt(index);
 

@@ -7,7 +7,8 @@ namespace Chorus.Common.Log;
 /// <summary>
 /// Term, vote and commit in the file <c>hard-state</c>: two slots of 4096 bytes, each with magic u32, crc32c u32,
 /// format u32, length of the vote u32, sequence u64, term u64, commit u64, vote (64 bytes, padded with zeros). Format 2
-/// goes on with crc32c u32 of the rest, flags u32 (1: entries were lost), number of the newest segment u64.
+/// goes on with crc32c u32 of the rest, flags u32 (1: entries were lost), number of the newest segment u64. From
+/// byte 120 on a replica stores a <see cref="StartRecord"/>, which older versions ignore.
 /// </summary>
 /// <remarks>
 /// Every state is written to both slots, one after the other, each durable before the next is touched: a crash
@@ -29,6 +30,7 @@ internal sealed class HardStateFile : IDisposable
     private readonly byte[] _slot = new byte[SlotBytes];
     private ulong _sequence;
     private HardState _state;
+    private volatile StartNotes? _notes;
 
     private HardStateFile(IStorageFile file) => _file = file;
 
@@ -43,6 +45,9 @@ internal sealed class HardStateFile : IDisposable
     /// are lost that stood at the end.
     /// </summary>
     public ulong NewestSegment { get; private set; }
+
+    /// <summary>What is stored about starts with the newest state; null: nothing.</summary>
+    public StartRecord? Starts { get; private set; }
 
     /// <summary>Opens the file, or makes it where there is none.</summary>
     /// <param name="storage">The directory.</param>
@@ -81,9 +86,13 @@ internal sealed class HardStateFile : IDisposable
     /// <summary>Makes a state durable.</summary>
     public void Save(HardState state, bool sync = true)
     {
+        bool hasChanged = state != _state;
         _state = state;
-        Write(sync);
+        Write(sync, hasChanged);
     }
+
+    /// <summary>Sets what the following writes store about starts. May be called by any thread.</summary>
+    public void Note(StartNotes notes) => _notes = notes;
 
     /// <summary>Makes a state durable with which the node goes on instead of the one that was found.</summary>
     public void Recover(HardState state)
@@ -96,7 +105,7 @@ internal sealed class HardStateFile : IDisposable
     public void NoteSegment(ulong sequence)
     {
         NewestSegment = Math.Max(NewestSegment, sequence);
-        Write(sync: true);
+        Write(sync: true, hasChanged: true);
     }
 
     /// <summary>
@@ -108,8 +117,10 @@ internal sealed class HardStateFile : IDisposable
         Recover(_state.HasLostEntries ? _state : _state with { Commit = LogIndex.Zero });
     }
 
-    private void Write(bool sync)
+    private void Write(bool sync, bool hasChanged)
     {
+        if (_notes is { } notes)
+            Starts = NextStarts(notes, hasChanged);
         _sequence++;
         Encode();
         for (int slot = 0; slot < 2; slot++)
@@ -118,6 +129,23 @@ internal sealed class HardStateFile : IDisposable
             if (sync)
                 _file.Sync();
         }
+    }
+
+    // A write that only stores what was heard does not advance the history: peers would store each other's for ever.
+    private StartRecord NextStarts(StartNotes notes, bool hasChanged)
+    {
+        byte[] encoded = Starts?.History ?? StartHistory.After(_sequence);
+        // Only together with the state that takes the vote away: the new history no longer shows that this is a copy.
+        if (_state.HasLostEntries && _state.Term >= notes.RejoinTerm
+            && new StartHistory(encoded).From < notes.RejoinNumber)
+        {
+            _sequence = Math.Max(_sequence, notes.RejoinNumber);
+            encoded = StartHistory.After(_sequence);
+        }
+        var history = new StartHistory(encoded);
+        if (hasChanged || (notes.HasHadLeader && history.Latest.Process != notes.Process))
+            encoded = history.With(new StartMark(notes.Process, _sequence + 1));
+        return new StartRecord(encoded, notes.Heard);
     }
 
     /// <inheritdoc/>
@@ -148,6 +176,9 @@ internal sealed class HardStateFile : IDisposable
         Slot newest = useFirst ? firstSlot : secondSlot;
         (_sequence, _state, NewestSegment) = (newest.Sequence, newest.State, newest.NewestSegment);
         Recovered = _state;
+        // If the newest write was torn it was never reported, so the record before it holds all that peers know.
+        Slot other = useFirst ? secondSlot : firstSlot;
+        Starts = newest.Starts ?? (other.Sequence + 1 >= newest.Sequence ? other.Starts : null);
         if (first && second && firstSlot.Sequence == secondSlot.Sequence)
             return null;
         int repaired = useFirst ? 1 : 0;
@@ -171,6 +202,7 @@ internal sealed class HardStateFile : IDisposable
         BinaryPrimitives.WriteUInt64LittleEndian(slot[24..], _state.Term.Value);
         BinaryPrimitives.WriteUInt64LittleEndian(slot[32..], _state.Commit.Value);
         BinaryPrimitives.WriteUInt32LittleEndian(slot[4..], Crc32C.Compute(slot[8..BaseBytes]));
+        Starts?.Encode(slot[UsedBytes..], _sequence);
         if (!isExtended)
             return;
         BinaryPrimitives.WriteUInt32LittleEndian(slot[108..], _state.HasLostEntries ? LostFlag : 0);
@@ -181,8 +213,9 @@ internal sealed class HardStateFile : IDisposable
     private bool TryDecode(int slotNumber, IStorage storage, out Slot found)
     {
         found = default;
-        Span<byte> slot = stackalloc byte[UsedBytes];
-        if (_file.Read(slotNumber * SlotBytes, slot) < UsedBytes)
+        Span<byte> slot = stackalloc byte[SlotBytes];
+        slot = slot[.._file.Read(slotNumber * SlotBytes, slot)];
+        if (slot.Length < UsedBytes)
             return false;
         if (BinaryPrimitives.ReadUInt32LittleEndian(slot) != Magic
             || BinaryPrimitives.ReadUInt32LittleEndian(slot[4..]) != Crc32C.Compute(slot[8..BaseBytes]))
@@ -200,11 +233,12 @@ internal sealed class HardStateFile : IDisposable
             new NodeId(Encoding.UTF8.GetString(slot.Slice(40, vote))),
             new LogIndex(BinaryPrimitives.ReadUInt64LittleEndian(slot[32..])),
             isExtended && (BinaryPrimitives.ReadUInt32LittleEndian(slot[108..]) & LostFlag) != 0);
+        ulong sequence = BinaryPrimitives.ReadUInt64LittleEndian(slot[16..]);
         found = new Slot(
-            BinaryPrimitives.ReadUInt64LittleEndian(slot[16..]), state,
-            isExtended ? BinaryPrimitives.ReadUInt64LittleEndian(slot[112..]) : 0);
+            sequence, state, isExtended ? BinaryPrimitives.ReadUInt64LittleEndian(slot[112..]) : 0,
+            StartRecord.Decode(slot[UsedBytes..], sequence));
         return true;
     }
 
-    private readonly record struct Slot(ulong Sequence, HardState State, ulong NewestSegment);
+    private readonly record struct Slot(ulong Sequence, HardState State, ulong NewestSegment, StartRecord? Starts);
 }

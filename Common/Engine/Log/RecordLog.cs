@@ -25,6 +25,7 @@ public sealed class RecordLog : ILogSizes, IDisposable
     private readonly PendingQueue _queue = new();
     private RecordHeader _last;
     private RecordHeader _durable;
+    private HardState _queuedState;
     private long _hardStatesQueued;
     private long _hardStatesDurable;
     private RecordHeader? _cut;
@@ -54,6 +55,7 @@ public sealed class RecordLog : ILogSizes, IDisposable
         _cold = new ColdReader(catalog, options.ChunkBytes);
         Recovered = new RecoveredState(hardState.Recovered, recovery.Entries, Before: recovery.Base.Term);
         HardStateNumber = DurableHardStateNumber = hardState.Sequence;
+        (_queuedState, DurableStarts) = (hardState.Recovered, hardState.Starts);
         RecoveryNotes = recovery.Notes;
     }
 
@@ -114,6 +116,12 @@ public sealed class RecordLog : ILogSizes, IDisposable
 
     /// <summary>Number of the newest hard state that is durable. Each new segment raises it, too.</summary>
     internal ulong DurableHardStateNumber { get; private set; }
+
+    /// <summary>What is stored about starts with that hard state; null: nothing.</summary>
+    internal StartRecord? DurableStarts { get; private set; }
+
+    /// <summary>Where the directory is, for messages.</summary>
+    internal string Location => _catalog.Storage.Location;
 
     /// <summary>Sentences about what recovery found, such as a torn last write, for the node's log of events.</summary>
     public IReadOnlyList<string> RecoveryNotes { get; }
@@ -207,9 +215,15 @@ public sealed class RecordLog : ILogSizes, IDisposable
     /// <returns>How many hard states have been queued since the start, this one included.</returns>
     public long SaveHardState(HardState state)
     {
-        _queue.AddHardState(state);
+        _queue.AddHardState(_queuedState = state);
         return ++_hardStatesQueued;
     }
+
+    /// <summary>Queues the last hard state again, to store what was passed to <see cref="Note"/>.</summary>
+    internal long SaveHardStateAgain() => SaveHardState(_queuedState);
+
+    /// <summary>Sets what hard states store about starts from now on.</summary>
+    internal void Note(StartNotes notes) => _hardState.Note(notes);
 
     /// <summary>Drops entries from an index on, in memory at once, on disk in order.</summary>
     public void Truncate(LogIndex from)
@@ -276,8 +290,9 @@ public sealed class RecordLog : ILogSizes, IDisposable
             if (isFirst && RecordCheck.Continues(record, _last) is string wrong)
                 throw new LogCorruptionException(
                     $"Record {_last.Index.Next} from the leader does not fit the log in {_catalog.Storage.Location}: "
-                    + $"{wrong}. The two logs differ where they must be equal, so one of them is damaged. Stop this "
-                    + "node, keep its data directory for study, and join again with an empty one.");
+                    + $"{wrong}. The two logs differ where they must be equal, so one of them is damaged or comes from "
+                    + "an older copy. Keep this data directory: it may hold the only copy of acknowledged writes. Then "
+                    + "replace the node and start it with an empty one.");
             isFirst = false;
             TailChunk chunk = _tail.Allocate(record.Length);
             int start = chunk.Used;
@@ -325,6 +340,7 @@ public sealed class RecordLog : ILogSizes, IDisposable
                 _durable = _cut is { } cut && cut.Index < _batch.Last.Index ? cut : _batch.Last;
                 _hardStatesDurable = _batch.HardStates;
                 DurableHardStateNumber = _batch.HardStateNumber;
+                DurableStarts = _hardState.Starts;
             }
             _cut = null;
         }

@@ -22,21 +22,31 @@ public readonly record struct ProcessMark(ulong Process, ulong Found, ulong Newe
 
     /// <summary>Writes it.</summary>
     /// <param name="into">At least <see cref="SizeBytes"/> bytes.</param>
-    public void Encode(Span<byte> into)
-    {
-        BinaryPrimitives.WriteUInt32LittleEndian(into[4..], Version);
-        BinaryPrimitives.WriteUInt64LittleEndian(into[8..], Process);
-        BinaryPrimitives.WriteUInt64LittleEndian(into[16..], Found);
-        BinaryPrimitives.WriteUInt64LittleEndian(into[24..], Newest);
-        BinaryPrimitives.WriteUInt32LittleEndian(into, Crc32C.Compute(into[4..SizeBytes]));
-    }
+    public void Encode(Span<byte> into) => Write(into[..SizeBytes], Version);
 
     /// <summary>Reads it; false where there is none, as from a node that does not know it.</summary>
     public static bool TryDecode(ReadOnlySpan<byte> frame, out ProcessMark mark)
     {
         mark = default;
-        if (frame.Length != SizeBytes || BinaryPrimitives.ReadUInt32LittleEndian(frame) != Crc32C.Compute(frame[4..])
-            || BinaryPrimitives.ReadUInt32LittleEndian(frame[4..]) != Version)
+        return frame.Length == SizeBytes && TryRead(frame, Version, out mark);
+    }
+
+    /// <summary>Writes it at the beginning of a frame whose rest is complete; the checksum covers all of it.</summary>
+    internal void Write(Span<byte> frame, uint version)
+    {
+        BinaryPrimitives.WriteUInt32LittleEndian(frame[4..], version);
+        BinaryPrimitives.WriteUInt64LittleEndian(frame[8..], Process);
+        BinaryPrimitives.WriteUInt64LittleEndian(frame[16..], Found);
+        BinaryPrimitives.WriteUInt64LittleEndian(frame[24..], Newest);
+        BinaryPrimitives.WriteUInt32LittleEndian(frame, Crc32C.Compute(frame[4..]));
+    }
+
+    /// <summary>Reads it from the beginning of a frame of at least <see cref="SizeBytes"/> bytes.</summary>
+    internal static bool TryRead(ReadOnlySpan<byte> frame, uint version, out ProcessMark mark)
+    {
+        mark = default;
+        if (BinaryPrimitives.ReadUInt32LittleEndian(frame) != Crc32C.Compute(frame[4..])
+            || BinaryPrimitives.ReadUInt32LittleEndian(frame[4..]) != version)
             return false;
         mark = new ProcessMark(
             BinaryPrimitives.ReadUInt64LittleEndian(frame[8..]), BinaryPrimitives.ReadUInt64LittleEndian(frame[16..]),

@@ -6,7 +6,7 @@ namespace Chorus.Common.Hosting;
 
 /// <summary>
 /// The file <c>refused</c> in a data directory that turned out to be a copy, or an older state that was brought back:
-/// so that a supervisor which starts the node again and again does not make it look newer than the one in use.
+/// so that a supervisor which starts the node again and again does not let it reach a peer that cannot tell.
 /// </summary>
 internal static class RefusedDirectory
 {
@@ -26,6 +26,20 @@ internal static class RefusedDirectory
         throw ChorusException.Failed(
             "copied_directory", $"the data directory {storage.Location} was refused by its cluster: {said[0]}",
             said.Length > 1 ? said[1] : "");
+    }
+
+    /// <summary>Lifts the refusal for a start with <c>-restored</c>.</summary>
+    /// <exception cref="ChorusException">The directory holds nothing that could have been restored.</exception>
+    public static void Clear(NodeDirectory directory)
+    {
+        if (directory.ClusterId == Guid.Empty || directory.IsLogEmpty)
+        {
+            throw ChorusException.Usage(
+                $"-restored: {directory.Storage.Location} holds no log of a cluster",
+                "Name the restored directory with -data, or leave -restored out");
+        }
+        if (directory.Storage.Exists(Name))
+            directory.Storage.Delete(Name);
     }
 
     /// <summary>Writes down that it was refused. Where there is no room for that, it is refused again.</summary>

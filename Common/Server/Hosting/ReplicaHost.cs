@@ -73,6 +73,8 @@ public sealed class ReplicaHost(
         if (directory is { IsLocked: false })
             _logger.DirectoryUnlocked(options.DataDirectory);
         IStorage storage = directory?.Storage ?? MemoryLimits.StorageInMemory();
+        if (options.Restored)
+            RefusedDirectory.Clear(directory!);
         RefusedDirectory.Check(storage);
         int? code = RunLife(directory, storage, stop);
         // A snapshot of another member stands for more than this node had: it begins anew from it, as after a crash.
@@ -184,6 +186,7 @@ public sealed class ReplicaHost(
         {
             View?.Clear(stop.IsCancellationRequested ? "it stops" : "it begins anew from a snapshot");
         }
+        replica.SaveHeardStarts();
         Drain(log);
         // Only a state that is restored during a fetch is compared with it; it must not keep the old state alive.
         _inUse = null;
@@ -273,6 +276,7 @@ public sealed class ReplicaHost(
         TransferAddress = options.AdvertisedTransferEndpoint.ToString(),
         FeedAddress = options.AdvertisedFeedEndpoint.ToString(),
         Bootstrap = bootstrap,
+        IsRestored = options.Restored && !_hasStarted,
         Raft = options.Raft,
         Snapshots = options.Snapshots,
         ApplyBytesPerRound = options.ApplyBytesPerRound,

@@ -70,6 +70,12 @@ public sealed record ReplicaHostOptions
     /// <summary>Nothing is written to disk, nothing survives a restart.</summary>
     public bool InMemory { get; init; }
 
+    /// <summary>
+    /// Whether the data directory was restored from an older copy: the node then neither votes nor acknowledges until
+    /// it has caught up. For one start; it needs a majority of the voters without this node. Default false.
+    /// </summary>
+    public bool Restored { get; init; }
+
     /// <summary>How reads are answered that do not say. Default <see cref="ReadMode.Index"/>.</summary>
     public ReadMode Reads { get; init; } = ReadMode.Index;
 
@@ -168,6 +174,7 @@ public sealed record ReplicaHostOptions
         Require(IsName(Id, DataDirectory), $"-id: '{Id}' is not a valid node name", NameRule);
         Require(Priority is >= 0 and <= PriorityMax, $"-priority: {Priority} is not within 0 to {PriorityMax}");
         Require(DataDirectory.Length > 0 || InMemory, "-data: the folder has no name", "Name one, or use -inmem");
+        Require(!(Restored && InMemory), "-restored and -inmem exclude each other", "Leave one of them out");
         ValidateListeners();
         ValidatePeers();
         try

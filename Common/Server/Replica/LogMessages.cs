@@ -99,9 +99,9 @@ internal static partial class LogMessages
     public static partial void ClockAgrees(this ILogger logger, NodeId node);
 
     [LoggerMessage(22, LogLevel.Warning,
-        "refuses a process of {Member} at {Address}: another process, at {Other}, has a newer state of its data "
+        "refuses a process of {Member} at {Address}: another process, at {Other}, had a newer state of its data "
             + "directory. The refused one runs on a copy or on an older state that was restored; a leader tells it "
-            + "to stop. Do not restart it: it could pass for the member, and acknowledged writes could be lost")]
+            + "to stop. Start the member on its newest directory or, if that is lost, on this one with -restored")]
     public static partial void CopyRefused(
         this ILogger logger, NodeId node, NodeId member, string address, string other);
 

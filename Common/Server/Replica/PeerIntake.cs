@@ -9,19 +9,24 @@ namespace Chorus.Common.Replica;
 /// logged once.
 /// </summary>
 /// <param name="options">Who this node is.</param>
+/// <param name="processes">Which processes speak for the members.</param>
 /// <param name="link">Tells a process on a copy of a data directory that it is refused.</param>
 /// <param name="forwarding">Whether an answer to what was passed on is expected.</param>
 /// <param name="counters">Counts what is dropped.</param>
 /// <param name="logger">Names each cause once.</param>
 internal sealed class PeerIntake(
-    ReplicaOptions options, PeerLink link, Forwarding forwarding, ReplicaCounters counters, ILogger logger)
+    ReplicaOptions options, ProcessGate processes, PeerLink link, Forwarding forwarding, ReplicaCounters counters,
+    ILogger logger)
 {
-    private ulong _refusedProcess;
+    private const int ReportedMax = 64;
+
+    private readonly HashSet<ulong> _reported = [];
+
+    // Entries carry no mark. A term has one leader, so they are dropped by the term in which a refused process leads.
+    private (NodeId Id, Term Term) _refusedLeader;
+    private Term _reportedTerm;
     private bool _saidMalformed;
     private bool _saidForeign;
-
-    /// <summary>Which processes speak for the members.</summary>
-    public ProcessGate Processes { get; } = new();
 
     /// <summary>Decodes a message; false when it is dropped.</summary>
     /// <param name="frame">As it came.</param>
@@ -54,24 +59,48 @@ internal sealed class PeerIntake(
         }
         if (message.Message is null && !forwarding.Expects(message))
             return false;
-        if (message.Message is not (null or AppendRequest) && !MaySpeak(envelope, frame.Records, node))
+        if (message.Message is not (null or AppendRequest) && !MaySpeak(message, frame.Records, node))
             return false;
+        if (message.Message is AppendRequest append && (append.From, append.Term) == _refusedLeader)
+        {
+            counters.PeerFramesOfCopies++;
+            return false;
+        }
         counters.PeerMessages++;
         return true;
     }
 
-    private bool MaySpeak(PeerEnvelope envelope, ReadOnlySpan<byte> frame, RaftNode node)
+    private bool MaySpeak(in PeerMessage message, ReadOnlySpan<byte> bytes, RaftNode node)
     {
-        if (!ProcessMark.TryDecode(frame, out ProcessMark mark)
-            || Processes.Admits(envelope, mark, out ProcessGate.Known other))
+        if (!ProcessFrame.TryDecode(bytes, out ProcessFrame frame))
             return true;
+        (PeerEnvelope envelope, ProcessMark mark) = (message.Envelope, frame.Mark);
+        link.NoteVersion(envelope.From, frame.KnowsHistories);
+        // The sender has not heard this node since its upgrade. The response to a heartbeat tells it to send a history.
+        if (frame.KnowsHistories && frame.History.IsAbsent)
+            return message.Message is HeartbeatRequest;
+        if (processes.Admits(envelope, frame, out ProcessGate.Known other))
+        {
+            if (message.Message is HeartbeatRequest && envelope.From == _refusedLeader.Id)
+                _refusedLeader = default;
+            return true;
+        }
+        string address = other.Address.Length > 0 ? other.Address : link.PeerAddressOf(envelope.From);
         counters.PeerFramesOfCopies++;
-        // Only by those who lead the member or follow it: the others may have heard of the copy first.
-        if (node.Role == Role.Leader || node.Leader == envelope.From)
-            link.Refuse(envelope, mark.Process, other.Address);
-        if (mark.Process != _refusedProcess && mark.Process != other.Before)
-            logger.CopyRefused(options.Id, envelope.From, envelope.PeerAddress, other.Address);
-        _refusedProcess = mark.Process;
+        Term term = message.Message!.Term;
+        bool isLate = mark.Process == other.Before;
+        bool leads = message.Message is HeartbeatRequest && term >= node.Term;
+        if (!isLate && (leads || message.Message is VoteRequest))
+            _refusedLeader = (envelope.From, term);
+        // Only by those who lead the member or are to follow it: the others may have heard of the copy first.
+        if (leads || node.Role == Role.Leader || node.Leader == envelope.From)
+            link.Refuse(envelope, mark.Process, address);
+        if (_reported.Count == ReportedMax)
+            _reported.Clear();
+        if (!isLate && _reported.Add(mark.Process))
+            logger.CopyRefused(options.Id, envelope.From, envelope.PeerAddress, address);
+        if (!isLate && leads && term > _reportedTerm)
+            logger.CopyLeads(options.Id, envelope.From, _reportedTerm = term);
         return false;
     }
 

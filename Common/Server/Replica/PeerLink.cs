@@ -30,7 +30,9 @@ internal sealed class PeerLink
     private readonly Queue<(Message Message, long HardStates)> _held = new();
     private readonly Dictionary<NodeId, Learned> _learned = [];
     private readonly byte[] _header = new byte[PeerCodec.HeaderBytesMax];
-    private readonly byte[] _mark = new byte[ProcessMark.SizeBytes];
+    private readonly byte[] _mark = new byte[ProcessFrame.BytesMax];
+    private readonly HashSet<NodeId> _withoutHistories = [];
+    private ulong _found;
     private Configuration _configuration = Configuration.Empty;
     private long _hardStatesQueued;
     private long _hardStatesDurable;
@@ -41,13 +43,32 @@ internal sealed class PeerLink
         _transport = transport;
         _options = options;
         _log = log;
+        _found = log.HardStateNumber;
     }
 
     /// <summary>Number of this process, by which others tell it from one on a copy of its data directory.</summary>
-    public ulong Process => ~_options.Seed;
+    public ulong Process => ProcessFrame.ProcessNumber(~_options.Seed);
+
+    /// <summary>Whether messages say that this node has lost entries.</summary>
+    public bool HasLostEntries { get; set; }
+
+    /// <summary>Whether messages leave without a mark, because peers would refuse the present one.</summary>
+    public bool IsMarkWithheld { get; set; }
 
     /// <summary>Messages lost because a peer was not connected or did not keep up, or the own disk hung.</summary>
     public long DroppedTotal => _transport.DroppedTotal + _heldDropped;
+
+    /// <summary>The directory begins a new history after a hard state: marks name that one as found.</summary>
+    public void Renumber(ulong number) => _found = Math.Max(_found, number);
+
+    /// <summary>Notes whether a peer reads histories; one that does not gets the frame that it can check.</summary>
+    public void NoteVersion(NodeId peer, bool knowsHistories)
+    {
+        if (knowsHistories)
+            _withoutHistories.Remove(peer);
+        else if (_configuration.Find(peer) is not null)
+            _withoutHistories.Add(peer);
+    }
 
     /// <summary>A hard state has been queued; messages that count on it wait from now on.</summary>
     public void HardStateQueued(long hardStates) => _hardStatesQueued = hardStates;
@@ -236,10 +257,13 @@ internal sealed class PeerLink
     // Before the first hard state of this process is durable nothing tells it from the one before.
     private ReadOnlySpan<byte> MarkFor(Message message)
     {
-        if (message is AppendRequest || _hardStatesDurable == 0)
+        if (message is AppendRequest || _hardStatesDurable == 0 || IsMarkWithheld)
             return default;
-        new ProcessMark(Process, _log.HardStateNumber, _log.DurableHardStateNumber).Encode(_mark);
-        return _mark;
+        var frame = new ProcessFrame(
+            new ProcessMark(Process, _found, _log.DurableHardStateNumber),
+            new StartHistory(_withoutHistories.Contains(message.To) ? null : _log.DurableStarts?.History),
+            HasLostEntries);
+        return _mark.AsSpan(0, frame.Encode(_mark));
     }
 
     private PeerEnvelope EnvelopeTo(NodeId to) => new(

@@ -36,6 +36,7 @@ public sealed class Replica
     private readonly RaftNode _node;
     private readonly PeerLink _link;
     private readonly PeerIntake _intake;
+    private readonly StartKeeper _starts;
     private readonly PeerLiveness _hearing;
     private readonly Applier _applier;
     private readonly OutcomeNotes _outcomes;
@@ -58,6 +59,7 @@ public sealed class Replica
     private readonly CommitWatch _commits;
     private readonly RoundTrips _trips;
     private readonly Queue<(long HardStates, Term Term)> _hardStateTerms = new();
+    private Rejoin? _rejoin;
     private long _nextTickMicros;
     private long _introduceAt;
 
@@ -95,6 +97,9 @@ public sealed class Replica
         _link = new PeerLink(peers, options, log);
         _link.HardStateQueued(hardStates);
         UseConfiguration();
+        Processes = new ProcessGate(log.DurableStarts?.Heard ?? []);
+        _starts = new StartKeeper(log, _link, Processes);
+        _rejoin = options.IsRestored ? new Rejoin(options, _node, log, _link, _starts, logger) : null;
         _responder = new Responder(clients, Counters);
         var state = new ReplicatedState(stateMachine, clock, ports.Snapshots?.Store.Restored);
         var changes = new PendingChanges();
@@ -143,7 +148,7 @@ public sealed class Replica
             _link, clock, _time, Counters, logger);
         _joins = new JoinRequestHandler(options, _node, ports.Joins, _forwarding, _membership, _link);
         _addresses = new AddressUpdater(options, _node, _membership, _forwarding, _link, logger);
-        _intake = new PeerIntake(options, _link, _forwarding, Counters, logger);
+        _intake = new PeerIntake(options, Processes, _link, _forwarding, Counters, logger);
         if (ports.Fetch is { } fetch)
             _catchUp = new CatchUp(options, _node, log, _link, fetch, _snapshots?.Fetch, Counters, logger);
         _nextTickMicros = clock.MonotonicMicros + options.TickMicros;
@@ -166,7 +171,13 @@ public sealed class Replica
     internal DuplicateFilter Filter { get; }
 
     /// <summary>Which processes it lets speak for the members, for looking at.</summary>
-    internal ProcessGate Processes => _intake.Processes;
+    internal ProcessGate Processes { get; }
+
+    /// <summary>Number of this process in its messages, for looking at.</summary>
+    internal ulong ProcessNumber => _link.Process;
+
+    /// <summary>Whether it was restored from a copy and takes no part yet, for looking at.</summary>
+    internal bool IsRejoining => _rejoin is not null;
 
     /// <summary>Whether entries wait for others to join their batch, for looking at.</summary>
     internal bool HoldsBatch => _batch.IsHolding;
@@ -197,6 +208,9 @@ public sealed class Replica
 
     /// <summary>What restores the state of that snapshot already; the caller's. Null: nothing does.</summary>
     public StateInstallation? TakeInstallation() => _snapshots?.Fetch?.TakeInstallation();
+
+    /// <summary>Queues what was heard from peers for the disk, after the last round.</summary>
+    internal void SaveHeardStarts() => _starts.Finish(_clock.MonotonicMicros);
 
     /// <summary>One round of the loop.</summary>
     /// <returns>Whether anything was done.</returns>
@@ -331,6 +345,8 @@ public sealed class Replica
             _times.Reach(WriteStage.Flushed, completion.LastIndex);
             _times.Reach(WriteStage.Synced, completion.LastIndex);
         }
+        if (_rejoin is { IsDone: true })
+            (_rejoin, _link.IsMarkWithheld) = (null, false);
         if (worked)
         {
             Flush();
@@ -376,6 +392,11 @@ public sealed class Replica
                 ReceiveForwarded(message, frame.Records);
                 continue;
             }
+            if (_rejoin is not null)
+            {
+                _rejoin.Receive(message.Message, frame.Records);
+                continue;
+            }
             if (message.Message is AppendRequest { Entries.Count: > 0 } && !_log.HasRoomFor(frame.Records))
             {
                 // Taken for a lost message: the leader sends it again, by when there may be room.
@@ -387,7 +408,7 @@ public sealed class Replica
             _trips.Received(message.Message);
             LogIndex before = _log.LastIndex;
             long begin = frame.Records.IsEmpty ? 0 : _times.Begin();
-            _node.Receive(message.Message);
+            Receive(message.Message, frame.Records);
             ApplyEffects(frame.Records, (message.Message as AppendRequest)?.Entries);
             _times.Appended(begin, before, _log.LastIndex, isLeader: false);
         }
@@ -395,12 +416,34 @@ public sealed class Replica
         return true;
     }
 
+    private void Receive(Message message, ReadOnlySpan<byte> records)
+    {
+        LogIndex commit = _node.Commit;
+        try
+        {
+            _node.Receive(message);
+        }
+        catch (InvariantViolationException) when (_node.ContradictedIndex > LogIndex.Zero)
+        {
+            throw Stop(CopyErrors.Contradicted(_options.Id, message, _node.ContradictedIndex, _log.Location));
+        }
+        // The core compares terms only, and nodes on older copies may lead a term a second time.
+        if (message is not AppendRequest { Entries: { Count: > 0 } entries } || entries.From > commit
+            || message.Term != _node.Term || message.From != _node.Leader)
+            return;
+        LogIndex last = LogIndex.Min(commit, entries.Until.Previous);
+        if (last >= _log.FirstIndex
+            && RecordCodec.Header(RecordSlice.Of(records, entries.From, last, last.Next)).Chain
+                != _log.HeaderAt(last).Chain)
+            throw Stop(CopyErrors.Contradicted(_options.Id, message, last, _log.Location));
+    }
+
     private void ReceiveForwarded(in PeerMessage message, ReadOnlySpan<byte> body)
     {
         if (message.Type == PeerMessageType.ProcessRefused)
         {
             if (message.Correlation == _link.Process && IsMember(message.Envelope))
-                throw Refused(message.Envelope.From, Encoding.UTF8.GetString(body));
+                throw Stop(CopyErrors.Refused(_options.Id, message.Envelope.From, Encoding.UTF8.GetString(body)));
             return;
         }
         if (_forwarding.TryTakeAnswer(message, body))
@@ -436,21 +479,10 @@ public sealed class Replica
         _node.Configuration.Find(from.From) is { } member
         && (member.Incarnation == 0 || member.Incarnation == from.FromIncarnation);
 
-    private ReplicaStoppedException Refused(NodeId by, string other)
+    private ReplicaStoppedException Stop(ReplicaStoppedException stopped)
     {
-        var refused = new ReplicaStoppedException(
-            $"{by} has heard from another process of {_options.Id}, at {other}, with a newer state of its data "
-                + "directory. This one is a copy, or an older state that was brought back: what the node has voted and "
-                + "acknowledged since is not in it",
-            $"Run one process of {_options.Id}, on its newest data directory. If that is lost: Client members replace "
-                + $"{_options.Id}, and start it with an empty one. A copy of a machine needs a name and an empty data "
-                + "directory of its own",
-            null)
-        {
-            IsOfCopy = true,
-        };
-        _logger.Stopping(_options.Id, refused.Message, refused.Cure);
-        return refused;
+        _logger.Stopping(_options.Id, stopped.Message, stopped.Cure);
+        return stopped;
     }
 
     private bool Tick()
@@ -460,7 +492,8 @@ public sealed class Replica
             return false;
         for (int i = 0; i < TicksPerRoundMax && now >= _nextTickMicros; i++)
         {
-            _node.Tick();
+            if (_rejoin is null)
+                _node.Tick();
             _nextTickMicros += _options.TickMicros;
         }
         if (now >= _nextTickMicros)
@@ -469,6 +502,8 @@ public sealed class Replica
         _addresses.Work(now);
         _forwarding.Expire();
         Introduce(now);
+        _rejoin?.Work(now);
+        _starts.Work(now);
         _survey.Work();
         _log.MaintainRoom(now);
         _lines.NoteWait(_log.WaitsFor);
@@ -513,6 +548,7 @@ public sealed class Replica
     private void ApplyEffects(ReadOnlySpan<byte> records, EntryRange? entries = null)
     {
         Effects effects = _node.TakeEffects();
+        _starts.BeforeEffects(_node, effects.HardState is not null);
         if (effects.HardState is { } state)
         {
             long hardStates = _log.SaveHardState(state);

@@ -44,6 +44,9 @@ public sealed record ReplicaOptions
     /// </summary>
     public IReadOnlyList<string> KnownSources { get; init; } = [];
 
+    /// <summary>Whether the data directory was restored from an older copy (<see cref="Rejoin"/>).</summary>
+    internal bool IsRestored { get; init; }
+
     /// <summary>Settings of the core.</summary>
     public RaftOptions Raft { get; init; } = new();
 

@@ -65,6 +65,20 @@ internal sealed class Promises(LeasePromises leases)
                 $"{id} voted for {vote} in {state.Term}, its disk says {state.VotedFor}");
     }
 
+    /// <summary>
+    /// A node continues on an older copy. Its term may be below one that only it knew, and its own candidacies ended
+    /// with its process; its votes for others still bind it.
+    /// </summary>
+    public void Restored(string id, ulong incarnation)
+    {
+        _terms.Remove((id, incarnation));
+        foreach (((string Id, ulong Incarnation, ulong) key, string candidate) in _votes)
+        {
+            if (key.Id == id && key.Incarnation == incarnation && candidate == id)
+                _votes.Remove(key);
+        }
+    }
+
     private void Vote(Message message, string candidate)
     {
         (string, ulong, ulong) key = (message.From.Value, message.FromIncarnation, message.Term.Value);

@@ -25,6 +25,7 @@ internal enum Situation : byte
     WriteRefusedAtQuota,
     FullLeaderHandedOver,
     LogCutForRoom,
+    RestoredCopyRejoined,
 }
 
 /// <summary>Counts how often situations occurred.</summary>

@@ -18,6 +18,7 @@ internal sealed class Nemesis
     private readonly DiskFaults _disks;
     private readonly FaultScripts _scripts;
     private readonly ObserverFaults _observers;
+    private readonly CopyFaults _copies;
     private readonly Operator _operator;
     private readonly LoggerOperator _loggerOperator;
     private bool _isOver;
@@ -32,6 +33,7 @@ internal sealed class Nemesis
         _disks = new DiskFaults(_context, _random.Fork(), () => _isOver);
         _scripts = new FaultScripts(_cluster, _random.Fork(), () => _isOver);
         _observers = new ObserverFaults(_cluster, _random.Fork(), _disks, () => _isOver);
+        _copies = new CopyFaults(_cluster, @operator, _random, () => _isOver);
         foreach ((FaultKind kind, double mean) in mix.All)
             Schedule(kind, mean);
     }
@@ -118,7 +120,7 @@ internal sealed class Nemesis
                 _observers.Strike(kind);
                 break;
             case FaultKind.OldCopy:
-                BringCopyBack(victim);
+                _copies.Strike(victim);
                 break;
             case FaultKind.FarTerm:
                 NameFarTerm(victim);
@@ -197,28 +199,6 @@ internal sealed class Nemesis
             return;
         victim.LosePower();
         victim.DamageLog(_random.Pick(Enum.GetValues<LogDamageKind>()));
-        Restart(victim);
-    }
-
-    // Only while all others are there who have heard of a newer state: those who have not cannot tell.
-    private void BringCopyBack(SimulatedNode victim)
-    {
-        var id = new NodeId(victim.Name);
-        if (victim.CopiedState is not { } state)
-        {
-            // Whoever was the only voter then asks nobody before it leads.
-            if (victim.Process is { IsUp: true } now && now.Replica.Node.Configuration.Voters.Count > 1)
-                victim.CopyDirectory();
-            return;
-        }
-        if (_cluster.Nodes.Any(node => node.HasFlippedBits) || !_operator.MayLose(victim)
-            || _cluster.Nodes.Any(node => node != victim && !node.IsRetired
-                && !(node.Process is { IsUp: true } process
-                    && process.Replica.Processes.KnowsNewer(id, victim.Incarnation, state))))
-            return;
-        victim.BringCopyBack(number => _cluster.Nodes.All(node => node == victim || node.IsRetired
-            || node.Process is not { IsUp: true } process
-            || process.Replica.Processes.KnowsNewer(id, victim.Incarnation, number)));
         Restart(victim);
     }
 

@@ -1,6 +1,7 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
+using Chorus.Raft;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Disk;
 using Chorus.Simulation.World;
@@ -14,7 +15,7 @@ internal abstract class Machine
     private int _directories;
     private long? _stopInRoundMicros;
     private SimulatedStorage? _copy;
-    private Func<ulong, bool>? _isKnownAsOld;
+    private byte[] _oldHistory = [];
 
     protected Machine(SimulationContext context, string name)
     {
@@ -46,6 +47,9 @@ internal abstract class Machine
 
     /// <summary>Whether an older copy of its data directory has taken the place of the newest.</summary>
     public bool IsOldCopy { get; private set; }
+
+    /// <summary>Whether that copy is started with <c>-restored</c>.</summary>
+    public bool IsRestored { get; private set; }
 
     /// <summary>Whether its log was damaged, and is not known to be whole again.</summary>
     public bool IsDamaged { get; private set; }
@@ -79,9 +83,6 @@ internal abstract class Machine
     /// <summary>Starts the process, unless one runs.</summary>
     public void Start()
     {
-        // Each start raises the number of a copy, until nobody can tell it from the newest state (docs/operations.md).
-        if (Running is null && IsOldCopy && !IsCorrupt && !_isKnownAsOld!(StateOf(Storage)))
-            GiveCopyUp();
         if (Running is not null || IsRetired || IsCorrupt)
             return;
         PausedUntil = 0;
@@ -148,29 +149,58 @@ internal abstract class Machine
         _directories++;
         Storage = new SimulatedStorage($"{Name}/data{_directories}", _random.Fork());
         Incarnation = _random.NextBits() | 1;
-        HasFlippedBits = IsDamaged = IsCorrupt = IsOldCopy = false;
-        _copy = null;
+        HasFlippedBits = IsDamaged = IsCorrupt = IsOldCopy = IsRestored = false;
+        (_copy, CopiedHistory) = (null, null);
     }
 
     /// <summary>Somebody copies the data directory, whether the node runs or not.</summary>
-    public void CopyDirectory() => _copy = Storage.Copy(_random.Fork());
+    public void CopyDirectory()
+    {
+        _copy = Storage.Copy(_random.Fork());
+        CopiedHistory = StartsIn(_copy)?.History;
+    }
 
-    /// <summary>
-    /// Number of the newest hard state in the copy; null where there is no copy, or it never began.
-    /// </summary>
-    public ulong? CopiedState => _copy is not null && _copy.Exists(HardStateFile.Name) ? StateOf(_copy) : null;
+    /// <summary>The starts in the copy; null where there is no copy, or no replica had started on it.</summary>
+    public byte[]? CopiedHistory { get; private set; }
+
+    /// <summary>Whether what a peer has stored proves that a history of this directory is not the newest.</summary>
+    public bool IsRefutedBy(StartRecord? peer, byte[] history) => peer is not null && peer.Heard.Any(heard =>
+        heard.Directory == HeardStart.KeyOf(new NodeId(Name), Incarnation)
+        && new StartHistory(history).Lacks(heard.Start));
+
+    /// <summary>Whether a peer that starts now can tell that this node runs on an older copy.</summary>
+    public bool IsKnownAsOldBy(Machine peer) => IsRefutedBy(StartsIn(peer.Storage), _oldHistory);
 
     /// <summary>The node ends, and the copy takes the place of its data directory.</summary>
-    /// <param name="isKnownAsOld">Whether the others have heard of a newer state than one.</param>
-    public void BringCopyBack(Func<ulong, bool> isKnownAsOld)
+    public void BringCopyBack()
     {
-        _isKnownAsOld = isKnownAsOld;
         Kill();
         Context.Trace.Add(Name, "gets an older copy of its data");
+        _oldHistory = CopiedHistory!;
         Storage = _copy!;
-        _copy = null;
+        (_copy, CopiedHistory) = (null, null);
         HasFlippedBits = IsOldCopy = true;
         Context.OldCopy = this;
+    }
+
+    /// <summary>Starts the copy with <c>-restored</c>. It is replaced if the voters that it knows stay away.</summary>
+    public void StartRestored()
+    {
+        IsRestored = true;
+        SimulatedStorage restored = Storage;
+        Context.Events.After(20 * Context.Plan.ElectionMicros, () =>
+        {
+            if (Storage == restored)
+                GiveCopyUp();
+        });
+        Start();
+    }
+
+    /// <summary>The restored copy is a member again, one that has lost entries.</summary>
+    public void HasRejoined()
+    {
+        (IsOldCopy, IsRestored, IsDamaged) = (false, false, true);
+        Context.Trace.Add(Name, "rejoins on an older copy");
     }
 
     /// <summary>The copy is given up: the node stays down until it is replaced.</summary>
@@ -220,7 +250,8 @@ internal abstract class Machine
         // One bit may make a format out of another.
         if (error is LogCorruptionException or NodeDirectoryException && HasFlippedBits)
             IsCorrupt = wanted = true;
-        if (error is ReplicaStoppedException { IsOfCopy: true } && IsOldCopy)
+        // A restored copy may name too few voters to catch up from.
+        if (error is ReplicaStoppedException stopped && IsOldCopy && (stopped.IsOfCopy || IsRestored))
             IsCorrupt = wanted = true;
         if (!wanted)
             throw new Violation("nothing stops a sound node", $"{Name}: {error}");
@@ -231,10 +262,10 @@ internal abstract class Machine
     /// <summary>Makes a process, which is booted next.</summary>
     protected abstract IMachineProcess Launch(SeededRandom random);
 
-    private static ulong StateOf(SimulatedStorage storage)
+    private static StartRecord? StartsIn(SimulatedStorage storage)
     {
         using HardStateFile file = HardStateFile.Open(storage.Clone(), out _);
-        return file.Sequence;
+        return file.Starts;
     }
 
     private void End()

@@ -95,6 +95,9 @@ internal sealed class Process : IMachineProcess
 
     public CheckedStateMachine StateMachine { get; private set; } = null!;
 
+    /// <summary>What it has durably stored about its own starts and those of its peers.</summary>
+    public StartRecord? DurableStarts => _log?.DurableStarts;
+
     /// <summary>Whether the process came as far as its loop.</summary>
     public bool IsUp => _watch is not null;
 
@@ -214,7 +217,7 @@ internal sealed class Process : IMachineProcess
         _context.Network.Listen(_node.FeedAddress, _feed);
         _watch = new NodeWatch(_node.Name, _node.Incarnation, Replica.Node, log, _node.Clock)
         {
-            IsOfDamagedDisk = _node.IsDamaged,
+            IsOfDamagedDisk = _node.IsDamaged || _node.IsRestored,
         };
         _watch.Mirror.Begin(log, store.Newest?.Header.Configuration.Index.Value ?? 0);
         _watch.Matched = log.Base.Index.Value;
@@ -265,6 +268,7 @@ internal sealed class Process : IMachineProcess
         PeerAddress = _node.PeerAddress,
         ClientAddress = _node.ClientAddress,
         Bootstrap = _node.Bootstrap,
+        IsRestored = _node.IsRestored,
         Raft = plan.Raft,
         TickMicros = plan.TickMicros,
         BatchWaitMicros = plan.BatchWaitMicros,
@@ -360,6 +364,7 @@ internal sealed class Process : IMachineProcess
             return;
         }
         RaftNode core = Replica.Node;
+        CheckCopies(core);
         if (_node.IsDamaged && !core.HasLostEntries)
             _node.IsWholeAgain();
         _node.Know(core.Configuration);
@@ -386,6 +391,21 @@ internal sealed class Process : IMachineProcess
         seen.NoteIf(counters.QuotaRefusals > 0, Situation.WriteRefusedAtQuota);
         seen.NoteIf(counters.DiskHandOvers > 0, Situation.FullLeaderHandedOver);
         seen.NoteIf(counters.LogCutsForRoom > 0, Situation.LogCutForRoom);
+    }
+
+    private void CheckCopies(RaftNode core)
+    {
+        if (_node.IsRestored && !Replica.IsRejoining)
+        {
+            _node.HasRejoined();
+            _context.Invariants.Situations.Note(Situation.RestoredCopyRejoined);
+            _context.Invariants.Promises.Restored(_node.Name, _node.Incarnation);
+            _context.Invariants.Started(
+                _watch!, _log!.Recovered with { HardState = new HardState(core.Term, core.VotedFor, core.Commit) });
+        }
+        if (_context.OldCopy is SimulatedNode { IsOldCopy: true, IsRestored: false, Process: { IsUp: true } on } copy
+            && Replica.Processes.IsSpeaker(new NodeId(copy.Name), copy.Incarnation, on.Replica.ProcessNumber))
+            throw new Violation("an older copy is not counted", $"{_node.Name} lets one speak for {copy.Name}");
     }
 
     private void CheckSessions(RaftNode core)

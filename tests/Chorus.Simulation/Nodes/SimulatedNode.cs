@@ -36,9 +36,9 @@ internal sealed class SimulatedNode(SimulationContext context, string name) : Ma
 
     protected override IMachineProcess Launch(SeededRandom random)
     {
-        // Who starts has heard of nobody yet, and could count on a copy: it is told from the newest by who heard that.
-        if (Context.OldCopy != this)
-            Context.OldCopy?.GiveCopyUp();
+        // A node that never heard the newest state, such as a new one, would count the copy.
+        if (Context.OldCopy is { IsOldCopy: true } copy && copy != this && !copy.IsKnownAsOldBy(this))
+            copy.GiveCopyUp();
         return new Process(Context, this, random);
     }
 

@@ -23,11 +23,12 @@ internal sealed class RunningReplica : IDisposable
     /// <param name="segmentBytes">Size of its segments.</param>
     /// <param name="make">Makes its state machine; null: a key-value store.</param>
     /// <param name="chaos">Whether it makes up faults.</param>
+    /// <param name="restored">Whether its directory is an older copy.</param>
     /// <param name="endpoints">Where it listens: client, peer, transfer, feed, join; null: at free ports.</param>
     public RunningReplica(
         string id, string folder, RunningReplica? join = null, Preload preload = default, SlotGeometry? slots = null,
         SnapshotOptions? snapshots = null, long segmentBytes = 64 << 20, HostEndpoint[]? endpoints = null,
-        Func<IStateMachine>? make = null, bool chaos = false)
+        Func<IStateMachine>? make = null, bool chaos = false, bool restored = false)
     {
         HostEndpoint[] free = endpoints ?? FreeEndpoints(5);
         (Client, Peer, Transfer, Feed, Join) = (free[0], free[1], free[2], free[3], free[4]);
@@ -44,6 +45,7 @@ internal sealed class RunningReplica : IDisposable
                 JoinEndpoint = join?.Join,
                 QuietTime = TimeSpan.Zero,
                 Chaos = chaos,
+                Restored = restored,
                 StateBase = slots?.Base ?? preload.Base,
                 AppliesOnThread = slots is not null,
                 KeepsStateInFile = slots is not null,

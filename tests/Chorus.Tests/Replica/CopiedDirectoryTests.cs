@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Tests.Log;
@@ -15,6 +16,7 @@ public sealed class CopiedDirectoryTests : IAsyncLifetime
 
     private readonly TemporaryDirectory _folder = new();
     private readonly Dictionary<string, RunningReplica> _replicas = [];
+    private readonly Dictionary<string, HostEndpoint[]> _endpoints = [];
     private ChorusClient _client = null!;
 
     public async Task InitializeAsync()
@@ -51,7 +53,7 @@ public sealed class CopiedDirectoryTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task An_older_copy_that_was_brought_back_stops_and_stays_so()
+    public async Task An_older_copy_that_was_brought_back_stops_until_it_is_started_as_restored()
     {
         HostEndpoint[] endpoints = _replicas["c"].Endpoints;
         _replicas["c"].Dispose();
@@ -64,7 +66,64 @@ public sealed class CopiedDirectoryTests : IAsyncLifetime
         AssertRefused(copy);
         using var again = new RunningReplica("c", Folder("copy"), endpoints: endpoints);
         Assert.Equal("copied_directory", Assert.IsType<ChorusException>(again.AwaitEnd()).Code);
+
+        ulong term = (await StatusAsync("a"))!.Term;
+        _replicas["c"] = new RunningReplica("c", Folder("copy"), endpoints: endpoints, restored: true);
+        await UntilAsync("c has caught up in a new term", async () =>
+            await StatusAsync("c") is { Repair: "", Leader: not "" } status && status.Term > term);
+        // The next write needs its vote and its acknowledgement.
+        _replicas["b"].Dispose();
+        _replicas.Remove("b");
+        await UntilAsync("a write succeeds", async () => (await SetAsync()).Code == Code.Ok);
     }
+
+    [Fact]
+    public async Task A_node_whose_committed_entries_the_others_have_lost_says_to_keep_its_directory()
+    {
+        await FollowsAsync();
+        StopAll();
+        Copy(Folder("a"), Folder("old-a"));
+        Copy(Folder("b"), Folder("old-b"));
+        Start("a", "a");
+        Start("b", "b");
+        Start("c", "c");
+        ulong index = await FollowsAsync();
+        var directory = new PosixStorage(Folder("c"));
+        await UntilAsync("c has stored its commit index", async () => await StatusAsync("c") is not null
+            && HardStateFile.TryRead(directory, out Chorus.Raft.HardState state) && state.Commit.Value >= index);
+        ulong term = (await StatusAsync("c"))!.Term;
+        StopAll();
+        // The copies skip the forgotten terms, and c forgets their starts as a node of 0.2.0 does.
+        foreach (string copy in (string[])["old-a", "old-b", "c"])
+        {
+            using HardStateFile file = HardStateFile.Open(new PosixStorage(Folder(copy)), out _);
+            file.Note(new StartNotes(1, []));
+            file.Save(file.Recovered with { Term = new(term + 5), VotedFor = Chorus.Raft.NodeId.None });
+        }
+        Start("a", "old-a");
+        Start("b", "old-b");
+        await UntilAsync("the copies serve", async () => (await SetAsync()).Code == Code.Ok);
+        Start("c", "c");
+        ReplicaStoppedException stopped = Assert.IsType<ReplicaStoppedException>(_replicas["c"].AwaitEnd());
+        Assert.Contains("has lost acknowledged writes", stopped.Message, StringComparison.Ordinal);
+        Assert.StartsWith($"Keep {Folder("c")}", stopped.Cure, StringComparison.Ordinal);
+    }
+
+    private void StopAll()
+    {
+        foreach ((string name, RunningReplica replica) in _replicas)
+        {
+            _endpoints[name] = replica.Endpoints;
+            replica.Dispose();
+        }
+        _replicas.Clear();
+    }
+
+    private void Start(string name, string folder) =>
+        _replicas[name] = new RunningReplica(name, Folder(folder), endpoints: _endpoints[name]);
+
+    private async Task<ClientResult> SetAsync() =>
+        await new KvClient(_client).SetAsync("k"u8.ToArray(), "v"u8.ToArray());
 
     private static void AssertRefused(RunningReplica copy)
     {
@@ -74,12 +133,13 @@ public sealed class CopiedDirectoryTests : IAsyncLifetime
     }
 
     // It has applied what was written just now: so it has spoken to its leader.
-    private async Task FollowsAsync()
+    private async Task<ulong> FollowsAsync()
     {
-        ClientResult written = await new KvClient(_client).SetAsync("k"u8.ToArray(), "v"u8.ToArray());
+        ClientResult written = await SetAsync();
         Assert.Equal(Code.Ok, written.Code);
         await UntilAsync("c has applied it", async () =>
             await StatusAsync("c") is { } status && status.AppliedIndex >= written.Index);
+        return written.Index;
     }
 
     private static void Copy(string from, string to)

@@ -7,7 +7,7 @@ namespace Chorus.Tests.Replica;
 /// <summary>Of several processes of one member, the one speaks that knows all that was heard of it.</summary>
 public sealed class ProcessGateTests
 {
-    private readonly ProcessGate _gate = new();
+    private readonly ProcessGate _gate = new([]);
 
     [Fact]
     public void A_process_that_restarts_goes_on()
@@ -66,5 +66,5 @@ public sealed class ProcessGateTests
 
     private bool Admits(ulong process, ulong found, ulong newest, ulong incarnation = 7) => _gate.Admits(
         new PeerEnvelope(Guid.Empty, new NodeId("a"), incarnation, new NodeId("b"), $"a:{process}", ""),
-        new ProcessMark(process, found, newest), out _);
+        new ProcessFrame(new ProcessMark(process, found, newest), default), out _);
 }

@@ -1,0 +1,73 @@
+using System.Buffers.Binary;
+using Chorus.Common.Log;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>
+/// The second frame of a message between replicas that carries no records. Version 1 is a <see cref="ProcessMark"/>.
+/// Version 2 continues with flags u64 (1: the sender has lost entries) and the sender's <see cref="StartHistory"/>.
+/// </summary>
+/// <param name="mark">Which process sends.</param>
+/// <param name="history">The starts of its data directory; absent in version 1.</param>
+/// <param name="hasLostEntries">Whether it does not vote at present; false in version 1.</param>
+internal readonly ref struct ProcessFrame(ProcessMark mark, StartHistory history, bool hasLostEntries = false)
+{
+    /// <summary>Longest frame.</summary>
+    public const int BytesMax = HistoryAt + StartHistory.BytesMax;
+
+    private const int HistoryAt = ProcessMark.SizeBytes + sizeof(ulong);
+    private const uint Version = 2;
+    private const ulong LostFlag = 1;
+
+    // The top bits of a process number say that the process reads version 2, even in a frame of version 1.
+    private const ulong Tag = 0xC4_0A_03UL << 40;
+    private const ulong RandomBits = (1UL << 40) - 1;
+
+    /// <summary>Which process sends.</summary>
+    public ProcessMark Mark { get; } = mark;
+
+    /// <summary>The starts of its data directory.</summary>
+    public StartHistory History { get; } = history;
+
+    /// <summary>Whether it does not vote at present.</summary>
+    public bool HasLostEntries { get; } = hasLostEntries;
+
+    /// <summary>Whether the sender keeps a history and reads those of others. Version 0.2.0 does not.</summary>
+    public bool KnowsHistories => (Mark.Process & ~RandomBits) == Tag;
+
+    /// <summary>Makes the number of a process from random bits.</summary>
+    public static ulong ProcessNumber(ulong random) => Tag | (random & RandomBits);
+
+    /// <summary>Reads a frame of either version; false if it is neither.</summary>
+    public static bool TryDecode(ReadOnlySpan<byte> bytes, out ProcessFrame frame)
+    {
+        frame = default;
+        if (ProcessMark.TryDecode(bytes, out ProcessMark mark))
+        {
+            frame = new ProcessFrame(mark, default);
+            return true;
+        }
+        if (!StartHistory.IsValid(bytes.Length - HistoryAt) || !ProcessMark.TryRead(bytes, Version, out mark))
+            return false;
+        ulong flags = BinaryPrimitives.ReadUInt64LittleEndian(bytes[ProcessMark.SizeBytes..]);
+        frame = new ProcessFrame(mark, new StartHistory(bytes[HistoryAt..]), (flags & LostFlag) != 0);
+        return true;
+    }
+
+    /// <summary>Writes the frame, in version 1 if it has no history.</summary>
+    /// <param name="into">At least <see cref="BytesMax"/> bytes.</param>
+    /// <returns>Its length.</returns>
+    public int Encode(Span<byte> into)
+    {
+        if (History.IsAbsent)
+        {
+            Mark.Encode(into);
+            return ProcessMark.SizeBytes;
+        }
+        BinaryPrimitives.WriteUInt64LittleEndian(into[ProcessMark.SizeBytes..], HasLostEntries ? LostFlag : 0);
+        History.Bytes.CopyTo(into[HistoryAt..]);
+        int length = HistoryAt + History.Bytes.Length;
+        Mark.Write(into[..length], Version);
+        return length;
+    }
+}
