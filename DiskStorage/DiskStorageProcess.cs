@@ -18,10 +18,13 @@ internal static class DiskStorageProcess
     private static HostedState Open(DiskStorageOptions options, StateSetting setting)
     {
         ReplicaHostOptions host = options.Process.Host;
-        IStorage storage = options.File is { } path
-            ? new PosixStorage(Path.GetDirectoryName(Path.GetFullPath(path))!)
-            : setting.Storage ?? new PosixStorage(host.DataDirectory);
+        var storage = new PosixStorage(
+            options.File is { } path ? Path.GetDirectoryName(Path.GetFullPath(path))! : host.DataDirectory);
         string name = options.File is null ? SlotFile.DefaultName : Path.GetFileName(options.File);
+        IDisposable watch = setting.Files!.Add(
+            storage, other => SlotFile.IsPart(name, other),
+            $"Then remove {Path.Combine(storage.Location, name)} and start the node again: the file is rebuilt from "
+                + "snapshot and log");
         var owner = new SlotFileOwner(options.Geometry, setting.ClusterId, setting.Incarnation, host.InMemory);
         // What is left of the log cannot repair a state that knows more. It is made anew from snapshot and log, which
         // the host has seen to be enough.
@@ -43,7 +46,7 @@ internal static class DiskStorageProcess
                     checkpoints.Dispose();
                     slots.Checkpoint();
                 },
-                Owned = [checkpoints, slots],
+                Owned = [watch, checkpoints, slots],
             };
         }
         catch

@@ -227,6 +227,9 @@ internal sealed class KvSnapshot(
     /// <inheritdoc/>
     public bool IsPressed => _displaced.IsPressed;
 
+    /// <inheritdoc/>
+    public ulong? AddToDigest(ulong sum, ReadOnlySpan<byte> piece) => PieceDigest.Add(sum, piece);
+
     /// <summary>An entry is about to change, or has just been made.</summary>
     /// <param name="place">Its place.</param>
     /// <param name="isNew">Whether it was made since the snapshot began.</param>

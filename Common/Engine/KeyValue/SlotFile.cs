@@ -21,6 +21,8 @@ public sealed class SlotFile : IDisposable
     // Enough for a header and a value of usual length in one read.
     private const int ReadBytes = 4096;
 
+    private static readonly SlotHeader Lost = new(SlotKind.Damaged, LogIndex.Zero, 0, 0);
+
     private const string Remedy =
         "Remove the file and start the node again: it is made anew from snapshot and log. Should it happen again, the "
         + "disk is failing";
@@ -32,6 +34,8 @@ public sealed class SlotFile : IDisposable
     private readonly byte[] _written;
     private readonly Lock _image = new();
     private volatile SlotSuperblock _superblock;
+    private volatile SlotTags? _tags;
+    private volatile LogCorruptionException? _damage;
     private bool _hasFailed;
 
     private SlotFile(IStorageFile file, SlotJournal journal, string path, SlotSuperblock superblock)
@@ -86,16 +90,12 @@ public sealed class SlotFile : IDisposable
     public SlotHeader Read(long key, out ReadOnlySpan<byte> value)
     {
         int read = _file.Read(OffsetOf(key), _slot.AsSpan(0, Math.Min(ReadBytes, _slot.Length)));
-        SlotHeader header = default;
-        if (read >= SlotHeader.SizeBytes)
-        {
-            header = SlotCodec.DecodeHeader(_slot, key, Geometry.ValueBytesMax);
-            int length = SlotHeader.SizeBytes + header.Length;
-            if (length > read)
-                read += _file.Read(OffsetOf(key) + read, _slot.AsSpan(read, length - read));
-            if (length <= read)
-                header = SlotCodec.Decode(_slot, key, Geometry.ValueBytesMax);
-        }
+        SlotHeader header = Decode(_slot.AsSpan(0, read), key);
+        int length = SlotHeader.SizeBytes + header.Length;
+        if (header.Kind == SlotKind.Value && length > read)
+            read += _file.Read(OffsetOf(key) + read, _slot.AsSpan(read, length - read));
+        if (header.Kind == SlotKind.Value)
+            header = length <= read ? SlotCodec.Decode(_slot, key, Geometry.ValueBytesMax) : Lost;
         value = _slot.AsSpan(SlotHeader.SizeBytes, header.Length);
         return header;
     }
@@ -104,9 +104,19 @@ public sealed class SlotFile : IDisposable
     public SlotHeader ReadHeader(long key)
     {
         Span<byte> header = stackalloc byte[SlotHeader.SizeBytes];
-        header.Clear();
-        _file.Read(OffsetOf(key), header);
-        return SlotCodec.DecodeHeader(header, key, Geometry.ValueBytesMax);
+        return Decode(header[.._file.Read(OffsetOf(key), header)], key);
+    }
+
+    /// <summary>From now on a slot counts as damaged unless it holds what was found there or written to it.</summary>
+    /// <param name="tags">What the file holds now, verified.</param>
+    internal void Expect(SlotTags tags) => _tags = tags;
+
+    /// <summary>Reports damage that <see cref="ReadImage"/> has found on another thread.</summary>
+    /// <exception cref="LogCorruptionException">There is some.</exception>
+    internal void ThrowIfDamaged()
+    {
+        if (_damage is { } damage)
+            throw damage;
     }
 
     /// <summary>What the superblock will say of a checkpoint.</summary>
@@ -131,6 +141,7 @@ public sealed class SlotFile : IDisposable
     internal void WriteJournal(SlotSuperblock superblock, SlotChanges changes, ReadOnlySpan<byte> sessions)
     {
         BeginSync();
+        CheckUnchanged();
         try
         {
             _journal.Write(superblock, changes, sessions);
@@ -184,11 +195,25 @@ public sealed class SlotFile : IDisposable
     /// <param name="offset">Bytes behind the start of slot 0.</param>
     /// <param name="into">Where to.</param>
     /// <returns>Bytes read; fewer only at the end of the last slot.</returns>
+    /// <exception cref="LogCorruptionException">A slot was emptied, set back or cut off while in use.</exception>
     public int ReadImage(long offset, Span<byte> into)
     {
         int length = (int)Math.Clamp(Geometry.LengthBytes - offset, 0, into.Length);
         lock (_image)
-            return _file.Read(FirstSlotAt + offset, into[..length]);
+        {
+            int read = _file.Read(FirstSlotAt + offset, into[..length]);
+            if (_tags is not { } tags)
+                return read;
+            int size = Geometry.SlotBytes;
+            if (read < length)
+                throw _damage = Damaged((offset + read) / size);
+            for (long key = (offset + size - 1) / size; (key * size) + SlotHeader.SizeBytes <= offset + read; key++)
+            {
+                if (!tags.Matches(key, into[(int)((key * size) - offset)..]))
+                    throw _damage = Damaged(key);
+            }
+            return read;
+        }
     }
 
     /// <summary>A sentence for a slot that does not hold what was written.</summary>
@@ -197,6 +222,10 @@ public sealed class SlotFile : IDisposable
 
     /// <summary>A sentence for damage that concerns the whole file.</summary>
     public LogCorruptionException Damaged(string what) => DamagedFile(_path, what);
+
+    /// <summary>Whether a name is that of a slot file or of one of its journals.</summary>
+    internal static bool IsPart(string file, string name) =>
+        name == file || name == SlotJournal.NameOf(file, 0) || name == SlotJournal.NameOf(file, 1);
 
     /// <summary>What a newer version has written, into the file or its journals.</summary>
     internal static SlotFileException Newer(string path, string what, uint format, uint newest) => new(
@@ -371,7 +400,24 @@ public sealed class SlotFile : IDisposable
     {
         IsEmpty = false;
         lock (_image)
+        {
             _file.Write(OffsetOf(key), slot);
+            _tags?.Set(key, slot);
+        }
+    }
+
+    private SlotHeader Decode(ReadOnlySpan<byte> read, long key) =>
+        read.Length < SlotHeader.SizeBytes || _tags?.Matches(key, read) is false
+            ? Lost
+            : SlotCodec.DecodeHeader(read, key, Geometry.ValueBytesMax);
+
+    // A checkpoint would give a file that was cut its length again, and an older copy a new superblock.
+    private void CheckUnchanged()
+    {
+        if (_file.Length < FirstSlotAt + Geometry.LengthBytes)
+            throw Damaged($"it was cut to {_file.Length} bytes while it was in use");
+        if (ReadSuperblock(_file, _path) != _superblock)
+            throw Damaged("it was overwritten while it was in use");
     }
 
     private long OffsetOf(long key) => FirstSlotAt + key * Geometry.SlotBytes;

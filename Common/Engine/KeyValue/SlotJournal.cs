@@ -149,7 +149,8 @@ internal sealed class SlotJournal : IDisposable
             file?.Dispose();
     }
 
-    private static string NameOf(string name, int number) => $"{name}.journal{number}";
+    /// <summary>Name of journal 0 or 1 of a slot file.</summary>
+    public static string NameOf(string name, int number) => $"{name}.journal{number}";
 
     private void Flush(IStorageFile file)
     {

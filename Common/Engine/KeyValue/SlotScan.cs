@@ -13,7 +13,10 @@ public sealed record SlotScan(long Count, ulong Digest, LogIndex Newest)
 
     /// <summary>Reads a file.</summary>
     /// <exception cref="LogCorruptionException">A slot is not what was written.</exception>
-    public static SlotScan Run(SlotFile file)
+    public static SlotScan Run(SlotFile file) => Run(file, null);
+
+    /// <summary>Reads a file, and notes what each slot holds.</summary>
+    internal static SlotScan Run(SlotFile file, SlotTags? tags)
     {
         SlotGeometry geometry = file.Geometry;
         byte[] piece = new byte[Math.Max(1, PieceBytes / geometry.SlotBytes) * geometry.SlotBytes];
@@ -30,6 +33,7 @@ public sealed record SlotScan(long Count, ulong Digest, LogIndex Newest)
                 SlotHeader header = SlotCodec.Decode(piece.AsSpan(at), key, geometry.ValueBytesMax);
                 if (header.Kind == SlotKind.Damaged)
                     throw file.Damaged(key);
+                tags?.Set(key, piece.AsSpan(at));
                 count += header.Kind == SlotKind.Value ? 1 : 0;
                 digest += header.Hash;
                 newest = LogIndex.Max(newest, header.Index);

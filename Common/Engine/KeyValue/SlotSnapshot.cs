@@ -33,6 +33,9 @@ internal sealed class SlotSnapshot(
     /// <inheritdoc/>
     public bool IsPressed => _displaced.IsPressed;
 
+    /// <inheritdoc/>
+    public ulong? AddToDigest(ulong sum, ReadOnlySpan<byte> piece) => PieceDigest.Add(sum, piece);
+
     /// <summary>A slot with a value is about to be overwritten.</summary>
     /// <param name="key">The slot.</param>
     /// <param name="written">The entry that wrote what stands there.</param>

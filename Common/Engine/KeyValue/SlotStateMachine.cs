@@ -60,11 +60,13 @@ public sealed class SlotStateMachine : IStateMachine, IImageSource, IDisposable
                 $"it holds entry {superblock.Applied}, and the log ends at {end}: the log lost entries or is another "
                 + "one");
         }
+        var tags = new SlotTags(file.Geometry.Slots);
         // Where nothing is applied, nothing counts: a snapshot was about to be restored when the node died.
         if (superblock.Applied == LogIndex.Zero)
             SlotRestore.Clear(file);
         else
-            Verify(file, superblock);
+            Verify(file, superblock, tags);
+        file.Expect(tags);
         _count = superblock.Count;
         _digest = superblock.Digest;
         _sessions = file.Sessions;
@@ -152,6 +154,7 @@ public sealed class SlotStateMachine : IStateMachine, IImageSource, IDisposable
     /// <exception cref="IOException">The disk failed; the node must stop.</exception>
     public void Applied(LogIndex index, SessionTable sessions)
     {
+        _file.ThrowIfDamaged();
         _last = index;
         _sessions = sessions;
         _whole = (_digest, sessions.Digest);
@@ -217,9 +220,9 @@ public sealed class SlotStateMachine : IStateMachine, IImageSource, IDisposable
     /// <summary>Closes the file.</summary>
     public void Dispose() => _file.Dispose();
 
-    private static void Verify(SlotFile file, SlotSuperblock superblock)
+    private static void Verify(SlotFile file, SlotSuperblock superblock, SlotTags tags)
     {
-        SlotScan scan = SlotScan.Run(file);
+        SlotScan scan = SlotScan.Run(file, tags);
         if (scan.Digest != superblock.Digest || scan.Count != superblock.Count || scan.Newest > superblock.Applied)
             throw file.Damaged($"what it holds is not what it held at index {superblock.Applied}: writes were lost");
     }
@@ -263,6 +266,8 @@ public sealed class SlotStateMachine : IStateMachine, IImageSource, IDisposable
             _executor.Post(finished);
             return;
         }
+        if (finished.Error is LogCorruptionException damage)
+            throw damage;
         if (finished.Error is { } error)
             throw new IOException($"a checkpoint failed: {error.Message}", error);
         _underWay = null;

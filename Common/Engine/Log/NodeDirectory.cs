@@ -45,6 +45,9 @@ public sealed class NodeDirectory : IDisposable
     /// <summary>The files, for the log.</summary>
     public IStorage Storage => _storage;
 
+    /// <summary>The same, for what only a real directory can do.</summary>
+    internal PosixStorage Files => _storage;
+
     /// <summary>
     /// Whether other processes are kept out. False only where the file system does not lock files and the variable
     /// <c>CHORUS_UNLOCKED</c> says to go on.

@@ -28,6 +28,16 @@ public interface IStateSnapshot : IDisposable
     /// </summary>
     bool IsPressed => false;
 
+    /// <summary>
+    /// Computes the digest of the state from its pieces. A snapshot whose pieces do not add up to <see cref="Digest"/>
+    /// is discarded before it replaces any log, and the node stops. Called on another thread, also after <see
+    /// cref="IDisposable.Dispose"/>, so it must use nothing but its arguments.
+    /// </summary>
+    /// <param name="digest">The result for the pieces before this one; 0 for the first, which is empty.</param>
+    /// <param name="piece">What one call of <see cref="TryWrite"/> wrote.</param>
+    /// <returns>Null, the default, if the digest cannot be computed from the pieces.</returns>
+    ulong? AddToDigest(ulong digest, ReadOnlySpan<byte> piece) => null;
+
     /// <summary>Writes the next piece.</summary>
     /// <param name="piece">Where it goes.</param>
     /// <param name="bytesMax">

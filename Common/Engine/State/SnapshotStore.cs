@@ -81,6 +81,9 @@ public sealed class SnapshotStore
             _kept.RemoveAt(KeptCount);
     }
 
+    /// <summary>The file of a snapshot was removed or damaged: it no longer stands for any part of the log.</summary>
+    internal void Lost(string name) => _kept.RemoveAll(snapshot => snapshot.Name == name);
+
     /// <summary>Removes all files of snapshots that newer ones make useless. Blocks; on any thread.</summary>
     /// <param name="storage">The data directory.</param>
     /// <param name="kept">

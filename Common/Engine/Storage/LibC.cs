@@ -21,6 +21,10 @@ internal static partial class LibC
     private const int LockWithoutWaiting = 4;
     private const int WouldBlockLinux = 11;
     private const int WouldBlockMac = 35;
+    private const int CurrentDirectory = -100;
+    private const int EmptyPath = 0x1000;
+    private const uint WantsInode = 0x100;
+    private const int StatusBytes = 256;
     private const int SharingViolation = unchecked((int)0x80070020); // Windows
 
     /// <summary>
@@ -147,6 +151,27 @@ internal static partial class LibC
             _ = AdviseMemory(first, end - first, AdviceNotNeeded);
     }
 
+    /// <summary>Whether a path leads to a file that is open; null where the system does not say.</summary>
+    public static bool? IsSameFile(SafeFileHandle file, string path)
+    {
+        if (!OperatingSystem.IsLinux())
+            return null;
+        // struct statx is the same on every architecture: the inode at byte 32, the device at 136.
+        Span<byte> open = stackalloc byte[StatusBytes];
+        Span<byte> named = stackalloc byte[StatusBytes];
+        try
+        {
+            if (Status(file, "", EmptyPath, WantsInode, open) != 0
+                || Status(CurrentDirectory, path, 0, WantsInode, named) != 0)
+                return null;
+        }
+        catch (EntryPointNotFoundException)
+        {
+            return null;
+        }
+        return open[32..40].SequenceEqual(named[32..40]) && open[136..144].SequenceEqual(named[136..144]);
+    }
+
     /// <summary>Opens a directory, to sync or to lock it.</summary>
     public static SafeFileHandle OpenDirectory(string path)
     {
@@ -159,6 +184,12 @@ internal static partial class LibC
 
     private static IOException Error(string call, string path, int code) => PosixStorage.Translate(
         new IOException($"{call} of {path} failed: {Describe(code)}", code));
+
+    [LibraryImport("libc", EntryPoint = "statx", StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int Status(SafeFileHandle file, string path, int flags, uint mask, Span<byte> status);
+
+    [LibraryImport("libc", EntryPoint = "statx", StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int Status(int directory, string path, int flags, uint mask, Span<byte> status);
 
     [LibraryImport("libc", EntryPoint = "madvise")]
     private static partial int AdviseMemory(nint address, nint length, int advice);

@@ -15,6 +15,7 @@ public sealed class PosixStorage : IStorage
     private static readonly string[] WritesElsewhere = ["btrfs", "zfs", "bcachefs"];
     private readonly DriveInfo _drive;
     private volatile bool _syncsNames = true;
+    private volatile FileLedger? _ledger;
 
     /// <summary>Opens a directory, made where it is missing.</summary>
     public PosixStorage(string path)
@@ -57,7 +58,7 @@ public sealed class PosixStorage : IStorage
     }
 
     /// <inheritdoc/>
-    public IStorageFile Create(string name) => Open(name, FileMode.CreateNew, FileAccess.ReadWrite);
+    public IStorageFile Create(string name) => Noted(name, Open(name, FileMode.CreateNew, FileAccess.ReadWrite));
 
     /// <inheritdoc/>
     public IStorageFile CreateReserved(string name, long length)
@@ -66,7 +67,7 @@ public sealed class PosixStorage : IStorage
         try
         {
             file.Reserve(length);
-            return file;
+            return Noted(name, file);
         }
         catch (IOException)
         {
@@ -77,16 +78,17 @@ public sealed class PosixStorage : IStorage
     }
 
     /// <inheritdoc/>
-    public IStorageFile CreateUncached(string name) => PastTheCache(
-        name, FileMode.CreateNew, FileAccess.ReadWrite, (path, handle) => new PosixFile(path, handle));
+    public IStorageFile CreateUncached(string name) => Noted(name, PastTheCache(
+        name, FileMode.CreateNew, FileAccess.ReadWrite, (path, handle) => new PosixFile(path, handle)));
 
     /// <inheritdoc/>
-    public IStorageFile OpenUncached(string name) => PastTheCache(
-        name, FileMode.Open, FileAccess.ReadWrite, (path, handle) => new PosixFile(path, handle));
+    public IStorageFile OpenUncached(string name) => Noted(name, PastTheCache(
+        name, FileMode.Open, FileAccess.ReadWrite, (path, handle) => new PosixFile(path, handle)));
 
     /// <inheritdoc/>
-    public IStorageFile Open(string name, bool writable) =>
-        Open(name, FileMode.Open, writable ? FileAccess.ReadWrite : FileAccess.Read);
+    public IStorageFile Open(string name, bool writable) => writable
+        ? Noted(name, Open(name, FileMode.Open, FileAccess.ReadWrite))
+        : Open(name, FileMode.Open, FileAccess.Read);
 
     /// <inheritdoc/>
     public IStorageFile OpenCold(string name) =>
@@ -111,13 +113,36 @@ public sealed class PosixStorage : IStorage
     }
 
     /// <inheritdoc/>
-    public void Rename(string from, string to) => File.Move(PathOf(from), PathOf(to), overwrite: true);
+    public void Rename(string from, string to)
+    {
+        if (_ledger is { } ledger)
+            ledger.Rename(from, to, Move);
+        else
+            Move();
+
+        void Move() => File.Move(PathOf(from), PathOf(to), overwrite: true);
+    }
 
     /// <inheritdoc/>
-    public void Delete(string name) => File.Delete(PathOf(name));
+    public void Delete(string name)
+    {
+        _ledger?.Removing(name);
+        File.Delete(PathOf(name));
+    }
 
     /// <inheritdoc/>
     public void SyncDirectory() => _syncsNames = LibC.SyncDirectory(Location);
+
+    /// <summary>From now on notes what is done to files, so that changes by other processes can be found.</summary>
+    /// <param name="isWatched">Whether the loss of a file matters, by its name.</param>
+    internal FileLedger KeepLedger(Func<string, bool> isWatched) => _ledger = new FileLedger(this, isWatched);
+
+    /// <summary>Moves a file to another directory, where none has its name.</summary>
+    internal void MoveTo(PosixStorage other, string name)
+    {
+        _ledger?.Removing(name);
+        File.Move(PathOf(name), other.PathOf(name));
+    }
 
     /// <summary>Tells a full device, or an exhausted quota, from other failures.</summary>
     internal static IOException Translate(IOException error) =>
@@ -194,6 +219,8 @@ public sealed class PosixStorage : IStorage
         }
     }
 
+    private IStorageFile Noted(string name, IStorageFile file) => _ledger?.Opened(name, (PosixFile)file) ?? file;
+
     private string PathOf(string name) => Path.Combine(Location, name);
 }
 
@@ -202,6 +229,12 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IStorageFi
 {
     /// <inheritdoc/>
     public string Name { get; } = Path.GetFileName(path);
+
+    /// <summary>The path under which it was opened.</summary>
+    public string FullName => path;
+
+    /// <summary>Its descriptor.</summary>
+    public SafeFileHandle Handle => handle;
 
     /// <inheritdoc/>
     public long Length => RandomAccess.GetLength(handle);

@@ -46,4 +46,8 @@ public sealed class HostedState(IStateMachine machine) : IDisposable
 /// </param>
 public sealed record StateSetting(
     IStorage? Storage, Guid ClusterId, ulong Incarnation, LogIndex LogEnd, bool HasLogLostEntries = false,
-    bool HasSnapshot = false, IStateMachine? Restored = null);
+    bool HasSnapshot = false, IStateMachine? Restored = null)
+{
+    /// <summary>Stops the node when files that the state machine adds to it are lost.</summary>
+    internal FileWatcher? Files { get; init; }
+}

@@ -29,9 +29,12 @@ public sealed class ReplicaHost(
     private const int DrainTimeoutMs = 2_000;
     private const long HandOverMicrosMax = 2_000_000;
     private const long LastAnswersMicros = 50_000;
+    private const string LossRemedy =
+        "Then start the node again: it fetches what its log lacks from the other members, or says how to replace it";
 
     private readonly ILogger _logger = loggers.CreateLogger("replica");
     private readonly SystemClock _clock = new();
+    private FileWatcher? _files;
     private Identity? _node;
     private bool _hasStarted;
     private SnapshotInfo? _installed;
@@ -76,6 +79,9 @@ public sealed class ReplicaHost(
         if (options.Restored)
             RefusedDirectory.Clear(directory!);
         RefusedDirectory.Check(storage);
+        using FileWatcher files = _files = new FileWatcher();
+        if (directory is not null)
+            files.Add(directory.Files, FileWatcher.IsOfNode, LossRemedy);
         int? code = RunLife(directory, storage, stop);
         // A snapshot of another member stands for more than this node had: it begins anew from it, as after a crash.
         while (code is null)
@@ -194,6 +200,8 @@ public sealed class ReplicaHost(
         (_installed, _installation) = (replica.Installed, replica.TakeInstallation());
         if (_installed is not null && !stop.IsCancellationRequested)
             return null;
+        _files!.CheckAll();
+        TakeLostFiles(replica);
         state.Stopping?.Invoke();
         _logger.Stopped();
         return ExitCodes.Ok;
@@ -236,7 +244,18 @@ public sealed class ReplicaHost(
             members.Update(replica.Node, _clock.MonotonicMicros);
             sockets.Fetch.LookAfter();
             trimmer?.Work(_clock.MonotonicMicros);
+            TakeLostFiles(replica);
             return !stop.IsCancellationRequested && replica.Installed is null;
+        }
+    }
+
+    private void TakeLostFiles(Replica.Replica replica)
+    {
+        while (_files!.TryTake() is { } lost)
+        {
+            if (!SnapshotNames.TryParse(lost.Loss.Name, out _) || !Directory.Exists(lost.Loss.Location))
+                throw lost.ToError();
+            replica.ReplaceSnapshot(lost.Loss);
         }
     }
 
@@ -339,7 +358,10 @@ public sealed class ReplicaHost(
         _installation = null;
         HostedState state = open(new StateSetting(
             directory?.Storage, node.ClusterId, node.Incarnation, log.LastIndex,
-            log.Recovered.HasLostEntries, snapshots.Newest is not null, restored));
+            log.Recovered.HasLostEntries, snapshots.Newest is not null, restored)
+        {
+            Files = _files,
+        });
         _inUse = state.Machine;
         try
         {

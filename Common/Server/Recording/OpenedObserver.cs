@@ -138,7 +138,7 @@ internal sealed class OpenedObserver : IDisposable
         SnapshotStore snapshots = RecordBase.Open(
             directory.Storage, directory.ClusterId,
             (next, files) => logger.RecordArchived(
-                options.Id, next.Value, RecordArchive.Move(directory.Storage, next, files)));
+                options.Id, next.Value, RecordArchive.Move(directory.Files, next, files)));
         var disk = new DiskThread($"disk {options.Id}", wake);
         try
         {

@@ -12,7 +12,7 @@ internal static class RecordArchive
     /// <param name="next">First index of the new record; names the subfolder.</param>
     /// <param name="files">Segments and snapshots.</param>
     /// <returns>The subfolder.</returns>
-    public static string Move(IStorage storage, LogIndex next, IReadOnlyList<string> files)
+    public static string Move(PosixStorage storage, LogIndex next, IReadOnlyList<string> files)
     {
         var archive = new PosixStorage(
             Path.Combine(storage.Location, string.Create(CultureInfo.InvariantCulture, $"record-before-{next.Value}")));
@@ -25,7 +25,7 @@ internal static class RecordArchive
         }
         storage.SyncDirectory();
         foreach (string name in files)
-            File.Move(Path.Combine(storage.Location, name), Path.Combine(archive.Location, name));
+            storage.MoveTo(archive, name);
         archive.SyncDirectory();
         return archive.Location;
     }

@@ -35,6 +35,7 @@ internal sealed class RecordedCluster : IDisposable
     private readonly SnapshotView _snapshots = new();
     private CancellationToken _stop;
     private NodeDirectory? _directory;
+    private FileWatcher? _files;
     private ZmqFeedOutlet? _outlet;
     private ZmqFeedInlet? _inlet;
     private ZmqTransferClient? _fetch;
@@ -97,6 +98,10 @@ internal sealed class RecordedCluster : IDisposable
     public RecordedLog Open(out TransferService transfer)
     {
         _directory = OpenDirectory();
+        _files = new FileWatcher();
+        _files.Add(
+            _directory.Files, FileWatcher.IsOfNode,
+            "Then start the logger again: it fetches what it lacks while its sources still have it");
         _outlet = new ZmqFeedOutlet(_context, At(_options.FeedEndpoint), "-feed", _logger);
         var socket = new ZmqTransferServer(_context, At(_options.TransferEndpoint), "-hrecov", null, _logger)
         {
@@ -150,6 +155,8 @@ internal sealed class RecordedCluster : IDisposable
             _diskHasNews = false;
             if (_recorder is null && !TryBegin())
                 return;
+            if (_files!.TryTake() is { } lost)
+                throw lost.ToError();
             _recorder!.DoWork();
             _faults?.DoWork(_recorder.Members.Members.Select(MemberAddresses.TransferOf));
             _recorded!.Commands = _earlierCommands + _recorder.DurableCommands;
@@ -190,7 +197,10 @@ internal sealed class RecordedCluster : IDisposable
     {
         if (_recorder is not { } recorder || Failure is not null)
             return;
-        if (isDrained)
+        _files!.CheckAll();
+        if (_files.TryTake() is { } lost)
+            Fail(lost.ToError());
+        else if (isDrained)
             _logger.ClusterEnded(_options.Id, recorder.DurableIndex.Value);
         else
             _logger.ClusterNotDrained(_options.Id, recorder.DurableIndex.Value, patienceSeconds);
@@ -221,6 +231,7 @@ internal sealed class RecordedCluster : IDisposable
     {
         EndOpening();
         CloseRecorder();
+        _files?.Dispose();
         _directory?.Dispose();
     }
 

@@ -209,6 +209,9 @@ public sealed class Replica
     /// <summary>What restores the state of that snapshot already; the caller's. Null: nothing does.</summary>
     public StateInstallation? TakeInstallation() => _snapshots?.Fetch?.TakeInstallation();
 
+    /// <summary>Takes a new snapshot in place of one whose file was lost.</summary>
+    internal void ReplaceSnapshot(FileLoss loss) => _snapshots?.Taker.Replace(loss);
+
     /// <summary>Queues what was heard from peers for the disk, after the last round.</summary>
     internal void SaveHeardStarts() => _starts.Finish(_clock.MonotonicMicros);
 

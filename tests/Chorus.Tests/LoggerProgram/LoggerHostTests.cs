@@ -51,6 +51,17 @@ public sealed class LoggerHostTests : IDisposable
     }
 
     [Fact]
+    public async Task A_logger_whose_record_was_removed_does_not_end_with_success()
+    {
+        using var cluster = new RunningCluster(Folder("a"));
+        using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.JoinEndpoint));
+        await cluster.SetAsync(0, 1);
+        logger.WaitFor("log0", 4);
+        File.Delete(Assert.Single(Directory.GetFiles(Folder("log0"), "segment-*.log")));
+        Assert.Equal(ExitCodes.Corruption, logger.Stop());
+    }
+
+    [Fact]
     public async Task A_cluster_that_cannot_be_recorded_does_not_stop_the_others()
     {
         using var cluster = new RunningCluster(Folder("a"));

@@ -17,6 +17,7 @@ internal sealed class SnapshotStep(ReplicatedState state, int pieceBytes)
     private const int PressedPieces = 8;
 
     private IStateSnapshot? _snapshot;
+    private SnapshotCheck? _check;
 
     /// <summary>Whether a snapshot is to be begun; set by the loop.</summary>
     public bool IsBeginWanted { get; set; }
@@ -53,6 +54,9 @@ internal sealed class SnapshotStep(ReplicatedState state, int pieceBytes)
     /// <summary>Digest of the state there.</summary>
     public ulong Digest { get; private set; }
 
+    /// <summary>Hands over what verifies the snapshot that was begun last. It keeps that snapshot in memory.</summary>
+    public SnapshotCheck TakeCheck() => Interlocked.Exchange(ref _check, null)!;
+
     /// <summary>What the pieces belong to.</summary>
     public SnapshotSection Section { get; private set; }
 
@@ -85,6 +89,7 @@ internal sealed class SnapshotStep(ReplicatedState state, int pieceBytes)
         if (_snapshot is null)
             return;
         (Index, Digest, Section) = (applied, _snapshot.Digest, _snapshot.Section);
+        _check = new SnapshotCheck(state.Machine, _snapshot, applied);
         Sessions.ResetWrittenCount();
         if (!Mutants.SessionsOutsideSnapshot)
             state.Sessions.Encode(Sessions);

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Runtime.ExceptionServices;
 using Chorus.Common.Log;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
@@ -44,6 +45,10 @@ internal sealed class SnapshotTaker
 
     // Whether the snapshot under way was begun because a member waits for it.
     private bool _isForMember;
+
+    // Whether the file of a snapshot was lost, and whether the snapshot under way was begun after that.
+    private bool _wantsReplacement;
+    private bool _isReplacement;
 
     /// <summary>Makes it idle.</summary>
     /// <param name="options">Who this node is, and when it takes snapshots.</param>
@@ -143,6 +148,18 @@ internal sealed class SnapshotTaker
         }
     }
 
+    /// <summary>
+    /// The file of a snapshot was removed or damaged. The running state may be the only copy of it, so the node does
+    /// not stop: it takes another snapshot, and cuts no log until it has two again.
+    /// </summary>
+    public void Replace(FileLoss loss)
+    {
+        _logger.SnapshotFileLost(_options.Id, loss.ToString());
+        _port.Store.Lost(loss.Name);
+        _port.View?.Show(_port.Store.Newest);
+        (_wantsReplacement, _isReplacement) = (true, false);
+    }
+
     /// <summary>Whether it is time for a snapshot.</summary>
     /// <remarks>
     /// The first own one comes at another length of the log than another voter's: so they do not all take theirs at
@@ -218,7 +235,7 @@ internal sealed class SnapshotTaker
         LogIndex from = newest?.Index.Next ?? new LogIndex(1);
         if (_applied < from)
             return false;
-        if (IsUrgent)
+        if (IsUrgent || _wantsReplacement)
             return true;
         long every = Math.Max(_options.Snapshots.EveryBytes, newest?.LengthBytes ?? 0);
         IReadOnlyList<NodeId> voters = _node.Configuration.Voters;
@@ -260,7 +277,8 @@ internal sealed class SnapshotTaker
         _stage = Stage.Copying;
         _areSessionsDue = true;
         _beganAt = _nextPieceAt = nowMicros;
-        _job.Begin(_header);
+        _isReplacement = _wantsReplacement;
+        _job.Begin(_header, Step.TakeCheck());
         _port.Executor.Post(_job);
     }
 
@@ -332,6 +350,7 @@ internal sealed class SnapshotTaker
     private void TakeFinished(SnapshotInfo finished, long nowMicros)
     {
         _port.Store.Added(finished);
+        _wantsReplacement &= !_isReplacement;
         _port.View?.Show(finished);
         _port.View?.ShowUnderWay(null);
         _counters.Snapshots++;
@@ -346,6 +365,8 @@ internal sealed class SnapshotTaker
 
     private void TakeError(Exception error, long nowMicros)
     {
+        if (error is LogCorruptionException)
+            ExceptionDispatchInfo.Throw(error);
         if (error is not DiskFullException)
         {
             throw new ReplicaStoppedException(

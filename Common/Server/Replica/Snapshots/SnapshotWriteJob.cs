@@ -9,13 +9,15 @@ namespace Chorus.Common.Replica;
 internal sealed class SnapshotWriteJob(IStorage storage) : DiskSteps
 {
     private SnapshotWriter? _writer;
+    private SnapshotCheck? _check;
 
     /// <summary>What is being written, or was written last; null before the first.</summary>
     public SnapshotUnderWay? UnderWay { get; private set; }
 
     /// <summary>Prepares the first step.</summary>
-    public void Begin(SnapshotHeader header)
+    public void Begin(SnapshotHeader header, SnapshotCheck check)
     {
+        _check = check;
         UnderWay = new SnapshotUnderWay(header);
         Prepare(() =>
         {
@@ -31,6 +33,8 @@ internal sealed class SnapshotWriteJob(IStorage storage) : DiskSteps
     {
         // Longer than a piece may be are at most the sessions, and those are put together again.
         ReadOnlySpan<byte> rest = piece.WrittenSpan;
+        if (section != SnapshotSection.Sessions)
+            _check!.Add(rest);
         while (rest.Length > 0)
         {
             int length = Math.Min(rest.Length, SnapshotFrame.PieceBytesMax);
@@ -45,6 +49,8 @@ internal sealed class SnapshotWriteJob(IStorage storage) : DiskSteps
     /// <param name="kept">Newest first, those before it.</param>
     public void Finish(ulong digest, IReadOnlyList<SnapshotInfo> kept) => Prepare(() =>
     {
+        _check!.Verify(Path.Combine(storage.Location, SnapshotNames.Temp));
+        _check = null;
         SnapshotInfo finished = _writer!.Finish(digest);
         _writer.Dispose();
         _writer = null;
@@ -60,7 +66,7 @@ internal sealed class SnapshotWriteJob(IStorage storage) : DiskSteps
         Prepare(() =>
         {
             _writer?.Dispose();
-            _writer = null;
+            (_writer, _check) = (null, null);
             if (storage.Exists(SnapshotNames.Temp))
                 storage.Delete(SnapshotNames.Temp);
         });
