@@ -221,6 +221,9 @@ internal sealed class Process : IMachineProcess
         };
         _watch.Mirror.Begin(log, store.Newest?.Header.Configuration.Index.Value ?? 0);
         _watch.Matched = log.Base.Index.Value;
+        // A restored copy is checked only after it has rejoined, and may cut its log before that.
+        if (_node.IsRestored)
+            _watch.Mirror.Follow(log, (_, _) => { });
         _context.History.Started(_node.ClientAddress);
         // An older copy has forgotten what it promised, and nobody may count on it: it is not held to its word.
         if (_node.IsOldCopy)
