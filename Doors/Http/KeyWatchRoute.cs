@@ -70,8 +70,11 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
             await new WatchStream(_hub, _snapshot, store, writer, prefix, () => _ = stop.CancelAsync(), stop.Token)
                 .RunAsync(from).ConfigureAwait(false);
         }
-        catch (Exception error) when (error is TimeoutException
-            || (error is OperationCanceledException && !replica.Stop.IsCancellationRequested))
+        catch (OperationCanceledException) when (replica.Stop.IsCancellationRequested)
+        {
+            // A browser reconnects after an empty stream, but never after another status than 200.
+        }
+        catch (Exception error) when (error is TimeoutException or OperationCanceledException)
         {
             // An orderly end would wait for a client that does not read.
             context.Abort();
