@@ -43,7 +43,7 @@ internal static class CheckHistoryCommand
                 () =>
                 {
                     string name = parsed.GetRequiredValue(file);
-                    string path = Path.Combine(context.Terminal.Folder, name);
+                    string path = context.Terminal.PathOfFile(name);
                     if (parsed.GetValue(convert))
                         return Read(path, name, text => Convert(text, context.Terminal.Out));
                     RecordedHistory history = Read(path, name);

@@ -56,7 +56,7 @@ internal sealed class HistoryCommand
     private async Task<int> RunAsync(ParseResult parsed, CancellationToken stop)
     {
         Answer answer = _context.AnswerFor(parsed);
-        string path = Path.Combine(_context.Terminal.Folder, parsed.GetRequiredValue(_out)!);
+        string path = _context.Terminal.PathOfFile(parsed.GetRequiredValue(_out)!);
         HistoryPlan plan = PlanOf(parsed);
         ReadChoice choice = _context.Reads.ChoiceOf(parsed);
         if (choice.Mode == ReadMode.Stale)

@@ -32,7 +32,7 @@ internal sealed class ImportCommand(CommandContext context)
     {
         Terminal terminal = context.Terminal;
         await using FileStream? file = parsed.GetValue(_file) is { } path
-            ? File.OpenRead(Path.Combine(terminal.Folder, path))
+            ? File.OpenRead(terminal.PathOfFile(path))
             : null;
         var reader = new DumpReader(
             file ?? terminal.InBytes, parsed.GetValue(_format),

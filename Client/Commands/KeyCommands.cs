@@ -158,7 +158,7 @@ internal sealed class KeyCommands
         if (value is not null)
             return text.Read(value, "value");
         if (file is not null)
-            return File.ReadAllBytes(Path.Combine(_context.Terminal.Folder, file));
+            return File.ReadAllBytes(_context.Terminal.PathOfFile(file));
         if (_context.Terminal.IsInputTerminal)
             throw ChorusException.Usage("there is no VALUE", "Write one, name a -file, or send it to standard input.");
         using var bytes = new MemoryStream();

@@ -1,4 +1,5 @@
 using Chorus.Client.Prompt;
+using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Commands;
 
@@ -39,6 +40,12 @@ internal sealed record Terminal
 
     /// <summary>Folder that relative paths start from.</summary>
     public string Folder { get; init; } = Environment.CurrentDirectory;
+
+    /// <summary>The full path of a file that the user named.</summary>
+    /// <exception cref="ChorusException">It is a folder, which .NET would report as denied access.</exception>
+    public string PathOfFile(string name) => Path.Combine(Folder, name) is var path && !Directory.Exists(path)
+        ? path
+        : throw ChorusException.Failed("no_file", $"{name} is a folder", "Name a file");
 
     /// <summary>Reads a line. Reading a console cannot be cancelled: on Ctrl-C the read is left behind.</summary>
     public Task<string?> ReadLineAsync(CancellationToken stop) =>

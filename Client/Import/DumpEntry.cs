@@ -39,7 +39,10 @@ internal sealed partial class DumpEntry(long line, bool isInArray)
     public uint Flags(string name) => Find(name) switch
     {
         null => 0,
-        { ValueKind: JsonValueKind.Number } number when number.TryGetUInt32(out uint flags) => flags,
+        // Spreadsheets and data frames write 7 as 7.0 or "7".
+        { } field when uint.TryParse(
+            field.ValueKind == JsonValueKind.String ? StringOf(name) : field.GetRawText(), NumberStyles.Float,
+            CultureInfo.InvariantCulture, out uint flags) => flags,
         _ => throw Wrong($"'{name}' must be an integer from 0 to {uint.MaxValue}", "Change or remove the field"),
     };
 

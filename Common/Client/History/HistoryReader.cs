@@ -89,6 +89,8 @@ public sealed class HistoryReader
 
     private void Take(string line)
     {
+        if (line.AsSpan().TrimStart() is ['[', ..])
+            throw Wrong("expected an object a line, found a JSON array", "Convert the file with jq -c '.[]'.");
         try
         {
             using JsonDocument document = JsonDocument.Parse(line);

@@ -159,6 +159,18 @@ public sealed class AccidentTests : IDisposable
         Assert.Equal(said.Length == 0, _program.Error.Length == 0);
     }
 
+    [Theory]
+    [InlineData("import", "-file")]
+    [InlineData("export", "-file")]
+    [InlineData("set", "k", "-file")]
+    [InlineData("history", "-out")]
+    [InlineData("check-history")]
+    public void A_folder_in_place_of_a_file_is_named_as_the_cause(params string[] args)
+    {
+        Assert.Equal(1, _program.Run([.. args, "."]));
+        Assert.Contains(". is a folder", _program.Error, StringComparison.Ordinal);
+    }
+
     [Fact]
     public void The_help_groups_commands_and_leaves_load_flags_to_load()
     {

@@ -33,6 +33,7 @@ public sealed class HistoryInputTests : IDisposable
 
     [Theory]
     [InlineData("", "no operations")]
+    [InlineData("[\n{}\n]", "found a JSON array")]
     [InlineData("[{:process 0, :type :invoke, :f :read}\n", "line 2: the file ends")]
     [InlineData("\n{:process 0, :type :invoke, :f :txn}", "line 2: there is no op 'txn'")]
     [InlineData("{:process 0, :type}", "line 1: a map has a key without a value")]

@@ -94,6 +94,12 @@ public sealed class ImportTests : IDisposable
         TimeSpan.FromMinutes(10),
         Single(Encoding.Unicode.GetBytes("\uFEFF" + """{"key":"a","value":"1","ttl":600}""")).Lifetime);
 
+    [Theory]
+    [InlineData("7.0")]
+    [InlineData("\"7\"")]
+    public void Flags_may_have_a_point_or_quotes(string flags) => Assert.Equal(
+        7u, Single(Encoding.UTF8.GetBytes($$"""{"key":"a","value":"1","flags":{{flags}}}""")).Flags);
+
     private static KeyEdit Single(byte[] dump) =>
         Assert.Single(new DumpReader(new MemoryStream(dump), DumpFormat.Auto, Assert.Fail).Read()).Edit;
 }
