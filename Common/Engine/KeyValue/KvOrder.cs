@@ -13,6 +13,7 @@ namespace Chorus.Common.KeyValue;
 internal sealed class KvOrder(KvTable table)
 {
     private const int Capacity = 128;
+    private const int SlotsPerCacheLine = 8;
     private const int SlotsMin = Capacity * 3 / 8;
 
     // A sibling with more slots would take too few to be worth the move.
@@ -44,6 +45,7 @@ internal sealed class KvOrder(KvTable table)
         while (node.Children is { } children)
         {
             int at = CountUpTo(node, key) - 1;
+            children[at].PrefetchSlots();
             if (children[at].Count == Capacity)
                 MakeRoom(node, at);
             else
@@ -140,7 +142,7 @@ internal sealed class KvOrder(KvTable table)
     {
         (Node left, Node right) = (parent.Children![at], parent.Children[at + 1]);
         int toLeft = leftCount - left.Count;
-        bool headsDiffer = left.Skip != right.Skip;
+        int foreignToLeft = left.Skip == right.Skip ? 0 : toLeft;
         Shift(left.Slots, left.Count, right.Slots, right.Count, toLeft);
         if (left.Children is not null)
             Shift(left.Children, left.Count, right.Children!, right.Count, toLeft);
@@ -158,9 +160,9 @@ internal sealed class KvOrder(KvTable table)
             left.High = right.Low = right.Children is { } children ? children[0].Low : Separator(left, right);
             parent.Slots[at + 1] = parent.HeadOf(right.Low);
             Bytes += right.Low.Length;
-            UpdateHeads(right, headsDiffer && toLeft < 0);
+            UpdateHeads(right, 0, -foreignToLeft);
         }
-        UpdateHeads(left, headsDiffer && toLeft > 0);
+        UpdateHeads(left, left.Count - foreignToLeft, left.Count);
     }
 
     private static void Shift<T>(T[] left, int leftCount, T[] right, int rightCount, int toLeft)
@@ -187,14 +189,35 @@ internal sealed class KvOrder(KvTable table)
         return first[..(first.CommonPrefixLength(KeyAt(left, left.Count - 1)) + 1)].ToArray();
     }
 
-    private void UpdateHeads(Node node, bool hasForeignHeads)
+    // The slots in [from, until) came from a node with another Skip. A new head costs a read of its key, so Skip
+    // changes only if it must, or if heads are equal.
+    private void UpdateHeads(Node node, int from, int until)
     {
-        int skip = node.Low.AsSpan().CommonPrefixLength(node.High);
-        if (skip == node.Skip && !hasForeignHeads)
-            return;
-        node.Skip = skip;
-        for (int i = 0; i < node.Count; i++)
+        int common = node.Low.AsSpan().CommonPrefixLength(node.High);
+        if (common >= node.Skip)
+        {
+            ReadHeads(node, from, until);
+            if (common == node.Skip || !HasEqualHeads(node))
+                return;
+        }
+        node.Skip = common;
+        ReadHeads(node, 0, node.Count);
+    }
+
+    private void ReadHeads(Node node, int from, int until)
+    {
+        for (int i = from; i < until; i++)
             node.Slots[i] = node.HeadOf(KeyAt(node, i)) | (uint)node.Slots[i];
+    }
+
+    private static bool HasEqualHeads(Node node)
+    {
+        for (int i = 1; i < node.Count; i++)
+        {
+            if (node.Slots[i] >> 32 == node.Slots[i - 1] >> 32)
+                return true;
+        }
+        return false;
     }
 
     /// <summary>Goes through places in the order of their keys. Valid until the next change.</summary>
@@ -215,7 +238,8 @@ internal sealed class KvOrder(KvTable table)
     /// <summary>A leaf or an inner node. The key of an inner node's slot is the lower bound of that child.</summary>
     internal sealed class Node(bool isLeaf)
     {
-        public readonly ulong[] Slots = new ulong[Capacity];
+        // Pinned, so that the collector does not copy it from one generation to the next.
+        public readonly ulong[] Slots = GC.AllocateArray<ulong>(Capacity, pinned: true);
         public readonly Node[]? Children = isLeaf ? null : new Node[Capacity];
         public byte[] Low = [];
 
@@ -224,7 +248,7 @@ internal sealed class KvOrder(KvTable table)
         public Node? Next;
         public int Count;
 
-        // Length of the common prefix of the bounds.
+        // Bytes of a key before its head; at most the common prefix of the bounds.
         public int Skip;
 
         /// <summary>The head of a key in this node's range, in the upper half of a slot.</summary>
@@ -237,6 +261,13 @@ internal sealed class KvOrder(KvTable table)
             for (int i = 0; i < rest.Length; i++)
                 head |= (ulong)rest[i] << (56 - (8 * i));
             return head;
+        }
+
+        /// <summary>Fetches all slots at once; a binary search would wait for one cache line after the other.</summary>
+        public void PrefetchSlots()
+        {
+            for (int i = 0; i < Count; i += SlotsPerCacheLine)
+                Prefetch.From(in Slots[i]);
         }
 
         public void Insert(int at, ulong slot, Node? child)
