@@ -100,8 +100,10 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
             {
                 return await queries.ReadManyAsync(keys, bytesMax).ConfigureAwait(false);
             }
-            catch (ClientException failed) when (failed.Result.Code == Code.TooLarge && bytesMax < KvListing.BytesMax)
+            catch (ClientException failed) when (failed.Result.Code == Code.TooLarge)
             {
+                if (bytesMax >= KvListing.BytesMax)
+                    throw new ProblemException(Problem.Of(failed.Result) with { Cure = "Split the request" });
                 budget.Hold(context, (long)Copies * bytesMax * Growth);
             }
         }
