@@ -25,7 +25,7 @@ internal sealed class FaultSchedule(
     /// <summary>The faults so far, in nanoseconds since 1970 like the times of <see cref="HistoryLines"/>.</summary>
     public IReadOnlyList<HistoryNote> Notes => _notes;
 
-    /// <summary>Runs until the load has ended. No fault remains in force, also after Ctrl-C.</summary>
+    /// <summary>Runs until the load has ended. No fault remains in a running cluster, even after Ctrl-C.</summary>
     public async Task RunAsync(Task load)
     {
         await PauseAsync(3, load).ConfigureAwait(false);
@@ -89,7 +89,9 @@ internal sealed class FaultSchedule(
         }
         finally
         {
-            await HealAsync(network).ConfigureAwait(false);
+            // The test's own cluster is about to be killed, or has already got the signal that ended the load.
+            if (launcher is null || !load.IsCompleted)
+                await HealAsync(network).ConfigureAwait(false);
         }
     }
 

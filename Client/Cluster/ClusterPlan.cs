@@ -63,7 +63,7 @@ internal sealed record ClusterPlan
     /// <summary>Whether a leader was ever seen. Until then, a boot with other options may replace the plan.</summary>
     public bool HasFormed { get; init; }
 
-    /// <summary>Whether the first boot failed and stopped its processes. The next boot replaces the plan.</summary>
+    /// <summary>Whether the first boot failed for certain. The next boot replaces the plan.</summary>
     public bool IsAbandoned { get; init; }
 
     /// <summary>Whether data directories existed before the first boot.</summary>

@@ -204,7 +204,15 @@ internal sealed class Launcher : IAsyncDisposable
         await Target.PrepareAsync(Plan, null).ConfigureAwait(false);
         // Stored before the first process starts, so that shutdown finds every one.
         Folder.Write(Plan);
-        await Target.StartAsync(Plan, null).ConfigureAwait(false);
+        try
+        {
+            await Target.StartAsync(Plan, null).ConfigureAwait(false);
+        }
+        catch (ChorusException) when (isNew)
+        {
+            Folder.Write(Plan with { IsAbandoned = true });
+            throw;
+        }
     }
 
     // Machines and namespaces have one place for a cluster, whichever folder its plan is in.
