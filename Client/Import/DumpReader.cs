@@ -124,8 +124,8 @@ internal sealed class DumpReader(Stream input, DumpFormat format, Action<string>
             return DumpFormat.Etcd;
         }
         // Chorus writes flags only together with a version.
-        bool hasConsulFields = entry.Has("flags")
-            && entry.Names.All(name => name is "key" or "flags" or "value" or "namespace" or "partition");
+        bool hasConsulFields = entry.Names.Contains("flags")
+            && !entry.Names.Except(["key", "flags", "value"]).Intersect(ChorusFields).Any();
         if (entry.Has("ModifyIndex") || (hasConsulFields && entry.IsInArray))
         {
             Note($"reading a dump of Consul: values are base 64. {TextCure}");

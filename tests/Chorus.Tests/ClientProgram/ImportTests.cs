@@ -18,6 +18,8 @@ public sealed class ImportTests : IDisposable
     [InlineData("""[{"key":"host","value_base64":"ZGIx","version":3}]""", "")]
     [InlineData("""[{"key":"host","value":"db1"}]""", "")]
     [InlineData("""[\n\t{\n\t\t"key": "host",\n\t\t"flags": 0,\n\t\t"value": "ZGIx"\n\t}\n]""", "Consul")]
+    [InlineData("""[{"key":"host","flags":0,"value":"ZGIx","owner":"ann"}]""", "Consul")]
+    [InlineData("""[{"key":"host","flags":null,"value":"ZGIx"}]""", "Consul")]
     [InlineData("""[{"Key":"host","Flags":0,"Value":"ZGIx","ModifyIndex":7}]""", "Consul")]
     [InlineData("""{"key":"aG9zdA==","create_revision":2,"mod_revision":2,"version":1,"value":"ZGIx"}""", "etcd")]
     [InlineData("""{"header":{},"kvs":[{"key":"aG9zdA==","mod_revision":"2","value":"ZGIx"}],"more":true}""", "limit")]
