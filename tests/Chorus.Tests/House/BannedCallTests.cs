@@ -16,7 +16,8 @@ public sealed class BannedCallTests
     public void Tests_wait_for_conditions_and_never_sleep() => Expect(
         "Wait for a condition with a deadline, or use simulated time.",
         @"\b(Thread\.Sleep|Task\.Delay)\b",
-        file => Repository.IsIn(file, "tests"));
+        // The system test paces its load and lets faults last; none of its checks waits that way.
+        file => Repository.IsIn(file, "tests") && file != "tests/Chorus.SystemTest/Run.cs");
 
     [Fact]
     public void Nobody_asks_for_local_time() => Expect(

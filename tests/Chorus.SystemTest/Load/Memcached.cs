@@ -1,0 +1,78 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+
+namespace Chorus.SystemTest;
+
+/// <summary>Memcached's text protocol, at any replica.</summary>
+internal sealed class Memcached(Cluster cluster, Random random) : IProtocol
+{
+    private TcpClient? _connection;
+    private StreamReader? _reader;
+
+    public string Name => "memcached";
+
+    public bool HasTransactions => false;
+
+    public bool HasExpiry => true;
+
+    public async Task<Outcome> WriteAsync(Write write)
+    {
+        int seconds = (int)(write.Lifetime?.TotalSeconds ?? 0);
+        string? answer = await AskAsync(write.Value is null
+            ? $"delete {write.Keys[0]}\r\n"
+            : $"set {write.Keys[0]} 0 {seconds} {write.Value.Length}\r\n{write.Value}\r\n");
+        return answer switch
+        {
+            "STORED" or "DELETED" => Outcome.Acknowledged,
+            null => Outcome.Unknown,
+            _ when answer.StartsWith("SERVER_ERROR outcome unknown", StringComparison.Ordinal) => Outcome.Unknown,
+            _ when answer.StartsWith("SERVER_ERROR", StringComparison.Ordinal) => Outcome.Refused,
+            _ => throw new ViolationException($"memcached answers a write of {write.Keys[0]} with {answer}"),
+        };
+    }
+
+    public async Task<Values?> ReadAsync(string[] keys)
+    {
+        string? answer = await AskAsync($"get {keys[0]}\r\n");
+        if (answer == "END")
+            return new Values([null]);
+        if (answer is null || answer.StartsWith("SERVER_ERROR", StringComparison.Ordinal))
+        {
+            Dispose();
+            return null;
+        }
+        return await AskAsync("") is { } value && await AskAsync("") == "END" ? new Values(value) : null;
+    }
+
+    public void Dispose()
+    {
+        _connection?.Dispose();
+        _connection = null;
+    }
+
+    // Sends a request and returns the next line; null if the connection breaks or is silent.
+    private async Task<string?> AskAsync(string request)
+    {
+        using var timeout = new CancellationTokenSource(Web.Timeout);
+        try
+        {
+            if (_connection is null)
+            {
+                _connection = new TcpClient { NoDelay = true };
+                await _connection.ConnectAsync(
+                    IPEndPoint.Parse(cluster.Nodes[random.Next(3)].Memcached), timeout.Token);
+                _reader = new StreamReader(_connection.GetStream());
+            }
+            await _connection.GetStream().WriteAsync(Encoding.UTF8.GetBytes(request), timeout.Token);
+            if (await _reader!.ReadLineAsync(timeout.Token) is { } line)
+                return line;
+        }
+        catch (Exception error) when (error is IOException or SocketException or OperationCanceledException)
+        {
+            // The next request connects again.
+        }
+        Dispose();
+        return null;
+    }
+}

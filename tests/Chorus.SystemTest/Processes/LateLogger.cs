@@ -1,0 +1,44 @@
+using System.Text.Json;
+
+namespace Chorus.SystemTest;
+
+/// <summary>One Logger on both clusters. It is attached after they have cut their logs.</summary>
+internal sealed class LateLogger(Run run, Programs programs, Cluster[] clusters)
+{
+    private readonly string[] _raft = [.. clusters.Select(_ => programs.NewAddress())];
+    private readonly string[] _transfer = [.. clusters.Select(_ => programs.NewAddress())];
+    private readonly string[] _feed = [.. clusters.Select(_ => programs.NewAddress())];
+    private readonly string _http = programs.NewAddress();
+
+    public Server Server { get; } = new(run, programs, "logger", "Logger", Node.HeapBytes);
+
+    public string Folder => Path.Combine(run.Folder, "logger");
+
+    public void Start() => Server.Start(
+    [
+        "-id", string.Join(',', clusters.Select(NameIn)), "-as", "log", "-raft", string.Join(',', _raft),
+        "-hrecov", string.Join(',', _transfer), "-feed", string.Join(',', _feed),
+        "-join", string.Join(',', clusters.Select(cluster => cluster.Nodes[0].Join)),
+        "-logfolder", Folder, "-format", "text", "-http", _http, "-chaos",
+    ]);
+
+    /// <summary>With no writes under way: it is ready, and what it recorded gives the state of the replicas.</summary>
+    public async Task VerifyAsync()
+    {
+        await run.UntilClearAsync("the Logger is ready", () => Web.ObstacleAsync($"http://{_http}/readyz"));
+        await Task.WhenAll(clusters.Select(async (cluster, i) =>
+        {
+            await cluster.ClientAsync("wait", "-healthy", "-lag", "1s");
+            string text = await programs.RunAsync(
+                "Recovery", "-recov", _transfer[i], "-servers", cluster.Servers, "-o", "json");
+            using JsonDocument report = JsonDocument.Parse(text);
+            Run.Expect(
+                report.RootElement.GetProperty("equal").ValueKind == JsonValueKind.True,
+                $"Recovery from the Logger of {cluster.Name} says {text}");
+        }));
+        await programs.RunAsync(
+            "Logger", ["verify", .. clusters.Select(cluster => Path.Combine(Folder, NameIn(cluster)))]);
+    }
+
+    private static string NameIn(Cluster cluster) => $"{cluster.Name}log";
+}

@@ -1,0 +1,64 @@
+namespace Chorus.SystemTest;
+
+/// <summary>A replica. It keeps its name and addresses over restarts, replacements and restores.</summary>
+internal sealed class Node
+{
+    public const long HeapBytes = 256 << 20;
+
+    private readonly string[] _flags;
+
+    public Node(Run run, Programs programs, string name, string program, string[] flags)
+    {
+        Name = name;
+        Server = new Server(run, programs, name, program, HeapBytes);
+        Disk = Path.Combine(run.Folder, name);
+        (Port, Join, Transfer, Feed, Http, Memcached) = (
+            programs.NewAddress(), programs.NewAddress(), programs.NewAddress(), programs.NewAddress(),
+            programs.NewAddress(), programs.NewAddress());
+        Identity =
+        [
+            "-id", name, "-data", Data, "-port", Port, "-raft", programs.NewAddress(), "-hrecov", Transfer,
+            "-feed", Feed,
+        ];
+        _flags =
+        [
+            .. Identity, "-hjoin", Join, "-http", Http, "-chaos", "-election", "500", "-snapshot", "1M", "-keep", "1M",
+            "-keepfor", "0", .. flags, .. program == "Kvstore" ? ["-memcached", Memcached] : Array.Empty<string>(),
+        ];
+    }
+
+    public string Name { get; }
+
+    public Server Server { get; }
+
+    /// <summary>The folder around the data directory; scripts/system-test may mount a small disk there.</summary>
+    public string Disk { get; }
+
+    public string Data => Path.Combine(Disk, "data");
+
+    public string Port { get; }
+
+    public string Join { get; }
+
+    public string Transfer { get; }
+
+    public string Feed { get; }
+
+    public string Http { get; }
+
+    public string Memcached { get; }
+
+    /// <summary>The flags that the server and <c>Client restore</c> share.</summary>
+    public string[] Identity { get; }
+
+    public void Start(params string[] more) => Server.Start([.. _flags, .. more]);
+
+    /// <summary>Starts a process that the cluster is expected to refuse.</summary>
+    public void StartDoomed() => Server.Start(_flags, mayExit: true);
+
+    public async Task WipeAsync()
+    {
+        await Server.KillAsync();
+        Directory.Delete(Data, recursive: true);
+    }
+}

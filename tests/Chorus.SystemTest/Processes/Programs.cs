@@ -1,0 +1,109 @@
+using System.Diagnostics;
+using System.Net;
+using System.Net.Sockets;
+using Chorus.Common.Messaging;
+
+namespace Chorus.SystemTest;
+
+internal sealed record Output(int ExitCode, string Text, string Errors);
+
+/// <summary>Starts programs with the keyring of the run, hands out ports, and kills what is left at the end.</summary>
+internal sealed class Programs(Run run) : IDisposable
+{
+    private readonly List<Process> _started = [];
+
+    // Below the ports that Linux gives to outgoing connections.
+    private int _port = 20_000 + (Environment.ProcessId % 100 * 100);
+
+    public string KeyFolder => Path.Combine(run.Folder, "keys");
+
+    /// <summary>Null where libzmq is missing: scripts/system-test then creates no keyring.</summary>
+    public Keyring? Keys => Directory.Exists(KeyFolder) ? Keyring.Open(KeyFolder, Keyring.ClientName) : null;
+
+    public string PathOf(string program) => Path.Combine(run.Root, "bin", program);
+
+    public string NewAddress()
+    {
+        while (true)
+        {
+            using var probe = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+            try
+            {
+                probe.Bind(new IPEndPoint(IPAddress.Loopback, ++_port));
+                return $"127.0.0.1:{_port}";
+            }
+            catch (SocketException)
+            {
+                // In use: try the next one.
+            }
+        }
+    }
+
+    public Process Start(string file, IEnumerable<string> arguments, long heapBytes = 0)
+    {
+        var start = new ProcessStartInfo(file, arguments)
+        {
+            WorkingDirectory = run.Folder,
+            RedirectStandardInput = true,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        if (Directory.Exists(KeyFolder))
+            start.Environment[Keyring.FolderVariable] = KeyFolder;
+        if (heapBytes > 0)
+            start.Environment["DOTNET_GCHeapHardLimit"] = $"0x{heapBytes:x}";
+        lock (_started)
+        {
+            run.Stop.ThrowIfCancellationRequested();
+            Process process = Process.Start(start)!;
+            process.StandardInput.Close();
+            _started.Add(process);
+            return process;
+        }
+    }
+
+    public async Task<Output> TryAsync(string program, params string[] arguments)
+    {
+        Process process = Start(PathOf(program), arguments);
+        Task<string> text = process.StandardOutput.ReadToEndAsync(), errors = process.StandardError.ReadToEndAsync();
+        try
+        {
+            await process.WaitForExitAsync(run.Stop).WaitAsync(2 * Run.Deadline);
+        }
+        catch (TimeoutException)
+        {
+            throw new ViolationException($"{program} {string.Join(' ', arguments)} does not end");
+        }
+        return new Output(process.ExitCode, await text, await errors);
+    }
+
+    /// <summary>Runs a program that must succeed at the first attempt.</summary>
+    public async Task<string> RunAsync(string program, params string[] arguments)
+    {
+        Output output = await TryAsync(program, arguments);
+        Run.Expect(output.ExitCode == 0, $"{program} {string.Join(' ', arguments)}: {Failure(output)}");
+        return output.Text;
+    }
+
+    /// <summary>Repeats a program until it succeeds, as an operator does while a cluster elects a leader.</summary>
+    public async Task<Output> RepeatAsync(string program, params string[] arguments)
+    {
+        Output output = null!;
+        await run.UntilClearAsync($"{program} {string.Join(' ', arguments)} succeeds", async () =>
+            (output = await TryAsync(program, arguments)).ExitCode == 0 ? null : Failure(output));
+        return output;
+    }
+
+    public void Dispose()
+    {
+        lock (_started)
+        {
+            foreach (Process process in _started)
+                process.Kill();
+            foreach (Process process in _started)
+                process.WaitForExit(Run.Deadline);
+        }
+    }
+
+    private static string Failure(Output output) => $"exit code {output.ExitCode}\n{output.Errors}{output.Text}";
+}

@@ -1,0 +1,105 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+
+namespace Chorus.SystemTest;
+
+/// <summary>The product broke a promise, or did not reach a state in time.</summary>
+internal sealed class ViolationException(string message) : Exception(message);
+
+/// <summary>One run: its settings, its clock, what it has counted, and its first violation.</summary>
+internal sealed class Run(string root, string folder, int seed, TimeSpan time, string[] onlyFaults, string python)
+{
+    /// <summary>Limit of every wait. It is long so that a loaded machine fails no run.</summary>
+    public static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
+
+    private readonly Stopwatch _clock = Stopwatch.StartNew();
+    private readonly CancellationTokenSource _stop = new();
+    private readonly ConcurrentDictionary<string, long> _counts = new();
+    private string? _violation;
+
+    public string Root => root;
+
+    public string Folder => folder;
+
+    public int Seed => seed;
+
+    /// <summary>Rounds of faults begin until this time has passed. There is always one.</summary>
+    public TimeSpan Time => time;
+
+    /// <summary>Names of the faults to use; empty for all.</summary>
+    public string[] OnlyFaults => onlyFaults;
+
+    /// <summary>A Python that has pyzmq; empty if there is none.</summary>
+    public string Python => python;
+
+    public TimeSpan Now => _clock.Elapsed;
+
+    /// <summary>Cancelled at the first violation and at the end.</summary>
+    public CancellationToken Stop => _stop.Token;
+
+    public string? Violation => _violation;
+
+    public IReadOnlyDictionary<string, long> Counts => _counts;
+
+    public void Say(string text) => Console.WriteLine($"{Now.TotalSeconds,6:F1} s  {text}");
+
+    public void Count(string what) => _counts.AddOrUpdate(what, 1, (_, count) => count + 1);
+
+    public void Fail(string violation)
+    {
+        if (!_stop.IsCancellationRequested)
+            Interlocked.CompareExchange(ref _violation, violation, null);
+        End();
+    }
+
+    public void End() => _ = _stop.CancelAsync();
+
+    /// <summary>Each user has its own generator, so that timing does not change the choices of others.</summary>
+    public Random RandomFor(string user) => new(user.Aggregate(seed, (hash, letter) => (hash * 31) + letter));
+
+    /// <summary>Paces a load, or lets a fault last. No check depends on its length.</summary>
+    public Task PauseAsync(int milliseconds) => Task.Delay(milliseconds, Stop);
+
+    public Task UntilAsync(string what, Func<bool> holds) => UntilAsync(what, () => Task.FromResult(holds()));
+
+    public Task UntilAsync(string what, Func<Task<bool>> holds) =>
+        UntilClearAsync(what, async () => await holds() ? null : "it does not hold");
+
+    /// <summary>Waits until a function names no obstacle. The last obstacle explains a timeout.</summary>
+    public async Task UntilClearAsync(string what, Func<Task<string?>> obstacle)
+    {
+        TimeSpan end = Now + Deadline;
+        while (await obstacle() is { } reason)
+        {
+            if (Now > end)
+                throw new ViolationException($"waited {Deadline.TotalSeconds} s until {what}: {reason}");
+            await PauseAsync(100);
+        }
+    }
+
+    /// <summary>Runs work in the background. Any exception fails the run.</summary>
+    public Task Spawn(string name, Func<Task> work) => Task.Run(async () =>
+    {
+        try
+        {
+            await work();
+        }
+        catch (Exception error)
+        {
+            Fail($"{name}: {(error is ViolationException ? error.Message : error)}");
+        }
+    });
+
+    /// <summary>Waits for all tasks, and cancels the others when one fails.</summary>
+    public async Task AllAsync(params IEnumerable<Task> tasks)
+    {
+        await Task.WhenAll(tasks.Select(task => Spawn("the scenario", () => task)));
+        Stop.ThrowIfCancellationRequested();
+    }
+
+    public static void Expect(bool holds, string violation)
+    {
+        if (!holds)
+            throw new ViolationException(violation);
+    }
+}

@@ -1,0 +1,133 @@
+using System.Text;
+using Chorus.Common.Client;
+
+namespace Chorus.SystemTest;
+
+/// <summary>The course of a run: start, a late Logger, rounds of faults under load, then backup and restore.</summary>
+internal sealed class Scenario(Run run, World world)
+{
+    // A run in which one of these never happened has proved nothing about it.
+    private static readonly string[] Required =
+    [
+        "writes by Kvstore", "writes by DiskStorage", "writes by HTTP", "writes by memcached", "reads by Kvstore",
+        "reads by DiskStorage", "reads by HTTP", "reads by memcached", "a listing by HTTP", "Client export",
+        "KeyChangeLog", "KeyChangeLog of DiskStorage", "/watch", "Client watch -cursor", "Client watch",
+        "a listing in pages",
+    ];
+
+    public static async Task<bool> RunAsync(Run run)
+    {
+        using (var world = new World(run))
+        {
+            await run.Spawn("the scenario", new Scenario(run, world).PlayAsync);
+            run.End();
+        }
+        run.Say(string.Join(", ", run.Counts.OrderBy(count => count.Key).Select(c => $"{c.Value} {c.Key}")));
+        run.Say(run.Violation is null ? $"seed {run.Seed} passed" : $"seed {run.Seed} FAILED: {run.Violation}");
+        return run.Violation is null;
+    }
+
+    private async Task PlayAsync()
+    {
+        await run.AllAsync(world.Clusters.Select(cluster => cluster.StartAsync()));
+        run.Say(world.Programs.Keys is null ? "started, without encryption" : "started, with encryption");
+        var watchers = new Watchers(run, world);
+        await using (StartCallers())
+        {
+            await run.AllAsync(CutLogAsync(world.Kv, "ballast/log"), CutLogAsync(world.Slots, $"{Store.ModelSlots}"));
+            run.Say("both logs are cut; the Logger starts");
+            world.Logger.Start();
+            var faults = new Faults(run, world);
+            do
+            {
+                foreach (string fault in faults.NextRound())
+                {
+                    run.Say(fault);
+                    await faults.All[fault]();
+                    await run.AllAsync(world.Clusters.Select(cluster => cluster.HealthyAsync()));
+                }
+            }
+            while (run.Now < run.Time);
+        }
+        run.Say("verifying");
+        await run.AllAsync(VerifyAsync(watchers), world.Logger.VerifyAsync());
+
+        run.Say("backup and restore");
+        await RestoreAsync(watchers);
+        await using (StartCallers())
+            await run.PauseAsync(1500);
+        await VerifyAsync(watchers);
+        await run.AllAsync(world.Clusters.SelectMany(cluster => cluster.Nodes).Select(node => node.Server.StopAsync()));
+        foreach (string what in Required)
+            Run.Expect(run.Counts.ContainsKey(what), $"the run has no {what}");
+    }
+
+    private Callers StartCallers()
+    {
+        var callers = new Callers(run);
+        callers.Add(world.KvModel, () => new Library(world.Kv, isKvstore: true, world.Kv.Nodes[2]));
+        callers.Add(world.SlotModel, () => new Library(world.Slots, isKvstore: false));
+        callers.Add(world.KvModel, () => new Http(world.Kv, run.RandomFor("HTTP")));
+        callers.Add(world.KvModel, () => new Memcached(world.Kv, run.RandomFor("memcached")));
+        var lister = new Http(world.Kv, run.RandomFor("listings"));
+        callers.Repeat("a listing", 200, async () =>
+        {
+            await world.KvModel.CheckListingAsync("a listing by HTTP", isAtomic: true, lister.ListAsync);
+            await world.KvModel.CheckListingAsync("a listing in pages", isAtomic: false, lister.ListPagesAsync);
+        });
+        return callers;
+    }
+
+    private async Task CutLogAsync(Cluster cluster, string key)
+    {
+        await using var kv = new KvClient(cluster.Options);
+        byte[] value = new byte[World.SlotBytes - 64];
+        await run.UntilAsync($"all replicas of {cluster.Name} have cut their logs", async () =>
+        {
+            await Task.WhenAll(Enumerable.Range(0, 32).Select(_ => kv.SetAsync(key, value, run.Stop).AsTask()));
+            return !cluster.Nodes.Any(node => File.Exists(Path.Combine(node.Data, "segment-0000000000000001.log")));
+        });
+    }
+
+    // With no writes under way, every replica, listing and watcher must agree with the model.
+    private async Task VerifyAsync(Watchers watchers)
+    {
+        await run.UntilAsync("all values have expired", () => !world.KvModel.Registers.Any(one => one.MayExpire));
+        await run.AllAsync(
+            ReadAllAsync(world.Kv, world.KvModel), ReadAllAsync(world.Slots, world.SlotModel),
+            watchers.CaughtUpAsync(), world.KvModel.CheckListingAsync(
+                "Client export", isAtomic: true, async () => (await Export.TakeAsync(world)).Entries));
+    }
+
+    private async Task ReadAllAsync(Cluster cluster, Store model)
+    {
+        foreach (Node node in cluster.Nodes)
+        {
+            using var reader = new Library(cluster, cluster == world.Kv, node);
+            foreach (Register register in model.Registers)
+                await run.UntilAsync($"{node.Name} answers a read", () => Callers.CheckAsync(register, reader));
+        }
+    }
+
+    private async Task RestoreAsync(Watchers watchers)
+    {
+        await world.Logger.Server.StopAsync();
+        string BackupOf(Cluster cluster) => Path.Combine(run.Folder, $"backup-{cluster.Name}");
+        await run.AllAsync(world.Clusters.Select(cluster => cluster.ClientAsync("backup", "-out", BackupOf(cluster))));
+        // The restore takes this write back. Its version must never return, and watchers must not continue after it.
+        ulong lost = await WriteVersionAsync();
+        watchers.ExpectAnotherLog();
+        await run.AllAsync(world.Clusters.Select(cluster => cluster.RestoreAsync(BackupOf(cluster))));
+        ulong next = await WriteVersionAsync();
+        Run.Expect(lost < next && next < 1UL << 53, $"version {next} follows version {lost} after a restore");
+        await watchers.ToldOfAnotherLogAsync();
+    }
+
+    private async Task<ulong> WriteVersionAsync()
+    {
+        await using var kv = new KvClient(world.Kv.Options with { Timeout = Run.Deadline });
+        byte[] key = Encoding.UTF8.GetBytes("version");
+        (await kv.EditAsync(new KeyEdit(key))).EnsureAnswered();
+        return KeyEntry.Of((await kv.ReadAsync(key)).EnsureAnswered())!.Version;
+    }
+}
