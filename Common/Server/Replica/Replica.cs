@@ -26,7 +26,7 @@ public sealed class Replica
     private readonly IPeerTransport _peers;
     private readonly IClock _clock;
     private readonly LogClock _time;
-    private readonly WriteTimes _times;
+    private readonly ReplicaTelemetry _telemetry;
     private readonly BatchWait _batch;
     private readonly ILogger _logger;
     private readonly EventLines _lines;
@@ -37,7 +37,7 @@ public sealed class Replica
     private readonly PeerLink _link;
     private readonly PeerIntake _intake;
     private readonly StartKeeper _starts;
-    private readonly PeerLiveness _hearing;
+    private readonly PeerLiveness _liveness;
     private readonly Applier _applier;
     private readonly OutcomeNotes _outcomes;
     private readonly DueCommands _due;
@@ -55,9 +55,6 @@ public sealed class Replica
     private readonly CatchUp? _catchUp;
     private readonly RemovalWatch? _removal;
     private readonly SnapshotCoordinator? _snapshots;
-    private readonly StatusPublisher? _showing;
-    private readonly CommitWatch _commits;
-    private readonly RoundTrips _trips;
     private readonly Queue<(long HardStates, Term Term)> _hardStateTerms = new();
     private Rejoin? _rejoin;
     private long _nextTickMicros;
@@ -84,15 +81,14 @@ public sealed class Replica
         _lines = new EventLines(options.Id, clock, logger);
         _ports = ports;
         _view = ports.View;
-        _times = new WriteTimes(clock);
+        var times = new WriteTimes(clock);
         _batch = new BatchWait(options.BatchWaitMicros);
-        Counters = new ReplicaCounters { WriteTimes = _times };
+        Counters = new ReplicaCounters { WriteTimes = times };
         _time = new LogClock(options.Id, clock, log, logger);
         RecoveredState recovered = Recover(options, log, ports.Snapshots, out long hardStates);
         RaftOptions raft = options.Raft with { LeaseMicros = LeaseLength.Micros(options, TicksPerRoundMax) };
         _node = new RaftNode(options.Id, options.Incarnation, recovered, raft, log, options.Seed);
-        _commits = new CommitWatch(_node, Counters);
-        _trips = new RoundTrips(clock);
+        _telemetry = new ReplicaTelemetry(_node, Counters, times, clock);
         log.MeasureBy(() => clock.MonotonicMicros);
         _link = new PeerLink(peers, options, log);
         _link.HardStateQueued(hardStates);
@@ -136,13 +132,14 @@ public sealed class Replica
         }
         _operators = new OperatorRequestHandler(
             _node, _membership, _leadershipTransfers, _forwarding, _survey, _link, ports.Faults);
-        _hearing = new PeerLiveness(clock);
+        _liveness = new PeerLiveness(clock);
         if (ports.Fetch is { } asking)
             _removal = new RemovalWatch(options.Id, options.Incarnation, options.ClusterId, asking, logger);
         var report = new StatusReport(
-            options, _node, log, _applier, ports, _link, Counters, _removal, _survey, _time, _trips, _hearing);
+            options, _node, log, _applier, ports, _link, Counters, _removal, _survey, _time, _telemetry.Trips,
+            _liveness);
         if (ports.Shown is { } shown)
-            _showing = new StatusPublisher(shown, options.Id, _node, log, _applier, report, Counters, clock);
+            _telemetry.Status = new StatusPublisher(shown, options.Id, _node, log, _applier, report, Counters, clock);
         _requests = new ClientRequestHandler(
             options, _node, proposals, Filter, stateMachine, clients, _responder, _applier, _operators, _survey, report,
             _link, clock, _time, Counters, logger);
@@ -223,55 +220,90 @@ public sealed class Replica
     /// <exception cref="LogCorruptionException">The log is not what it must be; the node must stop.</exception>
     public bool DoWork()
     {
+        bool worked = StepConsensus(out bool peersLeft);
+        if (Installed is not null)
+            return true;
+        worked |= TakeRequests(out bool clientsLeft);
+        Replicate();
+        worked |= ApplyAndAnswer();
+        MaintainLog();
+        worked |= Publish();
+        _telemetry.EndRound(AppliedIndex);
+        ScheduleNextRound(peersLeft || clientsLeft);
+        return worked;
+    }
+
+    /// <summary>Gives the core what the disk, the peers and the clock have to say.</summary>
+    private bool StepConsensus(out bool peersLeft)
+    {
         _applier.Reads.BeginRound(_options.ClientBytesPerRound);
         _node.ClockRead(_clock.MonotonicMicros);
         bool worked = TakeDiskCompletions();
-        worked |= ReceiveFromPeers(out bool peersLeft);
+        worked |= ReceiveFromPeers(out peersLeft);
         worked |= Tick();
-        _times.Reach(WriteStage.Committed, _node.Commit);
+        _telemetry.Reached(WriteStage.Committed, _node.Commit);
         _time.Work(_node.LeaderCommit, _node.Role == Role.Leader);
-        worked |= CatchUp();
-        if (Installed is not null)
-            return true;
-        worked |= _joins.Receive();
+        return worked | CatchUp();
+    }
+
+    /// <summary>Takes the requests of joining nodes, clients and operators, and the leader's own commands.</summary>
+    private bool TakeRequests(out bool clientsLeft)
+    {
+        bool worked = _joins.Receive();
         CarryInTime();
         Filter.Work();
         _quota?.Work(AppliedIndex);
         _responder.NowMicros = _clock.MonotonicMicros;
-        // Commands stand in the log as they come; a change of the members, only when it is carried: so behind them.
+        // Commands enter the log at once, a membership change only with the next effects: so it comes after them.
         LogIndex before = _log.LastIndex;
-        long begin = _times.Begin();
-        bool clientsLeft = _requests.Receive(ref worked);
-        _times.Appended(begin, before, _log.LastIndex, isLeader: true);
+        long begin = _telemetry.BeginAppend();
+        clientsLeft = _requests.Receive(ref worked);
+        _telemetry.Appended(begin, before, _log.LastIndex, isLeader: true);
         _outcomes.Work(_applier.AppliedTerm);
         _due.Work();
         _disks?.Work(_responder.NowMicros);
         _requests.Operate();
         _operators.Work();
+        return worked;
+    }
+
+    /// <summary>Hands one batch to the followers and to the disk.</summary>
+    private void Replicate()
+    {
         FillBatch();
         CarryInTime();
-        _times.Reach(WriteStage.Sent, _batch.Released);
+        _telemetry.Reached(WriteStage.Sent, _batch.Released);
         Flush();
+    }
+
+    private bool ApplyAndAnswer()
+    {
         _responder.NowMicros = _clock.MonotonicMicros;
-        _commits.Work(_responder.NowMicros);
-        worked |= _applier.Apply(_node.Commit, _options.ApplyBytesPerRound, _link.ClientAddressOf(_node.Leader));
-        _times.Reach(WriteStage.Applied, _applier.AppliedIndex);
+        _telemetry.BeginApply(_responder.NowMicros);
+        bool worked = _applier.Apply(_node.Commit, _options.ApplyBytesPerRound, _link.ClientAddressOf(_node.Leader));
+        _telemetry.Reached(WriteStage.Applied, AppliedIndex);
         _responder.Flush();
-        _times.Reach(WriteStage.Answered, _applier.AppliedIndex);
+        _telemetry.Reached(WriteStage.Answered, AppliedIndex);
+        return worked;
+    }
+
+    /// <summary>Advances snapshots and retention, and shows other threads what the log holds now.</summary>
+    private void MaintainLog()
+    {
         _lines.NoteDisk(_log.IsDiskFull);
         bool isCatchingUp = _catchUp is { IsActive: true };
         if (_snapshots?.Work(_clock.MonotonicMicros, _time.NowMicros, AppliedIndex, isCatchingUp) ?? false)
             ApplyEffects(default);
         ShowExtent();
-        worked |= Publish();
-        _times.Reach(WriteStage.Published, _applier.AppliedIndex);
-        _showing?.Work();
-        bool left = peersLeft || clientsLeft || _catchUp is { HasMore: true } || _feed is { HasMore: true }
+    }
+
+    private void ScheduleNextRound(bool messagesLeft)
+    {
+        bool left = messagesLeft || _catchUp is { HasMore: true } || _feed is { HasMore: true }
             || _applier.HasWork(_node.Commit);
         long due = Math.Min(_feed?.NextWorkMicros ?? long.MaxValue, _snapshots?.NextWorkMicros ?? long.MaxValue);
         due = Math.Min(due, _batch.NextWorkMicros);
         NextWorkMicros = left ? _clock.MonotonicMicros : Math.Min(_nextTickMicros, due);
-        return worked;
     }
 
     /// <summary>Says what the node starts from; writes the first configuration where there is none yet.</summary>
@@ -338,15 +370,12 @@ public sealed class Replica
             worked = true;
             if (completion.Error is { } error)
                 throw Stopped(error);
-            Counters.DiskBatches++;
-            Counters.FlushDuration.Add(_log.LastFlushMicros);
             _link.HardStatesDurable(completion.HardStates);
             while (_hardStateTerms.Count > 0 && _hardStateTerms.Peek().HardStates <= completion.HardStates)
                 _node.HardStateDurable(_hardStateTerms.Dequeue().Term);
             if (completion.LastIndex > LogIndex.Zero)
                 _node.LogDurable(completion.LastIndex, completion.LastTerm);
-            _times.Reach(WriteStage.Flushed, completion.LastIndex);
-            _times.Reach(WriteStage.Synced, completion.LastIndex);
+            _telemetry.Flushed(completion.LastIndex, _log.LastFlushMicros);
         }
         if (_rejoin is { IsDone: true })
             (_rejoin, _link.IsMarkWithheld) = (null, false);
@@ -354,7 +383,7 @@ public sealed class Replica
         {
             Flush();
             ApplyEffects(default);
-            _times.Reach(WriteStage.Confirmed, _log.DurableIndex);
+            _telemetry.Reached(WriteStage.Confirmed, _log.DurableIndex);
         }
         return worked;
     }
@@ -389,7 +418,7 @@ public sealed class Replica
                 continue;
             }
             _link.Learn(message.Envelope);
-            _hearing.Note(message.Envelope);
+            _liveness.Note(message.Envelope);
             if (message.Message is null)
             {
                 ReceiveForwarded(message, frame.Records);
@@ -408,12 +437,12 @@ public sealed class Replica
                 continue;
             }
             ApplyEffects(default);
-            _trips.Received(message.Message);
+            _telemetry.Trips.Received(message.Message);
             LogIndex before = _log.LastIndex;
-            long begin = frame.Records.IsEmpty ? 0 : _times.Begin();
+            long begin = frame.Records.IsEmpty ? 0 : _telemetry.BeginAppend();
             Receive(message.Message, frame.Records);
             ApplyEffects(frame.Records, (message.Message as AppendRequest)?.Entries);
-            _times.Appended(begin, before, _log.LastIndex, isLeader: false);
+            _telemetry.Appended(begin, before, _log.LastIndex, isLeader: false);
         }
         left = true;
         return true;
@@ -571,7 +600,7 @@ public sealed class Replica
             Note(effects.Events);
         foreach (Outgoing outgoing in effects.Messages)
         {
-            _trips.Sent(outgoing.Message);
+            _telemetry.Trips.Sent(outgoing.Message);
             _link.Send(outgoing);
         }
         foreach (ReadGrant grant in effects.Reads)
@@ -641,6 +670,6 @@ public sealed class Replica
         _view?.Show(_node.Configuration);
         // Who sends reports under many names could fill the table; those who are members must find room in it.
         _ports.Reports?.Retain(_node.Configuration);
-        _trips.Retain(_node.Configuration);
+        _telemetry.Trips.Retain(_node.Configuration);
     }
 }
