@@ -83,7 +83,7 @@ public readonly record struct ClientResult<T>(ClientResult Result, T? Answer)
 
 /// <summary>An operation has ended without an answer of the state machine.</summary>
 /// <param name="result">How it ended.</param>
-public sealed class ClientException(ClientResult result) : Exception(
+public sealed class ClientException(ClientResult result) : ChorusClientException(
     result.Cure.Length > 0 ? $"{result.Code}: {result.Message}. {result.Cure}" : $"{result.Code}: {result.Message}")
 {
     /// <summary>How it ended; an unknown outcome is one of the ways.</summary>

@@ -47,12 +47,15 @@ internal sealed class KeyQueries(Func<byte[], ValueTask<ClientResult>> ask, Func
     /// <param name="sortsOldServers">
     /// Whether the entries of a server of 0.2.0 are sorted, for which all of them are held in memory.
     /// </param>
-    public async IAsyncEnumerable<KvEntry> ScanAsync(ReadOnlyMemory<byte> prefix, bool keysOnly, bool sortsOldServers)
+    /// <param name="after">Only keys greater than this one.</param>
+    public async IAsyncEnumerable<KvEntry> ScanAsync(
+        ReadOnlyMemory<byte> prefix, bool keysOnly, bool sortsOldServers, ReadOnlyMemory<byte> after = default)
     {
         var query = new KvCommand
         {
             Operation = KvCommand.Types.Operation.List,
             Key = UnsafeByteOperations.UnsafeWrap(prefix),
+            After = UnsafeByteOperations.UnsafeWrap(after),
             Limit = ScanEntries,
             BytesMax = ScanBytes,
             KeysOnly = keysOnly,

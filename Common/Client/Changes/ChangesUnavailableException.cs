@@ -7,7 +7,7 @@ namespace Chorus.Common.Client;
 /// <param name="why">The cause.</param>
 /// <param name="cure">What to do about it.</param>
 public sealed class ChangesUnavailableException(string why, string cure)
-    : Exception($"changes are unavailable: {why}. {cure}")
+    : ChorusClientException($"changes are unavailable: {why}. {cure}")
 {
     /// <summary>How long readers wait by default before they report it.</summary>
     internal static readonly TimeSpan DefaultAfter = TimeSpan.FromSeconds(20);

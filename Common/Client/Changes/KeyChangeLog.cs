@@ -326,7 +326,7 @@ public sealed class KeyChangeLog
 /// <summary>Changes that a reader has not taken are no longer kept by any member.</summary>
 /// <param name="clusterId">The cluster.</param>
 /// <param name="gap">What is missing.</param>
-public sealed class HistoryGapException(Guid clusterId, FollowerGap gap) : Exception(
+public sealed class HistoryGapException(Guid clusterId, FollowerGap gap) : ChorusClientException(
     $"the log of cluster {clusterId} is no longer kept from index {gap.LostFrom} to {gap.KeptFrom.Previous}. Fetch the "
         + $"state that replaces it by {nameof(KeyChangeLog)}.{nameof(KeyChangeLog.ReadStateAsync)}")
 {
@@ -344,7 +344,7 @@ public sealed class HistoryGapException(Guid clusterId, FollowerGap gap) : Excep
 /// The servers have another log than the one that a cursor or a running reader belongs to: the cluster was restored or
 /// replaced, or the addresses are those of another one.
 /// </summary>
-public sealed class WrongClusterException : Exception
+public sealed class WrongClusterException : ChorusClientException
 {
     /// <summary>What to do about it.</summary>
     internal const string Cure = "Name the servers of that log, or discard the cursor and what was made from it";

@@ -187,7 +187,7 @@ public sealed class KeyChangeReader(Guid clusterId)
 /// <summary>The log holds a command of a newer version, whose changes this library cannot tell.</summary>
 /// <param name="index">Index of the command.</param>
 /// <param name="version">Its version.</param>
-public sealed class UnknownCommandException(ulong index, byte version) : Exception(
+public sealed class UnknownCommandException(ulong index, byte version) : ChorusClientException(
     $"the command at index {index} has version {version}, and this program reads changes up to version "
         + $"{KvStateMachine.CommandVersionMax}. Upgrade it to the version of the servers, and continue at its cursor")
 {

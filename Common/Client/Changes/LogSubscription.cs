@@ -381,7 +381,7 @@ public sealed record LogSubscriptionStatus(
 /// to do then.
 /// </summary>
 /// <param name="change">What was asked for.</param>
-public sealed class UnknownOutcomeException(KeyChange change) : Exception(
+public sealed class UnknownOutcomeException(KeyChange change) : ChorusClientException(
     $"the log does not say whether the {NameOf(change)} of the key '{Encoding.UTF8.GetString(change.Key.Span)}' at "
         + $"index {change.Index} took place: the leader was of a version that does not record outcomes, or all "
         + "replicas were killed before one had recorded it. Set "

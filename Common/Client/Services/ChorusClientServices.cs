@@ -8,9 +8,10 @@ namespace Chorus.Common.Client;
 /// <summary>Brings the clients of a cluster into a collection of services.</summary>
 /// <remarks>
 /// <para>
-/// One connection serves the whole process. A <see cref="KvClient"/>, a <see cref="KeyChangeLog"/>, a <see
-/// cref="ChorusClient"/> and a <see cref="StateClient{TCommand,TQuery,TAnswer}"/> of any types can be asked for. They
-/// log as the host does, and end with it.
+/// Registers an <see cref="IKeyValueStore"/>, an <see cref="IKeyValueWatcher"/>, a <see cref="KvClient"/>, a <see
+/// cref="KeyChangeLog"/> and a <see cref="StateClient{TCommand,TQuery,TAnswer}"/> of any types. Reads and writes share
+/// one <see cref="ChorusClient"/>, which ends with the host; each watch opens its own connections. A registered <see
+/// cref="IStateSerializer"/> replaces JSON.
 /// </para>
 /// <para>
 /// <c>services.AddHealthChecks().AddCheck&lt;ChorusHealthCheck&gt;("chorus")</c> tells whether the cluster has a
@@ -45,7 +46,7 @@ public static class ChorusClientServices
 
     /// <summary>Adds the clients of one of several clusters, as keyed services.</summary>
     /// <param name="services">Where to.</param>
-    /// <param name="key">The service key, as in <c>[FromKeyedServices("orders")] KvClient kv</c>.</param>
+    /// <param name="key">The service key, as in <c>[FromKeyedServices("orders")] IKeyValueStore store</c>.</param>
     /// <param name="servers">Client addresses of some members, <c>host:port</c>, with commas between.</param>
     public static IServiceCollection AddKeyedChorusClient(
         this IServiceCollection services, object key, string servers) =>
@@ -98,6 +99,13 @@ public static class ChorusClientServices
             OptionsOf(provider, key) with { ThrowsWhenCancelled = true },
             provider.GetService<ILoggerFactory>()?.CreateLogger<ChorusClient>()));
         Add<ICommandClient>(provider => Get<ChorusClient>(provider, key));
+        Add<IKeyValueStore>(provider =>
+            new KeyValueStore(Get<ChorusClient>(provider, key)) { Serializer = SerializerOf(provider, key) });
+        Add<IKeyValueWatcher>(provider =>
+            new KeyValueWatcher(OptionsOf(provider, key), provider.GetService<ILoggerFactory>())
+            {
+                Serializer = SerializerOf(provider, key),
+            });
         Add(provider => new KvClient(Get<ChorusClient>(provider, key)));
         Add(provider =>
         {
@@ -118,6 +126,10 @@ public static class ChorusClientServices
     private static T Get<T>(IServiceProvider provider, object? key)
         where T : notnull =>
         key is null ? provider.GetRequiredService<T>() : provider.GetRequiredKeyedService<T>(key);
+
+    private static IStateSerializer SerializerOf(IServiceProvider provider, object? key) =>
+        (key is null ? null : provider.GetKeyedService<IStateSerializer>(key))
+            ?? provider.GetService<IStateSerializer>() ?? JsonStateSerializer.Default;
 
     // There is no logger while services are added, so the warning comes when a client is made.
     private static ChorusClientOptions OptionsOf(IServiceProvider provider, object? key)

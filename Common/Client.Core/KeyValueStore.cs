@@ -1,0 +1,188 @@
+using System.Runtime.CompilerServices;
+using Chorus.Common.Protocol;
+using Microsoft.Extensions.Logging;
+using KvOperation = Chorus.Common.Protocol.KvCommand.Types.Operation;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// The keys of a cluster: <c>await using var store = new KeyValueStore("host:11000,host:11001");</c>. Thread-safe; one
+/// is enough for a process. See <see cref="IKeyValueStore"/> for values and exceptions.
+/// </summary>
+public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposable
+{
+    /// <summary>The name of the <see cref="System.Diagnostics.ActivitySource"/> with a span for each request.</summary>
+    public const string ActivitySourceName = "Chorus.Client";
+
+    private readonly TracedRequests _requests;
+    private readonly ChorusClient? _owned;
+
+    /// <summary>Connects in the background.</summary>
+    /// <param name="servers">Client addresses of some members, <c>host:port</c>, separated by commas.</param>
+    /// <param name="logger">Gets events about connections, the leader and the session.</param>
+    /// <exception cref="FormatException">An address is invalid.</exception>
+    public KeyValueStore(string servers, ILogger? logger = null)
+        : this(new ChorusClientOptions { Servers = [servers] }, logger)
+    {
+    }
+
+    /// <summary>Connects in the background, with options.</summary>
+    /// <exception cref="FormatException">An address is invalid.</exception>
+    /// <exception cref="ArgumentException">There is no server.</exception>
+    public KeyValueStore(ChorusClientOptions options, ILogger? logger = null)
+    {
+        _owned = new ChorusClient(options with { ThrowsWhenCancelled = true }, logger);
+        _requests = new TracedRequests(_owned);
+    }
+
+    /// <summary>Uses a <see cref="ChorusClient"/> or the client of a test cluster, and does not dispose it.</summary>
+    public KeyValueStore(ICommandClient client) =>
+        _requests = new TracedRequests(client ?? throw new ArgumentNullException(nameof(client)));
+
+    /// <summary>Converts values other than strings and bytes. Default: JSON.</summary>
+    public IStateSerializer Serializer { get; init; } = JsonStateSerializer.Default;
+
+    /// <inheritdoc/>
+    public async ValueTask<T?> GetAsync<T>(string key, CancellationToken cancellation = default)
+    {
+        ValueCodec.RequireNullable<T>();
+        ClientResult result =
+            await _requests.ReadAsync("get", Encode(KvOperation.Get, key), cancellation).ConfigureAwait(false);
+        return result.IsOk ? Decode<T>(key, result.Payload) : default;
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<IReadOnlyList<T?>> GetManyAsync<T>(
+        IReadOnlyList<string> keys, CancellationToken cancellation = default)
+    {
+        ValueCodec.RequireNullable<T>();
+        ReadOnlyMemory<byte>[] encoded = [.. keys.Select(key => new ReadOnlyMemory<byte>(ValueCodec.Key(key)))];
+        if (encoded.Length == 0)
+            return [];
+        KeyReads reads = await _requests.Queries("get_many", cancellation).ReadManyAsync(encoded).ConfigureAwait(false);
+        return [.. reads.Entries.Select((entry, i) => entry is null ? default : Decode<T>(keys[i], entry.Value))];
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<VersionedValue<T>?> GetVersionedAsync<T>(
+        string key, CancellationToken cancellation = default)
+    {
+        KeyEntry? entry = await ReadEntryAsync(key, cancellation).ConfigureAwait(false);
+        if (entry is { Version: 0 })
+        {
+            // Any edit starts the versions. This one changes no key, so an unknown outcome is an ordinary failure.
+            byte[] check = KeyEdit.Encode([new KeyEdit(ValueCodec.Key(key), KvEdit.Check)]);
+            (await _requests.SendAsync("begin_versions", check, isWrite: true, cancellation).ConfigureAwait(false))
+                .EnsureAnswered();
+            entry = await ReadEntryAsync(key, cancellation).ConfigureAwait(false);
+        }
+        return entry is null
+            ? null
+            : new VersionedValue<T>(Decode<T>(key, entry.Value), new KeyVersion(entry.Version), entry.Expires);
+    }
+
+    /// <inheritdoc/>
+    public async IAsyncEnumerable<KeyValuePair<string, T>> ListAsync<T>(
+        string prefix, string? after = null, [EnumeratorCancellation] CancellationToken cancellation = default)
+    {
+        await foreach (KvEntry entry in Scan(prefix, after, keysOnly: false, cancellation).ConfigureAwait(false))
+        {
+            string key = ValueCodec.DecodeKey(entry.Key.Span);
+            yield return KeyValuePair.Create(key, Decode<T>(key, entry.Value.Memory));
+        }
+    }
+
+    /// <inheritdoc/>
+    public async IAsyncEnumerable<string> ListKeysAsync(
+        string prefix, string? after = null, [EnumeratorCancellation] CancellationToken cancellation = default)
+    {
+        await foreach (KvEntry entry in Scan(prefix, after, keysOnly: true, cancellation).ConfigureAwait(false))
+            yield return ValueCodec.DecodeKey(entry.Key.Span);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<ulong> SetAsync<T>(
+        string key, T value, TimeSpan? expiry = null, CancellationToken cancellation = default)
+    {
+        KeyEdit put = Put(key, value, expiry);
+        // Unlike an edit, a plain set works on DiskStorage and does not raise the stored format.
+        byte[] command = expiry is null ? KvClient.Encode(KvOperation.Set, put.Key, put.Value) : KeyEdit.Encode([put]);
+        return (await _requests.WriteAsync("set", command, cancellation).ConfigureAwait(false)).Index;
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<bool> DeleteAsync(string key, CancellationToken cancellation = default) =>
+        (await _requests.WriteAsync("delete", Encode(KvOperation.Delete, key), cancellation).ConfigureAwait(false))
+            .IsOk;
+
+    /// <inheritdoc/>
+    public async ValueTask<long> IncrementAsync(string key, long delta = 1, CancellationToken cancellation = default)
+    {
+        byte[] command = KvClient.EncodeIncrement(ValueCodec.Key(key), delta);
+        ClientResult result = await _requests.WriteAsync("increment", command, cancellation).ConfigureAwait(false);
+        return result is { IsOk: true, Number: { } sum }
+            ? sum
+            : throw new ValueFormatException(
+                key, "has a value that is not an integer, or the sum exceeds 64 bits. Set it to a number first");
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<KeyVersion?> TryCreateAsync<T>(
+        string key, T value, TimeSpan? expiry = null, CancellationToken cancellation = default) =>
+        await TryEditAsync("create", [Put(key, value, expiry) with { Presence = KvPresence.Absent }], cancellation)
+            .ConfigureAwait(false);
+
+    /// <inheritdoc/>
+    public async ValueTask<KeyVersion?> TryUpdateAsync<T>(
+        string key, T value, KeyVersion version, TimeSpan? expiry = null, CancellationToken cancellation = default) =>
+        await TryEditAsync("update", [Put(key, value, expiry) with { Version = version.Value }], cancellation)
+            .ConfigureAwait(false);
+
+    /// <inheritdoc/>
+    public async ValueTask<bool> TryDeleteAsync(
+        string key, KeyVersion version, CancellationToken cancellation = default)
+    {
+        var delete = new KeyEdit(ValueCodec.Key(key), KvEdit.Delete) { Version = version.Value };
+        return await TryEditAsync("delete", [delete], cancellation).ConfigureAwait(false) is not null;
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<KeyVersion?> TryCommitAsync(
+        KeyValueTransaction transaction, CancellationToken cancellation = default) =>
+        await TryEditAsync("commit", transaction.ToEdits(Serializer), cancellation).ConfigureAwait(false);
+
+    /// <summary>Closes the connections, unless a client was passed in.</summary>
+    public ValueTask DisposeAsync() => _owned?.DisposeAsync() ?? ValueTask.CompletedTask;
+
+    /// <summary>The same; blocks for up to a fifth of a second.</summary>
+    public void Dispose() => _owned?.Dispose();
+
+    /// <summary>The index of the log at which a read is answered now.</summary>
+    internal async ValueTask<ulong> ReadIndexAsync(CancellationToken cancellation) =>
+        (await _requests.ReadAsync("watch", Encode(KvOperation.Get, "\0"), cancellation).ConfigureAwait(false)).Index;
+
+    private static byte[] Encode(KvOperation operation, string key) =>
+        KvClient.Encode(operation, ValueCodec.Key(key), default);
+
+    private KeyEdit Put<T>(string key, T value, TimeSpan? expiry) =>
+        ValueCodec.Put(key, ValueCodec.Encode(Serializer, value), expiry);
+
+    private T Decode<T>(string key, ReadOnlyMemory<byte> value) => ValueCodec.Decode<T>(Serializer, key, value.Span);
+
+    private async ValueTask<KeyEntry?> ReadEntryAsync(string key, CancellationToken cancellation) => KeyEntry.Of(
+        await _requests.ReadAsync("get_versioned", Encode(KvOperation.Read, key), cancellation).ConfigureAwait(false));
+
+    private IAsyncEnumerable<KvEntry> Scan(
+        string prefix, string? after, bool keysOnly, CancellationToken cancellation) =>
+        _requests.Queries("list", cancellation)
+            .ScanAsync(ValueCodec.Prefix(prefix), keysOnly, sortsOldServers: true, ValueCodec.Prefix(after ?? ""));
+
+    private async ValueTask<KeyVersion?> TryEditAsync(string operation, KeyEdit[] edits, CancellationToken cancellation)
+    {
+        ClientResult result =
+            await _requests.WriteAsync(operation, KeyEdit.Encode(edits), cancellation).ConfigureAwait(false);
+        // The server answers a lone delete of a missing key with NotFound, although no condition has failed.
+        bool isApplied = result.IsOk || (result.IsNotFound && edits is [{ Edit: KvEdit.Delete, Version: null }]);
+        return isApplied ? new KeyVersion(result.Index) : null;
+    }
+}

@@ -1,0 +1,93 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// Up to 128 conditions and writes for <see cref="IKeyValueStore.TryCommitAsync"/>. All conditions are checked before
+/// the first write. Each method adds a step and returns this transaction. Not thread-safe.
+/// </summary>
+public sealed class KeyValueTransaction
+{
+    private readonly List<TransactionStep> _steps = [];
+
+    /// <summary>The steps in order, for a substitute of the store to inspect.</summary>
+    public IReadOnlyList<TransactionStep> Steps => _steps;
+
+    /// <summary>Requires that a key exists and has a version.</summary>
+    public KeyValueTransaction IfVersion(string key, KeyVersion version) =>
+        Add(new TransactionStep(TransactionStepKind.IfVersion, key) { Version = version });
+
+    /// <summary>Requires that a key does not exist.</summary>
+    public KeyValueTransaction IfAbsent(string key) => Add(new TransactionStep(TransactionStepKind.IfAbsent, key));
+
+    /// <summary>Sets a key, as <see cref="IKeyValueStore.SetAsync"/>. The value is serialized at the commit.</summary>
+    public KeyValueTransaction Set<T>(string key, T value, TimeSpan? expiry = null) =>
+        Add(new TransactionStep(TransactionStepKind.Set, key)
+        {
+            Value = value ?? throw new ArgumentNullException(nameof(value)),
+            Expiry = expiry,
+            Encode = serializer => ValueCodec.Encode(serializer, value),
+        });
+
+    /// <summary>Removes a key if it exists.</summary>
+    public KeyValueTransaction Delete(string key) => Add(new TransactionStep(TransactionStepKind.Delete, key));
+
+    internal KeyEdit[] ToEdits(IStateSerializer serializer) => _steps.Count is > 0 and <= KvEditView.StepsMax
+        ? [.. _steps.Select(step => step.ToEdit(serializer))]
+        : throw new ArgumentException(
+            $"a transaction must have 1 to {KvEditView.StepsMax} steps, but has {_steps.Count}");
+
+    private KeyValueTransaction Add(TransactionStep step)
+    {
+        _steps.Add(step);
+        return this;
+    }
+}
+
+/// <summary>Which method of <see cref="KeyValueTransaction"/> added a step.</summary>
+public enum TransactionStepKind
+{
+    /// <summary>The key must have a version.</summary>
+    IfVersion,
+
+    /// <summary>The key must not exist.</summary>
+    IfAbsent,
+
+    /// <summary>The key is set.</summary>
+    Set,
+
+    /// <summary>The key is removed.</summary>
+    Delete,
+}
+
+/// <summary>A condition or a write of a <see cref="KeyValueTransaction"/>.</summary>
+public sealed class TransactionStep
+{
+    internal TransactionStep(TransactionStepKind kind, string key) => (Kind, Key) = (kind, key);
+
+    /// <summary>What the step does.</summary>
+    public TransactionStepKind Kind { get; }
+
+    /// <summary>The key.</summary>
+    public string Key { get; }
+
+    /// <summary>The value that is set; null in other steps.</summary>
+    public object? Value { get; internal init; }
+
+    /// <summary>The expiry of the value that is set.</summary>
+    public TimeSpan? Expiry { get; internal init; }
+
+    /// <summary>The version that is required; null in other steps.</summary>
+    public KeyVersion? Version { get; internal init; }
+
+    /// <summary>Serializes the value as its declared type, which <see cref="Value"/> has lost.</summary>
+    internal Func<IStateSerializer, byte[]>? Encode { get; init; }
+
+    internal KeyEdit ToEdit(IStateSerializer serializer) => Kind switch
+    {
+        TransactionStepKind.Set => ValueCodec.Put(Key, Encode!(serializer), Expiry),
+        TransactionStepKind.Delete => new KeyEdit(ValueCodec.Key(Key), KvEdit.Delete),
+        TransactionStepKind.IfAbsent => new KeyEdit(ValueCodec.Key(Key), KvEdit.Check) { Presence = KvPresence.Absent },
+        _ => new KeyEdit(ValueCodec.Key(Key), KvEdit.Check) { Version = Version!.Value.Value },
+    };
+}
