@@ -44,15 +44,16 @@ public sealed class FollowingTests : IDisposable
     [Fact]
     public async Task The_cache_holds_a_write_once_it_was_waited_for()
     {
-        using var cache = new FollowingCache(_log, _kv);
+        var store = new KeyValueStore(_cluster.Client);
+        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(60));
+        ulong written = await store.SetAsync("greeting", "hello");
+        using var cache = new FollowingCache(new KeyValueWatcher(_cluster.ClientAddress));
         await cache.StartAsync(default);
-        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(10));
-        ClientResult written = await _kv.SetAsync("greeting", "hello");
-        await cache.WaitForAsync(written.Index, patience.Token);
+        await cache.WaitForAsync(written, deadline.Token);
         Assert.Equal("hello", cache["greeting"]);
-        written = await _kv.DeleteAsync("greeting");
-        await cache.WaitForAsync(written.Index, patience.Token);
-        Assert.Null(cache["greeting"]);
+        await store.DeleteAsync("greeting");
+        await cache.WaitForAsync(await store.SetAsync("farewell", "bye"), deadline.Token);
+        Assert.Equal((null, "bye"), (cache["greeting"], cache["farewell"]));
         await cache.StopAsync(default);
     }
 

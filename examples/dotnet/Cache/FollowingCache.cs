@@ -1,17 +1,14 @@
 using System.Collections.Concurrent;
-using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
-using Chorus.Common.Hosting;
 using Microsoft.Extensions.Hosting;
 
 /// <summary>
-/// A copy of a cluster's keys in the memory of this process, which follows each change. Reading it costs no message,
+/// A copy of a cluster's text values in this process, which follows each change. Reading it costs no message,
 /// and gives what was there a moment ago; <see cref="WaitForAsync"/> makes sure of one's own writes.
 /// </summary>
-/// <param name="log">The changes.</param>
-/// <param name="kv">Reads a key whose change nobody can tell.</param>
-public sealed class FollowingCache(KeyChangeLog log, KvClient kv) : BackgroundService
+/// <param name="watcher">Delivers the keys and their changes.</param>
+public sealed class FollowingCache(IKeyValueWatcher watcher) : BackgroundService
 {
     private readonly ConcurrentDictionary<string, string> _values = [];
     private readonly Lock _gate = new();
@@ -23,7 +20,7 @@ public sealed class FollowingCache(KeyChangeLog log, KvClient kv) : BackgroundSe
     public string? this[string key] => _values.GetValueOrDefault(key);
 
     /// <summary>Waits until the cache holds a write.</summary>
-    /// <param name="index">Index of the write's result, where it took place.</param>
+    /// <param name="index">What the write returned.</param>
     /// <param name="stop">Ends the wait.</param>
     public async Task WaitForAsync(ulong index, CancellationToken stop = default)
     {
@@ -46,63 +43,45 @@ public sealed class FollowingCache(KeyChangeLog log, KvClient kv) : BackgroundSe
         FeedCursor? cursor = null;
         while (true)
         {
+            if (cursor is null)
+            {
+                MoveTo(0);
+                _values.Clear();
+            }
             try
             {
-                await foreach (KeyChange change in log.ReadAsync(cursor, stoppingToken))
+                var options = new WatchOptions { After = cursor, Started = MoveTo };
+                await foreach (KeyValueChange<string> change in watcher.WatchAsync<string>("", options, stoppingToken))
                 {
-                    Set(change.Key, !change.IsDelete, change.Value);
-                    MoveTo(change.Cursor);
+                    if (change.IsDelete)
+                        _values.TryRemove(change.Key, out _);
+                    else
+                        _values[change.Key] = change.Value;
+                    if (change.Cursor is null)
+                        continue;
                     cursor = change.Cursor;
+                    MoveTo(change.Index);
                 }
             }
-            catch (HistoryGapException gap)
+            catch (Exception error) when (error is HistoryGapException or WrongClusterException)
             {
-                // The cluster no longer keeps so old changes: its state replaces them.
-                using KeySnapshot state = await log.ReadStateAsync(gap, stoppingToken);
-                _values.Clear();
-                foreach ((ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value) in state.ReadEntries())
-                    Set(key, exists: true, value);
-                MoveTo(state.Cursor);
-                cursor = state.Cursor;
-            }
-            catch (UnknownOutcomeException unknown)
-            {
-                foreach (KeyChange change in unknown.Changes)
-                {
-                    ClientResult now = (await kv.GetAsync(change.Key, stoppingToken)).EnsureAnswered();
-                    Set(change.Key, now.IsOk, now.Payload);
-                }
-                cursor = unknown.Change.Cursor;
-            }
-            catch (ChangesUnavailableException outage)
-            {
-                await Console.Error.WriteLineAsync($"the cache is stale: {outage.Message}");
-            }
-            catch (WrongClusterException)
-            {
-                // The cluster was restored or replaced: nothing of the copy holds.
-                _values.Clear();
-                MoveTo(default);
+                // The cursor is too old, or the cluster was restored: load all keys again.
                 cursor = null;
+            }
+            catch (ChorusClientException error) when (error is not (ValueFormatException or UnknownCommandException))
+            {
+                await Console.Error.WriteLineAsync($"the cache is stale: {error.Message}");
+                await Task.Delay(TimeSpan.FromSeconds(1), stoppingToken);
             }
         }
     }
 
-    private void Set(ReadOnlyMemory<byte> key, bool exists, ReadOnlyMemory<byte> value)
-    {
-        string name = Encoding.UTF8.GetString(key.Span);
-        if (exists)
-            _values[name] = Encoding.UTF8.GetString(value.Span);
-        else
-            _values.TryRemove(name, out _);
-    }
-
-    private void MoveTo(FeedCursor cursor)
+    private void MoveTo(ulong index)
     {
         TaskCompletionSource moved;
         lock (_gate)
         {
-            _index = cursor.Index.Value;
+            _index = index;
             (moved, _moved) = (_moved, new(TaskCreationOptions.RunContinuationsAsynchronously));
         }
         moved.SetResult();
