@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.ComponentModel;
 
 namespace Chorus.Common.Protocol;
 
@@ -6,6 +7,7 @@ namespace Chorus.Common.Protocol;
 /// A <see cref="KvCommand"/> read in place: key and value are parts of the bytes that were given, valid as
 /// long as those. Reads the same commands as Google.Protobuf does, without allocating.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly ref struct KvCommandView
 {
     private const int OperationField = 1;

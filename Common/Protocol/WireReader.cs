@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using System.Runtime.CompilerServices;
 
 namespace Chorus.Common.Protocol;
@@ -8,6 +9,7 @@ namespace Chorus.Common.Protocol;
 /// times a second. Never throws: a malformed input ends the walk with <see cref="IsMalformed"/>.
 /// </summary>
 /// <param name="bytes">A serialized message.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public ref struct WireReader(ReadOnlySpan<byte> bytes)
 {
     private const int GroupStart = 3;

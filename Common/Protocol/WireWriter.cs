@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.ComponentModel;
 using System.Numerics;
 using System.Text;
 
@@ -7,6 +8,7 @@ namespace Chorus.Common.Protocol;
 /// <summary>
 /// Writes the Protocol Buffers wire format straight into a buffer; the counterpart of <see cref="WireReader"/>.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class WireWriter
 {
     /// <summary>Bytes that a varint takes.</summary>

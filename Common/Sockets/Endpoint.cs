@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Net;
@@ -10,6 +11,7 @@ namespace Chorus.Common.Messaging;
 /// </summary>
 /// <param name="Host">A name or address; <c>0.0.0.0</c> for every address. IPv6 without brackets.</param>
 /// <param name="Port">0 lets the system choose a free one when listening.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct Endpoint(string Host, int Port)
 {
     /// <summary>The host meant by <c>:port</c>.</summary>

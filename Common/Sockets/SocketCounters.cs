@@ -1,8 +1,11 @@
+using System.ComponentModel;
+
 namespace Chorus.Common.Messaging;
 
 /// <summary>
 /// What has been counted on the listening sockets of a context since it was made. Thread-safe.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SocketCounters
 {
     private long _gone;

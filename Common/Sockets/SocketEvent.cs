@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Globalization;
 
 namespace Chorus.Common.Messaging;
@@ -5,6 +6,7 @@ namespace Chorus.Common.Messaging;
 /// <summary>Something that happened on a connection.</summary>
 /// <param name="Kind">What.</param>
 /// <param name="Value">A descriptor or error number, by kind.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct SocketEvent(SocketEventKind Kind, int Value)
 {
     /// <summary>Whether a connection cannot come to stand without somebody doing something.</summary>
@@ -55,6 +57,7 @@ public readonly record struct SocketEvent(SocketEventKind Kind, int Value)
 
 /// <summary>What happened on a connection; libzmq's numbers.</summary>
 [Flags]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum SocketEventKind
 {
     /// <summary>Nothing.</summary>

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Messaging;
@@ -6,6 +7,7 @@ namespace Chorus.Common.Messaging;
 /// Watches the connections of one socket. Owned by the socket's thread; disposed before the socket. Made
 /// before the socket binds or connects, so that nothing is missed.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SocketMonitor : IDisposable
 {
     // Those that say something: a connection came in, came to stand, cannot come to stand, or ended.

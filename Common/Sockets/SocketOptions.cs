@@ -1,9 +1,12 @@
+using System.ComponentModel;
+
 namespace Chorus.Common.Messaging;
 
 /// <summary>
 /// Options of one socket. Set before the first bind or connect, on the thread that owns the socket. Chorus's
 /// defaults, set when a socket is made: no linger, connect quickly again, two seconds for a connect.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SocketOptions
 {
     private readonly ZmqSocket _socket;

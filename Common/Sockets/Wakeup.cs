@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Runtime.InteropServices;
 
 namespace Chorus.Common.Messaging;
@@ -6,6 +7,7 @@ namespace Chorus.Common.Messaging;
 /// Wakes a thread that waits in a <see cref="Poller"/>, from any thread. Many signals between two rounds of
 /// the waiting thread cost one system call.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed unsafe partial class Wakeup : IDisposable
 {
     private const int CloseOnExec = 0x80000;

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 
 namespace Chorus.Common.Messaging;
@@ -6,6 +7,7 @@ namespace Chorus.Common.Messaging;
 /// The implementation of ZeroMQ that this process uses: the one that was chosen; else Chorus's own on Linux, libzmq
 /// where it can be loaded, and NetMQ elsewhere. Thread-safe.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ZeroMq
 {
     /// <summary>
@@ -103,6 +105,7 @@ public static class ZeroMq
 }
 
 /// <summary>The implementations of ZeroMQ that Chorus runs over. They understand each other.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum ZmqLibrary
 {
     /// <summary>libzmq, which has to be installed: faster, and has every option.</summary>

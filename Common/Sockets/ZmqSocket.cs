@@ -1,9 +1,12 @@
+using System.ComponentModel;
+
 namespace Chorus.Common.Messaging;
 
 /// <summary>
 /// A ZeroMQ socket. Owned by one thread: every call, the disposal too, comes from it. The Try methods never
 /// block.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public abstract class ZmqSocket : IDisposable
 {
     private readonly ZmqContext _context;
@@ -311,26 +314,32 @@ public abstract class ZmqSocket : IDisposable
 
 /// <summary>Talks to the peers that it is connected to, in any order of asking and answering.</summary>
 /// <param name="context">Outlives the socket.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class DealerSocket(ZmqContext context) : ZmqSocket(context, SocketType.Dealer);
 
 /// <summary>Talks to exactly one other socket; inside one process.</summary>
 /// <param name="context">Outlives the socket.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class PairSocket(ZmqContext context) : ZmqSocket(context, SocketType.Pair);
 
 /// <summary>Sends to whoever subscribed; loses frames for those who are too slow.</summary>
 /// <param name="context">Outlives the socket.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class PublisherSocket(ZmqContext context) : ZmqSocket(context, SocketType.Publisher);
 
 /// <summary>Answers one question at a time.</summary>
 /// <param name="context">Outlives the socket.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ReplySocket(ZmqContext context) : ZmqSocket(context, SocketType.Reply);
 
 /// <summary>Asks one question at a time, with an empty frame before it on the wire.</summary>
 /// <param name="context">Outlives the socket.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class RequestSocket(ZmqContext context) : ZmqSocket(context, SocketType.Request);
 
 /// <summary>Talks to many peers, each frame preceded by the name of the peer.</summary>
 /// <param name="context">Outlives the socket.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class RouterSocket(ZmqContext context) : ZmqSocket(context, SocketType.Router)
 {
     /// <summary>Answers a peer, if there is room for it at once.</summary>
@@ -352,6 +361,7 @@ public sealed class RouterSocket(ZmqContext context) : ZmqSocket(context, Socket
 
 /// <summary>Receives frames whose first bytes are a topic that it subscribed to.</summary>
 /// <param name="context">Outlives the socket.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SubscriberSocket(ZmqContext context) : ZmqSocket(context, SocketType.Subscriber)
 {
     /// <summary>Asks for frames that begin with the topic; the empty topic is everything.</summary>
@@ -365,6 +375,7 @@ public sealed class SubscriberSocket(ZmqContext context) : ZmqSocket(context, So
 /// A publisher that also receives the subscriptions: a byte 1 (subscribe) or 0, then the topic.
 /// </summary>
 /// <param name="context">Outlives the socket.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class XPublisherSocket(ZmqContext context) : ZmqSocket(context, SocketType.XPublisher);
 
 /// <summary>libzmq's numbers of the socket types.</summary>

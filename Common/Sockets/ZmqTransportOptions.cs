@@ -1,6 +1,9 @@
+using System.ComponentModel;
+
 namespace Chorus.Common.Messaging;
 
 /// <summary>Limits of a transport over ZeroMQ.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record ZmqTransportOptions
 {
     /// <summary>

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
@@ -18,6 +19,7 @@ namespace Chorus.Common.Backup;
 /// </remarks>
 /// <param name="options">What to do.</param>
 /// <param name="stop">Ends it early; the next run continues with what is missing.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class BackupRun(BackupOptions options, CancellationToken stop)
 {
     /// <summary>Name in the identity of every backup.</summary>
@@ -157,6 +159,7 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
 }
 
 /// <summary>What to back up, and where to.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record BackupOptions
 {
     /// <summary>Transfer addresses of replicas or loggers.</summary>
@@ -170,6 +173,7 @@ public sealed record BackupOptions
 }
 
 /// <summary>What a backup holds, and what was done for it.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record BackupResult
 {
     /// <summary>The cluster.</summary>

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Snapshots;
@@ -11,6 +12,7 @@ namespace Chorus.Common.Backup;
 /// node. The cluster has another id than the one that the state comes from, so that no member, observer or client of
 /// the old one takes it for that one.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class RestoredDirectory
 {
     private const string UnfinishedSuffix = ".unfinished";

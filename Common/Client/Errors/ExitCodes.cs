@@ -1,6 +1,9 @@
+using System.ComponentModel;
+
 namespace Chorus.Common.Hosting;
 
 /// <summary>How every executable of the project ends.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ExitCodes
 {
     /// <summary>Done.</summary>

@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using System.Globalization;
 
 namespace Chorus.Common.History;
 
 /// <summary>Reads the file that <c>Client history</c> writes.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ChorusHistoryFile
 {
     /// <summary>Its first line.</summary>

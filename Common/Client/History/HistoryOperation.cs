@@ -1,6 +1,9 @@
+using System.ComponentModel;
+
 namespace Chorus.Common.History;
 
 /// <summary>What a client asks a key for.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum HistoryAction
 {
     /// <summary>Tell the value.</summary>
@@ -23,6 +26,7 @@ public enum HistoryAction
 }
 
 /// <summary>How an operation ended, as its client knows.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum HistoryOutcome
 {
     /// <summary>Without an answer: a change may have happened, may still happen, or never will.</summary>
@@ -37,6 +41,7 @@ public enum HistoryOutcome
 
 /// <summary>One operation of a history: what was asked, what was answered, and when.</summary>
 /// <remarks>Values are texts; null is "nothing there".</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record HistoryOperation
 {
     /// <summary>Who asked. It has one operation under way at a time.</summary>

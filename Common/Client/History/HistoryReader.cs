@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Globalization;
 using System.Text.Json;
 
@@ -7,6 +8,7 @@ namespace Chorus.Common.History;
 /// Reads the history of any system: a line of JSON for each call and each answer, such as
 /// <c>{"process":0,"type":"invoke","op":"write","key":"k","value":1,"time":100}</c>.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class HistoryReader
 {
     private const string Example = """

@@ -1,9 +1,12 @@
+using System.ComponentModel;
+
 namespace Chorus.Common.History;
 
 /// <summary>
 /// Decides whether the answers of a store could have come from one that does one operation at a time, each at some
 /// moment between its call and its answer.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class LinearizabilityChecker
 {
     /// <summary>Judges each key of a history.</summary>

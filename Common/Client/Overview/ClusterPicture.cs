@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using System.Globalization;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Overview;
 
 /// <summary>A cluster at one moment, as people look at it: who leads, who follows whom, how fast it goes.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record ClusterPicture
 {
     private const string CommitDuration = "chorus_commit_duration_seconds";
@@ -186,6 +188,7 @@ public sealed record ClusterPicture
 }
 
 /// <summary>A member in a picture.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record PictureNode
 {
     /// <summary>Its name; its address where nobody knows the name.</summary>
@@ -235,6 +238,7 @@ public sealed record PictureNode
 /// <param name="At">When it was noticed.</param>
 /// <param name="Kind"><c>good</c>, <c>bad</c> or <c>plain</c>.</param>
 /// <param name="Text">A sentence.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record PictureEvent(DateTimeOffset At, string Kind, string Text)
 {
     /// <summary>As a line.</summary>

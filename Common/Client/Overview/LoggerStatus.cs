@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 using Google.Protobuf;
@@ -8,6 +9,7 @@ namespace Chorus.Common.Overview;
 /// <param name="Id">Its name; null when it did not answer and nobody knows its address.</param>
 /// <param name="Address">Its transfer address.</param>
 /// <param name="Description">What it answered; null when it did not.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record LoggerStatus(string? Id, string Address, LogDescription? Description)
 {
     /// <summary>How it follows its cluster; null when it has not said.</summary>

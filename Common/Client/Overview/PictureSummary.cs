@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Globalization;
 
 namespace Chorus.Common.Overview;
@@ -6,6 +7,7 @@ namespace Chorus.Common.Overview;
 /// <param name="Kind"><c>good</c>, <c>warn</c> while it works but somebody should act, or <c>bad</c>.</param>
 /// <param name="Text">How it is, in a sentence.</param>
 /// <param name="Detail">What that means, or what to do; empty: nothing.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record PictureSummary(string Kind, string Text, string Detail)
 {
     /// <summary>Sums a picture up.</summary>

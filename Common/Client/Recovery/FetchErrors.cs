@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using Chorus.Common.Transfer;
 
 namespace Chorus.Common.Hosting;
 
 /// <summary>A failed fetch in words, with its exit code.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class FetchErrors
 {
     /// <summary>Explains a failure.</summary>

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
@@ -7,6 +8,7 @@ using Chorus.Common.Transfer;
 namespace Chorus.Common.Recovery;
 
 /// <summary>Runs a fetch on the calling thread, and installs on another one what it brings.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class Pump : IDisposable
 {
     private readonly IClock _clock;
@@ -112,6 +114,7 @@ public sealed class Pump : IDisposable
 /// <param name="Install">Time spent in installing.</param>
 /// <param name="Wall">From the first request until everything was installed.</param>
 /// <param name="Sources">What each source brought.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record Pumped(
     TimeSpan Transfer, TimeSpan Install, TimeSpan Wall, IReadOnlyList<FetchSourceReport> Sources)
 {

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.ComponentModel;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
@@ -9,6 +10,7 @@ namespace Chorus.Common.Hosting;
 /// <summary>Applies the commands among received records to a store.</summary>
 /// <param name="store">Defers its digest meanwhile.</param>
 /// <param name="image">The image that the store was loaded from; null: there was none.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class RecordTarget(KvStateMachine store, SlotTarget? image = null) : IChunkTarget
 {
     private readonly NothingWriter _nothing = new();

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Transfer;
@@ -6,6 +7,7 @@ using Chorus.Raft;
 namespace Chorus.Common.Recovery;
 
 /// <summary>What the sources that answered have in common.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record SourceChoice
 {
     private const string PreloadWord = "preload ";

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
@@ -8,6 +9,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Chorus.Common.Messaging;
 
 /// <summary>What a port of a node is for. Each speaks a protocol of its own.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum PortUse
 {
     /// <summary>Requests of clients: <c>-port</c>.</summary>
@@ -31,6 +33,7 @@ public enum PortUse
 /// <param name="here">What this port is for.</param>
 /// <param name="addresses">The node's ports as others reach them, <c>host:port</c>; those that it has.</param>
 /// <param name="logger">Hears of it once for each kind; nobody when null.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class Signpost(
     string node, PortUse here, IReadOnlyDictionary<PortUse, string> addresses, ILogger? logger = null)
 {

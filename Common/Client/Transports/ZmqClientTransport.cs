@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Replica;
 using Chorus.Common.Storage;
 using Microsoft.Extensions.Logging;
@@ -10,6 +11,7 @@ namespace Chorus.Common.Messaging;
 /// and REQ sockets (<c>[empty][payload]</c>), also through proxies (<see cref="Envelope"/>). Everything else that
 /// arrives is dropped and counted. Owned by the loop's thread, which may be another one than the one that makes it.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ZmqClientTransport : IClientTransport, IDisposable
 {
     // So many bad messages in a row end a call, so that a flood of them cannot hold the loop.

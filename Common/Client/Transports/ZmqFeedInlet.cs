@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Feed;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -10,6 +11,7 @@ namespace Chorus.Common.Messaging;
 /// </summary>
 /// <param name="context">Outlives the inlet.</param>
 /// <param name="logger">Hears of connections made and lost; nobody when null.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : IFeedInlet, IDisposable
 {
     /// <summary>Most sources at once; more are not followed.</summary>

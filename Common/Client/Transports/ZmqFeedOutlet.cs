@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Numerics;
 using Chorus.Common.Feed;
 using Microsoft.Extensions.Logging;
@@ -10,6 +11,7 @@ namespace Chorus.Common.Messaging;
 /// does not even answer pings loses its connection, and with it what was queued for it. libzmq remembers topics without
 /// a limit; at one of its own the outlet closes all connections. Owned by one thread.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
 {
     /// <summary>Messages kept for one subscriber: 64 MiB at most, of batches of 128 KiB.</summary>

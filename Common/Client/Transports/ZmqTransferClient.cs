@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Transfer;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -9,6 +10,7 @@ namespace Chorus.Common.Messaging;
 /// connection, and what a broken connection still held is lost with it. Owned by the thread that uses it, which may be
 /// another one than the one that makes it.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ZmqTransferClient : ITransferClientTransport, IDisposable
 {
     // So many bad messages in a row end a call, so that a flood of them cannot hold the thread.

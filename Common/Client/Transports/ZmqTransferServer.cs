@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 using Microsoft.Extensions.Logging;
@@ -10,6 +11,7 @@ namespace Chorus.Common.Messaging;
 /// has another shape is dropped and counted. Owned by the thread that serves, which may be another one than the one
 /// that makes it.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
 {
     // So many bad messages in a row end a call, so that a flood of them cannot hold the thread.

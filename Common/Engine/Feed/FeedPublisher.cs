@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -8,6 +9,7 @@ namespace Chorus.Common.Feed;
 /// never waits, never reads the disk: what memory no longer holds is left out, which subscribers see by the index and
 /// fetch by Transfer. Nothing is read or copied while nobody subscribes to it.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class FeedPublisher
 {
     /// <summary>Most bytes of records in one message; a single record may be longer.</summary>

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 
@@ -24,6 +25,7 @@ public sealed record FollowSource(string Id, string FeedAddress, string Transfer
 }
 
 /// <summary>Whom to follow, as a cluster's members say.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class FollowSources
 {
     /// <summary>The members that publish a feed: replicas, and other observers as the last resort.</summary>

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
@@ -15,6 +16,7 @@ namespace Chorus.Common.Feed;
 /// Owned by one thread; no call waits. Where it stands is the header of the last record taken, so whoever stores that
 /// with the records goes on exactly there. It never goes back, whatever a source says.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class LogFollower
 {
     // Beyond this the process was not running, or not able to: no conclusions are drawn from silence in that time.
@@ -390,6 +392,7 @@ public sealed class LogFollower
 }
 
 /// <summary>Where a subscriber of a log stands.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum FollowerState : byte
 {
     /// <summary>No source answers, or none that can be used.</summary>
@@ -424,6 +427,7 @@ public enum FollowerState : byte
 public sealed record FollowerGap(LogIndex LostFrom, LogIndex KeptFrom, string KeptBy);
 
 /// <summary>What a subscriber hands records to. Called by the subscriber's own thread, within its rounds.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public interface ILogSink
 {
     /// <summary>

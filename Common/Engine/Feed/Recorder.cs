@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
@@ -15,6 +16,7 @@ namespace Chorus.Common.Feed;
 /// Called by one owner, a thread in production and the simulator's event loop in tests; no call blocks. What it records
 /// is committed, so it never truncates.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class Recorder : ILogSink
 {
     private const long MaintainMicros = 50_000;

@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Feed;
 
 /// <summary>Who records, and limits. Times are in microseconds.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record RecorderOptions
 {
     /// <summary>Name of the observer, unique in its cluster.</summary>

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.ComponentModel;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
@@ -11,6 +12,7 @@ namespace Chorus.Common.KeyValue;
 /// <remarks>
 /// It has no snapshots, so the log is kept whole, and no digest, so states are not compared.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class DiscardingStateMachine : IStateMachine
 {
     /// <summary>What it begins with, in words: replicas that keep something do not join its cluster.</summary>

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -7,6 +8,7 @@ namespace Chorus.Common.KeyValue;
 /// <param name="Count">Keys with a value.</param>
 /// <param name="Digest">Sum of their hashes: the digest of the state.</param>
 /// <param name="Newest">Newest entry that wrote one of them.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record SlotScan(long Count, ulong Digest, LogIndex Newest)
 {
     private const int PieceBytes = 1 << 20;

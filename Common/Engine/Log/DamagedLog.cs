@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
@@ -10,6 +11,7 @@ namespace Chorus.Common.Log;
 /// The chain covers all that stands before a record. So records that continue the one before a hole, and are continued
 /// by the one behind it, are the ones that were there, whoever brings them.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class DamagedLog
 {
     private readonly IStorage _storage;
@@ -52,6 +54,7 @@ public sealed class DamagedLog
 }
 
 /// <summary>Records <c>[From, Until)</c> that were durable and that the disk does not give back.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record LogHole
 {
     /// <summary>First index that is missing.</summary>

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
@@ -13,10 +14,12 @@ namespace Chorus.Common.Log;
 /// The segments, by rising first index; each counts up to where the next begins. A file may be gone: then a newer
 /// extent no longer names it.
 /// </param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record LogExtent(
     Guid ClusterId, LogIndex First, RecordHeader Limit, IReadOnlyList<SegmentPlace> Segments);
 
 /// <summary>A segment file as readers on other threads know it.</summary>
 /// <param name="Sequence">Number of the file; names it.</param>
 /// <param name="First">Index of its first record.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct SegmentPlace(ulong Sequence, ulong First);

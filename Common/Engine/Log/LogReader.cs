@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
@@ -14,6 +15,7 @@ namespace Chorus.Common.Log;
 /// call may throw <see cref="IOException"/> where the disk does not answer.
 /// </remarks>
 /// <param name="storage">The directory of the log; only read.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class LogReader(IStorage storage) : IDisposable
 {
     private const int FilesMax = 16;

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
@@ -5,6 +6,7 @@ namespace Chorus.Common.Log;
 /// <summary>
 /// Where the owner of a log shows other threads what they may read. Written by the owner's thread, read by any.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class LogView
 {
     private volatile LogExtent? _extent;

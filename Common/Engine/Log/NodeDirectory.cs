@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
@@ -11,6 +12,7 @@ namespace Chorus.Common.Log;
 /// Files: <c>node</c> (identity), <c>lock</c>, <c>pid</c>, <c>hard-state</c>, <c>segment-*</c>, <c>snapshot-*</c>. The
 /// incarnation is made once, with the directory: a node whose directory was wiped comes back with another one.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class NodeDirectory : IDisposable
 {
     internal const string IdentityName = "node";
@@ -290,6 +292,7 @@ public sealed class NodeDirectory : IDisposable
 /// <summary>A data directory that this node cannot use.</summary>
 /// <param name="message">The cause.</param>
 /// <param name="cure">What to do about it.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class NodeDirectoryException(string message, string cure) : Exception(message)
 {
     /// <summary>What to do about it.</summary>

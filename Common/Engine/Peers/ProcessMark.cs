@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using Chorus.Common.Log;
 
 namespace Chorus.Common.Protocol;
@@ -13,6 +14,7 @@ namespace Chorus.Common.Protocol;
 /// <param name="Newest">
 /// Number of the newest one that is durable now, above <paramref name="Found"/>: every start writes one.
 /// </param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct ProcessMark(ulong Process, ulong Found, ulong Newest)
 {
     /// <summary>Bytes of the frame.</summary>

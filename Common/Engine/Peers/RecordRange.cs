@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
 namespace Chorus.Common.Protocol;
 
 /// <summary>The core's picture of records that came from a leader.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class RecordRange
 {
     /// <summary>

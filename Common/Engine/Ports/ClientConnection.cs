@@ -1,10 +1,12 @@
 using System.Buffers;
+using System.ComponentModel;
 
 namespace Chorus.Common.Replica;
 
 /// <summary>Somebody who asked and to whom answers go. Made by the transport, used by the loop's thread only.</summary>
 /// <param name="identity">The transport's name of the peer: for ZeroMQ the routing id.</param>
 /// <param name="delimited">Whether the peer is a REQ socket, whose frames carry an empty delimiter.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ClientConnection(byte[] identity, bool delimited)
 {
     /// <summary>The transport's name of the peer.</summary>

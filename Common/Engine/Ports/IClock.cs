@@ -1,6 +1,9 @@
+using System.ComponentModel;
+
 namespace Chorus.Common.Replica;
 
 /// <summary>The loop's port to time.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public interface IClock
 {
     /// <summary>

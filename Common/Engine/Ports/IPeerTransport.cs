@@ -1,6 +1,9 @@
+using System.ComponentModel;
+
 namespace Chorus.Common.Replica;
 
 /// <summary>The loop's port to its peers. Owned by the loop's thread; no call blocks.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public interface IPeerTransport
 {
     /// <summary>Takes the next frame pair that arrived, from whomever.</summary>
@@ -26,6 +29,7 @@ public interface IPeerTransport
 }
 
 /// <summary>A message between replicas as it came from the wire; nothing in it has been checked.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly ref struct PeerFrame(ReadOnlySpan<byte> header, ReadOnlySpan<byte> records)
 {
     /// <summary>The encoded message.</summary>

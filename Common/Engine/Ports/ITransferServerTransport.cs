@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using Chorus.Common.Replica;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>The source's port: a ROUTER socket, or the simulator's. Owned by one thread; nothing waits.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public interface ITransferServerTransport
 {
     /// <summary>Takes the next message of any receiver.</summary>

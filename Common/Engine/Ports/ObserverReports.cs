@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Replica;
@@ -6,6 +7,7 @@ namespace Chorus.Common.Replica;
 /// What observers have said about how far their records are durable. Decides nothing: a leader shows it, and keeps log
 /// for it. Written by the transfer thread, read by the loop.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ObserverReports
 {
     private readonly Lock _gate = new();
@@ -49,5 +51,6 @@ public sealed class ObserverReports
 /// <param name="DurableIndex">Last index that it has made durable.</param>
 /// <param name="DurableTimeMicros">Time of that record, the leader's clock at append.</param>
 /// <param name="ReceivedAtMicros">When the report came, on the receiver's monotonic clock.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct ObserverReport(
     NodeId Id, ulong Incarnation, LogIndex DurableIndex, long DurableTimeMicros, long ReceivedAtMicros);

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using Chorus.Common.Replica;
@@ -9,6 +10,7 @@ namespace Chorus.Common.Hosting;
 /// Leases need a monotonic clock that goes on while the machine sleeps. On Linux that is CLOCK_BOOTTIME. Elsewhere it
 /// is what <see cref="Stopwatch"/> reads: on Windows it goes on, on macOS it stands still.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed partial class SystemClock : IClock
 {
     private const long TicksPerMicrosecond = 10;

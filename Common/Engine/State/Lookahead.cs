@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -6,6 +7,7 @@ namespace Chorus.Common.Replica;
 /// <summary>
 /// Walks over the same records as who applies them, some ahead, and tells the state machine what is coming.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public ref struct Lookahead
 {
     private readonly IStateMachine _machine;

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Chorus.Common.Log;
@@ -13,6 +14,7 @@ namespace Chorus.Common.Snapshots;
 /// bytes of the configuration u32, 84 bytes of the state base u32; then the configuration as <see
 /// cref="ConfigurationCodec"/> writes it, and the state base in UTF-8.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record SnapshotHeader
 {
     /// <summary>The format that this version writes, and the newest that it reads.</summary>
@@ -191,6 +193,7 @@ internal readonly record struct SnapshotFrame(int Length, uint Crc, uint Number,
 }
 
 /// <summary>What a piece of a snapshot belongs to. Sections come in any order and may be left out.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum SnapshotSection : byte
 {
     /// <summary>The state machine's; what is in a piece, it alone knows.</summary>
@@ -215,6 +218,7 @@ public enum SnapshotSection : byte
 /// <param name="Pieces">Pieces before it, of all sections.</param>
 /// <param name="Bytes">Bytes of those, without what frames them.</param>
 /// <param name="Digest">Digest of the state machine at the snapshot's index.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct SnapshotFooter(ulong Pieces, ulong Bytes, ulong Digest)
 {
     /// <summary>Bytes of the piece.</summary>

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using Chorus.Common.Log;
 
 namespace Chorus.Common.Snapshots;
@@ -6,6 +7,7 @@ namespace Chorus.Common.Snapshots;
 /// <summary>
 /// Reads a snapshot from its beginning to its end, piece by piece, and verifies each before it hands it out. Blocks.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SnapshotReader : ISnapshotPieces, IDisposable
 {
     /// <summary>Format of the sessions that this version writes, and the newest that it reads.</summary>

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Globalization;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
@@ -9,6 +10,7 @@ namespace Chorus.Common.Snapshots;
 /// The snapshots in a data directory: the newest two are kept, so that one that rots leaves another to start from.
 /// Found and verified at the start, told of each new one later; owned by the loop's thread.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SnapshotStore
 {
     /// <summary>Snapshots that are kept.</summary>
@@ -158,6 +160,7 @@ public sealed class SnapshotStore
 /// <param name="Name">Name of its file in the data directory.</param>
 /// <param name="LengthBytes">Length of the file.</param>
 /// <param name="HeaderCrc">Checksum over the whole header: names this very file among those of one index.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record SnapshotInfo(SnapshotHeader Header, string Name, long LengthBytes, uint HeaderCrc)
 {
     /// <summary>The last index whose effect is in it.</summary>
@@ -165,6 +168,7 @@ public sealed record SnapshotInfo(SnapshotHeader Header, string Name, long Lengt
 }
 
 /// <summary>Names of the files of snapshots in a data directory.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class SnapshotNames
 {
     /// <summary>A snapshot that is being written; worth nothing after a crash.</summary>

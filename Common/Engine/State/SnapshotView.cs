@@ -1,3 +1,5 @@
+using System.ComponentModel;
+
 namespace Chorus.Common.Snapshots;
 
 /// <summary>
@@ -5,6 +7,7 @@ namespace Chorus.Common.Snapshots;
 /// have a newer one. Shown by the owner's thread, read by any. The file may be gone: then a newer one is shown.
 /// </summary>
 /// <param name="newest">The newest snapshot at the beginning.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SnapshotView(SnapshotInfo? newest = null) : IDisposable
 {
     private volatile SnapshotInfo? _newest = newest;
@@ -71,6 +74,7 @@ public sealed class SnapshotView(SnapshotInfo? newest = null) : IDisposable
 /// Told by its writer and its owner, read by any thread.
 /// </summary>
 /// <param name="header">What it is of.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SnapshotUnderWay(SnapshotHeader header)
 {
     private long _writtenBytes;

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -7,6 +8,7 @@ namespace Chorus.Common.Snapshots;
 /// Writes one snapshot: under a temporary name, then synced, renamed, and the directory synced. Everything blocks: used
 /// by a thread that may.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SnapshotWriter : IDisposable
 {
     private readonly IStorage _storage;

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
@@ -13,6 +14,7 @@ namespace Chorus.Common.Log;
 /// multiplication is there: four lanes of 128 bits, each multiplied by the power of x by which the next 64 bytes lie
 /// behind it, modulo the polynomial. What is left of them has the same checksum as all bytes before.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class Crc32C
 {
     private const int LaneBytes = 16;

@@ -1,6 +1,9 @@
+using System.ComponentModel;
+
 namespace Chorus.Common.Log;
 
 /// <summary>One thread for all disk work of a node.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class DiskThread : IDiskExecutor, IDisposable
 {
     private readonly Queue<IDiskJob> _jobs = new();

@@ -1,3 +1,5 @@
+using System.ComponentModel;
+
 namespace Chorus.Common.Log;
 
 /// <summary>
@@ -9,6 +11,7 @@ namespace Chorus.Common.Log;
 /// rename, removal of names). Every call may throw <see cref="IOException"/>; a failed sync is final: never retried.
 /// Want of room is a <see cref="DiskFullException"/>: the only failure that passes, met only where a file grows.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public interface IStorage
 {
     /// <summary>Names in the directory, ordered by their bytes.</summary>
@@ -104,6 +107,7 @@ public interface IStorage
 }
 
 /// <summary>One open file. Calls from two threads at once are allowed when they touch different ranges.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public interface IStorageFile : IDisposable
 {
     /// <summary>Name within its directory.</summary>
@@ -128,4 +132,5 @@ public interface IStorageFile : IDisposable
 
 /// <summary>The device has no room. Thrown by an <see cref="IStorage"/> where a file would have to grow.</summary>
 /// <param name="message">What did not fit, and where.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class DiskFullException(string message) : IOException(message);

@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using Microsoft.Win32.SafeHandles;
 
 namespace Chorus.Common.Log;
 
 /// <summary>A real directory.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class PosixStorage : IStorage
 {
     private const int NoSpaceLeft = 28;

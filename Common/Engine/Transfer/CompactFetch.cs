@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Raft;
@@ -12,6 +13,7 @@ namespace Chorus.Common.Transfer;
 /// Used as <see cref="StripedFetch"/>. Every record's checksum is verified; that none is missing only the digest of the
 /// state can tell.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class CompactFetch : SingleFetch
 {
     private readonly FetchPlan _plan;

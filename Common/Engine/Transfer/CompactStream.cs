@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -8,6 +9,7 @@ namespace Chorus.Common.Transfer;
 /// key, in the order of the log. Used like <see cref="LogStream"/>. Every record's checksum is verified; that none is
 /// missing only the digest of the state can tell.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class CompactStream : TransferStream
 {
     private LogIndex _until;

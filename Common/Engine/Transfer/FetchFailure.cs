@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>Why a fetch ended without everything that it was to bring.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum FetchFailureKind
 {
     /// <summary>Nobody answers, or nobody has answered with anything new for too long.</summary>
@@ -33,4 +35,5 @@ public enum FetchFailureKind
 /// <param name="At">Index that could not be had.</param>
 /// <param name="FirstKept">With a gap: the first index that somebody still keeps.</param>
 /// <param name="Text">What happened and at which source, for people; one sentence or more.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record FetchFailure(FetchFailureKind Kind, LogIndex At, LogIndex FirstKept, string Text);

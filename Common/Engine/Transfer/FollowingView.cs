@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>Where an observer shows how it follows its cluster. Written by its loop, read by any thread.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class FollowingView
 {
     private volatile FollowingReport? _newest;
@@ -15,6 +17,7 @@ public sealed class FollowingView
 }
 
 /// <summary>How an observer follows its cluster, for operators. Never changes.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record FollowingReport
 {
     /// <summary>Where it stands, in words: <c>live</c>, <c>catching up</c>, <c>removed</c>.</summary>

@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Chorus.Common.Log;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>Brings records from whichever source has them. Single-threaded; never waits.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public interface IRecordFetch
 {
     /// <summary>Where it stands.</summary>
@@ -42,6 +44,7 @@ public interface IRecordFetch
 }
 
 /// <summary>Where a fetch stands.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum FetchState
 {
     /// <summary>Records are on their way, or waited for.</summary>
@@ -59,4 +62,5 @@ public enum FetchState
 /// <param name="Bytes">Bytes of verified records that came from it.</param>
 /// <param name="Trouble">The last thing that went wrong with it, for people; empty: nothing.</param>
 /// <param name="IsExcluded">Whether it is not asked any more.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record FetchSourceReport(string Address, long Bytes, string Trouble, bool IsExcluded);

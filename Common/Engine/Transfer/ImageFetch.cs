@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 
@@ -7,6 +8,7 @@ namespace Chorus.Common.Transfer;
 /// Brings a state machine's file while it changes, piece by piece, from one source at a time. It is a state only once
 /// the log has been applied to it from <see cref="ApplyFrom"/> up to <see cref="ApplyUntil"/>.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ImageFetch : SingleFetch
 {
     private readonly Guid _clusterId;

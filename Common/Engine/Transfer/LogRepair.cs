@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Raft;
@@ -19,6 +20,7 @@ namespace Chorus.Common.Transfer;
 /// has lost entries, and votes for nobody until it has caught up. Single-threaded; a call may take as long as one
 /// segment takes to be written.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class LogRepair : IDisposable
 {
     private const int MessagesPerRound = 256;
@@ -255,6 +257,7 @@ public sealed class LogRepair : IDisposable
 }
 
 /// <summary>Where a repair stands.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum RepairState : byte
 {
     /// <summary>It asks, fetches or waits.</summary>

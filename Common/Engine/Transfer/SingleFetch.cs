@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
@@ -8,6 +9,7 @@ namespace Chorus.Common.Transfer;
 /// <summary>
 /// A fetch of what comes from one source at a time. When the source fails, another one goes on from where it was.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public abstract class SingleFetch : IRecordFetch
 {
     private const int MessagesPerRound = 64;

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -11,6 +12,7 @@ namespace Chorus.Common.Transfer;
 /// <remarks>
 /// A copy that broke off goes on where it was, at whoever has the very same file: index and maker name it.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SnapshotStream : TransferStream
 {
     private const int MakerAt = 64;

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -10,6 +11,7 @@ namespace Chorus.Common.Transfer;
 /// Over when all have answered, when the others had a second after the first answer, or when nobody has answered for
 /// five seconds, unless its owner says otherwise. Single-threaded; never waits.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SourceSurvey
 {
     private const long PatienceMicros = 5_000_000;
@@ -90,6 +92,7 @@ public sealed class SourceSurvey
 /// <summary>What a source says of itself.</summary>
 /// <param name="Address">Its transfer address.</param>
 /// <param name="Description">Its answer; null: none came.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record SurveyedSource(string Address, LogDescription? Description)
 {
     /// <summary>Whether all that it has answered is that it has no log yet.</summary>

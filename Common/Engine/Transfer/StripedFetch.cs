@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
@@ -21,6 +22,7 @@ namespace Chorus.Common.Transfer;
 /// it does not, one of the two sources holds another log: what most sources hold counts, and without a majority the
 /// fetch fails. With one source it is a plain stream. Single-threaded.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class StripedFetch : IRecordFetch
 {
     private const int MessagesPerRound = 64;

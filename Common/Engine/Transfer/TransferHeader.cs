@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
@@ -10,6 +11,7 @@ namespace Chorus.Common.Transfer;
 /// snapshot is wanted, 4: one may come while it is taken). The second frame is the body, where the type has one. What a
 /// type does not use is zero.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct TransferHeader
 {
     /// <summary>Bytes of an encoded header.</summary>
@@ -161,6 +163,7 @@ public readonly record struct TransferHeader
 }
 
 /// <summary>Messages of Transfer; below 16 from the receiver, from 16 on from the source.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum TransferMessageType : byte
 {
     /// <summary>Begins a stream and gives its first credit.</summary>
@@ -194,6 +197,7 @@ public enum TransferMessageType : byte
 }
 
 /// <summary>What a stream carries.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum TransferContent : byte
 {
     /// <summary>Every record of a range, in order.</summary>
@@ -215,6 +219,7 @@ public enum TransferContent : byte
 }
 
 /// <summary>Why a source does not serve a stream.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum TransferRefusal : byte
 {
     /// <summary>It does.</summary>

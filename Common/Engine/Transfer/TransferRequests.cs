@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -7,6 +8,7 @@ using Google.Protobuf;
 namespace Chorus.Common.Transfer;
 
 /// <summary>The single messages of Transfer, beside its streams.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class TransferRequests
 {
     /// <summary>Asks a source what it has; the answer is read by <see cref="TryReadDescription"/>.</summary>

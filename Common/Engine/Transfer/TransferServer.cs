@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
@@ -19,6 +20,7 @@ namespace Chorus.Common.Transfer;
 /// Reads only files of the log that no longer change, so it holds nobody up and may be run on any thread. Whatever
 /// arrives, it goes on: what makes no sense is refused or counted.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class TransferServer : IDisposable
 {
     private const int LinesMax = 16;

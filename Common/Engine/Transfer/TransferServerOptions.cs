@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using Chorus.Common.Storage;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>Limits of a transfer service.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record TransferServerOptions
 {
     /// <summary>Streams at a time; further ones are refused as overloaded. Default 64.</summary>

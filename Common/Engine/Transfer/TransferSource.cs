@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -7,6 +8,7 @@ using Google.Protobuf;
 namespace Chorus.Common.Transfer;
 
 /// <summary>What one transfer service serves.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record TransferSource
 {
     /// <summary>Name of the node.</summary>

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 
@@ -7,6 +8,7 @@ namespace Chorus.Common.Chaos;
 /// The faults that a node makes up, for all its transports. Any thread may read them, and replace them.
 /// </summary>
 /// <param name="id">The node.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class FaultSwitch(string id)
 {
     /// <summary>Most members of a matrix.</summary>
@@ -84,6 +86,7 @@ public sealed class FaultSwitch(string id)
 /// <param name="DelayToMs">How long the rest takes.</param>
 /// <param name="LossFrom">Share of what it is told that is lost.</param>
 /// <param name="DelayFromMs">How long the rest takes.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct LinkFaults(double LossTo, uint DelayToMs, double LossFrom, uint DelayFromMs)
 {
     /// <summary>Decides on the next message to the other member.</summary>

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -18,6 +19,7 @@ namespace Chorus.Common.Hosting;
 /// is applied again, from its start or from where the state in a file or a snapshot ends; what this file already
 /// holds is not written twice, what the state held before is not written at all.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class AppliedLog : IStateMachine, IMeasuredState, IDisposable
 {
     private const string Extension = ".log";

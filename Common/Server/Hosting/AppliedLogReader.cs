@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Microsoft.Win32.SafeHandles;
 
@@ -7,6 +8,7 @@ namespace Chorus.Common.Hosting;
 /// Reads a file of an <see cref="AppliedLog"/> from its beginning and verifies every record. Its process may go on
 /// writing meanwhile. Used by one thread.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class AppliedLogReader : IDisposable
 {
     private const int ReadBytes = 1 << 20;

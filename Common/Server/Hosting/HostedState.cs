@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
@@ -7,6 +8,7 @@ namespace Chorus.Common.Hosting;
 
 /// <summary>The state machine of a replica process, and what belongs to it.</summary>
 /// <param name="machine">What is replicated.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class HostedState(IStateMachine machine) : IDisposable
 {
     /// <summary>What is replicated.</summary>
@@ -44,6 +46,7 @@ public sealed class HostedState(IStateMachine machine) : IDisposable
 /// The state of that snapshot, where it was restored while it came (<see cref="ReplicaHost.MakeState"/>): to be used
 /// as it is. Null: there is none.
 /// </param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record StateSetting(
     IStorage? Storage, Guid ClusterId, ulong Incarnation, LogIndex LogEnd, bool HasLogLostEntries = false,
     bool HasSnapshot = false, IStateMachine? Restored = null)

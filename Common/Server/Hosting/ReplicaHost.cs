@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics;
 using System.Security.Cryptography;
 using Chorus.Common.Chaos;
@@ -22,6 +23,7 @@ namespace Chorus.Common.Hosting;
 /// <param name="options">What to run.</param>
 /// <param name="open">Opens what is replicated, once the log is recovered; closed when the node stops.</param>
 /// <param name="loggers">Where lines go.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ReplicaHost(
     ReplicaHostOptions options, Func<StateSetting, HostedState> open, ILoggerFactory loggers)
 {

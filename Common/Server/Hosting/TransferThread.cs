@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Messaging;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
@@ -8,12 +9,14 @@ namespace Chorus.Common.Hosting;
 /// <summary>A transfer service and the socket on which it is asked.</summary>
 /// <param name="Server">The service, over <paramref name="Socket"/>.</param>
 /// <param name="Socket">Its socket.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record TransferService(TransferServer Server, ZmqTransferServer Socket);
 
 /// <summary>
 /// One thread that runs transfer services: a replica has one of them, a logger one for each cluster. Nobody else waits
 /// for this thread, and it waits for nobody.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class TransferThread : IDisposable
 {
     // So soon a socket notices what comes to it without an end.

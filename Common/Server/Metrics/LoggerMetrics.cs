@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
@@ -5,6 +6,7 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Metrics;
 
 /// <summary>The metrics of a logger, from what its loop shows.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class LoggerMetrics
 {
     /// <summary>Adds them.</summary>

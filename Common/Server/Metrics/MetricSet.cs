@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Globalization;
 using System.Text;
 using Chorus.Common.Protocol;
@@ -5,6 +6,7 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Metrics;
 
 /// <summary>The samples of all metrics at one moment.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class MetricSet
 {
     private readonly Dictionary<string, List<MetricSample>> _samples = [];
@@ -106,5 +108,6 @@ public sealed class MetricSet
 /// <param name="Value">Its value; without meaning where there are durations.</param>
 /// <param name="Durations">Of a histogram; null: it is none.</param>
 /// <param name="Labels">Names and values.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record MetricSample(
     double Value, Durations? Durations, IReadOnlyList<(string Name, string Value)> Labels);

@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using System.Globalization;
 using Chorus.Common.Storage;
 
 namespace Chorus.Common.Metrics;
 
 /// <summary>What the system knows of this process and of its disk.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ProcessMetrics
 {
     private static readonly double StartSeconds = new DateTimeOffset(

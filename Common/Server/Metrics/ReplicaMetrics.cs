@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -5,6 +6,7 @@ using Chorus.Common.Replica;
 namespace Chorus.Common.Metrics;
 
 /// <summary>The metrics of a replica, from what its loop shows.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ReplicaMetrics
 {
     private const string RefusedPrefix = "chorus_requests_refused_";

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Microsoft.Extensions.Logging;
@@ -10,6 +11,7 @@ namespace Chorus.Common.Hosting;
 /// </summary>
 /// <param name="options">What to record.</param>
 /// <param name="loggers">Where lines go.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers)
 {
     private const long DrainSecondsMax = 10;

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Overview;
 using Chorus.Common.Replica;
 
@@ -7,6 +8,7 @@ namespace Chorus.Common.Hosting;
 /// Where a logger shows other threads how it is. Who looks never touches its loop. Written by the loop's thread, read
 /// by any.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class LoggerView
 {
     private readonly LongestRound _longestRound = new();

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Feed;
 using Chorus.Common.Log;
@@ -13,6 +14,7 @@ namespace Chorus.Common.Replica;
 /// One replica: drains its sockets, steps the core, hands one batch to the disk, sends, applies, answers. Called by one
 /// owner, a thread in production and the simulator's event loop in tests; no call blocks.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class Replica
 {
     // After a pause of the whole process, heartbeats that waited in the socket must be seen before time is: so a long

@@ -1,6 +1,9 @@
+using System.ComponentModel;
+
 namespace Chorus.Common.Replica;
 
 /// <summary>What a replica has counted since its start. Written by the loop's thread.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ReplicaCounters
 {
     /// <summary>Messages from peers that were malformed.</summary>

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
@@ -5,6 +6,7 @@ using Chorus.Raft;
 namespace Chorus.Common.Replica;
 
 /// <summary>What a replica needs to know about itself, and its limits.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record ReplicaOptions
 {
     /// <summary>Name, unique in the cluster.</summary>

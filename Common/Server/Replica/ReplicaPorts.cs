@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Feed;
 using Chorus.Common.Log;
 using Chorus.Common.Transfer;
@@ -5,6 +6,7 @@ using Chorus.Common.Transfer;
 namespace Chorus.Common.Replica;
 
 /// <summary>What a replica speaks to the world through.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record ReplicaPorts
 {
     /// <summary>Messages between replicas.</summary>

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 
 namespace Chorus.Common.Replica;
@@ -7,5 +8,6 @@ namespace Chorus.Common.Replica;
 /// <param name="damaged">What was found.</param>
 /// <param name="clients">The client socket.</param>
 [Obsolete($"Use {nameof(RepairRequestHandler)}: it does the same.")]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class RepairDesk(ReplicaOptions options, DamagedLog damaged, IClientTransport clients)
     : RepairRequestHandler(options, damaged, clients);

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
@@ -10,6 +11,7 @@ namespace Chorus.Common.Replica;
 /// <param name="options">Who it is.</param>
 /// <param name="damaged">What was found.</param>
 /// <param name="clients">The client socket.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public class RepairRequestHandler(ReplicaOptions options, DamagedLog damaged, IClientTransport clients)
 {
     private const int FramesPerRound = 256;
