@@ -22,10 +22,8 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
     private readonly ZmqMessage _identity = new();
     private readonly ZmqMessage _frame = new();
     private readonly Envelope _envelope = new();
-    private readonly ConnectionTable _clients;
-    private readonly ILogger _logger;
+    private readonly RouterClients _clients;
     private readonly bool _takesJoins;
-    private bool _fullTold;
 
     /// <summary>Listens.</summary>
     /// <param name="context">Outlives the transport.</param>
@@ -45,15 +43,15 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
     {
         options ??= new ZmqTransportOptions();
         _takesJoins = options.Door == ZapDomain.Joins;
-        _logger = logger ?? NullLogger.Instance;
-        _clients = new ConnectionTable(options.ConnectionsMax);
+        logger ??= NullLogger.Instance;
         var limits = new ConnectionLimits
         {
             MessageBytesMax = options.FrameSizeBytesMax + ConnectionLimits.MessageOverheadBytes,
             WaitingBytesMax = MemoryBudget.Share(32, options.WaitingBytesMax),
             WaitingBytesInAllMax = MemoryBudget.Share(32, options.WaitingBytesInAllMax),
         };
-        _socket = ListenerWatch.OpenRouter(context, endpoint, flag, options, limits, _logger, out _watch);
+        _socket = ListenerWatch.OpenRouter(context, endpoint, flag, options, limits, logger, out _watch);
+        _clients = new RouterClients(options.ConnectionsMax, _watch, logger);
     }
 
     /// <summary>Where it listens, with the port that the system chose when 0 was asked for.</summary>
@@ -74,7 +72,7 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
     /// <summary>
     /// Messages received and dropped because too many clients waited for answers, since the start.
     /// </summary>
-    public long RefusedTotal { get; private set; }
+    public long RefusedTotal => _clients.RefusedTotal;
 
     /// <inheritdoc/>
     public bool TryReceive(out ClientConnection connection, out ReadOnlySpan<byte> frame)
@@ -113,21 +111,12 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
                 continue;
             }
 
-            bool isHeard = _clients.TryGet(_identity.Span, traffic, out ClientConnection? known, out bool isReplaced);
-            if (isReplaced)
-                _watch.NoteReplaced();
-            if (isHeard)
-            {
-                known!.ReadOnlyName = holder?.ReadOnlyName();
-                connection = _envelope.IsEmpty ? known : Question(known);
-                frame = _frame.Span;
-                return true;
-            }
-
-            RefusedTotal++;
-            if (!_fullTold)
-                MessagingLog.TooManyClients(_logger, LocalEndpoint);
-            _fullTold = true;
+            if (!_clients.TryAdmit(_identity.Span, traffic, out ClientConnection? known))
+                continue;
+            known.ReadOnlyName = holder?.ReadOnlyName();
+            connection = _envelope.IsEmpty ? known : Question(known);
+            frame = _frame.Span;
+            return true;
         }
 
         return false;

@@ -24,9 +24,7 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
     private readonly ZmqMessage _identity = new();
     private readonly ZmqMessage _header = new();
     private readonly ZmqMessage _body = new();
-    private readonly ConnectionTable _receivers;
-    private readonly ILogger _logger;
-    private bool _fullTold;
+    private readonly RouterClients _receivers;
 
     /// <summary>Listens.</summary>
     /// <param name="context">Outlives the transport.</param>
@@ -45,21 +43,21 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
         ILogger? logger = null)
     {
         options ??= DefaultLimits;
-        _logger = logger ?? NullLogger.Instance;
-        _receivers = new ConnectionTable(options.ConnectionsMax);
+        logger ??= NullLogger.Instance;
         var limits = new ConnectionLimits
         {
             // A header, and a body beside it.
             MessageBytesMax = (2 * options.FrameSizeBytesMax) + ConnectionLimits.MessageOverheadBytes,
         };
         _socket = ListenerWatch.OpenRouter(
-            context, endpoint, flag, options with { Door = ZapDomain.Log }, limits, _logger, out _watch,
+            context, endpoint, flag, options with { Door = ZapDomain.Log }, limits, logger, out _watch,
             configure: static socket =>
             {
                 // A receiver that is stopped is cut off, and what waited for it is let go.
                 socket.HeartbeatIntervalMs = HeartbeatIntervalMs;
                 socket.HeartbeatTimeoutMs = HeartbeatTimeoutMs;
             });
+        _receivers = new RouterClients(options.ConnectionsMax, _watch, logger);
     }
 
     /// <summary>
@@ -87,7 +85,7 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
     public long GarbageTotal { get; private set; }
 
     /// <summary>Messages received and dropped because too many receivers have streams, since the start.</summary>
-    public long RefusedTotal { get; private set; }
+    public long RefusedTotal => _receivers.RefusedTotal;
 
     /// <inheritdoc/>
     public bool TryReceive(
@@ -121,21 +119,12 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
                 continue;
             }
 
-            bool isHeard = _receivers.TryGet(_identity.Span, traffic, out ClientConnection? known, out bool isReplaced);
-            if (isReplaced)
-                _watch.NoteReplaced();
-            if (isHeard)
-            {
-                connection = known!;
-                header = _header.Span;
-                body = two ? _body.Span : default;
-                return true;
-            }
-
-            RefusedTotal++;
-            if (!_fullTold)
-                MessagingLog.TooManyClients(_logger, LocalEndpoint);
-            _fullTold = true;
+            if (!_receivers.TryAdmit(_identity.Span, traffic, out ClientConnection? known))
+                continue;
+            connection = known;
+            header = _header.Span;
+            body = two ? _body.Span : default;
+            return true;
         }
 
         return false;
