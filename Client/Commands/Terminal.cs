@@ -54,12 +54,13 @@ internal sealed record Terminal
     /// <summary>The console of this process.</summary>
     public static Terminal OfProcess()
     {
+        WindowsProcess.Prepare();
         Stream output = Console.OpenStandardOutput();
         Stream input = Console.OpenStandardInput();
         return new Terminal
         {
             OutBytes = output,
-            Out = new StreamWriter(output),
+            Out = new StreamWriter(output) { NewLine = "\n" },
             Error = Console.Error,
             // Not Console.In, which changes the mode of the terminal even for commands that read nothing.
             In = new ByteLineReader(input),

@@ -41,8 +41,11 @@ public static class CommandHost
     /// <param name="args">What the process was given.</param>
     /// <param name="asJson">Whether errors are to be JSON; null: never.</param>
     /// <returns>The exit code: one of <see cref="ExitCodes"/>.</returns>
-    public static int Run(RootCommand root, string[] args, Func<ParseResult, bool>? asJson = null) =>
-        Run(root, ProcessArguments.Read(args), Console.Out, Console.Error, asJson);
+    public static int Run(RootCommand root, string[] args, Func<ParseResult, bool>? asJson = null)
+    {
+        WindowsProcess.Prepare();
+        return Run(root, ProcessArguments.Read(args), Console.Out, Console.Error, asJson);
+    }
 
     internal static int Run(
         RootCommand root, string[] args, TextWriter output, TextWriter error, Func<ParseResult, bool>? asJson = null)

@@ -6,20 +6,27 @@ namespace Chorus.Common.Hosting;
 /// <summary>
 /// Ctrl-C and SIGTERM as a token. A second signal ends the process as it would without this; not within a
 /// second of the first, for a terminal or a script often sends one signal to a process and to its group.
+/// On Windows, Ctrl-Break, closing the console and a shutdown of the system count as SIGTERM.
 /// </summary>
 internal sealed class StopSignals : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
 
+    // Windows ends a process five seconds after its console was closed.
+    private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(4);
+
     private readonly CancellationTokenSource _stop = new();
+    private readonly TaskCompletionSource _ended = new();
     private readonly PosixSignalRegistration[] _registrations;
     private long _firstTimestamp;
 
-    public StopSignals() => _registrations =
-    [
-        PosixSignalRegistration.Create(PosixSignal.SIGINT, Handle),
-        PosixSignalRegistration.Create(PosixSignal.SIGTERM, Handle),
-    ];
+    public StopSignals()
+    {
+        PosixSignal[] signals = OperatingSystem.IsWindows()
+            ? [PosixSignal.SIGINT, PosixSignal.SIGTERM, PosixSignal.SIGQUIT, PosixSignal.SIGHUP]
+            : [PosixSignal.SIGINT, PosixSignal.SIGTERM];
+        _registrations = [.. signals.Select(signal => PosixSignalRegistration.Create(signal, Handle))];
+    }
 
     /// <summary>Cancelled by the first signal.</summary>
     public CancellationToken Token => _stop.Token;
@@ -29,6 +36,7 @@ internal sealed class StopSignals : IDisposable
 
     public void Dispose()
     {
+        _ended.TrySetResult();
         foreach (PosixSignalRegistration registration in _registrations)
             registration.Dispose();
         _stop.Dispose();
@@ -42,5 +50,8 @@ internal sealed class StopSignals : IDisposable
             return;
         IsInterrupted = context.Signal == PosixSignal.SIGINT;
         _stop.Cancel();
+        // These two cannot be cancelled on Windows: the process ends as soon as the handler returns.
+        if (OperatingSystem.IsWindows() && context.Signal is PosixSignal.SIGTERM or PosixSignal.SIGHUP)
+            _ended.Task.Wait(CloseTimeout);
     }
 }

@@ -28,6 +28,13 @@ internal static class Errno
         WrongState => "the socket cannot do this in its present state",
         IncompatibleProtocol => "the socket cannot speak over this kind of address",
         Terminated => "the ZeroMQ context is closed",
+        // Windows would take these for its own error numbers, which mean something else.
+        AccessDenied when OperatingSystem.IsWindows() => "Permission denied",
+        NoDevice when OperatingSystem.IsWindows() => "No such device",
+        Invalid when OperatingSystem.IsWindows() => "Invalid argument",
+        _ when OperatingSystem.IsWindows() && errno == AddressInUse => "Address already in use",
+        _ when OperatingSystem.IsWindows() && errno == AddressNotAvailable => "Cannot assign requested address",
+        _ when OperatingSystem.IsWindows() && errno == HostUnreachable => "No route to host",
         _ => Marshal.GetPInvokeErrorMessage(errno),
     };
 }

@@ -208,6 +208,8 @@ public sealed unsafe partial class Poller : IWatched
 
         if (micros == long.MaxValue)
             micros = -1;
+        if (OperatingSystem.IsWindows())
+            return WinSock.Poll(_items.AsSpan(0, _sources.Count), WholeMs(micros));
         fixed (PollItem* items = _items)
         {
             int ready;
@@ -222,7 +224,7 @@ public sealed unsafe partial class Poller : IWatched
             }
             else
             {
-                ready = Poll(items, (nuint)_sources.Count, micros < 0 ? -1 : (int)((micros + 999) / 1000));
+                ready = Poll(items, (nuint)_sources.Count, WholeMs(micros));
             }
             if (ready >= 0)
                 return ready;
@@ -230,6 +232,8 @@ public sealed unsafe partial class Poller : IWatched
             return errno == Errno.Interrupted ? -1 : throw ZmqException.Last("waiting for sockets", errno);
         }
     }
+
+    private static int WholeMs(long micros) => micros < 0 ? -1 : (int)Math.Min(int.MaxValue, (micros + 999) / 1000);
 
     private struct TimeSpec
     {

@@ -1,5 +1,4 @@
 using System.ComponentModel;
-using System.Runtime.InteropServices;
 
 namespace Chorus.Common.Messaging;
 
@@ -8,28 +7,25 @@ namespace Chorus.Common.Messaging;
 /// the waiting thread cost one system call.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed unsafe partial class Wakeup : IDisposable
+public sealed class Wakeup : IDisposable
 {
-    private const int CloseOnExec = 0x80000;
-
     private readonly Lock _disposal = new();
-    private int _readEnd = -1;
-    private int _writeEnd = -1;
+    private readonly IWakeupChannel? _channel;
+    private volatile bool _isClosed;
     private int _signalled;
 
-    /// <summary>Opens the pipe behind it.</summary>
+    /// <summary>Opens a pipe; on Windows, a connection over loopback.</summary>
     public Wakeup()
+        : this(OperatingSystem.IsWindows() ? new LoopbackChannel() : new PipeChannel())
     {
-        int* ends = stackalloc int[2];
-        if ((OperatingSystem.IsLinux() ? Pipe(ends, CloseOnExec) : Pipe(ends)) != 0)
-            throw ZmqException.Last("opening a pipe", Errno.TooManyFiles);
-        (_readEnd, _writeEnd) = (ends[0], ends[1]);
     }
+
+    internal Wakeup(IWakeupChannel channel) => _channel = channel;
 
     /// <summary>Closes the pipe.</summary>
     ~Wakeup() => Close();
 
-    internal int Descriptor => _readEnd;
+    internal int Descriptor => _isClosed ? -1 : _channel!.Descriptor;
 
     /// <summary>Wakes the waiting thread. Thread-safe; does nothing after the disposal.</summary>
     public void Signal()
@@ -38,9 +34,8 @@ public sealed unsafe partial class Wakeup : IDisposable
             return;
         lock (_disposal)
         {
-            byte one = 1;
-            if (_writeEnd >= 0)
-                _ = Write(_writeEnd, &one, 1);
+            if (!_isClosed)
+                _channel!.WriteByte();
         }
     }
 
@@ -54,8 +49,7 @@ public sealed unsafe partial class Wakeup : IDisposable
             return;
         // The flag stands for exactly one byte, written already or within moments, so this does not wait.
         // Reading exactly that one keeps it so: a byte left behind would wake the poller for ever.
-        byte one;
-        while (_readEnd >= 0 && Read(_readEnd, &one, 1) < 0)
+        while (!_isClosed && !_channel!.TryReadByte())
         {
         }
 
@@ -73,26 +67,25 @@ public sealed unsafe partial class Wakeup : IDisposable
     {
         lock (_disposal)
         {
-            if (_readEnd < 0)
+            if (_isClosed)
                 return;
-            _ = CloseDescriptor(_readEnd);
-            _ = CloseDescriptor(_writeEnd);
-            _readEnd = _writeEnd = -1;
+            _isClosed = true;
+            // Null in the finalizer of an instance whose channel could not be opened.
+            _channel?.Dispose();
         }
     }
+}
 
-    [LibraryImport("libc", EntryPoint = "pipe")]
-    private static partial int Pipe(int* ends);
+/// <summary>Carries the single bytes of a <see cref="Wakeup"/> to a descriptor that a poller can wait for.</summary>
+internal interface IWakeupChannel : IDisposable
+{
+    /// <summary>Readable while a byte waits.</summary>
+    int Descriptor { get; }
 
-    [LibraryImport("libc", EntryPoint = "pipe2")]
-    private static partial int Pipe(int* ends, int flags);
+    /// <summary>Writes one byte.</summary>
+    void WriteByte();
 
-    [LibraryImport("libc", EntryPoint = "write")]
-    private static partial nint Write(int descriptor, byte* bytes, nuint length);
-
-    [LibraryImport("libc", EntryPoint = "read")]
-    private static partial nint Read(int descriptor, byte* bytes, nuint length);
-
-    [LibraryImport("libc", EntryPoint = "close")]
-    private static partial int CloseDescriptor(int descriptor);
+    /// <summary>Waits for one byte.</summary>
+    /// <returns>False if the call was interrupted and must be repeated.</returns>
+    bool TryReadByte();
 }

@@ -4,8 +4,8 @@ using System.Diagnostics.CodeAnalysis;
 namespace Chorus.Common.Messaging;
 
 /// <summary>
-/// The implementation of ZeroMQ that this process uses: the one that was chosen; else Chorus's own on Linux, libzmq
-/// where it can be loaded, and NetMQ elsewhere. Thread-safe.
+/// The implementation of ZeroMQ that this process uses: the one that was chosen; else Chorus's own on Linux, NetMQ
+/// on Windows, and elsewhere libzmq if it can be loaded and NetMQ if not. Thread-safe.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class ZeroMq
@@ -91,6 +91,8 @@ public static class ZeroMq
 
     private static ZmqLibrary FindInstalled()
     {
+        if (OperatingSystem.IsWindows())
+            return ZmqLibrary.Managed;
         try
         {
             LibzmqResolver.EnsureLoaded();
@@ -108,7 +110,7 @@ public static class ZeroMq
 [EditorBrowsable(EditorBrowsableState.Never)]
 public enum ZmqLibrary
 {
-    /// <summary>libzmq, which has to be installed: faster, and has every option.</summary>
+    /// <summary>libzmq, which has to be installed: faster, and has every option. Not on Windows.</summary>
     Native,
 
     /// <summary>NetMQ, which comes with Chorus.</summary>

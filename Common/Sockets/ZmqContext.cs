@@ -42,6 +42,11 @@ public sealed class ZmqContext : IDisposable
     internal ZmqContext(ZmqLibrary library, int ioThreads = 1)
     {
         _library = library;
+        if (library == ZmqLibrary.Direct && !OperatingSystem.IsLinux())
+        {
+            throw new ZmqException(
+                $"the ZeroMQ driver 'direct' runs only on Linux: remove -zmq and {ZeroMq.Variable}", Errno.Invalid);
+        }
         if (library != ZmqLibrary.Native)
             return;
         LibzmqResolver.EnsureLoaded();
@@ -103,6 +108,11 @@ public sealed class ZmqContext : IDisposable
     /// <exception cref="KeyringException">Nobody is trusted, or this libzmq knows no keys.</exception>
     internal void Guard(Keyring keys)
     {
+        if (OperatingSystem.IsWindows())
+        {
+            throw new LibzmqMissingException(
+                "a server with CURVE keys is not supported on Windows", "run it on Linux, or without -keyring");
+        }
         if (_library != ZmqLibrary.Native)
             throw new LibzmqMissingException("a server with keys needs libzmq, because NetMQ lets everybody in");
         if (Libzmq.Has("curve") == 0)

@@ -23,6 +23,8 @@ public sealed class ZmqException : Exception
     internal static ZmqException Last(string doing, int errno) => errno switch
     {
         Errno.Terminated => new ZmqException($"{doing} failed: the ZeroMQ context is closed", errno),
+        Errno.TooManyFiles when OperatingSystem.IsWindows() => new ZmqException(
+            $"{doing} failed: too many sockets are open", errno),
         Errno.TooManyFiles => new ZmqException(
             $"{doing} failed: too many files or sockets are open; raise the limit with ulimit -n", errno),
         _ => new ZmqException($"{doing} failed: {Errno.TextOf(errno)} (error {errno})", errno),
@@ -47,6 +49,13 @@ public sealed class ZmqException : Exception
                 $"{endpoint.Host} is not an address of this machine" +
                 (endpoint.IsName ? ", or cannot be looked up" : "") + $": name one of its own with {flag}, " +
                 $"or :{endpoint.Port} for loopback", errno);
+        }
+
+        if (errno == Errno.AccessDenied && OperatingSystem.IsWindows())
+        {
+            return new ZmqException(
+                $"port {endpoint.Port} is reserved by Windows or by another process: choose another with {flag}",
+                errno);
         }
 
         return errno == Errno.AccessDenied

@@ -48,6 +48,13 @@ internal static class LibzmqResolver
 
     private static nint Load()
     {
+        // There libzmq has other descriptors and error numbers than the binding expects.
+        if (OperatingSystem.IsWindows())
+        {
+            throw new LibzmqMissingException(
+                "the ZeroMQ driver 'native' is not supported on Windows", $"remove -zmq and {ZeroMq.Variable}");
+        }
+
         if (Environment.GetEnvironmentVariable(PathVariable) is { Length: > 0 } named)
         {
             return NativeLibrary.TryLoad(named, out nint chosen)
@@ -78,7 +85,7 @@ internal static class LibzmqResolver
             ];
         }
 
-        return OperatingSystem.IsWindows() ? ["libzmq.dll"] : ["libzmq.so.5", "libzmq.so"];
+        return ["libzmq.so.5", "libzmq.so"];
     }
 
     // scripts/setup unpacks into <repository>/.native/lib when it may not install into the system.

@@ -103,6 +103,10 @@ internal sealed class ManagedSocket : ISocketDriver
             case SocketOption.TcpKeepAlive:
                 options.TcpKeepalive = value != 0;
                 break;
+            case SocketOption.TcpKeepAliveCount when !KeepAliveSupport.HasCount:
+            case SocketOption.TcpKeepAliveIdle when !KeepAliveSupport.HasIdle:
+            case SocketOption.TcpKeepAliveInterval when !KeepAliveSupport.HasInterval:
+                break;
             case SocketOption.TcpKeepAliveCount:
                 options.TcpKeepaliveCnt = (int)value;
                 break;

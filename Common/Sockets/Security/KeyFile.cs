@@ -67,12 +67,12 @@ public sealed class KeyFile
     /// <summary>Writes the public half, with what its owner may do.</summary>
     /// <exception cref="KeyringException">The file cannot be written.</exception>
     public void WritePublic(string path, KeyRole? role = null) =>
-        Write(path, Text(role ?? Role, secret: null), UnixFileMode.UserRead | UnixFileMode.UserWrite);
+        Write(path, Text(role ?? Role, secret: null));
 
     /// <summary>Writes both halves, into a file that only its owner may read.</summary>
     /// <exception cref="KeyringException">The file cannot be written.</exception>
     public void WriteSecret(string path) =>
-        Write(path, Text(Role, Keys.SecretKeyZ85), UnixFileMode.UserRead | UnixFileMode.UserWrite);
+        Write(path, Text(Role, Keys.SecretKeyZ85));
 
     /// <summary>Reads a role as files and flags name it.</summary>
     public static bool TryParseRole(string text, out KeyRole role) =>
@@ -128,16 +128,13 @@ public sealed class KeyFile
     }
 
     // Whole or not at all: others read the folder at any time.
-    private static void Write(string path, string text, UnixFileMode mode)
+    private static void Write(string path, string text)
     {
         string made = path + ".tmp";
         try
         {
             File.Delete(made);
-            var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
-            if (!OperatingSystem.IsWindows())
-                options.UnixCreateMode = mode;
-            using (var file = new FileStream(made, options))
+            using (FileStream file = PrivateFile.Create(made))
             {
                 file.Write(Encoding.UTF8.GetBytes(text));
                 file.Flush(flushToDisk: true);
