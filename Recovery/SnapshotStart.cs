@@ -4,7 +4,6 @@ using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Recovery;
-using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
 

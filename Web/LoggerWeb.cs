@@ -2,7 +2,6 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
 using Chorus.Common.Metrics;
 using Chorus.Common.Overview;
-using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Web;

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;

@@ -5,7 +5,6 @@ using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Common.Metrics;
 using Chorus.Common.Overview;
-using Chorus.Common.Replica;
 using Chorus.Logger;
 using Chorus.Logger.Recording;
 using Chorus.Recovery;
