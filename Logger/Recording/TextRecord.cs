@@ -116,7 +116,7 @@ internal sealed class TextRecord(RecordedLog record, ILogger logger, long? keepB
         _output = new LoggerConfiguration()
             .WriteTo.File(
                 _files.Pattern,
-                outputTemplate: "{Message:lj}{NewLine}",
+                outputTemplate: "{Message:lj}\n",
                 fileSizeLimitBytes: _fileBytes,
                 rollingInterval: RollingInterval.Day,
                 rollOnFileSizeLimit: true,

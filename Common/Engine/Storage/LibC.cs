@@ -25,7 +25,6 @@ internal static partial class LibC
     private const int EmptyPath = 0x1000;
     private const uint WantsInode = 0x100;
     private const int StatusBytes = 256;
-    private const int SharingViolation = unchecked((int)0x80070020); // Windows
 
     /// <summary>
     /// Calls again what a signal has interrupted: it has done nothing, and nothing has failed. Any other error of a
@@ -51,6 +50,7 @@ internal static partial class LibC
             return;
         }
         // macOS: .NET asks for F_FULLFSYNC there; a plain fsync would stop at the drive's cache.
+        // Windows: FlushFileBuffers, which also flushes the drive's cache.
         RandomAccess.FlushToDisk(file);
     }
 
@@ -59,7 +59,7 @@ internal static partial class LibC
     public static bool SyncDirectory(string path)
     {
         if (OperatingSystem.IsWindows())
-            return true;
+            return WindowsFiles.SyncDirectory(path);
         using SafeFileHandle directory = PosixStorage.OnceThereAreFree(() => OpenDirectory(path));
         if (Uninterrupted(() => FileSync(directory)) == 0)
             return true;
@@ -80,10 +80,9 @@ internal static partial class LibC
     }
 
     /// <summary>Whether an error says that somebody else has locked a file.</summary>
-    public static bool IsHeldByAnother(int code) => code == (
-        OperatingSystem.IsWindows() ? SharingViolation
-        : OperatingSystem.IsMacOS() ? WouldBlockMac
-        : WouldBlockLinux);
+    public static bool IsHeldByAnother(int code) => OperatingSystem.IsWindows()
+        ? WindowsFiles.IsHeldByAnother(code)
+        : code == (OperatingSystem.IsMacOS() ? WouldBlockMac : WouldBlockLinux);
 
     /// <summary>An error of the system in words.</summary>
     public static string Describe(int code) => $"{Marshal.GetPInvokeErrorMessage(code)}, error {code}";

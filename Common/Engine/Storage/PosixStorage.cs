@@ -15,7 +15,7 @@ public sealed class PosixStorage : IStorage
     private const int TooManyOpenInSystem = 23;
     private const int TooManyOpenInProcess = 24;
     private static readonly string[] WritesElsewhere = ["btrfs", "zfs", "bcachefs"];
-    private readonly DriveInfo _drive;
+    private readonly DriveInfo? _drive;
     private volatile bool _syncsNames = true;
     private volatile FileLedger? _ledger;
 
@@ -29,8 +29,9 @@ public sealed class PosixStorage : IStorage
             if (Path.GetDirectoryName(Location) is string parent)
                 LibC.SyncDirectory(parent);
         }
-        _drive = new DriveInfo(Location);
-        KeepsRoom = !WritesElsewhere.Contains(FileSystemOf(_drive));
+        // On Windows a DriveInfo knows only drive letters.
+        _drive = OperatingSystem.IsWindows() ? null : new DriveInfo(Location);
+        KeepsRoom = _drive is null || !WritesElsewhere.Contains(FileSystemOf(_drive));
     }
 
     /// <inheritdoc/>
@@ -48,13 +49,16 @@ public sealed class PosixStorage : IStorage
     ];
 
     /// <inheritdoc/>
-    public long FreeBytes => _drive.AvailableFreeSpace;
+    public long FreeBytes =>
+        OperatingSystem.IsWindows() ? WindowsFiles.FreeBytes(Location) : _drive!.AvailableFreeSpace;
 
     /// <inheritdoc/>
     public IReadOnlyList<string> List()
     {
-        string[] names = OnceThereAreFree(
-            () => Directory.EnumerateFiles(Location).Select(path => Path.GetFileName(path)).ToArray());
+        string[] names = OnceThereAreFree(() => Directory.EnumerateFiles(Location)
+            .Where(path => !(OperatingSystem.IsWindows() && WindowsFiles.TryRemoveDeleted(path)))
+            .Select(path => Path.GetFileName(path))
+            .ToArray());
         Array.Sort(names, StringComparer.Ordinal);
         return names;
     }
@@ -118,18 +122,19 @@ public sealed class PosixStorage : IStorage
     public void Rename(string from, string to)
     {
         if (_ledger is { } ledger)
-            ledger.Rename(from, to, Move);
+            ledger.Rename(from, to, () => Move(PathOf(from), PathOf(to)));
         else
-            Move();
-
-        void Move() => File.Move(PathOf(from), PathOf(to), overwrite: true);
+            Move(PathOf(from), PathOf(to));
     }
 
     /// <inheritdoc/>
     public void Delete(string name)
     {
         _ledger?.Removing(name);
-        File.Delete(PathOf(name));
+        if (OperatingSystem.IsWindows())
+            WindowsFiles.Delete(PathOf(name));
+        else
+            File.Delete(PathOf(name));
     }
 
     /// <inheritdoc/>
@@ -148,7 +153,7 @@ public sealed class PosixStorage : IStorage
 
     /// <summary>Tells a full device, or an exhausted quota, from other failures.</summary>
     internal static IOException Translate(IOException error) =>
-        error.HResult is NoSpaceLeft
+        error.HResult is NoSpaceLeft || WindowsFiles.IsDiskFull(error.HResult)
         || error.HResult == (OperatingSystem.IsMacOS() ? QuotaExceededMac : QuotaExceededLinux)
             ? new DiskFullException(error.Message)
             : error;
@@ -158,7 +163,8 @@ public sealed class PosixStorage : IStorage
     /// the file.
     /// </summary>
     internal static bool IsOutOfDescriptors(IOException error) =>
-        error.HResult is OutOfMemory or TooManyOpenInSystem or TooManyOpenInProcess;
+        error.HResult is OutOfMemory or TooManyOpenInSystem or TooManyOpenInProcess
+        || WindowsFiles.IsOutOfHandles(error.HResult);
 
     /// <summary>Opens something, waiting for a free descriptor where the thread may.</summary>
     internal static T OnceThereAreFree<T>(Func<T> open)
@@ -178,7 +184,16 @@ public sealed class PosixStorage : IStorage
     }
 
     /// <summary>Whether a failure says that nothing can be written to the file system.</summary>
-    internal static bool IsReadOnly(IOException error) => error.HResult == ReadOnlyFileSystem;
+    internal static bool IsReadOnly(IOException error) =>
+        error.HResult == ReadOnlyFileSystem || WindowsFiles.IsReadOnly(error.HResult);
+
+    private static void Move(string from, string to)
+    {
+        if (OperatingSystem.IsWindows())
+            WindowsFiles.Rename(from, to);
+        else
+            File.Move(from, to, overwrite: true);
+    }
 
     // Some mounts tell nobody what they are.
     private static string FileSystemOf(DriveInfo drive)
