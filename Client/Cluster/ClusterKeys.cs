@@ -40,10 +40,9 @@ internal sealed class ClusterKeys(string folder)
     public void Import(string file, byte[] content)
     {
         Directory.CreateDirectory(folder);
-        var options = new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write };
-        if (!OperatingSystem.IsWindows())
-            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        using var stream = new FileStream(Path.Combine(folder, Path.GetFileName(file)), options);
+        string path = Path.Combine(folder, Path.GetFileName(file));
+        File.Delete(path);
+        using FileStream stream = PrivateFile.Create(path);
         stream.Write(content);
     }
 }

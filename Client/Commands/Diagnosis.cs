@@ -101,7 +101,7 @@ internal static class Diagnosis
         if (node.Zmq.Contains("NetMQ", StringComparison.Ordinal))
             yield return new(
                 node.Id, "it speaks ZeroMQ by NetMQ, which is slower and protects a server less",
-                "Install libzmq on its machine (package libzmq5 or zeromq), and start it again");
+                "Install libzmq on its machine (package libzmq5 or zeromq; not on Windows), and start it again");
     }
 
     private static IEnumerable<Finding> Clocks(ClusterStatus status)
