@@ -8,6 +8,8 @@ internal sealed class Mirror(Run run, Store store, string name)
     // Keys whose next change may skip positions, because the watcher was told that it has missed some.
     private readonly HashSet<string> _unsure = [];
 
+    private bool _wasReset;
+
     public string Name => name;
 
     /// <summary>A change must be the next one of its key: none is missed, repeated or reordered.</summary>
@@ -19,7 +21,8 @@ internal sealed class Mirror(Run run, Store store, string name)
         {
             Register register = store.Find(key, name);
             int before = _positions.GetValueOrDefault(key);
-            bool isUnsure = _unsure.Remove(key);
+            // A state leaves out a value that has expired, and the log reports its removal afterwards.
+            bool isUnsure = _unsure.Remove(key) || (_wasReset && before == 0 && value is null && register.HasExpiry);
             int position = _positions[key] = register.Observe(value, isUnsure ? before : before + 1, name);
             Run.Expect(
                 isUnsure || position == before + 1,
@@ -42,6 +45,7 @@ internal sealed class Mirror(Run run, Store store, string name)
         {
             _positions.Clear();
             _unsure.Clear();
+            _wasReset = true;
             foreach ((string key, string value) in state)
             {
                 if (store.Covers(key))

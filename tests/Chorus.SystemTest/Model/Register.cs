@@ -28,6 +28,8 @@ internal sealed class Register(Run run, string[] keys)
     /// <summary>Whether the writer may write it again.</summary>
     public bool IsOpen { get; private set; } = true;
 
+    public bool HasExpiry => _lifetime is not null;
+
     /// <summary>The position that a linearizable read must show at least, if it begins now.</summary>
     public int Floor
     {

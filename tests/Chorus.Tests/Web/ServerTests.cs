@@ -24,7 +24,7 @@ public sealed class ServerTests
         JsonNode node = status["nodes"]![0]!;
         Assert.Equal(("a", "a", server.ClientAddress),
             ((string?)status["leader"], (string?)node["id"], (string?)node["address"]));
-        Assert.Equal(HttpStatusCode.NotFound, (await server.AskAsync("keys"))!.Value.Code);
+        Assert.Equal(HttpStatusCode.NotFound, (await server.AskAsync("no-such-route"))!.Value.Code);
     }
 
     [Fact]
