@@ -24,6 +24,8 @@ def write(store, folder):
         "Replicas can keep no log, write each command to a log of the application before they answer, or leave logging to a Logger "
         "that only listens. These experiments compare the three, and Chorus as it runs by default, where every replica flushes its "
         "own log. Clients, replicas and Loggers share one machine and its disk.")
+    page.text('"The original" is [raft-demo](https://github.com/Lz-Gustavo/raft-demo), a set of Go programs on hashicorp/raft. Chorus '
+              "repeats its experiments, and takes its program names and basic flags from it.")
     page.text(store.machine())
     page.code(store.command())
     page.text("Values are medians, with [min–max] where there are several repeats or points. The original's figures are those that it published, "
