@@ -86,8 +86,9 @@ class Page:
 
 
 def inline(text):
-    """HTML of a text with code between backquotes."""
-    return re.sub(r"`([^`]+)`", r"<code>\1</code>", html.escape(text, quote=False))
+    """HTML of a text with code between backquotes, and Markdown links to other sites."""
+    code = re.sub(r"`([^`]+)`", r"<code>\1</code>", html.escape(text, quote=False))
+    return re.sub(r'\[([^\]]+)\]\((https://[^)"]+)\)', r'<a href="\2">\1</a>', code)
 
 
 def wrapped(text, columns=140):
