@@ -20,13 +20,12 @@ internal static class ClientProgram
     public static RootCommand Create(CommandContext context)
     {
         var root = new RootCommand(
-            "Client: reads and writes the keys of a cluster, shows its members, and runs loads against it. Flags "
-                + "without a command are those of 'load'. Servers come from -servers, else from "
-                + "client-config.toml in this folder, else the replica at :11000 is asked. See 'Client COMMAND "
-                + "-help'.").WithExamples(
+            "Client: reads and writes the keys of a cluster, shows its members, and runs loads against it. Without a "
+                + "command, flags go to 'load'. Servers come from -servers, then from client-config.toml in this "
+                + "folder; the default is :11000. See 'Client COMMAND -help'.").WithExamples(
             new("Client init", "write a client-config.toml for the quick start"),
             new("Client set greeting hello", "write"),
-            new("Client get greeting -servers :11000,:11001,:11002", "read, linearizably"),
+            new("Client get greeting -servers :11000,:11001,:11002", "read it (linearizable)"),
             new("Client status", "all members: role, indexes, lag, digest"),
             new("Client -config=client-config.toml", "run the load in the file, the same as 'Client load'"));
         var load = new LoadCommand(context);

@@ -12,7 +12,7 @@ internal sealed class DiskStorageCommand
 
     private readonly ReplicaFlags _replica = new();
     private readonly FlagOption<string?> _file = Flag.Text(
-        "file", "FILE", $"the file of slots (default: {SlotFile.DefaultName} in the folder of -data)");
+        "file", "FILE", $"the slot file (default: {SlotFile.DefaultName} in the folder of -data)");
     private readonly FlagOption<int> _slots = Flag.Integer(
         "slots", "N", "number of slots, for the keys 0 to N-1; must be the same on every replica", SlotsDefault, 1,
         (int)SlotGeometry.SlotsMax);
@@ -26,7 +26,8 @@ internal sealed class DiskStorageCommand
     {
         var command = new DiskStorageCommand();
         RootCommand root = command._replica.Declare(
-            "DiskStorage", "DiskStorage: one replica of replicated slots in a file; keys are integers.",
+            "DiskStorage",
+                "DiskStorage: one replica of a replicated store of fixed-size slots in a file; keys are integers.",
             command._file, command._slots, command._slotSize);
         root.SetAction((parsed, stop) =>
         {

@@ -8,15 +8,15 @@ internal static partial class DoorLog
     [LoggerMessage(520, LogLevel.Information, "{Protocol} at {Address}")]
     public static partial void Opened(this ILogger logger, string protocol, string address);
 
-    [LoggerMessage(521, LogLevel.Error, "a connection of {Protocol} failed: report this line")]
+    [LoggerMessage(521, LogLevel.Error, "a {Protocol} connection failed unexpectedly: please report this line")]
     public static partial void ConnectionFailed(this ILogger logger, Exception error, string protocol);
 
     [LoggerMessage(522, LogLevel.Warning,
-        "{Protocol}: a write whose client wants no answer was not made ({Why}); its connection was closed")]
+        "{Protocol}: a noreply write failed ({Why}); its connection was closed")]
     public static partial void WriteLost(this ILogger logger, string protocol, string why);
 
     [LoggerMessage(770, LogLevel.Warning,
-        "streams of /watch closed because their clients read too slowly: {Count}. They can resume from their last id")]
+        "/watch streams closed because their clients read too slowly: {Count}. They can resume from their last id")]
     public static partial void StreamsLagged(this ILogger logger, int count);
 
     [LoggerMessage(850, LogLevel.Warning,

@@ -19,7 +19,7 @@ internal sealed class KvstoreCommand
         "preload", "N,SIZE", "start with keys 0 to N-1 and values of SIZE bytes; must be the same on every replica",
         Preload.Parse, default, null);
     private readonly FlagOption<bool> _discard = Flag.Switch(
-        "discard", "keep no keys: agree on each command, then drop it; measures consensus alone");
+        "discard", "store nothing: commit each command, then discard it; measures consensus alone");
     private readonly FlagOption<int> _keyMax = Flag.Integer(
         "keymax", "BYTES", "maximum length of a key", new KvStateMachineOptions().KeyBytesMax, 1, KeyBytesMost);
     private readonly FlagOption<int> _valueMax = Flag.Integer(
@@ -34,7 +34,7 @@ internal sealed class KvstoreCommand
     private readonly FlagOption<bool> _flush = Flag.Switch(
         "memcached-flush", "allow flush_all on the memcached port: it removes all keys of the store");
     private readonly FlagOption<HostEndpoint?> _cs733 = Flag.Endpoint(
-        "cs733", "serve the dialect of the classroom project cs733 at this address (default: off)");
+        "cs733", "serve the protocol of the cs733 course project at this address (default: off)");
 
     /// <summary>Builds the command.</summary>
     /// <param name="run">Runs a replica until it is stopped; returns the exit code.</param>

@@ -36,7 +36,7 @@ internal sealed record KvstoreOptions
         ValidateDoor("-memcached", Memcached?.Endpoint);
         ValidateDoor("-cs733", Cs733);
         if (Discards && Preload.Count > 0)
-            throw ChorusException.Usage("-discard and -preload exclude each other", "Leave one of them out");
+            throw ChorusException.Usage("-discard and -preload cannot be used together", "Use only one of them");
         if (Preload.ValueBytes > Limits.ValueBytesMax)
         {
             throw ChorusException.Usage(
@@ -50,7 +50,7 @@ internal sealed record KvstoreOptions
         if (endpoint is not { } at || at.IsLoopback || Host.Insecure)
             return;
         throw ChorusException.Usage(
-            $"{flag}: {at} can be reached from other machines, and the protocol knows no passwords here",
+            $"{flag}: {at} can be reached from other machines, and this protocol has no authentication",
             $"Add -insecure if the network is trusted, or listen on this machine only, as in {flag} :{at.Port}");
     }
 }

@@ -32,21 +32,21 @@ internal sealed class LoggerCommand
         "keep", "SIZE", "keep about this much log of each cluster, such as 500M or 20G, and as much text",
         ParseSize, null, KeepAll);
     private readonly FlagOption<bool> _newRecord = Flag.Switch(
-        "newrecord", "at a gap that no source can fill, keep the record in a subfolder and begin a new one");
+        "newrecord", "at a gap that no source can fill, keep the old log in a subfolder and begin a new one");
     private readonly FlagOption<IReadOnlyList<string>> _upstream = Flag.CommaList(
         "upstream", "NAME,...", "member to follow in each cluster as long as it answers, such as another observer",
         text => text);
     private readonly FlagOption<string?> _advertise = Flag.Text(
         "advertise", "HOST", "host name under which other machines reach this one, if the endpoints do not name it");
     private readonly FlagOption<bool> _insecure = Flag.Switch(
-        "insecure", "allow listening beyond this machine without keys: nothing is encrypted or authenticated");
+        "insecure", "allow listening beyond this machine without a keyring: nothing is encrypted or authenticated");
     private readonly FlagOption<int> _nice = Flag.Integer(
         "nice", "N", "run at a lower CPU priority (nice value), so that replicas on the same machine come first", 0, 0,
         Background.NiceMax);
     private readonly FlagOption<HostEndpoint?> _http = Flag.Endpoint(
-        "http", "serve health, status and figures by HTTP at this address (default: off)");
+        "http", "serve health, status and metrics over HTTP at this address (default: off)");
     private readonly FlagOption<bool> _chaos = Flag.Switch(
-        "chaos", "for experiments: take part in the faults that 'Client chaos' makes up");
+        "chaos", "for testing: let 'Client chaos' inject network faults");
     private readonly FlagOption<string?> _cpuProfile = Flag.Text(
         "cpuprofile", "FILE", "write a CPU trace (.nettrace) to this file on exit");
     private readonly FlagOption<string?> _memoryProfile = Flag.Text(
@@ -154,7 +154,7 @@ internal sealed class LoggerCommand
     {
         "records" => LoggerFormat.Records,
         "text" => LoggerFormat.Text,
-        _ => throw ChorusException.Usage($"-format: there is no format '{text}'", "Use records or text"),
+        _ => throw ChorusException.Usage($"-format: unknown format '{text}'", "Use records or text"),
     };
 
     private static long? ParseSize(string text) =>

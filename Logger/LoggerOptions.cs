@@ -63,16 +63,16 @@ internal sealed record LoggerOptions
     /// <exception cref="ChorusException">They make no sense; names the flag and what to write.</exception>
     public void Validate()
     {
-        Require(!(Verbose && Quiet), "-v and -quiet exclude each other");
+        Require(!(Verbose && Quiet), "-v and -quiet cannot be used together");
         Require(
             Attachments.Count <= AttachmentsMax,
-            $"-id: {Attachments.Count} clusters are more than one process observes",
-            $"Start another Logger for what is over {AttachmentsMax}");
+            $"-id: {Attachments.Count} clusters are too many for one process",
+            $"One Logger observes at most {AttachmentsMax}; start another for the rest");
         foreach (LoggerAttachment attachment in Attachments)
             ValidateNames(attachment);
-        Distinct("-id", attachment => attachment.Id, "Each cluster needs an observer of its own name");
+        Distinct("-id", attachment => attachment.Id, "Each cluster needs a different observer name");
         Distinct(
-            "-logfolder", attachment => Path.GetFullPath(attachment.Folder), "Each cluster needs a folder of its own");
+            "-logfolder", attachment => Path.GetFullPath(attachment.Folder), "Each cluster needs its own folder");
         ValidateEndpoints();
         ValidateAdvertisedHost();
     }
@@ -111,7 +111,7 @@ internal sealed record LoggerOptions
                 endpoint.IsLoopback || Keyring.IsChosen || Insecure,
                 $"{flag}: {endpoint} can be reached from other machines, and connections are neither encrypted nor "
                     + "authenticated",
-                "Use keys (-keyring), add -insecure if the network is trusted, or listen on this machine only, "
+                "Use CURVE keys (-keyring), add -insecure if the network is trusted, or listen on this machine only, "
                     + $"as in {flag} :{endpoint.Port}");
             Require(
                 !endpoint.IsWildcard || AdvertisedHost is not null,
@@ -122,11 +122,11 @@ internal sealed record LoggerOptions
         {
             string flags = string.Join(" and ", same.Select(listener => listener.Flag).Distinct());
             throw ChorusException.Usage(
-                $"{flags} name the port {same.Key} {same.Count()} times", "Give each cluster ports of its own");
+                $"{flags} name the port {same.Key} {same.Count()} times", "Give each cluster its own ports");
         }
         Require(
             listeners.All(listener => listener.Endpoint.Port != Http?.Port),
-            $"-http: another flag uses port {Http?.Port}", "Give it a port of its own");
+            $"-http: another flag uses port {Http?.Port}", "Choose a different port");
     }
 
     private void ValidateAdvertisedHost()
@@ -137,7 +137,7 @@ internal sealed record LoggerOptions
             || HostEndpoint.TryParse($"[{host}]:1", out advertised, out _);
         Require(
             isHost && host.Length > 0 && !advertised.IsWildcard,
-            $"-advertise: '{host}' is not a valid host name that others could use",
+            $"-advertise: '{host}' is not a host name that other machines can use",
             "Write a name or an address, without a port");
     }
 

@@ -13,13 +13,13 @@ internal static class LoggerProgram
     public static RootCommand Create(ToolContext context, Func<LoggerOptions, CancellationToken, int> run)
     {
         var root = new RootCommand(
-            "Logger: records what clusters commit, and looks at the logs that loggers and replicas keep.").WithExamples(
+            "Logger: records what clusters commit, and inspects the logs of loggers and replicas.").WithExamples(
             new("Logger -id log0 -raft :12003 -join :13000", "observe a cluster"),
             new("Logger -id log0,log1 -raft :12003,:12004 -join :13000,:13001", "observe two clusters"),
-            new("Logger verify data/log0", "whether a log is whole"),
-            new("Logger stat data/log0", "what it holds"),
-            new("Logger dump data/log0 -from 1000", "its records"),
-            new("Logger diff data/log0 data/node0", "whether two logs of one cluster are equal"));
+            new("Logger verify data/log0", "check that a log is intact"),
+            new("Logger stat data/log0", "show its statistics"),
+            new("Logger dump data/log0 -from 1000", "print its records"),
+            new("Logger diff data/log0 data/node0", "compare two logs of one cluster"));
         root.Subcommands.Add(DumpCommand.Create(context));
         root.Subcommands.Add(VerifyCommand.Create(context));
         root.Subcommands.Add(StatCommand.Create(context));

@@ -24,8 +24,8 @@ internal static class FileRecovery
     {
         stop.WaitHandle.WaitOne(options.After);
         string file = AppliedLogReader.FindOne(path) ?? throw ChorusException.Failed(
-            "no_log", $"-logfolder: {path} holds no log of an application",
-            "Name what a replica writes with -logfolder; for other logs use -recov");
+            "no_log", $"-logfolder: {path} holds no log of applied commands",
+            "Name a file that a replica wrote with -logfolder; for other logs use -recov");
         var store = new KvStateMachine { DefersDigest = true };
         // The file does not say what the replicas began with; they do.
         string stateBase = Ask(options).Select(status => status.StateBase).FirstOrDefault(options.Preload?.Base ?? "");
@@ -82,7 +82,7 @@ internal static class FileRecovery
             there = [.. answers.Where(status => status.AppliedIndex == last.Value)];
         return there.Length > 0
             ? new Comparison(last, there[0].Digest, [.. there.Select(status => status.Id)], "")
-            : Comparison.None(last, "no replica has this state, or stands at that index");
+            : Comparison.None(last, "no replica has this state, or is at that index");
     }
 
     private static IReadOnlyList<Status> Ask(RecoveryOptions options) => options.Servers.Count == 0

@@ -65,8 +65,8 @@ internal sealed class RecoveryCommand
     {
         return new RootCommand(
             "Recovery: gets the state from replicas or loggers, installs it in a fresh state machine while it arrives, "
-            + "and compares it with the replicas'. Prints transfer time in ns, install time in ns, bytes and number "
-            + "of commands, one a line, and then the same for people.")
+            + "and compares it with the replicas'. Prints transfer time in ns, install time in ns, bytes and number of "
+            + "commands, one per line, followed by a readable summary.")
         {
             _recov, _logFolder, _servers, _after, _from, _to, _compact, _image, _out, _id, _preload, Format,
             _cpuProfile, _memoryProfile, _verbose, _quiet,
@@ -75,7 +75,7 @@ internal sealed class RecoveryCommand
             new("Recovery -recov :14000,:14001,:14003 -after 30s", "from several at once, during a run"),
             new("Recovery -recov :14003 -compact", "only the last command of each key"),
             new("Recovery -logfolder applied/node0-applied-0001.log", "from an application's log"),
-            new("Recovery -recov :14000 -out data/node7 -id node7", "make a data directory for a new replica"));
+            new("Recovery -recov :14000 -out data/node7 -id node7", "create a data directory for a new replica"));
     }
 
     private RecoveryOptions Read(ParseResult parsed) => new()
@@ -105,7 +105,7 @@ internal sealed class RecoveryCommand
         ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong index)
         && index is >= 1 and < long.MaxValue
             ? index
-            : throw ChorusException.Usage($"{flag}: '{text}' is not an index", "Write a number from 1 on");
+            : throw ChorusException.Usage($"{flag}: '{text}' is not an index", "Use an integer of 1 or more");
 
     private static string ParseFormat(string text) => text is Table or Line
         ? text
@@ -120,6 +120,6 @@ internal sealed class RecoveryCommand
             && number * seconds <= TimeSpan.FromDays(1).TotalSeconds
             ? TimeSpan.FromSeconds(number * seconds)
             : throw ChorusException.Usage(
-                $"-after: '{text}' is not a time of at most a day", "Write it as in 30s, 500ms or 2m");
+                $"-after: '{text}' is not a duration of at most a day", "Write it as in 30s, 500ms or 2m");
     }
 }

@@ -64,28 +64,28 @@ internal sealed record RecoveryOptions
             Require(
                 Sources.Count == 0 && From == 1 && To is null && !Compact && !Image && OutDirectory is null,
                 "-logfolder excludes -recov, -from, -to, -compact, -image and -out: the whole file is installed",
-                "Leave one of them out");
+                "Use only one of them");
         }
         Require(
             Sources.Count > 0 || LogFolder is not null, "-recov is missing: -recov HOST:PORT",
             "Name the -hrecov address of a replica");
         Require(From >= 1, "-from: the first index is 1");
-        Require(To is null || To >= From, $"-to {To} lies before -from {From}", "Swap them");
-        Require(!(Verbose && Quiet), "-v and -quiet exclude each other");
+        Require(To is null || To >= From, $"-to {To} is before -from {From}", "Swap them");
+        Require(!(Verbose && Quiet), "-v and -quiet cannot be used together");
         Require(
-            !Compact || From == 1, "-compact: a state can be made only of the commands from the first one on",
+            !Compact || From == 1, "-compact: a state can only be built from index 1",
             "Leave out -from");
         Require(
             !Image || (From == 1 && To is null && !Compact && OutDirectory is null),
-            "-image excludes -from, -to, -compact and -out: it brings the file as it is, and the log behind it",
-            "Leave one of them out");
+            "-image excludes -from, -to, -compact and -out: it fetches the slot file and the log after it",
+            "Use only one of them");
         if (OutDirectory is null)
         {
             Require(NodeName.Length == 0, "-id names the node of a data directory", "Add -out DIR, or leave -id out");
             return;
         }
         Require(
-            !Compact, "-compact and -out exclude each other: a replica needs a log without gaps",
+            !Compact, "-compact and -out cannot be used together: a replica needs a log without gaps",
             "Leave out one of them");
         Require(From == 1, "-out: a log begins with index 1", "Leave out -from");
         Require(

@@ -19,10 +19,10 @@ internal static class RecoveryReport
             Number(result.Commands),
             "",
             Row("transfer", $"{Seconds(result.Transfer)} "
-                + (options.LogFolder is null ? "from the first request to the last chunk, " : "spent in reading, ")
+                + (options.LogFolder is null ? "from the first request to the last chunk, " : "spent reading, ")
                 + Rate(result.Bytes, result.Transfer)),
-            Row("install", $"{Seconds(result.Install)} spent in applying"
-                + (options.LogFolder is null ? ", while the rest was on its way" : "")),
+            Row("install", $"{Seconds(result.Install)} spent applying"
+                + (options.LogFolder is null ? ", overlapping with the transfer" : "")),
             Row("both together", Seconds(result.Wall)),
             Row("received", $"{Count(result.Bytes)} bytes, {Count(result.Records)} records, "
                 + $"{Count(result.Commands)} of them commands"
@@ -43,7 +43,7 @@ internal static class RecoveryReport
         {
             lines.Add("");
             lines.Add($"{path} holds the log of node {options.NodeName}. Start it, with the -hjoin address of any "
-                + "member and ports of its own:");
+                + "member and its own ports:");
             lines.Add($"  {Program(result.StateBase)} -id {options.NodeName} -data {path} -join HOST:PORT");
         }
         return string.Join('\n', lines);

@@ -101,7 +101,7 @@ internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress prog
         if (!SlotGeometry.TryParse(stateBase, out SlotGeometry slots))
         {
             throw ChorusException.Failed(
-                "not_served", "-image: the cluster keeps its state in memory, not in a file of slots", "Leave it out");
+                "not_served", "-image: the cluster keeps its state in memory, not in a slot file", "Leave it out");
         }
         var image = new ImageFetch(
             pump.Transport, _clock, AddressesOf(sources), sources.ClusterId, slots.LengthBytes);

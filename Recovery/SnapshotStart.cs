@@ -58,7 +58,7 @@ internal sealed record SnapshotStart(SnapshotInfo Snapshot, Pumped Pumped)
         {
             throw ChorusException.Failed(
                 "gap", $"-to {to}: no source keeps the log from index 1, and the snapshot is of index {snapshot.Index}",
-                "Name a later index, or a logger whose record begins earlier");
+                "Name a later index, or a logger whose log begins earlier");
         }
         using (SnapshotReader reader = SnapshotReader.Open(storage, snapshot.Name))
             store.Restore(snapshot.Index, new SnapshotRestore(reader));

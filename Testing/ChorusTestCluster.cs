@@ -5,18 +5,17 @@ using Chorus.Raft;
 namespace Chorus.Testing;
 
 /// <summary>
-/// A whole cluster in memory, for the tests of a state machine and of what uses it: production replicas over a
-/// simulated network, disk and clock. Nothing is listened on, nothing is written, and no test waits: hours pass in a
-/// moment.
+/// A whole cluster in memory, for testing a state machine and the code that uses it: production replicas over a
+/// simulated network, disk and clock. It opens no ports, writes no files and never sleeps: hours pass in a moment.
 /// </summary>
 /// <remarks>
-/// Simulated time passes while a call waits for its answer, and in <see cref="Advance"/>. So a test that awaits one
-/// call after the other takes the same course each time; another <see cref="ChorusTestClusterOptions.Seed"/> gives
-/// another one. Thread-safe.
+/// Simulated time passes while a call waits for its response, and in <see cref="Advance"/>. So a test that awaits one
+/// call after the other is deterministic; a different <see cref="ChorusTestClusterOptions.Seed"/> gives a different
+/// run. Thread-safe.
 /// </remarks>
 public sealed class ChorusTestCluster : IAsyncDisposable
 {
-    /// <summary>How much simulated time a call, and a wait of this class, gets: 30 s.</summary>
+    /// <summary>The timeout of a call or wait, in simulated time: 30 s.</summary>
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
     private readonly TestWorld _world;
@@ -36,14 +35,14 @@ public sealed class ChorusTestCluster : IAsyncDisposable
     /// <typeparam name="T">
     /// The state machine: derived from <c>StateMachine</c>, or an <see cref="IStateMachine"/>.
     /// </typeparam>
-    /// <param name="nodes">How many replicas, called n0, n1 and so on.</param>
+    /// <param name="nodes">Number of replicas, named n0, n1 and so on.</param>
     /// <param name="options">Null: the defaults.</param>
     public static Task<ChorusTestCluster> StartAsync<T>(int nodes, ChorusTestClusterOptions? options = null)
         where T : IStateMachine, new() => StartAsync(nodes, () => new T(), options);
 
     /// <summary>Starts a cluster, and returns when it has a leader.</summary>
-    /// <param name="nodes">How many replicas, called n0, n1 and so on.</param>
-    /// <param name="make">Makes a state machine as it is before the first command; another one at each call.</param>
+    /// <param name="nodes">Number of replicas, named n0, n1 and so on.</param>
+    /// <param name="make">Creates a new state machine in its initial state on each call.</param>
     /// <param name="options">Null: the defaults.</param>
     public static Task<ChorusTestCluster> StartAsync(
         int nodes, Func<IStateMachine> make, ChorusTestClusterOptions? options = null)
@@ -63,33 +62,32 @@ public sealed class ChorusTestCluster : IAsyncDisposable
         });
     }
 
-    /// <summary>Names of all nodes, those that are killed included.</summary>
+    /// <summary>Names of all nodes, including killed ones.</summary>
     public IReadOnlyList<string> Nodes => [.. _nodes.Select(node => node.Name)];
 
     /// <summary>
-    /// Sends commands and queries; a partition does not keep it from anybody. <c>new
+    /// Sends commands and queries; it reaches every node, even during a partition. <c>new
     /// StateClient&lt;…>(cluster.Client)</c> gives them their types.
     /// </summary>
     public ICommandClient Client { get; }
 
-    /// <summary>The node that leads, of the newest term; null while none does.</summary>
+    /// <summary>The leader with the highest term; null if there is none.</summary>
     public string? Leader => _world.Do(FindLeader)?.Name;
 
-    /// <summary>The simulated time, as commands get it.</summary>
+    /// <summary>The simulated time, as commands see it.</summary>
     public DateTimeOffset Now => _world.Do(() => DateTimeOffset.UnixEpoch.AddMicroseconds(_world.Clock.UnixMicros));
 
-    /// <summary>
-    /// Ends a node from one moment to the next, as <c>kill -9</c> does. What it has written stays for <see
-    /// cref="Restart"/>.
-    /// </summary>
-    /// <param name="node">Its name; one that is killed already stays so.</param>
+    /// <summary>Stops a node abruptly, like <c>kill -9</c>. Its data is kept for <see cref="Restart"/>.</summary>
+    /// <param name="node">Its name. Killing a stopped node has no effect.</param>
     public void Kill(string node) => Do(node, found => found.Kill());
 
-    /// <summary>Starts a node anew from its snapshot and its log; one that runs is killed first.</summary>
+    /// <summary>Restarts a node from its snapshot and log; a running node is killed first.</summary>
     /// <param name="node">Its name.</param>
     public void Restart(string node) => Do(node, found => found.BeginAnew());
 
-    /// <summary>Cuts some nodes off: they hear each other, but none of the others, until <see cref="Heal"/>.</summary>
+    /// <summary>
+    /// Cuts some nodes off: they can reach each other, but none of the others, until <see cref="Heal"/>.
+    /// </summary>
     /// <param name="nodes">Their names.</param>
     public void Partition(params IReadOnlyCollection<string> nodes) => _world.Do(() =>
     {
@@ -106,7 +104,7 @@ public sealed class ChorusTestCluster : IAsyncDisposable
         return true;
     });
 
-    /// <summary>Everybody hears everybody again.</summary>
+    /// <summary>Removes all partitions.</summary>
     public void Heal() => _world.Do(() =>
     {
         _world.Network.HealAll();
@@ -114,10 +112,10 @@ public sealed class ChorusTestCluster : IAsyncDisposable
     });
 
     /// <summary>
-    /// Lets simulated time pass: leases run out, leaders are elected. In the middle of a long span all machines sleep,
+    /// Lets simulated time pass: leases expire, leaders are elected. In the middle of a long span all machines sleep,
     /// so that a year takes no longer than a minute.
     /// </summary>
-    /// <param name="span">How much.</param>
+    /// <param name="span">The time to advance by.</param>
     public void Advance(TimeSpan span)
     {
         TimeSpan awake = TimeSpan.FromSeconds(5);
@@ -145,10 +143,10 @@ public sealed class ChorusTestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Lets time pass until all running nodes have applied the same commands, and compares what they have answered.
+    /// Lets time pass until all running nodes have applied the same commands, and compares their responses.
     /// </summary>
-    /// <exception cref="TimeoutException">They do not come to the same point; is there a partition?</exception>
-    /// <exception cref="NotDeterministicException">Their answers differ.</exception>
+    /// <exception cref="TimeoutException">The nodes did not converge, for example because of a partition.</exception>
+    /// <exception cref="NotDeterministicException">Their responses differ.</exception>
     public void Settle()
     {
         TestNode[] running = _world.Do(() => _nodes.Where(node => node.Process is not null).ToArray());
@@ -173,15 +171,17 @@ public sealed class ChorusTestCluster : IAsyncDisposable
         });
     }
 
-    /// <summary>The state machine of a node, to look at between two calls; another one after each start.</summary>
+    /// <summary>
+    /// The state machine of a node, for inspection between calls. Each restart creates a new instance.
+    /// </summary>
     /// <typeparam name="T">Its type.</typeparam>
-    /// <param name="node">Name of a node that runs.</param>
-    /// <exception cref="InvalidOperationException">The node does not run.</exception>
+    /// <param name="node">Name of a running node.</param>
+    /// <exception cref="InvalidOperationException">The node is not running.</exception>
     public T StateOf<T>(string node)
         where T : IStateMachine => _world.Do(() => (T)(Find(node).Process?.StateMachine
             ?? throw new InvalidOperationException($"{node} does not run: restart it first")));
 
-    /// <summary>Ends all nodes.</summary>
+    /// <summary>Stops all nodes.</summary>
     public ValueTask DisposeAsync()
     {
         if (_world.Failure is null)

@@ -4,21 +4,17 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Testing;
 
-/// <summary>Settings of a cluster for tests.</summary>
+/// <summary>Settings of a test cluster.</summary>
 public sealed record ChorusTestClusterOptions
 {
-    /// <summary>
-    /// Decides delays and elections: another number, another course of events; the same number, the same course.
-    /// Default 1.
-    /// </summary>
+    /// <summary>Seeds the simulated delays and elections; the same seed gives the same run. Default 1.</summary>
     public ulong Seed { get; init; } = 1;
 
     /// <summary>
-    /// When snapshots are taken. Default: after each 1,000 bytes of log, so that a node which is started again begins
-    /// from one.
+    /// When snapshots are taken. Default: after each 1,000 bytes of log, so that a restarted node starts from one.
     /// </summary>
     public SnapshotOptions Snapshots { get; init; } = new() { EveryBytes = 1_000, KeepBytes = 0, KeepMicros = 0 };
 
-    /// <summary>Where the lines of the nodes go. Default: nowhere.</summary>
+    /// <summary>The logger factory for the nodes. Default: no logging.</summary>
     public ILoggerFactory Loggers { get; init; } = NullLoggerFactory.Instance;
 }

@@ -11,12 +11,12 @@ using Chorus.Raft;
 namespace Chorus.Testing;
 
 /// <summary>
-/// Finds in a unit test what makes replicas differ: applies the same commands twice, at other real times and in another
-/// culture, and compares answers and snapshots; then again over a snapshot and a restore.
+/// Detects nondeterminism in a unit test: applies the same commands twice, at different real times and in different
+/// cultures, and compares responses and snapshots; then repeats that across a snapshot and a restore.
 /// </summary>
 /// <remarks>
-/// It cannot find what differs only from process to process, as the hash code of a text does, and with it the order of
-/// an <c>ImmutableDictionary</c> or a <c>ConcurrentDictionary</c>. Use sorted collections where the order matters.
+/// It cannot find what differs only from process to process, such as the hash code of a string, and with it the order
+/// of an <c>ImmutableDictionary</c> or a <c>ConcurrentDictionary</c>. Use sorted collections where the order matters.
 /// </remarks>
 public static class StateMachineCheck
 {
@@ -25,10 +25,11 @@ public static class StateMachineCheck
     private const long StepMicros = 1_000_000;
 
     /// <summary>Checks a state machine with the types of its commands.</summary>
-    /// <param name="make">Makes one as it is before the first command; another one at each call.</param>
+    /// <param name="make">Creates a new state machine in its initial state on each call.</param>
     /// <param name="commands">Commands in their order; in the log they are one second apart.</param>
-    /// <param name="queries">What to ask behind a snapshot and at the end; null: nothing.</param>
-    /// <exception cref="NotDeterministicException">Two replicas would differ; says where, and why that may be.
+    /// <param name="queries">Queries to run after a snapshot and at the end; null: none.</param>
+    /// <exception cref="NotDeterministicException">
+    /// Two replicas would differ; the message says where, and gives likely causes.
     /// </exception>
     public static void IsDeterministic<TCommand, TQuery, TAnswer>(
         Func<StateMachine<TCommand, TQuery, TAnswer>> make, IEnumerable<TCommand> commands,
@@ -41,10 +42,11 @@ public static class StateMachineCheck
     }
 
     /// <summary>Checks any state machine.</summary>
-    /// <param name="make">Makes one as it is before the first command; another one at each call.</param>
+    /// <param name="make">Creates a new state machine in its initial state on each call.</param>
     /// <param name="commands">Commands in their order, as bytes; in the log they are one second apart.</param>
-    /// <param name="queries">What to ask behind a snapshot and at the end.</param>
-    /// <exception cref="NotDeterministicException">Two replicas would differ; says where, and why that may be.
+    /// <param name="queries">Queries to run after a snapshot and at the end.</param>
+    /// <exception cref="NotDeterministicException">
+    /// Two replicas would differ; the message says where, and gives likely causes.
     /// </exception>
     public static void IsDeterministic(
         Func<IStateMachine> make, IReadOnlyList<byte[]> commands, IReadOnlyList<byte[]> queries)
@@ -205,5 +207,5 @@ public static class StateMachineCheck
 }
 
 /// <summary>Replicas that apply the same commands would not have the same state.</summary>
-/// <param name="message">Where they differ, and why that may be.</param>
+/// <param name="message">Where they differ, and likely causes.</param>
 public sealed class NotDeterministicException(string message) : Exception(message);

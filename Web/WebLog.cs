@@ -11,6 +11,6 @@ internal static partial class WebLog
     [LoggerMessage(501, LogLevel.Error, "a request failed at {Route}: report this line")]
     public static partial void RouteFailed(this ILogger logger, Exception error, string route);
 
-    [LoggerMessage(502, LogLevel.Warning, "the live page cannot look at the cluster; it goes on trying")]
+    [LoggerMessage(502, LogLevel.Warning, "the live page cannot query the cluster; retrying")]
     public static partial void WatchFailed(this ILogger logger, Exception error);
 }

@@ -121,7 +121,7 @@ public sealed class WebServer : IDisposable
         catch (SocketException error)
         {
             throw ChorusException.Usage(
-                $"-http: the name {endpoint.Host} leads to no address: {error.Message}",
+                $"-http: the name {endpoint.Host} does not resolve: {error.Message}",
                 $"Write an address of this machine, or *:{endpoint.Port} for all of them");
         }
     }
@@ -131,7 +131,7 @@ public sealed class WebServer : IDisposable
             || error is SocketException { SocketErrorCode: SocketError.AddressAlreadyInUse }
             ? ChorusException.Failed(
                 "port_in_use", $"port {endpoint.Port} is in use by another process: -http cannot listen on {endpoint}",
-                "End that process, or give -http another port")
+                "Stop that process, or give -http another port")
             : ChorusException.Failed(
                 "cannot_listen", $"-http cannot listen on {endpoint}: {error.Message}",
                 $"Use an address of this machine, or :{endpoint.Port} for this machine only");

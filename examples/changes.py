@@ -177,7 +177,7 @@ def main() -> None:
     try:
         follower.run(arguments.follow)
     except zmq.Again:
-        sys.exit(f"nothing came from {arguments.address} for {TIMEOUT_S} s. Check that it runs, and CHORUS_KEYRING")
+        sys.exit(f"nothing was received from {arguments.address} for {TIMEOUT_S} s. Check that it is running, and CHORUS_KEYRING")
     except KeyboardInterrupt:
         sys.exit(130)
     finally:

@@ -45,7 +45,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.member }} answers the leader after {{ $value | humanizeDuration }} (p99)"
-          description: Look at the network between the two, and at the load of both machines.
+          description: Check the network between the two, and the load on both machines.
       - alert: ChorusFailedProposals
         expr: rate(chorus_proposals_failed_total[5m]) > 5
         for: 15m
@@ -108,7 +108,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The time in the log is ahead of the clock of {{ $labels.instance }}"
-          description: Have NTP set the clocks of all machines.
+          description: Synchronize all clocks with NTP.
       - alert: ChorusGreetingRefused
         expr: increase(chorus_connections_foreign_total[5m]) > 0
         for: 5m

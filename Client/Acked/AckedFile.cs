@@ -55,7 +55,7 @@ internal static class AckedFile
                 throw new InvalidDataException($"{path}:{line}: expected 'key caller acked unknown', found '{text}'");
             keys.Add(new AckedKey(numbers[0], (int)numbers[1], numbers[2], numbers[3]));
         }
-        throw new InvalidDataException($"{path} ends early: the load that wrote it did not end properly");
+        throw new InvalidDataException($"{path} ends early: the load that wrote it did not exit cleanly");
     }
 
     private static Head ReadHead(string path, string? line)

@@ -19,7 +19,7 @@ internal sealed partial record ChaosConfig
     private const string FirstPort = "port_start";
     private const string HostList = "servers";
     private const string PerHost = "num_of_nodes_in_each_aws";
-    private const string Units = "Times are milliseconds; write a unit where that is in doubt, as in 250ms or 0.25s";
+    private const string Units = "Times are milliseconds; write a unit to be explicit, as in 250ms or 0.25s";
     private const int ElectionMsDefault = 300;
 
     private static readonly Dictionary<string, (int Min, int Max)> TimesMs = new()
@@ -85,7 +85,7 @@ internal sealed partial record ChaosConfig
             if (!known.Contains(name))
             {
                 throw ChorusException.Usage(
-                    $"{file}:{content.AsSpan(0, setting.Index).Count('\n') + 1}: there is no setting "
+                    $"{file}:{content.AsSpan(0, setting.Index).Count('\n') + 1}: unknown setting "
                         + $"'{ProgramResult.LastLines(setting.Groups["name"].Value)}'",
                     $"Use {string.Join(", ", known)}");
             }

@@ -126,7 +126,8 @@ internal sealed class ChaosTest(CommandContext commands, LaunchContext context, 
         catch (ChorusException error)
         {
             throw ChorusException.Failed(
-                "no_faults", $"the cluster does not take faults: {error.Message}", "Start all servers with -chaos");
+                "no_faults",
+                    $"the cluster does not allow fault injection: {error.Message}", "Start all servers with -chaos");
         }
         return known.Members.Count(member => member.Member.Kind != Member.Types.Kind.Observer);
     }

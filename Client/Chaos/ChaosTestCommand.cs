@@ -31,7 +31,7 @@ internal sealed class ChaosTestCommand
     private readonly FlagOption<string?> _config = Flag.Text(
         "config", "FILE", "sets heartbeat_timeout, election_timeout_start, rpc_timeout (milliseconds) and port_start");
     private readonly FlagOption<string?> _seed = Flag.Text(
-        "seed", "N", "repeats the choice of operations and faults (default: random)");
+        "seed", "N", "random seed for operations and faults (default: random)");
     private readonly FlagOption<string?> _page = Flag.Text("out", "PAGE", $"the report (default {PageDefault})");
     private readonly FlagOption<bool> _keep = Flag.Switch("keep-data", "keep the history, data and logs of the test");
 
@@ -89,7 +89,8 @@ internal sealed class ChaosTestCommand
         if (kind is not ("static" or "dynamic"))
             throw ChorusException.Usage($"KIND must be static or dynamic, not '{kind}'");
         if (parsed.Given(_servers) is { } list && list.Contains(':'))
-            throw ChorusException.Usage("-servers is a number here", $"For a running cluster write -cluster {list}");
+            throw ChorusException.Usage(
+                "-servers must be a number for this command", $"For a running cluster write -cluster {list}");
         string[]? running = parsed.Given(_cluster) is { } addresses
             ? [.. HostEndpoint.ParseList(addresses, _cluster.Name).Select(address => address.ToString())]
             : null;
@@ -124,7 +125,7 @@ internal sealed class ChaosTestCommand
         ulong seed = (ulong)Random.Shared.Next(short.MaxValue);
         if (parsed.Given(_seed) is { } text
             && !ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out seed))
-            throw ChorusException.Usage($"-seed must be an integer from 0, not '{text}'");
+            throw ChorusException.Usage($"-seed must be a non-negative integer, not '{text}'");
         return new HistoryPlan
         {
             Callers = parsed.Given(_clients, 1, LoadSettingSpecs.ClientsMax) ?? 1,

@@ -10,7 +10,7 @@ namespace Chorus.Client.Chaos;
 /// <summary>Reads and replaces the faults of a whole cluster.</summary>
 internal sealed class FaultOperator
 {
-    private const string Cure = "Start every replica with -chaos, and only in an experiment";
+    private const string Cure = "Start every replica with -chaos (for testing only)";
 
     private readonly ClusterAccess _cluster;
     private ulong _version;

@@ -47,6 +47,6 @@ internal static class MatrixText
             && number >= 0 && number <= max
             ? number
             : throw ChorusException.Usage(
-                $"{place}: '{text}' is no number from 0 to {max.ToString(CultureInfo.InvariantCulture)}",
-                max == 1 ? "0: all messages arrive, 1: none does" : "Write a delay in milliseconds");
+                $"{place}: '{text}' is not a number from 0 to {max.ToString(CultureInfo.InvariantCulture)}",
+                max == 1 ? "Use 0 to deliver all messages and 1 to drop all" : "Write a delay in milliseconds");
 }

@@ -9,8 +9,8 @@ namespace Chorus.Client.Cluster;
 internal sealed class BootFlags
 {
     private readonly FlagOption<string?> _on = Flag.Text(
-        "on", "local|ssh:FILE|k8s", "where the nodes run; each line of FILE has a host as ssh takes it, then its "
-            + "address if that differs (default local)");
+        "on", "local|ssh:FILE|k8s", "where the nodes run; each line of FILE has an ssh destination, then its address "
+            + "if that differs (default local)");
     private readonly FlagOption<string?> _program = Flag.Text(
         "program", "Kvstore|DiskStorage", "the server (default Kvstore)");
     private readonly FlagOption<string?> _loggers = Flag.Text("loggers", "N", "also start N Loggers (default 0)");

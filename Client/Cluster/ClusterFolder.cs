@@ -135,7 +135,7 @@ internal sealed class ClusterFolder(string path)
         if (plan.Count is < 1 or > ClusterPlan.NodesMax || plan.Loggers > ClusterPlan.NodesMax)
             throw new FormatException("count or loggers is out of range");
         if (plan.Target == TargetKind.Ssh && plan.Hosts.Count == 0)
-            throw new FormatException("it names no machine");
+            throw new FormatException("it lists no machines");
         // 0.2.0 stored these options for Kubernetes without applying them.
         return plan.Target == TargetKind.Kubernetes && !values.ContainsKey("formed")
             ? plan with { Program = ClusterPlan.Kvstore, Flags = [], Founders = KubernetesManifests.Founders }

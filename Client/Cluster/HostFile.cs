@@ -28,7 +28,7 @@ internal static partial class HostFile
         else if (lines is [var only] && IsList(only.Text, only.Fields))
             throw ChorusException.Usage($"{name}:{only.Number}: '{only.Text}' may be several machines", Form);
         if (lines.Length == 0)
-            throw ChorusException.Usage($"{name} names no machine", Form);
+            throw ChorusException.Usage($"{name} lists no machines", Form);
         List<ClusterHost> hosts = [];
         foreach ((int number, _, string[] fields) in lines)
         {

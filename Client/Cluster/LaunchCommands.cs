@@ -24,7 +24,7 @@ internal sealed class LaunchCommands
     {
         var commands = new LaunchCommands(context);
         return new Command(
-            "cluster", "Starts a cluster and controls its nodes: on this machine, by ssh, or on Kubernetes. It ends "
+            "cluster", "Starts a cluster and controls its nodes: on this machine, by ssh, or on Kubernetes. It stops "
                 + "only processes that it started.")
         {
             commands.Boot(), commands.List(), commands.Kill(), commands.Launch(), commands.ClientUrl(),
@@ -77,13 +77,13 @@ internal sealed class LaunchCommands
         {
             await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
             return await ShowAsync(launcher, context, answer).ConfigureAwait(false);
-        }).WithExamples(new CommandExample("Client cluster list", "which nodes run, and which one leads"));
+        }).WithExamples(new CommandExample("Client cluster list", "which nodes are running, and which is the leader"));
 
     private Command Kill()
     {
         var numbers = new Argument<string[]>("N") { Description = "node numbers", Arity = ArgumentArity.OneOrMore };
         return Define(
-            new Command("kill", "Ends nodes as a crash does. The exit code is 1 if one did not run.") { numbers },
+            new Command("kill", "Kills nodes, as in a crash. The exit code is 1 if one was not running.") { numbers },
             async (parsed, context, answer) =>
             {
                 await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
@@ -122,7 +122,7 @@ internal sealed class LaunchCommands
                 string name = launcher.Target.NameOf(node);
                 string address = launcher.Target.AddressOf(launcher.Plan, node);
                 answer.Tell(
-                    started ? $"{name} runs at {address}" : $"{name} runs already",
+                    started ? $"{name} is running at {address}" : $"{name} is already running",
                     () => new JsonObject { ["node"] = name, ["address"] = address, ["started"] = started });
                 return ExitCodes.Ok;
             },
@@ -149,13 +149,14 @@ internal sealed class LaunchCommands
     }
 
     private Command Shutdown() => Define(
-        new Command("shutdown", "Stops all nodes and keeps their data. The exit code is 1 if one may still run."),
+        new Command("shutdown",
+            "Stops all nodes and keeps their data. The exit code is 1 if one may still be running."),
         async (_, context, answer) =>
         {
             await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
             await launcher.ShutdownAsync().ConfigureAwait(false);
             string place = launcher.Target.DataPlace(launcher.Plan);
-            answer.Tell($"all nodes have ended; their data is in {place}", () => new JsonObject { ["data"] = place });
+            answer.Tell($"all nodes have stopped; their data is in {place}", () => new JsonObject { ["data"] = place });
             return ExitCodes.Ok;
         },
         _wait).WithExamples(new CommandExample("Client cluster shutdown", "boot continues with the data"));
@@ -203,6 +204,6 @@ internal sealed class LaunchCommands
     [
         .. numbers.Select(NumberOf).Select(number => number < plan.Count
             ? ServerProcess.Node(number)
-            : throw ChorusException.Usage($"there is no node{number}", "The command list shows the nodes")),
+            : throw ChorusException.Usage($"there is no node{number}", "The 'list' command shows the nodes")),
     ];
 }

@@ -266,7 +266,7 @@ internal sealed class Launcher : IAsyncDisposable
         { Reason.Length: > 0 } => $"is not ready ({seen.Reason})",
         { Process.IsLogger: true } => "has not joined",
         { Responds: false } => $"does not respond at {Target.AddressOf(Plan, seen.Process)}",
-        { IsReady: false } => "knows no leader",
+        { IsReady: false } => "has no leader",
         _ => "is not a voter yet",
     };
 }

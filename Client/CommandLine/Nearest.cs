@@ -12,5 +12,5 @@ internal static class Nearest
     public static string Sentence(string name, IReadOnlyCollection<string> known, string prefix) =>
         NearestName.Find(name, known) is { } nearest
             ? $"Did you mean '{prefix}{nearest}'?"
-            : $"Known are {string.Join(", ", known.Select(each => prefix + each))}.";
+            : $"Valid choices: {string.Join(", ", known.Select(each => prefix + each))}.";
 }

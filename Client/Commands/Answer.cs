@@ -32,7 +32,7 @@ internal sealed class Answer(Terminal terminal, bool json)
     {
         "table" => AnswerForm.Table,
         "json" => AnswerForm.Json,
-        _ => throw ChorusException.Usage($"-o: there is no format '{text}'", "Use table or json."),
+        _ => throw ChorusException.Usage($"-o: unknown format '{text}'", "Use table or json."),
     };
 
     /// <summary>Prints an answer to standard output.</summary>

@@ -57,7 +57,7 @@ internal static class BackupCommand
         return result.IsEqual is not false ? ExitCodes.Ok : answer.Fail(new ChorusException(
             ExitCodes.CheckFailed, "divergence",
             $"the state of the backup has digest {result.Digest}, the replicas' has {result.Comparison.Digest}",
-            "Keep the backup and the replicas' data for study, and report it; do not rely on this backup"));
+            "Keep the backup and the replicas' data for analysis, and report it; do not rely on this backup"));
     }
 
     /// <summary>The transfer addresses of all members.</summary>
@@ -89,7 +89,7 @@ internal static class BackupCommand
             false => "DIFFERENT from the replicas' state",
             null => "replayed, not compared: " + (result.Comparison.WhyNot.Length > 0
                 ? result.Comparison.WhyNot
-                : $"no replica told its digest at index {result.Last}"),
+                : $"no replica reported its digest at index {result.Last}"),
         };
         return string.Create(
             CultureInfo.InvariantCulture,

@@ -23,7 +23,7 @@ internal sealed class BenchCommand
 
     private readonly CommandContext _context;
     private readonly FlagOption<int> _callers = Flag.Number(
-        "c", "N", "callers, one operation outstanding each", 64, 1, LoadSettingSpecs.ClientsMax);
+        "c", "N", "callers, each with one operation outstanding", 64, 1, LoadSettingSpecs.ClientsMax);
     private readonly FlagOption<int?> _connections = Flag.Value<int?>(
         "conns", "N", "connections (default: as many as callers, at most 16)",
         text => Flag.ParseNumber("-conns", text, 1, LoadSettingSpecs.ConnectionsMax), null, null);
@@ -33,7 +33,8 @@ internal sealed class BenchCommand
     private readonly FlagOption<int> _readShare = Flag.Value(
         "mode", "put|get", "operation to measure; get first sets 1000 keys", ParseMode, 0, "put");
     private readonly FlagOption<double> _warm = Flag.Number("warm", "SECONDS", "warm-up", 2, 0, 1e6);
-    private readonly FlagOption<double> _time = Flag.Number("dur", "SECONDS", "measured window", 10, 0.01, 1e6);
+    private readonly FlagOption<double> _time = Flag.Number("dur", "SECONDS",
+        "length of the measurement", 10, 0.01, 1e6);
     private readonly FlagOption<string> _sessions = Flag.Value(
         "sessions", "on|off", "send writes in sessions", ParseSessions, SessionsOn, SessionsOn);
     private readonly FlagOption<string?> _servers = Flag.Text("addrs", "LIST", "client addresses", ":11000")
@@ -45,8 +46,8 @@ internal sealed class BenchCommand
     {
         var bench = new BenchCommand(context);
         return new Command(
-            "bench", "Measures throughput and latency for comparisons with other systems: prints BEGIN and END at "
-                + "the edges of the measured window, then one line of JSON. 'load' gives a report for people.")
+            "bench", "Measures throughput and latency for comparisons with other systems: prints BEGIN and END at the "
+                + "start and end of the measurement, then one line of JSON. 'load' prints a readable report.")
             .WithFlags(
             [
                 bench._callers, bench._connections, bench._size, bench._keys, bench._readShare,
@@ -59,13 +60,13 @@ internal sealed class BenchCommand
 
     private static string ParseSessions(string text) => text is SessionsOn or "off"
         ? text
-        : throw ChorusException.Usage($"-sessions: '{text}' is neither on nor off");
+        : throw ChorusException.Usage($"-sessions: '{text}' must be on or off");
 
     private static int ParseMode(string text) => text switch
     {
         "put" => 0,
         "get" => 1,
-        _ => throw ChorusException.Usage($"-mode: there is no mode '{text}'", "Use put or get."),
+        _ => throw ChorusException.Usage($"-mode: unknown mode '{text}'", "Use put or get."),
     };
 
     private async Task<int> RunAsync(ParseResult parsed, CancellationToken stop)

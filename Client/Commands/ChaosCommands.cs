@@ -19,13 +19,13 @@ internal sealed class ChaosCommands
     {
         var commands = new ChaosCommands(context);
         var chaos = new Command(
-            "chaos", "Loses and delays messages between the members of a cluster whose replicas run with -chaos. "
+            "chaos", "Drops and delays messages between the members of a cluster whose replicas run with -chaos. "
                 + "Members have names, or numbers from 0 in the order of 'Client chaos get'. Clients still reach all "
                 + "members that are not killed.")
             .WithExamples(
                 new("Client chaos partition 2", "the leader and one other on one side"),
-                new("Client chaos edit node0 node1 0.5", "half of what node0 says to node1 is lost"),
-                new("Client chaos heal", "all arrives again"));
+                new("Client chaos edit node0 node1 0.5", "drop half of the messages from node0 to node1"),
+                new("Client chaos heal", "deliver all messages again"));
         foreach (Command command in (Command[])
             [
                 commands.Upload(), commands.Edit(), commands.Get(), commands.Kill(), commands.Revive(),
@@ -37,7 +37,7 @@ internal sealed class ChaosCommands
 
     private Command Upload()
     {
-        var file = new Argument<string>("FILE") { Description = "a row for each member as the sender, 0 to 1" };
+        var file = new Argument<string>("FILE") { Description = "loss rates from 0 to 1, one row per sender" };
         FlagOption<string?> delays = Flag.Path("delay", "FILE", "a matrix of delays in ms, in the same form");
         return Change(
             new Command("upload", "Replaces the whole matrix. Rows for the observers may be left out.") { file },
@@ -50,17 +50,17 @@ internal sealed class ChaosCommands
                     faults.Set(Read(name, sizes, FaultSwitch.DelayMaxMs), faults.SetDelay);
             },
             delays).WithExamples(
-                new CommandExample("Client chaos upload matrix.txt", "a row for each member, 0: arrives, 1: is lost"));
+                new CommandExample("Client chaos upload matrix.txt", "one row per member; 0 delivers, 1 drops"));
     }
 
     private Command Edit()
     {
-        var row = new Argument<string>("ROW") { Description = "who says it" };
-        var column = new Argument<string>("COL") { Description = "who is to hear it" };
-        var value = new Argument<string>("VALUE") { Description = "share that is lost: 0 nothing, 1 everything" };
+        var row = new Argument<string>("ROW") { Description = "sending member" };
+        var column = new Argument<string>("COL") { Description = "receiving member" };
+        var value = new Argument<string>("VALUE") { Description = "loss rate, from 0 (none) to 1 (all)" };
         FlagOption<bool> delay = Flag.Switch("ms", "VALUE is a delay in milliseconds");
         return Change(
-            new Command("edit", "Changes one direction between two members.") { row, column, value },
+            new Command("edit", "Sets the loss rate or delay from one member to another.") { row, column, value },
             (cluster, parsed) =>
             {
                 bool isDelay = parsed.GetValue(delay);
@@ -74,20 +74,20 @@ internal sealed class ChaosCommands
                     cluster.Faults.SetLoss(from, to, number);
             },
             delay).WithExamples(
-                new("Client chaos edit node0 node1 1", "node1 hears nothing from node0"),
-                new("Client chaos edit 0 1 200 -ms", "what the first member says to the second takes 200 ms longer"));
+                new("Client chaos edit node0 node1 1", "drop all messages from node0 to node1"),
+                new("Client chaos edit 0 1 200 -ms", "delay messages from the first member to the second by 200 ms"));
     }
 
     private Command Get()
     {
         var node = new Argument<string?>("NODE")
         {
-            Description = "client address of one replica, to see what is in force there",
+            Description = "client address of one replica, to show the matrix that it uses",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        return new Command("get", "Shows the matrix in force.") { node }
+        return new Command("get", "Shows the current matrix.") { node }
             .WithFlags(_context.ClusterFlags)
-            .WithExamples(new CommandExample("Client chaos get", "who loses what"))
+            .WithExamples(new CommandExample("Client chaos get", "loss rates between all members"))
             .Does(async (parsed, stop) =>
             {
                 string[] named = parsed.GetValue(node) is { } one ? [one] : [];
@@ -100,10 +100,10 @@ internal sealed class ChaosCommands
     }
 
     private Command Kill() => OfMember(
-        "kill", "Cuts a member off from everybody, clients included, until 'revive'. Its process goes on, so it keeps "
-            + "what it has in memory; for a crash end the process (kill -9) and start it again.", true);
+        "kill", "Isolates a member from all peers and clients until 'revive'. Its process keeps running and keeps its "
+            + "memory; to test a crash, use kill -9 and restart it.", true);
 
-    private Command Revive() => OfMember("revive", "Lets a killed member speak and hear again.", false);
+    private Command Revive() => OfMember("revive", "Reconnects a killed member.", false);
 
     private Command OfMember(string name, string description, bool isSilent)
     {
@@ -116,9 +116,9 @@ internal sealed class ChaosCommands
 
     private Command KillRandom()
     {
-        var count = new Argument<int>("K") { Description = "how many" };
+        var count = new Argument<int>("K") { Description = "number of replicas" };
         return Change(
-            new Command("kill-random", "Kills some of the replicas that are not killed yet.") { count },
+            new Command("kill-random", "Kills randomly chosen replicas that are still alive.") { count },
             (cluster, parsed) =>
             {
                 int[] living = [.. Enumerable.Range(0, cluster.Faults.ReplicaCount)
@@ -127,7 +127,7 @@ internal sealed class ChaosCommands
                 Random.Shared.Shuffle(living);
                 foreach (int member in living.Take(wanted))
                     cluster.Faults.SetSilent(member, true);
-            }).WithExamples(new CommandExample("Client chaos kill-random 1", "any one"));
+            }).WithExamples(new CommandExample("Client chaos kill-random 1", "kill one replica at random"));
     }
 
     private Command Partition()
@@ -152,8 +152,8 @@ internal sealed class ChaosCommands
     }
 
     private Command Heal() => Change(
-        new Command("heal", "Ends all faults, and revives all members."), (cluster, _) => cluster.Faults.Heal())
-        .WithExamples(new CommandExample("Client chaos heal", "all is well again"));
+        new Command("heal", "Clears all faults and revives all members."), (cluster, _) => cluster.Faults.Heal())
+        .WithExamples(new CommandExample("Client chaos heal", "restore normal operation"));
 
     private Command Change(Command command, Action<FaultOperator, ParseResult> change, params Option[] flags) => command
         .WithFlags([.. flags, .. _context.ClusterFlags])
@@ -168,7 +168,7 @@ internal sealed class ChaosCommands
             answer.Tell(faults.Faults.ToString(), faults.Faults.ToJson);
             return missing.Count == 0 ? ExitCodes.Ok : answer.Fail(new ChorusException(
                 ExitCodes.Unreachable, "not_told", $"{string.Join(", ", missing)} did not answer and has no faults",
-                "When it runs again, give the command again."));
+                "Repeat the command when it is running again."));
         });
 
     private ClusterAccess Open(ParseResult parsed, IReadOnlyList<string> servers, CancellationToken stop)
@@ -188,11 +188,11 @@ internal sealed class ChaosCommands
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
-            throw ChorusException.Failed("no_file", error.Message, "Name a file that can be read.", error);
+            throw ChorusException.Failed("no_file", error.Message, "Name a readable file.", error);
         }
     }
 
     private static int Within(int number, int min, int max, string what) => number >= min && number <= max
         ? number
-        : throw ChorusException.Usage($"K: {number} is not within {min} to {max} {what}");
+        : throw ChorusException.Usage($"K: {number} is outside the range {min} to {max} {what}");
 }

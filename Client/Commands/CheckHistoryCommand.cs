@@ -15,10 +15,10 @@ internal static class CheckHistoryCommand
     {
         var file = new Argument<string>("FILE")
         {
-            Description = "a JSON object a line, a history of Jepsen in EDN, or the file of 'Client history'",
+            Description = "JSON lines, a Jepsen history in EDN, or the output of 'Client history'",
         };
         FlagOption<string?> notes = Flag.Path(
-            "notes", "FILE", "what else happened meanwhile: lines of type info with time, until, op and value");
+            "notes", "FILE", "events to show with the history: lines of type info with time, until, op and value");
         FlagOption<string?> title = Flag.Text("title", "TEXT", "heading of the page (default: the name of FILE)");
         FlagOption<string?> page = Flag.Path(
             "out", "PAGE", "HTML page with the verdict (default: FILE.html, only if the history is not linearizable)")
@@ -26,18 +26,18 @@ internal static class CheckHistoryCommand
         FlagOption<bool> convert = Flag.Switch("convert", "print an EDN history as JSON lines instead of checking it")
             .WithoutVariable();
         return new Command(
-            "check-history", "Checks that the history of any key-value store is linearizable: that some order of "
-                + "the operations explains all answers. FILE has a line for each call and each answer: process, "
-                + "type (invoke, ok, fail, info), op (read, write, delete, cas, increment, append), key, value, "
-                + "time. If no order does, a page shows the few operations that contradict each other. Exit code "
-                + "4 then, 1 if the file is no history or cannot be decided.")
+            "check-history", "Checks that the history of any key-value store is linearizable: that some order of the "
+                + "operations explains all responses. FILE has a line for each call and each response: process, type "
+                + "(invoke, ok, fail, info), op (read, write, delete, cas, increment, append), key, value, time. If no "
+                + "order does, a page shows the few operations that contradict each other. The exit code is then 4; it "
+                + "is 1 if the file is not a history or the check is inconclusive.")
         {
             file,
         }
             .WithFlags([page, title, notes, convert, context.Output])
             .WithExamples(
                 new("Client check-history history.ndjson", "check it"),
-                new("Client check-history store/latest/history.edn", "check a history of Jepsen"),
+                new("Client check-history store/latest/history.edn", "check a Jepsen history"),
                 new("Client history -out h.txt && Client check-history h.txt", "record and check this cluster"))
             .Does((parsed, stop) => Task.Run(
                 () =>
@@ -100,7 +100,7 @@ internal static class CheckHistoryCommand
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
-            throw ChorusException.Failed("no_file", error.Message, "Name a file that can be read.", error);
+            throw ChorusException.Failed("no_file", error.Message, "Name a readable file.", error);
         }
     }
 

@@ -15,12 +15,12 @@ internal static class ClusterCommands
     private static Command Status(CommandContext context)
     {
         FlagOption<IReadOnlyList<HostEndpoint>> loggers = Flag.Endpoints(
-            "recov", "ask only loggers, at their transfer addresses (-hrecov)")
+            "recov", "query only loggers, at their transfer addresses (-hrecov)")
             .WithVariableUnlessGiven("-check", "-servers", "-only");
-        FlagOption<bool> only = Flag.Switch("only", "ask only the named servers, not the members that they know of");
+        FlagOption<bool> only = Flag.Switch("only", "query only the listed servers, not the other members");
         FlagOption<bool> check = Flag.Switch(
-            "check", "exit code 4 unless all members answer, one leads, all loggers record, and no disk is full or "
-                + "damaged");
+            "check", "exit code 4 unless all members respond, there is a leader, all loggers are recording, and no "
+                + "disk is full or damaged");
         return new Command(
             "status", "Shows all members: role, term, indexes, lag, digest of the state. LAG is in entries, as the "
                 + "leader sees it. Members with the same APPLIED index must have the same DIGEST; if not, the "
@@ -52,19 +52,19 @@ internal static class ClusterCommands
     {
         var id = new Argument<string?>("ID")
         {
-            Description = "name of the next leader (default: the voter with the longest log)",
+            Description = "name of the new leader (default: the voter with the longest log)",
             Arity = ArgumentArity.ZeroOrOne,
         };
         return new Command(
-            "transfer-leader", "Moves the leadership to another voter, without waiting for an election timeout. "
-                + "Writes wait for a moment; none is lost.")
+            "transfer-leader", "Transfers leadership to another voter without waiting for an election timeout. Writes "
+                + "pause briefly; none is lost.")
         {
             id,
         }
             .WithFlags(context.ClusterFlags)
             .WithExamples(
-                new("Client transfer-leader node1", "node1 leads"),
-                new("Client transfer-leader", "another voter leads"))
+                new("Client transfer-leader node1", "make node1 the leader"),
+                new("Client transfer-leader", "make any other voter the leader"))
             .Does(async (parsed, stop) =>
             {
                 Answer answer = context.AnswerFor(parsed);

@@ -22,11 +22,11 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
         "timeout", "SECONDS", "deadline of one operation", TimeoutSecDefault, TimeoutSecMin, TimeoutSecMax);
 
     public FlagOption<AnswerForm> Output { get; } = Flag.Value(
-        "o", "table|json", "output format, of errors too", Answer.ParseForm, AnswerForm.Table, "table")
+        "o", "table|json", "output format, also for errors", Answer.ParseForm, AnswerForm.Table, "table")
         .WithVariableIf(text => text != "ndjson");
 
     public FlagOption<string?> Configuration { get; } = Flag.Path(
-        "config", "FILE", $"configuration (default: {DefaultFile}, if it is there)");
+        "config", "FILE", $"configuration file (default: {DefaultFile}, if it exists)");
 
     public FlagOption<bool> Hex { get; } = Flag.Switch("hex", "keys and values in hexadecimal");
 

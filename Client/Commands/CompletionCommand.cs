@@ -17,7 +17,7 @@ internal static class CompletionCommand
         }
             .WithExamples(
                 new("source <(Client completion bash)", "in ~/.bashrc"),
-                new("source <(Client completion zsh)", "in ~/.zshrc, behind compinit"))
+                new("source <(Client completion zsh)", "in ~/.zshrc, after compinit"))
             .Does((parsed, _) =>
             {
                 context.Terminal.Out.Write(ScriptOf(parsed.GetRequiredValue(shell), root));
@@ -31,7 +31,7 @@ internal static class CompletionCommand
     {
         "bash" => Bash(root),
         "zsh" => "autoload -U +X bashcompinit && bashcompinit\n" + Bash(root),
-        _ => throw ChorusException.Usage($"there is no completion for '{shell}'", "Use bash or zsh."),
+        _ => throw ChorusException.Usage($"unsupported shell '{shell}'", "Use bash or zsh."),
     };
 
     // Where the function offers nothing, the shell completes the names of files.

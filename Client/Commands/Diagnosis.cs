@@ -46,9 +46,9 @@ internal static class Diagnosis
         int running = status.Answered.Count(node => voters.Contains(node.Status!.Id));
         // A leader proves a majority, even if its voters cannot be reached from here.
         if (status.Leader is not null)
-            return "Start what is missing; remove members that are gone for good: Client members remove";
+            return "Start the missing members; remove members that are gone for good: Client members remove";
         return running > voters.Length / 2
-            ? "A majority runs: check the network between the voters, and their logs"
+            ? "A majority is running: check the network between the voters, and their logs"
             : Text($"Start voters until {(voters.Length / 2) + 1} of {voters.Length} run: the members cannot be ")
                 + "changed without a majority. If their data is lost for good, see Client force-recovery -h";
     }
@@ -72,10 +72,10 @@ internal static class Diagnosis
         int voters = (status.Leader?.Status ?? status.Answered.First().Status!).Members
             .Count(member => member.Member.Kind == Member.Types.Kind.Voter);
         if (voters == 1)
-            yield return new("cluster", "it has one voter: every failure stops it", "Add two more nodes with -join");
+            yield return new("cluster", "it has one voter: any failure stops it", "Add two more nodes with -join");
         else if (voters % 2 == 0)
             yield return new(
-                "cluster", Text($"it has {voters} voters, and survives no more failures than with {voters - 1}"),
+                "cluster", Text($"it has {voters} voters, and tolerates no more failures than with {voters - 1}"),
                 "Add a node, or make one a learner: Client members demote");
     }
 
@@ -83,24 +83,23 @@ internal static class Diagnosis
     {
         if (!node.Durable)
             yield return new(
-                node.Id, "its log is in memory: after a restart it has forgotten what it acknowledged",
-                "Start it without -inmem, unless you measure");
+                node.Id, "its log is in memory: a restart loses the writes that it acknowledged",
+                "Start it without -inmem, except for benchmarks");
         if (node.Durations.TryGetValue("chorus_flush_duration_seconds", out Durations? flushes)
             && flushes.Counts.Any(count => count > 0) && Quantiles.SecondsAt(flushes, 0.99) is var seconds
             && seconds > FlushSecondsMax)
         {
             yield return new(
-                node.Id, $"1 of 100 flushes of its disk takes {Units.Duration(seconds * 1e6)} or longer",
-                "Every write waits for a flush on a majority. Give the log a disk of its own, an SSD with power-loss "
-                    + "protection");
+                node.Id, $"1% of its disk flushes take {Units.Duration(seconds * 1e6)} or longer",
+                "Every write waits for a flush on a majority. Give the log a dedicated SSD with power-loss protection");
         }
         if (node.Counters.GetValueOrDefault("chorus_loop_round_micros_max") is > LoopMicrosMax and var round)
             yield return new(
-                node.Id, $"it has answered nobody for {Units.Duration(round)} lately",
-                "Its machine is short of processors or memory, or was paused. Heartbeats wait meanwhile");
+                node.Id, $"it was recently unresponsive for {Units.Duration(round)}",
+                "Its machine is short of CPU or memory, or was paused. This delays heartbeats");
         if (node.Zmq.Contains("NetMQ", StringComparison.Ordinal))
             yield return new(
-                node.Id, "it speaks ZeroMQ by NetMQ, which is slower and protects a server less",
+                node.Id, "it uses NetMQ, which is slower and less resistant to bad input",
                 "Install libzmq on its machine (package libzmq5 or zeromq; not on Windows), and start it again");
     }
 
@@ -111,7 +110,7 @@ internal static class Diagnosis
         if (difference > ClockDifferenceMaxMs)
             yield return new(
                 nodes[^1].Id!, Text($"its clock is {difference / 1e3:0.0} s ahead of that of {nodes[0].Id}"),
-                "Nothing breaks, but logs are hard to compare. Have NTP set the clocks of all machines");
+                "Nothing breaks, but logs are hard to compare. Synchronize all clocks with NTP");
     }
 
     private static IEnumerable<Finding> Versions(ClusterStatus status)
@@ -126,7 +125,8 @@ internal static class Diagnosis
         if (versions.Length > 1)
             yield return new(
                 "cluster", $"its members run several versions: {string.Join(", ", versions)}",
-                "That works during an upgrade. Finish it: new commands wait until all members know them");
+                "This is supported during an upgrade. Finish the upgrade: new commands are unavailable until all "
+                    + "members support them");
     }
 
     /// <summary>Servers that answer without keys let everybody in; an old key is trusted until somebody removes it.
@@ -144,8 +144,9 @@ internal static class Diagnosis
             ];
             return open.Length == 0 ? [] :
             [
-                new("cluster", $"whoever reaches {string.Join(", ", open)} can read and write: they use no keys",
-                    "Make keys (Client keys new), and start the servers with -keyring"),
+                new("cluster",
+                    $"anyone who can reach {string.Join(", ", open)} can read and write: they use no CURVE keys",
+                    "Create CURVE keys (Client keys new), and start the servers with -keyring"),
             ];
         }
         string[] folders = [folder, Path.Combine(folder, Keyring.TrustFolder)];
@@ -154,8 +155,8 @@ internal static class Diagnosis
             .. from part in folders.Where(Directory.Exists)
                from file in Directory.EnumerateFiles(part, "*.old.key").Order(StringComparer.Ordinal)
                select new Finding(
-                   "keys", $"{file} still counts beside the key that has replaced it",
-                   "Remove it here and on all servers, once everybody has the new key"),
+                   "keys", $"{file} is still trusted, although its CURVE key has been replaced",
+                   "Remove it here and on all servers, once every process has the new CURVE key"),
         ];
     }
 
@@ -168,8 +169,8 @@ internal static class Diagnosis
             {
                 yield return new(
                     member.Member.Id,
-                    $"1 of 100 of its answers to {leader!.Id} takes {Units.Duration(seconds * 1e6)} or longer",
-                    "Look at the network between the two, and at the load of both machines");
+                    $"1% of its responses to {leader!.Id} take {Units.Duration(seconds * 1e6)} or longer",
+                    "Check the network between the two, and the load on both machines");
             }
         }
     }

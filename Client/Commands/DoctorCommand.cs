@@ -11,13 +11,13 @@ internal static class DoctorCommand
 {
     /// <summary>Makes the command.</summary>
     public static Command Create(CommandContext context) => new Command(
-        "doctor", "Looks for what makes a cluster slow or fragile, and names a cure for each finding: slow disks, "
-            + "clocks that differ, ports that cannot be reached from here, names that lead nowhere, versions that "
-            + "differ, members that are missing. The exit code is 4 if there is a finding.")
+        "doctor", "Checks for problems that make a cluster slow or fragile, and suggests a fix for each: slow disks, "
+            + "clock skew, unreachable ports, host names that do not resolve, mixed versions and missing members. The "
+            + "exit code is 4 if a problem is found.")
         .WithFlags(context.ClusterFlags)
         .WithExamples(
             new("Client doctor", "all members of the cluster in client-config.toml, or at :11000"),
-            new("Client doctor -servers node7:11000 -o json", "for programs"))
+            new("Client doctor -servers node7:11000 -o json", "machine-readable output"))
         .Does(async (parsed, stop) =>
         {
             Answer answer = context.AnswerFor(parsed);
@@ -41,7 +41,7 @@ internal static class DoctorCommand
         });
 
     private static string Text(ClusterStatus status, IReadOnlyList<Finding> findings) => findings.Count == 0
-        ? $"nothing found: {status.Answered.Count()} members looked at"
+        ? $"nothing found: {status.Answered.Count()} members checked"
         : string.Join('\n', findings.Select(finding => $"{finding.About}: {finding.Message}\n    {finding.Cure}"));
 }
 

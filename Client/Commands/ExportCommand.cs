@@ -8,7 +8,7 @@ namespace Chorus.Client.Commands;
 /// <summary><c>export</c>: prints keys as lines of JSON.</summary>
 internal sealed class ExportCommand(CommandContext context)
 {
-    private readonly FlagOption<string?> _file = Flag.Path("file", "FILE", "file of the lines (default: standard)")
+    private readonly FlagOption<string?> _file = Flag.Path("file", "FILE", "output file (default: standard output)")
         .WithoutVariable();
 
     private readonly FlagOption<bool> _consistent = Flag.Switch(
@@ -18,21 +18,21 @@ internal sealed class ExportCommand(CommandContext context)
     {
         var prefix = new Argument<string?>("PREFIX")
         {
-            Description = "how the keys begin (default: all keys)",
+            Description = "key prefix (default: all keys)",
             Arity = ArgumentArity.ZeroOrOne,
         };
         return new Command(
-            "export", "Prints keys and values as JSON, one a line, each key once and in order: key, value, version, "
-                + "flags, expires. It reads page by page while writes continue; -consistent prints the state of one "
-                + "moment.")
+            "export", "Prints keys and values as JSON, one per line, each key once and in order: key, value, version, "
+                + "flags, expires. It reads page by page while writes continue; -consistent prints a point-in-time "
+                + "snapshot.")
         {
             prefix,
         }
             .WithFlags([.. context.ClusterFlags, .. context.Reads.All, _file, _consistent])
             .WithExamples(
                 new("Client export > keys.ndjson", "all keys"),
-                new("Client export -consistent > keys.ndjson", "all keys as of one moment"),
-                new("Client export user/ -file users.ndjson", "those that begin so"))
+                new("Client export -consistent > keys.ndjson", "a point-in-time snapshot of all keys"),
+                new("Client export user/ -file users.ndjson", "all keys with this prefix"))
             .Does((parsed, stop) => ExportAsync(parsed, parsed.GetValue(prefix) ?? "", stop));
     }
 

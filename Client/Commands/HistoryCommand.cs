@@ -18,17 +18,18 @@ internal sealed class HistoryCommand
     private readonly FlagOption<string?> _out = Flag.Path("out", "FILE", "file to write the history to").AsRequired();
     private readonly FlagOption<double> _time = Flag.Number("time", "SECONDS", "length", 10, 0, 1e6);
     private readonly FlagOption<int> _clients = Flag.Number(
-        "clients", "N", "callers, one operation outstanding each", 8, 1, LoadSettingSpecs.ClientsMax);
+        "clients", "N", "callers, each with one operation outstanding", 8, 1, LoadSettingSpecs.ClientsMax);
     private readonly FlagOption<int> _connections = Flag.Number(
-        "conns", "N", "connections that they share, each with a session", 4, 1, LoadSettingSpecs.ConnectionsMax);
+        "conns", "N", "connections shared by the callers, each with a session", 4, 1, LoadSettingSpecs.ConnectionsMax);
     private readonly FlagOption<int> _keys = Flag.Number(
-        "keys", "N", "keys at a time; a quarter of them are counters", 8, 1, 1_000_000);
+        "keys", "N", "keys in use at a time; a quarter of them are counters", 8, 1, 1_000_000);
     private readonly FlagOption<int> _perKey = Flag.Number(
         "perkey", "N", "operations on a key before a new key replaces it", 150, 1, 1_000_000);
     private readonly FlagOption<double> _rate = Flag.Number(
         "rate", "N", "maximum number of operations per second", 200, 0.1, 1e6);
     private readonly FlagOption<int> _count = Flag.Number(
-        "count", "N", "end after so many operations, if the time is not over before", int.MaxValue, 1, int.MaxValue);
+        "count", "N",
+            "stop after N operations, or at the time limit if that comes first", int.MaxValue, 1, int.MaxValue);
     private readonly FlagOption<ulong> _seed = Flag.Number<ulong>(
         "seed", "N", "seed of the random choices", 1, 0, 1_000_000_000_000_000);
 
@@ -39,9 +40,9 @@ internal sealed class HistoryCommand
         var history = new HistoryCommand(context);
         return new Command(
             "history", "Several callers read, set, compare-and-set, delete and increment a few keys at once. The "
-                + "requests and answers go to a file; 'Client check-history FILE' checks that they are "
-                + "linearizable. At the end every key is read once more, so that a lost write shows. Ctrl-C ends "
-                + "the run early, in the same way. Exit code 1 if an operation failed.")
+                + "requests and responses go to a file; 'Client check-history FILE' checks that they are linearizable. "
+                + "At the end every key is read once more, to detect lost writes. Ctrl-C ends the run early, in the "
+                + "same way. Exit code 1 if an operation failed.")
             .WithFlags(
             [
                 history._out, history._time, history._clients, history._connections, history._keys, history._perKey,
@@ -62,7 +63,7 @@ internal sealed class HistoryCommand
         if (choice.Mode == ReadMode.Stale)
         {
             throw ChorusException.Usage(
-                "-reads: a stale read may be old, so no history with one can be judged", "Leave it out.");
+                "-reads: a stale read may be old, so such a history cannot be checked", "Leave it out.");
         }
         List<ClusterAccess> connections = [];
         for (int i = 0; i < Math.Min(parsed.GetValue(_connections), plan.Callers); i++)
@@ -88,8 +89,8 @@ internal sealed class HistoryCommand
         answer.Tell(Text(run), () => Node(run));
         int failures = run.Failures.Values.Sum();
         return failures == 0 ? ExitCodes.Ok : answer.Fail(ChorusException.Failed(
-            "errors_seen", $"{failures} operations failed, {run.Unread} keys could not be read in the end",
-            "The history is whole all the same"));
+            "errors_seen", $"{failures} operations failed, {run.Unread} keys could not be read at the end",
+            "The history is still complete"));
     }
 
     private HistoryPlan PlanOf(ParseResult parsed) => new()
@@ -109,7 +110,7 @@ internal sealed class HistoryCommand
 
     private static string Text(HistoryRun run) =>
         $"{Units.Count(run.Entries.Count)} operations on {Units.Count(run.KeyCount)} keys, "
-            + (run.Failures.Count == 0 ? "no error seen" : Errors(run));
+            + (run.Failures.Count == 0 ? "no errors" : Errors(run));
 
     private static JsonObject Node(HistoryRun run) => new()
     {

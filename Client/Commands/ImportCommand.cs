@@ -20,7 +20,7 @@ internal sealed class ImportCommand(CommandContext context)
 
     public Command Create() => new Command(
         "import", "Sets the keys in a dump of 'Client export', etcdctl or Consul. Flags and expiry are kept; versions "
-            + "are new. Stops at the first entry that is wrong, and names its line and field.")
+            + "are new. Stops at the first entry that is invalid, and names its line and field.")
         .WithFlags([.. context.ClusterFlags, _file, _format, _dryRun])
         .WithExamples(
             new("Client import < keys.ndjson", "the output of Client export"),
@@ -74,6 +74,6 @@ internal sealed class ImportCommand(CommandContext context)
         "chorus" => DumpFormat.Chorus,
         "etcd" => DumpFormat.Etcd,
         "consul" => DumpFormat.Consul,
-        _ => throw ChorusException.Usage($"-format: there is no format '{text}'", "Use auto, chorus, etcd or consul"),
+        _ => throw ChorusException.Usage($"-format: unknown format '{text}'", "Use auto, chorus, etcd or consul"),
     };
 }

@@ -28,7 +28,7 @@ internal sealed class KeyCommands
     {
         var prefix = new Argument<string?>("PREFIX")
         {
-            Description = "instead of a command: list the keys of the store, as ls does; a * at the end is dropped",
+            Description = "instead of a command: list stored keys, like ls; a trailing * is ignored",
             Arity = ArgumentArity.ZeroOrOne,
         };
         // With further words the first one is a mistyped command, and the error should name that one.
@@ -67,8 +67,8 @@ internal sealed class KeyCommands
     {
         var key = new Argument<string?>("KEY") { Description = _key.Description, Arity = ArgumentArity.ZeroOrOne };
         FlagOption<string?> prefix = Flag.Text(
-            "prefix", "TEXT", "instead of KEY: print all keys that begin so, with their values, a line each");
-        FlagOption<bool> details = Flag.Switch("details", "print version, flags and expiry of KEY, too");
+            "prefix", "TEXT", "instead of KEY: print all keys with this prefix and their values, one per line");
+        FlagOption<bool> details = Flag.Switch("details", "also print the version, flags and expiry of KEY");
         return new Command(
             "get", "Prints the value of a key and a newline. The read is linearizable: it sees every write that was "
                 + "acknowledged before it began, unless -reads stale is given. Exit code 1 if the key does not exist.")
@@ -78,11 +78,11 @@ internal sealed class KeyCommands
         .WithFlags([.. _context.ClusterFlags, .. _context.Reads.All, _context.Hex, prefix, details])
         .WithExamples(
             new("Client get greeting", "print it"),
-            new("Client get greeting -details", "with its version, for a condition of txn"),
-            new("Client get -prefix user/", "all that begin so"),
-            new("Client get greeting -servers :11000,:11001,:11002 -o json", "for programs"),
+            new("Client get greeting -details", "with its version, for use in a txn condition"),
+            new("Client get -prefix user/", "all keys with this prefix"),
+            new("Client get greeting -servers :11000,:11001,:11002 -o json", "machine-readable output"),
             new("Client get -hex 00ff", "a binary key"),
-            new("Client get greeting -from :11001", "ask a follower, linearizably"),
+            new("Client get greeting -from :11001", "linearizable read from a follower"),
             new("Client get greeting -from :11001 -reads stale", "read what that follower has applied, possibly old "
                 + "data"))
         .Does((parsed, stop) => (parsed.GetValue(key), parsed.GetValue(prefix)) switch
@@ -90,7 +90,7 @@ internal sealed class KeyCommands
             ({ } one, _) => RunAsync(
                 parsed, stop, keys => parsed.GetValue(details) ? keys.DescribeAsync(one) : keys.GetAsync(one)),
             (null, not null) when parsed.GetValue(details) => throw ChorusException.Usage(
-                "-details is for one KEY", "For several keys write Client get -prefix TEXT -o json."),
+                "-details needs a single KEY", "For several keys write Client get -prefix TEXT -o json."),
             (null, { } some) => RunAsync(parsed, stop, keys => keys.ListAsync(some, withValues: true)),
             _ => throw ChorusException.Usage("KEY is missing", "Write Client get KEY, or Client get -prefix TEXT."),
         });
@@ -100,10 +100,10 @@ internal sealed class KeyCommands
     {
         var prefix = new Argument<string?>("PREFIX")
         {
-            Description = "how the keys begin (default: all keys)",
+            Description = "key prefix (default: all keys)",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        return new Command("ls", "Prints the keys that begin with PREFIX, one a line, in the order of their bytes.")
+        return new Command("ls", "Prints the keys that begin with PREFIX, one per line, in byte order.")
         {
             prefix,
         }
@@ -119,16 +119,16 @@ internal sealed class KeyCommands
     {
         var value = new Argument<string?>("VALUE")
         {
-            Description = "the same; without it, standard input",
+            Description = "text, or hexadecimal with -hex (default: standard input)",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        FlagOption<string?> file = Flag.Path("file", "FILE", "take the value from this file, byte by byte")
+        FlagOption<string?> file = Flag.Path("file", "FILE", "read the value from this file, unchanged")
             .WithoutVariable();
         FlagOption<TimeSpan?> lifetime = Flag.Value<TimeSpan?>(
-            "ttl", "SECONDS", "remove the key after so long", text => KeyText.ReadLifetime(text), null, null);
+            "ttl", "SECONDS", "expire the key after this time", text => KeyText.ReadLifetime(text), null, null);
         var command = new Command(
-            "set", "Sets a key. If no answer comes, the client sends the write again; its session makes sure that it "
-                + "is applied once. If no answer comes at all, the outcome is unknown: exit code 1. Then read the "
+            "set", "Sets a key. If there is no response, the client retries; its session ensures that the write is "
+                + "applied only once. If all retries time out, the outcome is unknown and the exit code is 1: read the "
                 + "key to find out.")
         {
             _key, value,
@@ -137,8 +137,8 @@ internal sealed class KeyCommands
             .WithExamples(
                 new("Client set greeting hello", "write it"),
                 new("Client set picture -file cat.png", "the bytes of a file"),
-                new("Client set session/7 open -ttl 60", "for a minute"),
-                new("Client set greeting 'good morning' -o json", "for programs: prints the index in the log"),
+                new("Client set session/7 open -ttl 60", "expires after a minute"),
+                new("Client set greeting 'good morning' -o json", "JSON output, with the log index"),
                 new("Client set -- -key -value", "after --, nothing is a flag"))
             .Does((parsed, stop) =>
             {
@@ -154,13 +154,14 @@ internal sealed class KeyCommands
     private byte[] ValueOf(string? value, string? file, KeyText text)
     {
         if (value is not null && file is not null)
-            throw ChorusException.Usage("VALUE and -file exclude each other");
+            throw ChorusException.Usage("VALUE and -file cannot be used together");
         if (value is not null)
             return text.Read(value, "value");
         if (file is not null)
             return File.ReadAllBytes(_context.Terminal.PathOfFile(file));
         if (_context.Terminal.IsInputTerminal)
-            throw ChorusException.Usage("there is no VALUE", "Write one, name a -file, or send it to standard input.");
+            throw ChorusException.Usage("VALUE is missing",
+                "Pass it as an argument, with -file, or on standard input.");
         using var bytes = new MemoryStream();
         _context.Terminal.InBytes.CopyTo(bytes);
         return bytes.ToArray();
@@ -186,13 +187,13 @@ internal sealed class KeyCommands
         FlagOption<bool> isNew = Flag.Switch("new", "set the key only if it does not exist; EXPECTED is ignored");
         return new Command(
             "cas", "Compare and set: sets a key if its value is EXPECTED, or with -new if the key does not exist. "
-                + "Otherwise it changes nothing, shows the present value, and ends with exit code 1.")
+                + "Otherwise it changes nothing, shows the current value, and exits with code 1.")
         {
             _key, expected, value,
         }
             .WithFlags([.. _context.ClusterFlags, _context.Hex, isNew])
             .WithExamples(
-                new("Client cas leader alice bob", "replace alice by bob, unless the value has changed"),
+                new("Client cas leader alice bob", "replace alice with bob, unless the value has changed"),
                 new("Client cas leader '' alice -new", "set it only if it does not exist"))
             .Does((parsed, stop) => RunAsync(parsed, stop, keys => keys.CompareAndSetAsync(
                 parsed.GetRequiredValue(_key), parsed.GetValue(isNew) ? null : parsed.GetRequiredValue(expected),
@@ -207,16 +208,16 @@ internal sealed class KeyCommands
             Arity = ArgumentArity.ZeroOrOne,
         };
         return new Command(
-            "incr", "Adds DELTA to a decimal number of 64 bits and prints the sum. A missing key counts as 0. The "
+            "incr", "Adds DELTA to a 64-bit decimal integer and prints the sum. A missing key counts as 0. The "
                 + "increment is applied once, even if the client has to send it again.")
         {
             _key, delta,
         }
             .WithFlags([.. _context.ClusterFlags, _context.Hex])
             .WithExamples(
-                new("Client incr visits", "one more"),
-                new("Client incr stock 10", "ten more"),
-                new("Client incr stock -- -10", "ten less: after --, nothing is a flag"))
+                new("Client incr visits", "add 1"),
+                new("Client incr stock 10", "add 10"),
+                new("Client incr stock -- -10", "subtract 10; after --, nothing is a flag"))
             .Does((parsed, stop) => RunAsync(parsed, stop, keys => keys.IncrementAsync(
                 parsed.GetRequiredValue(_key), parsed.GetValue(delta) is { Length: > 0 } given ? given : "1")));
     }

@@ -144,13 +144,13 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
     public async Task<int> IncrementAsync(string key, string delta)
     {
         if (!long.TryParse(delta, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long number))
-            throw ChorusException.Usage($"'{ByteText.Show(delta)}' is not a whole number of 64 bits");
+            throw ChorusException.Usage($"'{ByteText.Show(delta)}' is not a 64-bit integer");
         byte[] keyBytes = text.ReadKey(key);
         ClientResult result = await cluster.IncrementAsync(keyBytes, number).ConfigureAwait(false);
         if (result.Code == Code.ConditionFailed)
         {
             return FailedCondition(
-                keyBytes, $"does not hold a number that this can be added to: '{text.Show(result.Payload.Span)}'");
+                keyBytes, $"does not hold a number, or the sum would overflow: '{text.Show(result.Payload.Span)}'");
         }
         if (!result.IsSuccess)
             return answer.Fail(result);
@@ -214,7 +214,7 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
 
     private int FailedCondition(byte[] key, string what) => answer.Fail(new ChorusException(
         ExitCodes.Failed, "condition_failed", $"nothing was changed: '{text.Show(key)}' {what}",
-        "Read the key, and decide again"));
+        "Read the key, then try again"));
 
     private JsonObject NodeOf(byte[] key)
     {

@@ -21,7 +21,7 @@ internal sealed class KeyText(bool hex)
             return ByteText.TryEncode(text, out byte[]? bytes)
                 ? bytes
                 : throw ChorusException.Usage(
-                    $"{what} '{ByteText.Show(text)}' has bytes that are not UTF-8, and they did not arrive as typed",
+                    $"{what} '{ByteText.Show(text)}' is not valid UTF-8, so its bytes cannot be read exactly",
                     "Write it in UTF-8, or in hexadecimal if the command has -hex.");
         }
         try
@@ -40,7 +40,7 @@ internal sealed class KeyText(bool hex)
     /// <exception cref="ChorusException">The same; or it is empty.</exception>
     public byte[] ReadKey(string text) => Read(text, "key") is { Length: > 0 } key
         ? key
-        : throw ChorusException.Usage("the key is empty", "A key has at least one byte.");
+        : throw ChorusException.Usage("the key is empty", "A key must have at least one byte.");
 
     /// <summary>Reads the value of <c>-ttl</c>.</summary>
     /// <exception cref="ChorusException">It is no number of seconds.</exception>
@@ -50,7 +50,7 @@ internal sealed class KeyText(bool hex)
             // Rounded to zero, it would remove the key at once.
             ? TimeSpan.FromSeconds(Math.Max(seconds, 0.001))
             : throw ChorusException.Usage(
-                $"-ttl: '{ByteText.Show(text)}' is not a number of seconds above 0",
+                $"-ttl: '{ByteText.Show(text)}' is not a positive number of seconds",
                 "Write -ttl 60, or -ttl 0.5");
 
     /// <summary>Text of bytes that are to be shown; of those that are no UTF-8 each as <c>\xfc</c>.</summary>

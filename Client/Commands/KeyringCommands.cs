@@ -15,8 +15,8 @@ internal sealed class KeyringCommands
 
     private readonly CommandContext _context;
     private readonly FlagOption<KeyRole?> _role = Flag.Value<KeyRole?>(
-        "role", "member|observer|client|reader", "trust the key here, as that of a node (member), a logger, a client, "
-            + "or a client that only reads",
+        "role", "member|observer|client|reader", "trust the CURVE key in this keyring, as a node (member), logger, "
+            + "client or read-only client",
         ParseRole, null, null);
 
     private KeyringCommands(CommandContext context) => _context = context;
@@ -25,8 +25,8 @@ internal sealed class KeyringCommands
     public static Command Create(CommandContext context)
     {
         var commands = new KeyringCommands(context);
-        return new Command("keys", "Keys with which nodes and clients encrypt and authenticate their connections. All "
-            + $"commands work on the folder that -keyring names, or '{DefaultFolder}'.")
+        return new Command("keys", "Manages the CURVE keys with which nodes and clients encrypt and authenticate their "
+            + $"connections. All commands work on the keyring that -keyring names, or '{DefaultFolder}'.")
         {
             commands.New(), commands.Trust(), commands.List(), commands.Rotate(),
         };
@@ -36,19 +36,20 @@ internal sealed class KeyringCommands
     {
         var names = new Argument<string>("NAME")
         {
-            Description = $"whose key, or several, separated by commas: '{Keyring.ServerName}' is the key of the "
-                + "cluster, which all its servers share; a node's key has the name of its -id",
+            Description = $"owner names, separated by commas: '{Keyring.ServerName}' is the CURVE key of the cluster, "
+                + "which all its servers share; a node's CURVE key is named after its -id",
         };
         return new Command(
-            "new", "Makes a new key: NAME.key, to be given away, and NAME.key_secret, which only you may read.")
+            "new", "Creates a CURVE key pair: NAME.key, which is public, and NAME.key_secret, which only you can read.")
         {
             names,
         }
             .WithFlags(_role, _context.Output)
             .WithExamples(
-                new("Client keys new server", "the key of a new cluster"),
-                new("Client keys new node0,node1,node2 -role member", "the keys of three nodes, trusted at once"),
-                new("Client keys new client -role client", "the key that Client and ChorusClient use"))
+                new("Client keys new server", "the CURVE key of a new cluster"),
+                new("Client keys new node0,node1,node2 -role member",
+                    "CURVE keys for three nodes, trusted immediately"),
+                new("Client keys new client -role client", "the CURVE key that Client and ChorusClient use"))
             .Does((parsed, _) =>
             {
                 KeyRole? role = parsed.GetValue(_role);
@@ -63,7 +64,7 @@ internal sealed class KeyringCommands
                     if (role is not null)
                         key.WritePublic(TrustedPath(key.Name), role);
                 }
-                return Tell(parsed, role is { } said ? $"made, and trusted as {Text(said)}" : "made", made);
+                return Tell(parsed, role is { } said ? $"created and trusted as {Text(said)}" : "made", made);
             });
     }
 
@@ -71,8 +72,8 @@ internal sealed class KeyringCommands
     {
         var file = new Argument<string>("FILE") { Description = "the public key, NAME.key" };
         return new Command(
-            "trust", "Lets the owner of a public key connect. Servers notice within two seconds. To trust it no "
-                + $"longer, remove its file from the folder '{Keyring.TrustFolder}'.")
+            "trust", "Lets the owner of a public CURVE key connect. Servers apply the change within two seconds. To "
+                + $"revoke it, remove its file from the folder '{Keyring.TrustFolder}'.")
         {
             file,
         }
@@ -91,15 +92,15 @@ internal sealed class KeyringCommands
                 if (before is not null && !isSame)
                 {
                     _context.Terminal.Error.WriteLine(
-                        $"note: the earlier key of {key.Name} ({before.PublicKey}) is no longer trusted");
+                        $"note: the previous CURVE key of {key.Name} ({before.PublicKey}) is no longer trusted");
                 }
                 return Tell(parsed, $"trusted as {Text(role)}", key);
             });
     }
 
-    private Command List() => new Command("list", "Shows the keys in the folder, and who is trusted.")
+    private Command List() => new Command("list", "Lists the CURVE keys in the keyring and their trusted roles.")
         .WithFlags(_context.Output)
-        .WithExamples(new CommandExample("Client keys list -keyring /etc/chorus/keys", "the keys of a server"))
+        .WithExamples(new CommandExample("Client keys list -keyring /etc/chorus/keys", "the keyring of a server"))
         .Does((parsed, _) =>
         {
             string folder = Folder();
@@ -126,17 +127,18 @@ internal sealed class KeyringCommands
 
     private Command Rotate()
     {
-        var name = new Argument<string>("NAME") { Description = "whose key is to be replaced" };
+        var name = new Argument<string>("NAME") { Description = "owner of the CURVE key to replace" };
         return new Command(
-            "rotate", "Replaces a key. The old public key stays beside the new one, as NAME.old.key, so that nobody is "
-                + "refused while servers and clients change over; remove it then.")
+            "rotate", "Replaces a CURVE key. The old public key is kept as NAME.old.key, so that no connection is "
+                + "refused while servers and clients switch over; remove it afterwards.")
         {
             name,
         }
             .WithFlags(_context.Output)
             .WithExamples(
-                new("Client keys rotate node0", "both keys of node0 are trusted; its next connections use the new one"),
-                new("Client keys rotate server", "then restart the servers, one after the other"))
+                new("Client keys rotate node0",
+                    "both CURVE keys of node0 are trusted; its new connections use the new one"),
+                new("Client keys rotate server", "then restart the servers one at a time"))
             .Does((parsed, _) =>
             {
                 string owner = parsed.GetRequiredValue(name);
@@ -155,7 +157,7 @@ internal sealed class KeyringCommands
                 if (owner == Keyring.ServerName)
                     old.WritePublic(Path.Combine(Folder(), owner + OldMark + KeyFile.PublicEnd));
                 Store(owner, key);
-                return Tell(parsed, "replaced; the old key is still accepted", key);
+                return Tell(parsed, "replaced; the old CURVE key is still accepted", key);
             });
     }
 
@@ -167,12 +169,12 @@ internal sealed class KeyringCommands
         if (Array.Find([path + KeyFile.SecretEnd, path + KeyFile.PublicEnd], File.Exists) is { } existing)
         {
             throw ChorusException.Failed(
-                "key_exists", $"{existing} is there already", $"Replace it with Client keys rotate {owner}");
+                "key_exists", $"{existing} already exists", $"Replace it with Client keys rotate {owner}");
         }
         if (isTrusted && File.Exists(TrustedPath(owner)))
         {
             throw ChorusException.Failed(
-                "key_exists", $"another key is already trusted as {owner}",
+                "key_exists", $"another CURVE key is already trusted as {owner}",
                 $"Choose another name, or remove {TrustedPath(owner)} to revoke that key");
         }
     }
@@ -185,8 +187,8 @@ internal sealed class KeyringCommands
         if (Array.Find(places, File.Exists) is { } old)
         {
             throw ChorusException.Failed(
-                "rotation_unfinished", $"the previous key of {owner} may still be in use; nothing was changed",
-                $"When all processes use the current key, remove {old} and rotate again");
+                "rotation_unfinished", $"the previous CURVE key of {owner} may still be in use; nothing was changed",
+                $"When all processes use the current CURVE key, remove {old} and rotate again");
         }
     }
 
@@ -244,11 +246,11 @@ internal sealed class KeyringCommands
 
     private static KeyRole? ParseRole(string text) => KeyFile.TryParseRole(text, out KeyRole role)
         ? role
-        : throw ChorusException.Usage($"-role: there is no role '{text}'", "Use member, observer, client or reader");
+        : throw ChorusException.Usage($"-role: unknown role '{text}'", "Use member, observer, client or reader");
 
     private static void CheckName(string text)
     {
         if (!Chorus.Raft.NodeId.IsValidForNew(text))
-            throw ChorusException.Usage($"'{text}' is not a valid name of a key", ReplicaHostOptions.NameRule);
+            throw ChorusException.Usage($"'{text}' is not a valid name for a CURVE key", ReplicaHostOptions.NameRule);
     }
 }

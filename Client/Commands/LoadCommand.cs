@@ -30,12 +30,12 @@ internal sealed class LoadCommand
             Flag.Text("time", "SECONDS", "end after this time"),
             Flag.Text("key", "N", "number of distinct keys"),
             Flag.Text("data", "0|1|2|BYTES", "size of a value; 0: 128 B, 1: 1 KiB, 2: 4 KiB"),
-            Flag.Text("size", "BYTES", "size of a value, taken literally"),
-            Flag.Text("reads", "SHARE", "share of reads, 0 to 1"),
-            Flag.Text("readmode", "MODE", "how reads are answered: index, lease, log or stale"),
+            Flag.Text("size", "BYTES", "size of a value, in bytes"),
+            Flag.Text("reads", "SHARE", "fraction of operations that are reads, 0 to 1"),
+            Flag.Text("readmode", "MODE", "read mode: index, lease, log or stale"),
             Flag.Text("readfrom", "HOST:PORT", "server that answers all reads (default: the leader)"),
             Flag.Text("conns", "N", "connections that the callers share"),
-            Flag.Text("rate", "N", "operations that fall due in a second (open loop); 0: closed loop"),
+            Flag.Text("rate", "N", "target operations per second (open loop); 0: closed loop"),
             Flag.Text("warm", "SECONDS", "warm-up, not measured"),
             Flag.Text("think", "MSEC", "pause of each caller between two operations"),
             Flag.Text("seed", "N", "seed of the random choices"),
@@ -47,16 +47,16 @@ internal sealed class LoadCommand
             Flag.Text("acked", "FILE", "record the acknowledged writes for 'Client verify FILE'"),
             Flag.Text("log", "DIR", "folder of the report (default runs/<UTC time>)").WithAlias("out"),
             Flag.Text("rep", "N", "number of replicas, checked against the servers"),
-            Flag.Text("localip", "ADDRESS", "accepted, not used"),
-            Flag.Text("udpport", "PORT", "accepted, not used"),
+            Flag.Text("localip", "ADDRESS", "ignored; accepted for compatibility"),
+            Flag.Text("udpport", "PORT", "ignored; accepted for compatibility"),
         ];
     }
 
     /// <summary>The command.</summary>
     public Command Create() => new Command(
-        "load", "Runs a load against a cluster, prints a table and writes a report with charts. client-config.toml "
-            + "has a key for every flag, and explains it. Exit code 0 if all errors were tolerated ones; 3 if "
-            + "nothing succeeded because there was no leader.")
+        "load", "Runs a load against a cluster, prints a table and writes a report with charts. client-config.toml has "
+            + "a setting for every flag, and explains it. Exit code 0 if all errors were tolerated; 3 if nothing "
+            + "succeeded because there was no leader.")
         .WithFlags(Flags)
         .WithExamples(
             new("Client -config=client-config.toml", "the load in the file"),
@@ -162,7 +162,7 @@ internal sealed class LoadCommand
         });
         if (hasOlder)
             terminal.Error.WriteLine(
-                $"note: the account of an earlier load is now in {settings.AckedFile}{AckedFile.OldEnding}");
+                $"note: the record of an earlier load is now in {settings.AckedFile}{AckedFile.OldEnding}");
     }
 
     private static int ExitCode(Answer answer, LoadSettings settings, LoadResult result)
@@ -183,8 +183,8 @@ internal sealed class LoadCommand
                     + $"; the last error: {errors.LastMessage}", errors.LastCure));
         if (result.Stuck > 0)
             return answer.Fail(ChorusException.Failed(
-                "never_answered", $"{result.Stuck} operations were never answered nor given up",
-                "This is a defect of the client library: report it."));
+                "never_answered", $"{result.Stuck} operations neither completed nor timed out",
+                "This is a bug in the client library: report it."));
         long untolerated = settings.Untolerated(errors);
         return untolerated == 0 ? ExitCodes.Ok : answer.Fail(ChorusException.Failed(
             "load_failed", $"{untolerated} operations failed; the last one: {errors.LastMessage}", errors.LastCure));

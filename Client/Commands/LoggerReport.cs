@@ -37,7 +37,7 @@ internal static class LoggerReport
     public static IEnumerable<string> Problems(IReadOnlyList<LoggerStatus> loggers) =>
         from logger in loggers
         where logger.Trouble is not null
-        select $"{logger.Id ?? logger.Address} does not record ({logger.Trouble})";
+        select $"{logger.Id ?? logger.Address} is not recording ({logger.Trouble})";
 
     /// <summary>The fix that the first of them names; null if none does.</summary>
     public static string? Cure(IReadOnlyList<LoggerStatus> loggers) =>
@@ -62,8 +62,8 @@ internal static class LoggerReport
             table.ToString(),
             .. from logger in loggers
                where logger is { IsEmpty: true, Following: null }
-               select $"{logger.Id ?? logger.Address}: it runs and has recorded nothing yet. See its log: perhaps no "
-                   + "member answers at its -join address",
+               select $"{logger.Id ?? logger.Address}: it is running but has recorded nothing yet. Check its log, and "
+                   + "that a member is listening at its -join address",
             .. from logger in loggers
                where logger.Following is { Why.Length: > 0 }
                select $"{logger.Id}: {logger.Following!.Why}. {logger.Following.Cure}".TrimEnd(),

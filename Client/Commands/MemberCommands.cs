@@ -14,13 +14,14 @@ namespace Chorus.Client.Commands;
 /// <summary><c>members list</c> and the commands that change the members.</summary>
 internal static class MemberCommands
 {
-    public static Command Create(CommandContext context) => new("members", "Commands about members.")
+    public static Command Create(CommandContext context) => new("members",
+        "Lists and changes the members of the cluster.")
     {
         List(context),
         Add(context),
         Change(context, "remove", Action.Remove,
-            "Removes members from the cluster. A leader hands the leadership over first. Each removed voter shrinks "
-                + "the quorum.",
+            "Removes members from the cluster. A leader transfers leadership first. Each removed voter shrinks the "
+                + "quorum.",
             new("Client members remove node2", "node2 leaves"),
             new("Client members remove node3,node4", "remove both in one step")),
         Change(context, "replace", Action.Replace,
@@ -36,8 +37,8 @@ internal static class MemberCommands
     };
 
     private static Command List(CommandContext context) => new Command(
-        "list", "Shows the members as their leader knows them: what each is, whether it answers, how far it is behind, "
-            + "and what a learner waits for before it votes.")
+        "list", "Lists the members as the leader sees them: kind, reachability, lag, and why a learner is not yet a "
+            + "voter.")
         .WithFlags(context.ClusterFlags)
         .WithExamples(
             new("Client members list", "one table"),
@@ -72,7 +73,7 @@ internal static class MemberCommands
     {
         var ids = new Argument<string>("ID")
         {
-            Description = "name of the member; several, separated by commas, change together or not at all",
+            Description = "name of the member; separate several with commas to change them atomically",
         };
         return new Command(name, summary) { ids }.WithFlags(context.ClusterFlags).WithExamples(examples).Does(
             (parsed, stop) => ChangeAsync(

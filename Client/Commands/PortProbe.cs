@@ -57,8 +57,8 @@ internal sealed record PortProbe
         catch (Exception error) when (error is SocketException or OperationCanceledException)
         {
             return new Finding(
-                node, $"the name {at.Host} leads to no address from here",
-                "Enter it in the name service, or start the node with an -advertise that all machines know");
+                node, $"the name {at.Host} does not resolve on this machine",
+                "Add it to DNS, or start the node with an -advertise name that all machines can resolve");
         }
         try
         {
@@ -68,8 +68,8 @@ internal sealed record PortProbe
         catch (Exception error) when (error is SocketException or OperationCanceledException)
         {
             return new Finding(
-                node, $"{at}, its {flag}, does not take connections from here",
-                "Open the port in the firewalls between, for this machine and for all members");
+                node, $"{at}, its {flag}, does not accept connections from this machine",
+                "Open the port in the firewall for this machine and for all members");
         }
     }
 

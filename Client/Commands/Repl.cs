@@ -21,23 +21,23 @@ internal sealed class Repl(
     private const string Help = """
         get KEY            print a value
         get KEY -details   with version, flags and expiry
-        get -prefix TEXT   print the keys that begin so, with their values
-        set KEY VALUE      set a key (or put); with -ttl SECONDS behind it, for so long
+        get -prefix TEXT   print the keys with this prefix, with their values
+        set KEY VALUE      set a key (or put); add -ttl SECONDS to make it expire
         delete KEY         remove a key (or del)
-        ls [PREFIX]        print the keys that begin so (or keys)
+        ls [PREFIX]        print the keys with this prefix (or keys)
         cas KEY OLD NEW    set a key if its value is OLD ('' is an empty one)
-        cas KEY '' NEW -new  set a key if there is none
+        cas KEY '' NEW -new  set a key if it does not exist
         incr KEY [DELTA]   add to a number
         txn                begin a transaction: conditions, then get, set and delete, then commit or abort
                            conditions: value(KEY) = VALUE, version(KEY) = NUMBER, exists(KEY), missing(KEY)
         txn 'LINE' ...     a whole transaction: txn 'missing(a)' 'set a 1' 'delete b'
         status             show all members
-        version            of this program
-        help               this
+        version            print the version
+        help               show this help
         exit               leave (or end of input)
-        Quote what has spaces: 'as it stands', or "with \n \t \" \\ \r \0". JSON needs no quoting.
-        The text form of the wire works too: get-[KEY], set-[KEY]-[VALUE], delete-[KEY],
-        cas-[KEY]-[OLD]-[NEW], incr-[KEY]-[DELTA]. There nothing is quoted.
+        Quote text that contains spaces: 'literal text', or "with \n \t \" \\ \r \0". JSON needs no quoting.
+        The wire protocol's text commands work too: get-[KEY], set-[KEY]-[VALUE], delete-[KEY],
+        cas-[KEY]-[OLD]-[NEW], incr-[KEY]-[DELTA]. They take no quotes.
         """;
 
     // Lines that may be under way together, where nobody types them.
@@ -78,7 +78,7 @@ internal sealed class Repl(
         if (_transaction is not null)
         {
             worst = Math.Max(worst, answer.Fail(ChorusException.Usage(
-                $"the input ends within a transaction: no line from '{KeyText.Printable(_openedBy)}' on was run",
+                $"the input ends inside a transaction: no line from '{KeyText.Printable(_openedBy)}' on was run",
                 "End it with commit or abort.")));
         }
         return Math.Max(worst, await FinishAsync().ConfigureAwait(false));
@@ -195,7 +195,7 @@ internal sealed class Repl(
         (_transaction, _openedBy) = (new TransactionReader(text), line);
         first.ForEach(_transaction.Add);
         if (terminal.IsInputTerminal)
-            terminal.Error.WriteLine("Type conditions, then writes, one a line; then commit or abort.");
+            terminal.Error.WriteLine("Type conditions, then writes, one per line; then commit or abort.");
         return true;
     }
 
@@ -215,7 +215,7 @@ internal sealed class Repl(
     private Task<int> RunShortAsync(string line)
     {
         if (!ByteText.TryEncode(line, out byte[]? bytes))
-            throw ChorusException.Usage($"'{ByteText.Show(line)}' did not arrive as typed", "Write it in UTF-8.");
+            throw ChorusException.Usage($"'{ByteText.Show(line)}' is not valid UTF-8", "Write it in UTF-8.");
         var command = new ArrayBufferWriter<byte>();
         if (TextCommand.Parse(bytes, command, out string message, out string cure) == TextCommandKind.Invalid)
             throw ChorusException.Usage(message, cure);
@@ -280,11 +280,12 @@ internal sealed class Repl(
                 return Task.FromResult(ExitCodes.Ok);
             case [string name, ..] when Names.Contains(name):
                 throw ChorusException.Usage(
-                    $"'{name}' with {words.Count - 1} arguments makes no sense",
-                    name == "set" ? "Write: set KEY VALUE (quote what has spaces)." : $"Type help to see {name}.");
+                    $"wrong number of arguments for '{name}': {words.Count - 1}",
+                    name == "set" ? "Write: set KEY VALUE (quote text that contains "
+                        + "spaces)." : $"Type help to see {name}.");
             default:
                 throw ChorusException.Usage(
-                    $"there is no command '{ByteText.Show(words[0])}'", Nearest.Sentence(words[0], Names, ""));
+                    $"unknown command '{ByteText.Show(words[0])}'", Nearest.Sentence(words[0], Names, ""));
         }
     }
 }
@@ -295,15 +296,15 @@ internal static class ReplCommand
     public static Command Create(CommandContext context)
     {
         FlagOption<string?> history = Flag.Path(
-            "history", "FILE|off", "where typed lines are kept (default: ~/.local/state/chorus/history)");
+            "history", "FILE|off", "command history file (default: ~/.local/state/chorus/history)");
         return new Command(
             "repl", "Reads commands line by line: get, set, delete, ls, cas, incr, txn, status, help, exit. On a "
-                + "terminal, Tab completes commands and keys, and the arrows bring back earlier lines. Without a "
+                + "terminal, Tab completes commands and keys, and the arrow keys recall earlier lines. Without a "
                 + "terminal there is no prompt. The exit code is that of the worst failure.")
             .WithFlags([.. context.ClusterFlags, .. context.Reads.All, context.Hex, history])
             .WithExamples(
                 new("Client repl", "type commands"),
-                new("printf 'set a 1\\nget a\\n' | Client repl", "run two"),
+                new("printf 'set a 1\\nget a\\n' | Client repl", "run two commands"),
                 new("Client repl -o json < commands.txt", "one line of JSON for each"))
             .Does((parsed, stop) => RunAsync(context, parsed, parsed.GetValue(history), stop));
     }

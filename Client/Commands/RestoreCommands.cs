@@ -60,7 +60,7 @@ internal sealed class RestoreCommands
             .WithFlags([.. Flags, _to])
             .WithExamples(
                 new("Client restore /backup/kv -data data/node0 -id node0 -dry-run", "verify it first"),
-                new("Client restore /backup/kv -data data/node0 -id node0", "make it"),
+                new("Client restore /backup/kv -data data/node0 -id node0", "create the data directory"),
                 new("Client restore /backup/kv -data data/node0 -id node0 -to 4711", "as it was at index 4711"))
             .Does((parsed, stop) =>
             {
@@ -75,7 +75,7 @@ internal sealed class RestoreCommands
     {
         var survivor = new Argument<string>("SURVIVOR")
         {
-            Description = "data directory of a stopped replica: the one whose log goes furthest",
+            Description = "data directory of a stopped replica: the one with the longest log",
         };
         return new Command(
             "force-recovery", "ONLY WHEN A MAJORITY OF THE VOTERS IS LOST FOR GOOD: creates a NEW cluster from the "
@@ -88,7 +88,7 @@ internal sealed class RestoreCommands
             .WithFlags([.. Flags, _consent])
             .WithExamples(
                 new("Client force-recovery data/node2 -data data/new0 -id new0 -dry-run", "see what the survivor has"),
-                new($"Client force-recovery data/node2 -data data/new0 -id new0 -{Consent}", "go on with it"))
+                new($"Client force-recovery data/node2 -data data/new0 -id new0 -{Consent}", "create the new cluster"))
             .Does((parsed, stop) =>
             {
                 // From the command line alone: nobody agrees to this once and for all.
@@ -97,7 +97,7 @@ internal sealed class RestoreCommands
                 {
                     throw ChorusException.Usage(
                         "this may lose acknowledged writes; nothing was done",
-                        $"Look first with -dry-run; try to bring a majority back; then give -{Consent}");
+                        $"Check with -dry-run and try to restore a majority first; to proceed, pass -{Consent}");
                 }
                 string folder = FolderOf(parsed, survivor);
                 string data = DataOf(parsed);
@@ -156,8 +156,8 @@ internal sealed class RestoreCommands
             "not_a_backup",
             $"{folder.Location} is the data directory of a replica: only its cluster can tell which of its records "
                 + "are committed",
-            "Start the replica and make a backup (Client backup); where a majority is lost for good, see "
-                + "Client force-recovery -help");
+            "Start the replica and make a backup (Client backup); if a majority is lost for good, see Client "
+                + "force-recovery -help");
     }
 
     private Member Founder(ParseResult parsed) => new(
@@ -172,7 +172,7 @@ internal sealed class RestoreCommands
     private static LogIndex ParseIndex(string text) =>
         ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong index) && index > 0
             ? new LogIndex(index)
-            : throw ChorusException.Usage($"-to: '{text}' is not an index", "Write a number from 1 on");
+            : throw ChorusException.Usage($"-to: '{text}' is not an index", "Use an integer of 1 or more");
 
     private static string Given(string name, string value) => value.Length > 0 ? $" {name} {value}" : "";
 

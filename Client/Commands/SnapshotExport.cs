@@ -29,7 +29,7 @@ internal sealed record SnapshotExport(KvStateMachine Store, ulong Index)
                 : throw new ChorusException(
                     ExitCodes.CheckFailed, "divergence",
                     $"the copied state has digest {backup.Digest}, the replicas' has {backup.Comparison.Digest}",
-                    "Keep the replicas' data for study, and report it");
+                    "Keep the replicas' data for analysis, and report it");
         }
         finally
         {

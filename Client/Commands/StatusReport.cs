@@ -95,7 +95,7 @@ internal static class StatusReport
         let silent = status.UnheardBy(node)
         where silent.Any()
         orderby node.Id
-        select $"{node.Id} does not hear {string.Join(", ", silent)}";
+        select $"{node.Id} does not hear from {string.Join(", ", silent)}";
 
     private static IEnumerable<string> Digests(ClusterStatus status) => status.HasNoDigest
         ? ["states are not compared: their state machine has no digest (IStateMachine.Digest)"]
@@ -113,7 +113,7 @@ internal static class StatusReport
         select string.Create(
             CultureInfo.InvariantCulture,
             $"{node.Status!.Id}: its clock is {Math.Abs(ahead) / 1_000} s {(ahead > 0 ? "ahead of" : "behind")} the "
-                + $"time in the log. Set the clock of its machine, or those of the others (NTP)");
+                + $"time in the log. Synchronize the clocks of all machines with NTP");
 
     // Older nodes do not say it.
     private static IEnumerable<string> Libraries(ClusterStatus status) =>
@@ -122,7 +122,7 @@ internal static class StatusReport
         orderby node.Status!.Id
         group node.Status!.Id by node.Status!.Zmq into nodes
         orderby nodes.Key
-        select $"over {nodes.Key}: {string.Join(", ", nodes)}";
+        select $"ZeroMQ driver {nodes.Key}: {string.Join(", ", nodes)}";
 
     private static string Role(ClusterStatus status, NodeStatus node) =>
         status.ProgressOf(node) is { Member.Kind: Member.Types.Kind.Learner }

@@ -25,12 +25,12 @@ internal static class TopCommand
     /// <summary>Makes the command.</summary>
     public static Command Create(CommandContext context)
     {
-        FlagOption<double> every = Flag.Number("every", "SECONDS", "pause between two pictures", 1, 0.1, 3600);
+        FlagOption<double> every = Flag.Number("every", "SECONDS", "refresh interval", 1, 0.1, 3600);
         FlagOption<int> count = Flag.Integer(
-            "count", "N", "stop after N pictures (default: never)", 0, 0, int.MaxValue);
+            "count", "N", "stop after N refreshes (default: never)", 0, 0, int.MaxValue);
         return new Command(
-            "top", "Shows the cluster live: who leads, who follows whom, how far everybody is behind, how many "
-                + "writes are committed and how fast, and what happened. It runs until Ctrl-C, unless -count ends it.")
+            "top", "Shows the cluster live: the leader, the source and lag of each member, write throughput and "
+                + "latency, and recent events. It runs until Ctrl-C, or for -count refreshes.")
             .WithFlags([.. context.ClusterFlags, every, count])
             .WithExamples(
                 new("Client top", "the cluster, every second"),

@@ -12,14 +12,14 @@ internal static class TransactionCommand
     {
         var lines = new Argument<string[]>("LINE")
         {
-            Description = "a condition or a write, in quotes; without any, the lines of standard input",
+            Description = "a condition or a write, in quotes; if there is none, lines are read from standard input",
             Arity = ArgumentArity.ZeroOrMore,
         };
         return new Command(
-            "txn", "Writes several keys, all or none, if all conditions hold. Conditions come first: value(KEY) = "
-                + "VALUE, version(KEY) = NUMBER, exists(KEY), missing(KEY). Writes follow: set KEY VALUE [-ttl "
-                + $"SECONDS], delete KEY. Together they are at most {TransactionReader.StepsMax}. If a condition "
-                + "fails, it changes nothing, shows that key, and ends with exit code 1. Among the writes, or "
+            "txn", "Writes several keys atomically if all conditions hold. Conditions come first: value(KEY) = VALUE, "
+                + "version(KEY) = NUMBER, exists(KEY), missing(KEY). Writes follow: set KEY VALUE [-ttl SECONDS], "
+                + $"delete KEY. The maximum number of conditions and writes is {TransactionReader.StepsMax}. If a "
+                + "condition fails, it changes nothing, shows that key, and exits with code 1. Among the writes, or "
                 + "instead of them, get KEY prints a key with its value; all keys are read at one index.")
         {
             lines,
@@ -29,7 +29,7 @@ internal static class TransactionCommand
                 new("Client txn 'value(alice) = 10' 'missing(bob)' 'set alice 7' 'set bob 3'", "both or neither"),
                 new("Client txn 'version(lock) = 12' 'delete lock'", "'get lock -details' shows the version"),
                 new("Client txn 'get alice' 'get bob'", "both as of the same moment"),
-                new("Client txn -o json < lines.txt", "for programs: prints the index in the log"))
+                new("Client txn -o json < lines.txt", "JSON output, with the log index"))
             .Does((parsed, stop) => RunAsync(context, parsed, parsed.GetValue(lines) ?? [], stop));
     }
 
@@ -44,7 +44,7 @@ internal static class TransactionCommand
         if (lines.Length == 0)
         {
             if (terminal.IsInputTerminal)
-                terminal.Error.WriteLine("Type conditions, then writes, one a line. Ctrl-D commits, Ctrl-C aborts.");
+                terminal.Error.WriteLine("Type conditions, then writes, one per line. Ctrl-D commits, Ctrl-C aborts.");
             while (await terminal.ReadLineAsync(stop).ConfigureAwait(false) is { } line)
                 Add(line);
         }

@@ -76,9 +76,10 @@ internal sealed partial class TransactionReader(KeyText text)
     private KeyEdit ReadCondition(Match match)
     {
         if (HasWrites)
-            throw ChorusException.Usage("a condition stands behind a write", "Put all conditions first.");
+            throw ChorusException.Usage("a condition follows a write", "Put all conditions first.");
         if (WordsOf(match.Groups["key"].Value) is not [string key])
-            throw ChorusException.Usage("a condition needs one key in its brackets", "Quote a key that has spaces.");
+            throw ChorusException.Usage("a condition needs one key in its brackets",
+                "Quote a key that contains spaces.");
         var check = new KeyEdit(text.ReadKey(key), KvEdit.Check);
         return (match.Groups["name"].Value, match.Groups["sign"].Value, WordsOf(match.Groups["rest"].Value)) switch
         {
@@ -91,7 +92,8 @@ internal sealed partial class TransactionReader(KeyText text)
                 when ulong.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out ulong version) =>
                 check with { Version = version },
             _ => throw ChorusException.Usage(
-                $"'{KeyText.Printable(match.Value)}' cannot be checked", $"{Conditions} Quote what has spaces."),
+                $"'{KeyText.Printable(match.Value)}' cannot be checked",
+                    $"{Conditions} Quote text that contains spaces."),
         };
     }
 
@@ -101,7 +103,7 @@ internal sealed partial class TransactionReader(KeyText text)
         if (_emptyLines > (HasWrites ? 0 : 1))
         {
             throw ChorusException.Usage(
-                "an empty line begins writes for the case that a condition fails, and a transaction has none",
+                "an empty line starts a failure branch, which transactions do not support",
                 "Remove the empty line, or run another command after condition_failed.");
         }
         return WordsOf(line) switch

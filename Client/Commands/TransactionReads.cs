@@ -72,7 +72,7 @@ internal static class TransactionReads
                 "condition_failed",
                 $"nothing was changed: '{text.OneLine(check.Key.Span)}' "
                     + (check.Expected is null ? "exists" : "has another value"),
-                "Read the key, and decide again");
+                "Read the key, then try again");
         }
         var message = new KvEntry
         {

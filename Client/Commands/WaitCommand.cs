@@ -21,15 +21,15 @@ internal static class WaitCommand
         FlagOption<bool> healthy = Flag.Switch(
             "healthy", "wait until 'Client status -check' would succeed; the default without -lag");
         FlagOption<double?> lag = Flag.Value<double?>(
-            "lag", "TIME", "wait until nobody lacks an entry that is older than this, such as 5s or 200ms", ParseLag,
+            "lag", "TIME", "wait until no member lags by more than this time, such as 5s or 200ms", ParseLag,
             null, null);
         FlagOption<double> time = Flag.Number("time", "SECONDS", "give up after this time", PatienceDefault, 0, 1e6);
         return new Command(
-            "wait", "Waits until all members answer, one leads, and no disk is full or damaged; or, with -lag, until "
-                + "every member and logger is close behind the leader. The exit code is 4 if it is not so in time.")
+            "wait", "Waits until all members respond, there is a leader, and no disk is full or damaged; or, with "
+                + "-lag, until every member and logger has caught up with the leader. The exit code is 4 on timeout.")
             .WithFlags([.. context.ClusterFlags, healthy, lag, time])
             .WithExamples(
-                new("Client wait", "go on when the cluster is healthy"),
+                new("Client wait", "continue when the cluster is healthy"),
                 new("Client wait -lag 5s -time 600 && ./next-step", "let a new member catch up first"))
             .Does(async (parsed, stop) =>
             {
@@ -87,7 +87,7 @@ internal static class WaitCommand
             if (!node.Answers)
                 yield return $"{node.Id} does not answer";
             else if (node.LagEntries is null)
-                yield return $"nobody knows how far {node.Id} is behind";
+                yield return $"the lag of {node.Id} is unknown";
             else if (node.LagEntries > 0 && !(node.LagSeconds <= secondsMax))
                 yield return string.Create(
                     CultureInfo.InvariantCulture, $"{node.Id} is {node.LagEntries} entries behind");
@@ -105,6 +105,6 @@ internal static class WaitCommand
         };
         return double.TryParse(number, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double value)
             ? value * unit
-            : throw ChorusException.Usage($"-lag: '{text}' is not a time", "Write it as in 5s, 200ms or 2m");
+            : throw ChorusException.Usage($"-lag: '{text}' is not a duration", "Write it as in 5s, 200ms or 2m");
     }
 }

@@ -39,10 +39,11 @@ internal sealed class WatchCommand
         text => ParseEnd("-count", text, long.MaxValue),
         double.PositiveInfinity, null);
     private readonly FlagOption<ulong> _from = Flag.Value(
-        "from", "INDEX", "every change from this index of the log on, INDEX included (default: from now on, as a hint)",
+        "from", "INDEX", "every change from this log index on, inclusive (default: new changes only, best effort)",
         text => Flag.ParseNumber<ulong>("-from", text, 1, long.MaxValue), 0ul, null);
     private readonly FlagOption<FeedCursor?> _cursor = Flag.Value<FeedCursor?>(
-        "cursor", "CURSOR", "every change after this cursor of an earlier watch; fails if the log is another one",
+        "cursor", "CURSOR",
+            "every change after this cursor of an earlier watch; fails if the cursor belongs to a different log",
         text => FeedCursor.TryParse(text, out FeedCursor cursor) && cursor.Index.Value < long.MaxValue
             ? cursor
             : throw ChorusException.Usage(
@@ -77,8 +78,8 @@ internal sealed class WatchCommand
             .WithExamples(
                 new("Client watch user/", "every change of a key that begins with user/"),
                 new("Client watch -exact greeting -count 1", "wait for the next change of one key"),
-                new("Client watch user/ -from 1", "every change there was, and those to come"),
-                new("Client watch '' -time 10 -o json", "every change of ten seconds, a line of JSON each"))
+                new("Client watch user/ -from 1", "all past and future changes"),
+                new("Client watch '' -time 10 -o json", "all changes for ten seconds, as JSON lines"))
             .Does(watch.RunAsync);
     }
 
@@ -91,7 +92,7 @@ internal sealed class WatchCommand
             parsed.GetValue(_count), _context.TimeoutOf(parsed));
         (ulong from, FeedCursor? cursor) = (parsed.GetValue(_from), parsed.GetValue(_cursor));
         if (from > 0 && cursor is not null)
-            throw ChorusException.Usage("-from and -cursor exclude each other");
+            throw ChorusException.Usage("-from and -cursor cannot be used together");
         IReadOnlyList<string> servers = _context.ServersOf(parsed);
         ClusterStatus status;
         await using (ClusterAccess cluster = _context.Open(parsed, stop))
@@ -162,7 +163,7 @@ internal sealed class WatchCommand
             if (!output.HasHeard && passed > request.Timeout)
             {
                 throw new ChorusException(
-                    ExitCodes.Unreachable, "no_feed", $"nothing came from {string.Join(", ", feeds)}",
+                    ExitCodes.Unreachable, "no_feed", $"nothing was received from {string.Join(", ", feeds)}",
                     "The feed of a replica is at the port of -raft + 4000 unless -feed says otherwise: it must be "
                         + "reachable from here.");
             }
@@ -215,7 +216,7 @@ internal sealed class WatchCommand
             {
                 cursor = unknown.Change.Cursor;
                 if (unknown.Changes.Any(request.Wants))
-                    output.Warn($"whether the conditional write at index {cursor.Index} took place is not known");
+                    output.Warn($"the outcome of the conditional write at index {cursor.Index} is unknown");
             }
         }
         output.NoteEnd(cursor);
@@ -230,7 +231,7 @@ internal sealed class WatchCommand
         double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double number)
             && number > 0 && number <= most
             ? number
-            : throw ChorusException.Usage($"{flag}: '{text}' is not a number above 0");
+            : throw ChorusException.Usage($"{flag}: '{text}' is not a positive number");
 
     private sealed record Request(byte[] Prefix, bool IsExact, double Seconds, double Count, TimeSpan Timeout)
     {

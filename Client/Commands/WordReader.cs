@@ -141,7 +141,7 @@ internal static class WordReader
                 c = line[at++];
                 int escape = EscapeNames.IndexOf(c, StringComparison.Ordinal);
                 if (escape < 0)
-                    return $"'\\{c}' is not known in double quotes; use single quotes to take everything as it is";
+                    return $"'\\{c}' is not a valid escape in double quotes; use single quotes for literal text";
                 c = Escaped[escape];
             }
             word.Append(c);

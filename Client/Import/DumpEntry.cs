@@ -34,7 +34,7 @@ internal sealed partial class DumpEntry(long line, bool isInArray)
         Decode(name, Convert.FromHexString, "hexadecimal", "Write two digits 0-9, a-f for each byte");
 
     public byte[]? Base64(string name, string cure = "Encode it, with padding") =>
-        Decode(name, Convert.FromBase64String, "base 64", cure);
+        Decode(name, Convert.FromBase64String, "base64", cure);
 
     public uint Flags(string name) => Find(name) switch
     {

@@ -120,7 +120,7 @@ internal sealed class DumpReader(Stream input, DumpFormat format, Action<string>
     {
         if (entry.Has("create_revision") || entry.Has("mod_revision"))
         {
-            Note("reading a dump of etcd: keys and values are base 64");
+            Note("reading a dump of etcd: keys and values are base64");
             return DumpFormat.Etcd;
         }
         // Chorus writes flags only together with a version.
@@ -128,11 +128,11 @@ internal sealed class DumpReader(Stream input, DumpFormat format, Action<string>
             && !entry.Names.Except(["key", "flags", "value"]).Intersect(ChorusFields).Any();
         if (entry.Has("ModifyIndex") || (hasConsulFields && entry.IsInArray))
         {
-            Note($"reading a dump of Consul: values are base 64. {TextCure}");
+            Note($"reading a dump of Consul: values are base64. {TextCure}");
             return DumpFormat.Consul;
         }
         if (hasConsulFields && entry.Flags("flags") == 0)
-            Note("values are stored as written. If they are base 64 from Consul, import again with -format consul");
+            Note("values are stored as written. If they are base64 from Consul, import again with -format consul");
         return DumpFormat.Chorus;
     }
 
@@ -155,7 +155,7 @@ internal sealed class DumpReader(Stream input, DumpFormat format, Action<string>
     {
         var edit = new KeyEdit(KeyOf(entry, entry.Base64("key", TextCure))) { Value = entry.Base64("value", TextCure) };
         if (entry.Has("lease"))
-            Note("a dump of etcd does not say when a lease ends; keys with a lease will not expire", entry);
+            Note("an etcd dump does not say when a lease ends; keys with a lease will not expire", entry);
         // etcd omits an empty value, and --keys-only all of them.
         if (!entry.Has("value"))
             Note("keys without a value get an empty one", entry);
@@ -182,7 +182,7 @@ internal sealed class DumpReader(Stream input, DumpFormat format, Action<string>
                 ? $"'key' is missing; the fields are {string.Join(", ", entry.Names.Take(5))}"
                 : "'key' is missing",
             DumpException.Example),
-        [] => throw entry.Wrong("'key' is empty", "A key has at least one byte"),
+        [] => throw entry.Wrong("'key' is empty", "A key must have at least one byte"),
         _ => key,
     };
 

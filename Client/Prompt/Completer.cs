@@ -59,13 +59,13 @@ internal sealed partial class Completer(ClusterAccess cluster, KeyText text, Tim
                 if (keys.Add(key) && keys.Count > ChoicesMax)
                 {
                     keys.Remove(keys.Max!);
-                    note = "there are more; ls shows all";
+                    note = "more keys match; ls shows all";
                 }
             }
         }
         catch (Exception error) when (error is OperationCanceledException or ChorusException)
         {
-            note = error is ChorusException ? error.Message : "no full answer in time; ls waits longer";
+            note = error is ChorusException ? error.Message : "the listing timed out; ls waits longer";
             return new Completion(before, [.. keys.Select(Quote)], note);
         }
         if (keys.Count == 1)

@@ -38,7 +38,7 @@ internal sealed class Chart
             lines.Add(new Series("errors", Red, Steps(samples, s => s.ErrorsPerSec), Filled: true));
         double max = lines.SelectMany(line => line.Points).Select(point => point.Y).DefaultIfEmpty().Max();
         Scale y = Scale.FromZero(max * 1.04, Bottom, Top);
-        chart.Draw(TimeScale(samples), "time since the begin of the measurement (s)", Units.Short, y,
+        chart.Draw(TimeScale(samples), "time since the start of the measurement (s)", Units.Short, y,
             "operations per second", Units.Short, lines);
         return chart._canvas.ToString();
     }
@@ -59,7 +59,7 @@ internal sealed class Chart
             new("99 %", Orange, Steps(samples, s => Latency(s, s.P99Us))),
             new("median", Blue, Steps(samples, s => Latency(s, s.P50Us))),
         ];
-        chart.Draw(TimeScale(samples), "time since the begin of the measurement (s)", Units.Short,
+        chart.Draw(TimeScale(samples), "time since the start of the measurement (s)", Units.Short,
             LatencyScale(lines), "latency", Units.AxisDuration, lines);
         return chart._canvas.ToString();
     }

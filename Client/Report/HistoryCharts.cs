@@ -24,7 +24,7 @@ internal static class HistoryCharts
                     (note.At - begin) / NanosecondsPerSec, (note.Until - begin) / NanosecondsPerSec, note.Text))
                 .Where(shade => shade.FromSec < samples[^1].ToSec),
         ];
-        string subtitle = shades.Length > 0 ? "shaded: what was broken at that time" : "";
+        string subtitle = shades.Length > 0 ? "shaded: injected faults" : "";
         return [Chart.Throughput(subtitle, samples, shades), Chart.LatencyOverTime(subtitle, samples, shades)];
     }
 

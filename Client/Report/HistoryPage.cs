@@ -17,8 +17,8 @@ internal static class HistoryPage
     public static string Of(string name, RecordedHistory history, HistoryVerdict verdict)
     {
         StringBuilder text = new();
-        text.Append($"<h1>{HtmlPage.Text(name)}</h1>\n<p class=\"what\">What clients asked and were answered");
-        text.Append(history.Notes.Count > 0 ? ", while parts of the cluster were broken on purpose.</p>\n" : ".</p>\n");
+        text.Append($"<h1>{HtmlPage.Text(name)}</h1>\n<p class=\"what\">Client requests and their responses");
+        text.Append(history.Notes.Count > 0 ? ", while faults were injected into the cluster.</p>\n" : ".</p>\n");
         text.Append($"<p class=\"verdict {(verdict.Word == "linearizable" ? "good" : "bad")}\">");
         text.Append($"{HtmlPage.Text(verdict.Sentence)}</p>\n<table>\n");
         foreach ((string what, int count) in verdict.Counts)
@@ -31,8 +31,9 @@ internal static class HistoryPage
     private static void Explain(StringBuilder text, IReadOnlyList<KeyVerdict> bad, bool hasTimes)
     {
         text.Append("<h2>What linearizable means</h2>\n<p>A history is <b>linearizable</b> if some order of the ");
-        text.Append("operations explains every answer, each ");
-        text.Append("operation taking effect at one moment between its call and its answer. Then the cluster looked ");
+        text.Append("operations explains every response, each ");
+        text.Append(
+            "operation taking effect at one moment between its call and its response. Then the cluster looked ");
         text.Append("to its clients like a single machine that never failed.</p>\n");
         foreach (KeyVerdict verdict in bad.Take(KeysMax))
             Append(text, verdict, hasTimes);
@@ -45,7 +46,7 @@ internal static class HistoryPage
     {
         if (verdict.Contradiction is not { } last)
             return "No order explains these operations.";
-        string reason = $"No order explains the answer to client {last.Process}, '{last}'.";
+        string reason = $"No order explains the response to client {last.Process}, '{last}'.";
         return verdict.Explicable.Count == 0 ? reason : reason + " It could have been "
             + string.Join(" or ", verdict.Explicable.Select(HistoryOperation.Shown)) + ".";
     }
@@ -60,13 +61,13 @@ internal static class HistoryPage
                 $"The last {shown.Length} of {verdict.Evidence.Count} operations that contradict each other:</p>\n")
             : "These operations contradict each other; all others can be left out:</p>\n");
         text.Append(Timeline.Of(shown, verdict.Contradiction));
-        text.Append("<p class=\"what\">A bar reaches from the call to the answer. Bars that overlap ran at the same ");
-        text.Append("time, so either may have taken effect first. A dashed bar had no answer.</p>\n");
+        text.Append("<p class=\"what\">A bar spans from the call to the response. Bars that overlap ran at the same ");
+        text.Append("time, so either may have taken effect first. A dashed bar had no response.</p>\n");
         if (!hasTimes)
             return;
         text.Append("<table>\n");
-        text.Append("<tr><th>client</th><th>operation</th><th class=\"number\">asked</th>");
-        text.Append("<th class=\"number\">answered</th></tr>\n");
+        text.Append("<tr><th>client</th><th>operation</th><th class=\"number\">called</th>");
+        text.Append("<th class=\"number\">returned</th></tr>\n");
         long begin = shown.Length == 0 ? 0 : shown[0].CalledAt;
         foreach (HistoryOperation operation in shown)
         {

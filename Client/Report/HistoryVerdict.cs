@@ -29,9 +29,9 @@ internal sealed class HistoryVerdict(IReadOnlyList<HistoryOperation> operations,
     /// <summary>The verdict for people who do not know the word.</summary>
     public string Sentence => Word switch
     {
-        "linearizable" => "Every answer was correct: the history is linearizable.",
-        "undecided" => "No wrong answer was found, but not every key could be decided.",
-        _ => $"Wrong answers were given: the history of {Units.Count(Bad.Count)} keys is not linearizable.",
+        "linearizable" => "Every response was correct: the history is linearizable.",
+        "undecided" => "No wrong response was found, but not every key could be decided.",
+        _ => $"Some responses were wrong: the history of {Units.Count(Bad.Count)} keys is not linearizable.",
     };
 
     /// <summary>How the operations ended.</summary>
@@ -44,10 +44,10 @@ internal sealed class HistoryVerdict(IReadOnlyList<HistoryOperation> operations,
                 [.. verdicts.Where(key => key.Result == Linearizability.Linearizable).Select(key => key.Key)];
             yield return ("operations", Operations);
             yield return ("succeeded", done.Length);
-            yield return ("of them on keys whose answers are all correct", done.Count(one => good.Contains(one.Key)));
+            yield return ("of them on keys whose responses are all correct", done.Count(one => good.Contains(one.Key)));
             yield return ("reads of a key that did not exist", done.Count(
                 one => one is { Action: HistoryAction.Read, Result: null }));
-            yield return ("unknown outcome: no answer came, so a write may or may not have happened", Unknown);
+            yield return ("unknown outcome: no response arrived, so a write may or may not have happened", Unknown);
             yield return ("did not happen", Refused);
             ILookup<string, string> errors = operations.Select(one => one.Error).OfType<string>().ToLookup(why => why);
             foreach (string why in errors.Select(same => same.Key).Union(["no_connection", "not_leader"])

@@ -53,7 +53,7 @@ internal sealed class LoadReport(LoadSettings settings, LoadResult result)
         if (result.Totals.Errors.LastMessage.Length > 0)
             yield return ("  the last one", CommandErrors.Printable(result.Totals.Errors.LastMessage));
         if (result.Unsent > 0)
-            yield return ("due but never sent", $"{Units.Count(result.Unsent)}: all callers were busy, raise -clients");
+            yield return ("due but never sent", $"{Units.Count(result.Unsent)}: all callers were busy; raise -clients");
         if (result.Stuck > 0)
             yield return ("never answered", Units.Count(result.Stuck));
         if (result.Acked is { } acked)

@@ -39,7 +39,7 @@ internal sealed class RunFolder
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
             throw ChorusException.Failed(
-                "no_folder", $"the folder {shown} for the report cannot be made: {error.Message}",
+                "no_folder", $"cannot create the report folder {shown}: {error.Message}",
                 "Name another one with -log DIR.", error);
         }
         return new RunFolder(path, System.IO.Path.GetRelativePath(home, path));

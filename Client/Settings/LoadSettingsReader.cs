@@ -22,7 +22,7 @@ internal sealed class LoadSettingsReader
     // Keys of older configurations that nothing depends on any more, and why.
     private static readonly Dictionary<string, string> OldKeys = new()
     {
-        ["mqueueSize"] = "queues are as long as they need to be",
+        ["mqueueSize"] = "queues grow as needed",
         ["logRep"] = "a Logger joins the cluster by itself: Logger -join",
         ["logIps"] = "a Logger joins the cluster by itself: Logger -join",
     };
@@ -88,7 +88,7 @@ internal sealed class LoadSettingsReader
         SettingValue servers = _values[LoadSettingSpecs.Servers];
         SettingValue replicas = _values[LoadSettingSpecs.Replicas];
         if (servers.List.Count == 0)
-            throw servers.Wrong($"{servers.Spec.Name} names no server", "Name at least one replica, as host:port.");
+            throw servers.Wrong($"{servers.Spec.Name} lists no servers", "Name at least one replica, as host:port.");
         // A list given nearer to the user than rep replaces the file's idea of the cluster.
         if (replicas.Whole > 0 && replicas.Origin >= servers.Origin && replicas.Whole != servers.List.Count)
             throw replicas.Wrong(
@@ -130,7 +130,7 @@ internal sealed class LoadSettingsReader
         {
             "on" => true,
             "off" => false,
-            _ => throw value.Wrong($"'{value.Text}' is neither on nor off"),
+            _ => throw value.Wrong($"'{value.Text}' must be on or off"),
         };
     }
 
@@ -170,7 +170,7 @@ internal sealed class LoadSettingsReader
                 "Leave one of -req (requests) and -time (timeSec) out, or set it to 0.");
         bool byCount = requests.Whole > 0 && (time.Number <= 0 || requests.Origin > time.Origin);
         if (!byCount && time.Number <= 0)
-            throw time.Wrong("neither requests nor a time is given", "Set one of -req and -time.");
+            throw time.Wrong("neither a request count nor a time is set", "Set one of -req and -time.");
         return new LoadPlan
         {
             Clients = (int)_values[LoadSettingSpecs.Clients].Whole,
@@ -214,7 +214,7 @@ internal sealed class LoadSettingsReader
         foreach (string name in names.List)
             codes.Add(CodeNames.Find(name) is { } code && CodeNames.Failures.Contains(code)
                 ? code
-                : throw names.Wrong($"there is no error called '{name}'",
+                : throw names.Wrong($"unknown error code '{name}'",
                     Nearest.Sentence(name.ToUpperInvariant(), [.. CodeNames.Failures.Select(CodeNames.Of)], "")));
         return codes;
     }

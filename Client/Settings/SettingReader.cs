@@ -24,7 +24,7 @@ internal static class SettingReader
             _ => double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double number)
                 && double.IsFinite(number) ? number : null,
         };
-        string wanted = spec.Kind == SettingKind.Whole ? "a whole number" : "a number";
+        string wanted = spec.Kind == SettingKind.Whole ? "an integer" : "a number";
         return value is null
             ? throw ChorusException.Usage($"{place}: '{text}' is not {wanted}")
             : new SettingValue(spec, value, origin, place).Checked();
@@ -44,9 +44,9 @@ internal static class SettingReader
         };
         string wanted = spec.Kind switch
         {
-            SettingKind.Text => "a text in quotes",
-            SettingKind.TextList => "a list of texts: [\"a\", \"b\"]",
-            SettingKind.Whole => "a whole number",
+            SettingKind.Text => "a quoted string",
+            SettingKind.TextList => "a list of strings: [\"a\", \"b\"]",
+            SettingKind.Whole => "an integer",
             _ => "a number",
         };
         return read is null or double.NaN

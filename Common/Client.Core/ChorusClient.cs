@@ -7,14 +7,13 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// A client of one cluster: finds the leader, follows it, retries what is safe to retry. One socket thread
-/// serves any number of concurrent callers, whose requests travel together. Thread-safe.
+/// A client of one cluster: finds the leader, follows it, and retries requests when that is safe. One socket thread
+/// serves any number of concurrent callers, whose requests are batched. Thread-safe.
 /// </summary>
 public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
 {
     /// <summary>
-    /// Largest command or query, in bytes: what fits into one frame of a server. Larger ones are refused
-    /// here.
+    /// Largest command or query, in bytes: what fits into one frame of a server. The client refuses larger ones.
     /// </summary>
     public const int RequestSizeBytesMax = (8 << 20) - 64;
 
@@ -32,9 +31,11 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     }
 
     /// <summary>Starts a client that logs; connects in the background.</summary>
-    /// <param name="options">The servers at least.</param>
-    /// <param name="logger">Where lines about connections, leader and session go; null: nowhere.</param>
-    /// <exception cref="FormatException">A server's address is none; the message says why.</exception>
+    /// <param name="options">The settings; at least the servers must be set.</param>
+    /// <param name="logger">
+    /// Receives log messages about connections, the leader and the session; null disables logging.
+    /// </param>
+    /// <exception cref="FormatException">A server address is invalid; the message says why.</exception>
     /// <exception cref="ArgumentException">There is no server.</exception>
     /// <exception cref="LibzmqMissingException">libzmq was chosen, and is not installed.</exception>
     public ChorusClient(ChorusClientOptions options, ILogger? logger)
@@ -47,38 +48,34 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
         _thread = new ClientThread(options, EndpointsOf(options.Servers), logger ?? NullLogger.Instance);
     }
 
-    /// <summary>Address of the leader as far as known; null when none is.</summary>
+    /// <summary>Address of the current leader; null if it is not known.</summary>
     public string? Leader => _thread.LeaderAddress;
 
     /// <summary>The cluster to which requests go; null until the servers have named one.</summary>
     public Guid? ClusterId => _thread.ClusterId;
 
-    /// <summary>
-    /// Sends a command through the log. Never sent twice unless the first one is known not to be applied.
-    /// </summary>
+    /// <summary>Sends a command through the log. A retry never applies it twice.</summary>
     /// <param name="command">Bytes for the state machine; must not change before the task ends.</param>
     /// <param name="cancellation">
-    /// Ends the wait, not the command: with <see cref="Code.OutcomeUnknown"/> once it was sent, with
-    /// <see cref="Code.NotLeader"/> before, when it never will be; or with an <see cref="OperationCanceledException"/>,
-    /// see <see cref="ChorusClientOptions.ThrowsWhenCancelled"/>.
+    /// Cancels the wait, not the command. The result is <see cref="Code.OutcomeUnknown"/> if the command was already
+    /// sent, and <see cref="Code.NotLeader"/> if it was not and never will be. To get an
+    /// <see cref="OperationCanceledException"/> instead, set <see cref="ChorusClientOptions.ThrowsWhenCancelled"/>.
     /// </param>
     public ValueTask<ClientResult> WriteAsync(
         ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>
         Submit(OperationKind.Write, command, cancellation);
 
-    /// <summary>
-    /// Asks the state machine, in the way that the options name; retried freely until the deadline.
-    /// </summary>
+    /// <summary>Queries the state machine with the default read mode; retried until the deadline.</summary>
     /// <param name="query">Bytes for the state machine; must not change before the task ends.</param>
-    /// <param name="cancellation">Ends the wait, as for a write.</param>
+    /// <param name="cancellation">Cancels the wait, as for a write.</param>
     public ValueTask<ClientResult> ReadAsync(
         ReadOnlyMemory<byte> query, CancellationToken cancellation = default) =>
         ReadAsync(query, _reads, cancellation);
 
-    /// <summary>Asks the state machine; retried freely until the deadline.</summary>
+    /// <summary>Queries the state machine; retried until the deadline.</summary>
     /// <param name="query">Bytes for the state machine; must not change before the task ends.</param>
-    /// <param name="reads">How it is answered; all but <see cref="ReadMode.Stale"/> are linearizable.</param>
-    /// <param name="cancellation">Ends the wait, as for a write.</param>
+    /// <param name="reads">The read mode; all but <see cref="ReadMode.Stale"/> are linearizable.</param>
+    /// <param name="cancellation">Cancels the wait, as for a write.</param>
     public ValueTask<ClientResult> ReadAsync(
         ReadOnlyMemory<byte> query, ReadMode reads, CancellationToken cancellation = default) =>
         query.Length <= RequestSizeBytesMax
@@ -92,33 +89,31 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     public Task<Status?> StatusAsync(string address, CancellationToken cancellation = default) =>
         StatusAsync(Endpoint.Parse(address), cancellation);
 
-    /// <summary>State of the node at one address, or why there is none.</summary>
+    /// <summary>Status of the node at one address, or the reason why it is unavailable.</summary>
     /// <returns>
     /// With <see cref="Code.Ok"/> a serialized <see cref="Status"/>; with <see cref="Code.BadRequest"/> the message
-    /// says what listens there instead of a port for clients.
+    /// says what kind of port the address is, if it is not a client port.
     /// </returns>
-    /// <exception cref="FormatException">The address is none; the message says why.</exception>
+    /// <exception cref="FormatException">The address is invalid; the message says why.</exception>
     public ValueTask<ClientResult> AskStatusAsync(string address, CancellationToken cancellation = default) =>
         _thread.Submit(OperationKind.Status, default, Endpoint.Parse(address), cancellation);
 
-    /// <summary>Takes a member out of the cluster. Retried like a write.</summary>
+    /// <summary>Removes a member from the cluster. Retried like a write.</summary>
     /// <param name="id">The member's name in the configuration.</param>
-    /// <param name="cancellation">Ends the wait, as for a write.</param>
+    /// <param name="cancellation">Cancels the wait, as for a write.</param>
     public ValueTask<ClientResult> RemoveMemberAsync(string id, CancellationToken cancellation = default) =>
         Submit(OperationKind.RemoveMember, new RemoveMember { Id = id }.ToByteArray(), cancellation);
 
-    /// <summary>
-    /// Changes the members, all that is named at once or nothing. The result's payload names the members then, as text.
-    /// </summary>
-    /// <param name="changes">What is wanted, at least one.</param>
-    /// <param name="cancellation">Ends the wait, as for a write.</param>
+    /// <summary>Applies membership changes atomically. The result's payload lists the new members as text.</summary>
+    /// <param name="changes">The changes; at least one.</param>
+    /// <param name="cancellation">Cancels the wait, as for a write.</param>
     public ValueTask<ClientResult> ChangeMembersAsync(
         IEnumerable<MemberChange> changes, CancellationToken cancellation = default) =>
         Submit(OperationKind.ChangeMembers, new ChangeMembers { Changes = { changes } }.ToByteArray(), cancellation);
 
-    /// <summary>Has another voter lead. The result's payload is the name of who leads then.</summary>
-    /// <param name="target">Who is to lead; null: the voter that answers and has most of the log.</param>
-    /// <param name="cancellation">Ends the wait, as for a write.</param>
+    /// <summary>Transfers leadership to another voter. The result's payload is the name of the new leader.</summary>
+    /// <param name="target">The new leader; null chooses the responsive voter with the longest log.</param>
+    /// <param name="cancellation">Cancels the wait, as for a write.</param>
     public ValueTask<ClientResult> TransferLeadershipAsync(
         string? target = null, CancellationToken cancellation = default) =>
         Submit(
@@ -126,13 +121,13 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             cancellation);
 
     /// <summary>
-    /// Reads or replaces the faults that the node at one address makes up. The result's payload is a serialized <see
-    /// cref="Faults"/>, what is in force there.
+    /// Reads or replaces the faults that the node at one address injects. The result's payload is the current
+    /// <see cref="Faults"/>, serialized.
     /// </summary>
     /// <param name="address">Client address of a server that was started with <c>-chaos</c>.</param>
-    /// <param name="faults">What is to be in force; null: only tell.</param>
-    /// <param name="cancellation">Ends the wait, as for a read.</param>
-    /// <exception cref="FormatException">The address is none; the message says why.</exception>
+    /// <param name="faults">The faults to inject; null only reads the current ones.</param>
+    /// <param name="cancellation">Cancels the wait, as for a read.</param>
+    /// <exception cref="FormatException">The address is invalid; the message says why.</exception>
     public ValueTask<ClientResult> ChangeFaultsAsync(
         string address, Faults? faults, CancellationToken cancellation = default) =>
         _thread.Submit(
@@ -140,12 +135,12 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             cancellation);
 
     /// <summary>
-    /// Ends the client. Writes that were sent and not answered end with <see cref="Code.OutcomeUnknown"/>,
-    /// all others with <see cref="Code.NotLeader"/>.
+    /// Closes the client. Writes that were sent and not answered end with <see cref="Code.OutcomeUnknown"/>, all others
+    /// with <see cref="Code.NotLeader"/>.
     /// </summary>
     public ValueTask DisposeAsync() => new(_thread.CloseAsync());
 
-    /// <summary>The same, for owners that cannot wait otherwise: blocks for up to a fifth of a second.</summary>
+    /// <summary>Closes the client synchronously; blocks for up to 200 ms.</summary>
     public void Dispose() => _thread.CloseAsync().Wait();
 
     private static Endpoint[] EndpointsOf(IEnumerable<string> servers) =>

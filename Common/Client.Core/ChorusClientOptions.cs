@@ -4,20 +4,17 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// Settings of a client. Binds from configuration: a section with <c>Servers</c>, and whatever else is to differ from
-/// its default.
+/// Settings of a client. Binds from configuration: a section with <c>Servers</c>, and any other settings to override.
 /// </summary>
 public sealed record ChorusClientOptions
 {
     /// <summary>
-    /// Client addresses (<c>host:port</c> or <c>:port</c>) of any members; the client finds the leader and
-    /// the others. One string may name several, with commas between.
+    /// Client addresses (<c>host:port</c> or <c>:port</c>) of any members; the client finds the leader and the others.
+    /// One string may name several, separated by commas.
     /// </summary>
     public required IReadOnlyList<string> Servers { get; init; }
 
-    /// <summary>
-    /// How reads are answered that do not say. Default: as each server was told by its flag <c>-reads</c>.
-    /// </summary>
+    /// <summary>Read mode for reads that do not specify one. Default: the server's <c>-reads</c> flag.</summary>
     public ReadMode Reads { get; init; } = ReadMode.Server;
 
     /// <summary>
@@ -27,8 +24,8 @@ public sealed record ChorusClientOptions
     public string? ReadFrom { get; init; }
 
     /// <summary>
-    /// The keys with which connections are encrypted and authenticated; null: those chosen for the process, or none.
-    /// Default null.
+    /// The CURVE keys that encrypt and authenticate connections; null uses the keyring of the process, if any. Default
+    /// null.
     /// </summary>
     public Keyring? Keys { get; init; }
 
@@ -36,7 +33,7 @@ public sealed record ChorusClientOptions
     public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// Sends writes in a session: a write without an answer is sent again, to the present leader, and applied once.
+    /// Sends writes in a session: a write without a response is sent again, to the current leader, and applied once.
     /// Without sessions, or if the servers do not support them, it is not sent again, and its outcome is unknown.
     /// Default true.
     /// </summary>
@@ -62,13 +59,13 @@ public sealed record ChorusClientOptions
     /// <summary>Longest pause before a retry. Default 250 ms.</summary>
     public TimeSpan BackOffMax { get; init; } = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>Most operations waiting in one client before new ones wait too. Default 65,536.</summary>
+    /// <summary>Maximum number of pending operations; further calls wait for a free slot. Default 65,536.</summary>
     public int OutstandingMax { get; init; } = 65_536;
 
     /// <summary>
-    /// Whether a call that its <see cref="CancellationToken"/> ends throws an <see cref="OperationCanceledException"/>
-    /// rather than returning a result. Default false; a <see cref="KvClient"/> that is made of addresses or options
-    /// always throws.
+    /// Whether a call that is cancelled by its <see cref="CancellationToken"/> throws an
+    /// <see cref="OperationCanceledException"/> rather than returning a result. Default false; a <see cref="KvClient"/>
+    /// created from addresses or options always throws.
     /// </summary>
     public bool ThrowsWhenCancelled { get; init; }
 

@@ -6,16 +6,16 @@ namespace Chorus.Common.Client;
 /// <summary>What a client tells the log of its application. Event ids 3200 to 3299 and 840 to 849.</summary>
 internal static partial class ClientLog
 {
-    [LoggerMessage(3200, LogLevel.Debug, "Connected with {Server}")]
+    [LoggerMessage(3200, LogLevel.Debug, "Connected to {Server}")]
     internal static partial void Connected(this ILogger logger, Endpoint server);
 
-    [LoggerMessage(3201, LogLevel.Information, "The connection with {Server} broke; it is made again by itself")]
+    [LoggerMessage(3201, LogLevel.Information, "Lost the connection to {Server}; reconnecting")]
     internal static partial void ConnectionBroke(this ILogger logger, Endpoint server);
 
     [LoggerMessage(3202, LogLevel.Information, "Requests go to the leader {Server}")]
     internal static partial void LeaderFound(this ILogger logger, Endpoint server);
 
-    [LoggerMessage(3203, LogLevel.Debug, "Writes go out in session {Session}")]
+    [LoggerMessage(3203, LogLevel.Debug, "Writes use session {Session}")]
     internal static partial void SessionOpened(this ILogger logger, ulong session);
 
     [LoggerMessage(3204, LogLevel.Warning, "The session {Session} has expired; the next write opens another one")]
@@ -23,7 +23,7 @@ internal static partial class ClientLog
 
     [LoggerMessage(840, LogLevel.Error,
         "The servers belong to two clusters: {Server} to {Cluster}, {OtherServer} to {OtherCluster}. Requests are "
-            + "refused; name servers of one cluster")]
+            + "refused; list servers of one cluster only")]
     internal static partial void TwoClusters(
         this ILogger logger, Endpoint server, Guid cluster, Endpoint otherServer, Guid otherCluster);
 

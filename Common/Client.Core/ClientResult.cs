@@ -5,25 +5,25 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
 
-/// <summary>How an operation ended. A failure is a value, not an exception.</summary>
+/// <summary>The result of an operation. A failure is a value, not an exception.</summary>
 /// <param name="Code">
-/// <see cref="Code.Ok"/>, <see cref="Code.NotFound"/>, or why not. <see cref="Code.OutcomeUnknown"/>: the
-/// write may or may not have been applied. <see cref="Code.NotLeader"/>: no leader was found before the
-/// deadline; not applied.
+/// <see cref="Code.Ok"/>, <see cref="Code.NotFound"/>, or the reason for the failure.
+/// <see cref="Code.OutcomeUnknown"/>: the write may or may not have been applied. <see cref="Code.NotLeader"/>: no
+/// leader was found before the deadline; not applied.
 /// </param>
-/// <param name="Payload">What the state machine answered; for a get the value.</param>
+/// <param name="Payload">The state machine's response; for a get, the value.</param>
 /// <param name="Index">
 /// Index in the log: of a write's entry, or of the last one that was applied when a read was answered; 0 otherwise.
 /// </param>
 /// <param name="Message">The cause of a failure; empty otherwise.</param>
-/// <param name="Cure">What to do about it; empty otherwise.</param>
+/// <param name="Cure">How to fix the failure; empty otherwise.</param>
 public readonly record struct ClientResult(
     Code Code, ReadOnlyMemory<byte> Payload, ulong Index, string Message, string Cure)
 {
-    /// <summary>Whether the operation did what was asked (a missing key is an answer too).</summary>
+    /// <summary>Whether the operation succeeded; a missing key counts as success.</summary>
     public bool IsSuccess => Code is Code.Ok or Code.NotFound;
 
-    /// <summary>Whether the state machine answered, perhaps that a condition does not hold.</summary>
+    /// <summary>Whether the state machine responded, even if only that a condition failed.</summary>
     public bool IsAnswer => IsSuccess || Code == Code.ConditionFailed;
 
     /// <summary>Whether a read found the key, or a write took place.</summary>
@@ -32,25 +32,25 @@ public readonly record struct ClientResult(
     /// <summary>Whether there is no such key.</summary>
     public bool IsNotFound => Code == Code.NotFound;
 
-    /// <summary>Whether a conditional write was refused; the payload is what stands there.</summary>
+    /// <summary>Whether a conditional write was refused; the payload is the current value.</summary>
     public bool IsConditionFailed => Code == Code.ConditionFailed;
 
-    /// <summary>Whether nobody knows if the write was applied: read the key before it is sent again.</summary>
+    /// <summary>Whether it is unknown if the write was applied. Read the key before sending the write again.</summary>
     public bool IsOutcomeUnknown => Code == Code.OutcomeUnknown;
 
     /// <summary>Whether there was no connection to any server at the deadline; nothing was done.</summary>
     public bool IsUnreachable { get; internal init; }
 
-    /// <summary>The payload as text in UTF-8.</summary>
+    /// <summary>The payload as UTF-8 text.</summary>
     public string Text => Encoding.UTF8.GetString(Payload.Span);
 
-    /// <summary>The payload as a number in decimal, as an increment answers; null when it is none.</summary>
+    /// <summary>The payload as a decimal number, as returned by an increment; null if it is not a number.</summary>
     public long? Number =>
         Utf8Parser.TryParse(Payload.Span, out long number, out int length) && length == Payload.Length ? number : null;
 
-    /// <summary>Throws when the state machine has not answered, for callers that cannot go on without.</summary>
+    /// <summary>Throws if the state machine did not respond.</summary>
     /// <returns>This result.</returns>
-    /// <exception cref="ClientException">There is no answer; the message names cause and cure.</exception>
+    /// <exception cref="ClientException">There was no response; the message gives the cause and the fix.</exception>
     public ClientResult EnsureAnswered() => IsAnswer ? this : throw new ClientException(this);
 
     // Logs of programs show results: the payload's contents stay out of them.
@@ -64,28 +64,28 @@ public readonly record struct ClientResult(
     }
 }
 
-/// <summary>How a command or a query of a <see cref="StateClient{TCommand,TQuery,TAnswer}"/> ended.</summary>
-/// <typeparam name="T">What the state machine answers.</typeparam>
+/// <summary>The result of a command or query of a <see cref="StateClient{TCommand,TQuery,TAnswer}"/>.</summary>
+/// <typeparam name="T">The state machine's response type.</typeparam>
 /// <param name="Result">Code, index in the log, cause and cure.</param>
-/// <param name="Answer">The answer; without meaning unless <see cref="IsOk"/>.</param>
+/// <param name="Answer">The response; valid only if <see cref="IsOk"/>.</param>
 public readonly record struct ClientResult<T>(ClientResult Result, T? Answer)
 {
-    /// <summary>Whether the state machine answered.</summary>
+    /// <summary>Whether the state machine responded.</summary>
     public bool IsOk => Result.IsOk;
 
-    /// <summary>Whether nobody knows if the command was applied: ask the state before it is sent again.</summary>
+    /// <summary>Whether it is unknown if the command was applied. Query the state before sending it again.</summary>
     public bool IsOutcomeUnknown => Result.IsOutcomeUnknown;
 
-    /// <summary>The answer, for callers that cannot go on without one.</summary>
-    /// <exception cref="ClientException">There is none; the message names cause and cure.</exception>
+    /// <summary>The response; throws if there is none.</summary>
+    /// <exception cref="ClientException">There was no response; the message gives the cause and the fix.</exception>
     public T Value => IsOk ? Answer! : throw new ClientException(Result);
 }
 
-/// <summary>An operation has ended without an answer of the state machine.</summary>
-/// <param name="result">How it ended.</param>
+/// <summary>An operation ended without a response from the state machine.</summary>
+/// <param name="result">The result of the operation.</param>
 public sealed class ClientException(ClientResult result) : ChorusClientException(
     result.Cure.Length > 0 ? $"{result.Code}: {result.Message}. {result.Cure}" : $"{result.Code}: {result.Message}")
 {
-    /// <summary>How it ended; an unknown outcome is one of the ways.</summary>
+    /// <summary>The result of the operation, which may be an unknown outcome.</summary>
     public ClientResult Result => result;
 }

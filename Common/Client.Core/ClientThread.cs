@@ -211,9 +211,9 @@ internal sealed class ClientThread
             else if (happened.IsMismatch(connection.LastEvent))
             {
                 connection.Objection = (
-                    $"what listens at {connection.Endpoint} does not serve clients"
-                        + (happened.Kind == SocketEventKind.HandshakeFailedProtocol ? ", or wants a key" : ""),
-                    "Name the -port address of a replica, and the keys of its cluster (-keyring)");
+                    $"the server at {connection.Endpoint} does not serve clients"
+                        + (happened.Kind == SocketEventKind.HandshakeFailedProtocol ? ", or requires a CURVE key" : ""),
+                    "Use the -port address of a replica, and the keyring of its cluster (-keyring)");
             }
             else if (happened.Kind == SocketEventKind.Disconnected && connection.IsConnected)
             {

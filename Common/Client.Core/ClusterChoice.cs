@@ -144,5 +144,5 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
         Code.Refused, default, 0,
         $"the servers belong to two clusters: {one.Endpoint} to {one.Cluster}, {other.Endpoint} to {other.Cluster}; "
             + "nothing was done",
-        "Name servers of one cluster. A node that was started without -join has begun a cluster of its own");
+        "List servers of one cluster only. A node that was started without -join has created a separate cluster");
 }

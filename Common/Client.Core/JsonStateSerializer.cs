@@ -26,9 +26,10 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
     public byte[] Write<T>(T value) => JsonSerializer.SerializeToUtf8Bytes(value, _options);
 
     /// <inheritdoc/>
-    /// <exception cref="JsonException">The bytes are no such value, or <c>null</c>.</exception>
+    /// <exception cref="JsonException">The bytes are not valid JSON for the type, or are <c>null</c>.</exception>
     public T Read<T>(ReadOnlySpan<byte> bytes) =>
-        JsonSerializer.Deserialize<T>(bytes, _options) ?? throw new JsonException($"null is no {typeof(T).Name}");
+        JsonSerializer.Deserialize<T>(bytes, _options) ?? throw new JsonException(
+            $"null is not a valid {typeof(T).Name}");
 
     /// <summary>The same bytes as <see cref="Write"/>, for a value that must arrive whole.</summary>
     /// <exception cref="ArgumentException">Reading the bytes would lose a part of the value.</exception>

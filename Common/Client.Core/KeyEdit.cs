@@ -4,38 +4,38 @@ using Google.Protobuf;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// A change of a key, and the conditions under which it is made. Several can be made at once: all or none (<see
-/// cref="KvClient.EditAsync(IReadOnlyList{KeyEdit}, CancellationToken)"/>).
+/// A change of a key, and the conditions under which it is made. Several can be applied atomically
+/// (<see cref="KvClient.EditAsync(IReadOnlyList{KeyEdit}, CancellationToken)"/>).
 /// </summary>
 /// <param name="Key">The key; at least one byte.</param>
-/// <param name="Edit">What is done.</param>
+/// <param name="Edit">The kind of edit.</param>
 public sealed record KeyEdit(ReadOnlyMemory<byte> Key, KvEdit Edit = KvEdit.Put)
 {
-    /// <summary>The value that is put or added; for a number, what a missing one begins as.</summary>
+    /// <summary>The value to put, append or prepend; for a number, the initial value of a missing key.</summary>
     public ReadOnlyMemory<byte> Value { get; init; }
 
-    /// <summary>Whether the key must exist. Default: it may.</summary>
+    /// <summary>Whether the key must exist, or must not. Default: no condition.</summary>
     public KvPresence Presence { get; init; }
 
     /// <summary>The version that the value must have; null: any.</summary>
     public ulong? Version { get; init; }
 
-    /// <summary>The value that must stand there; null: any.</summary>
+    /// <summary>The required current value; null: any.</summary>
     public ReadOnlyMemory<byte>? Expected { get; init; }
 
     /// <summary>A number that is stored beside the value.</summary>
     public uint Flags { get; init; }
 
     /// <summary>
-    /// How long the value lives, by the time of the log, to a millisecond; below 0: it is gone at once. Null: as <see
-    /// cref="Expires"/> says.
+    /// Time to live, measured in log time with millisecond precision; a negative value expires at once. Null: use
+    /// <see cref="Expires"/>.
     /// </summary>
     public TimeSpan? Lifetime { get; init; }
 
     /// <summary>When the value expires; null: never.</summary>
     public DateTimeOffset? Expires { get; init; }
 
-    /// <summary>What is added to a number, or subtracted from it.</summary>
+    /// <summary>The amount to add to or subtract from a number.</summary>
     public ulong Delta { get; init; }
 
     /// <summary>The bytes of a command that makes some edits, all or none.</summary>
@@ -74,22 +74,22 @@ public sealed record KeyEdit(ReadOnlyMemory<byte> Key, KvEdit Edit = KvEdit.Put)
     }
 }
 
-/// <summary>A value with what belongs to it.</summary>
-/// <param name="Key">The key; empty where it is known from the question.</param>
-/// <param name="Value">The value; empty where only keys were asked for.</param>
+/// <summary>A value with its metadata.</summary>
+/// <param name="Key">The key; empty if the request named it.</param>
+/// <param name="Value">The value; empty if only keys were requested.</param>
 /// <param name="Version">
-/// Index in the log of the command that wrote the value; 0: the cluster has never been asked for versions.
+/// Index in the log of the command that wrote the value; 0: versions are not enabled in the cluster.
 /// </param>
 /// <param name="Flags">The number that a client has stored beside it.</param>
 /// <param name="Expires">When it expires; null: never.</param>
-/// <param name="Left">How long it has left by the time of the log; null: for ever.</param>
+/// <param name="Left">Remaining time to live, in log time; null: no expiry.</param>
 public sealed record KeyEntry(
     ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value, ulong Version, uint Flags, DateTimeOffset? Expires,
     TimeSpan? Left)
 {
     /// <summary>
-    /// The entry that an answer tells: to <c>KvClient.ReadAsync</c>, or where the condition of an edit has
-    /// failed. Null where it tells none.
+    /// Decodes the entry in the result of <c>KvClient.ReadAsync</c>, or of an edit whose condition failed. Null if the
+    /// result has no entry.
     /// </summary>
     public static KeyEntry? Of(in ClientResult result)
     {

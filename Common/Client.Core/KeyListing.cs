@@ -3,26 +3,26 @@ namespace Chorus.Common.Client;
 /// <summary>Which keys <see cref="KvClient.ListAsync"/> returns.</summary>
 public sealed record KeyListing
 {
-    /// <summary>How the keys begin. Default: all keys.</summary>
+    /// <summary>The key prefix. Default: all keys.</summary>
     public ReadOnlyMemory<byte> Prefix { get; init; }
 
     /// <summary>Only keys greater than this one, which need not exist. Default: from the first key on.</summary>
     public ReadOnlyMemory<byte> After { get; init; }
 
-    /// <summary>Most entries of a page, 1 to 10,000. Default 1,000. A page also ends at 16 MiB.</summary>
+    /// <summary>Maximum entries per page, 1 to 10,000. Default 1,000. A page also ends at 16 MiB.</summary>
     public int Limit { get; init; } = Protocol.KvListing.EntriesDefault;
 
     /// <summary>Whether the values are left out. Default false.</summary>
     public bool KeysOnly { get; init; }
 
-    /// <summary>How the read is answered. Default: as the client's options say.</summary>
+    /// <summary>The read mode. Default: that of the client's options.</summary>
     public Protocol.ReadMode Reads { get; init; }
 
     /// <summary>Most bytes of keys and values in a page; 0: the server's limit.</summary>
     internal int BytesMax { get; init; }
 }
 
-/// <summary>Entries in the order of their keys' bytes, all read at one index of the log.</summary>
+/// <summary>Entries in byte order of their keys, all read at one index of the log.</summary>
 /// <param name="Entries">The entries.</param>
 /// <param name="Index">
 /// The index of the log whose state they show. 0 from a server of version 0.2.0, which cannot read a page at one index.

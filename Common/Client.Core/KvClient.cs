@@ -12,8 +12,8 @@ namespace Chorus.Common.Client;
 /// values are bytes, or text in UTF-8. Thread-safe; one is enough for a process.
 /// </summary>
 /// <remarks>
-/// A missing key, a condition that does not hold and an unknown outcome are results, not exceptions. <see
-/// cref="ClientResult.EnsureAnswered"/> throws where the cluster has not answered.
+/// A missing key, a condition that does not hold and an unknown outcome are results, not exceptions.
+/// <see cref="ClientResult.EnsureAnswered"/> throws if the cluster did not respond.
 /// </remarks>
 public sealed class KvClient : IAsyncDisposable, IDisposable
 {
@@ -22,7 +22,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     private readonly bool _isOwner;
 
     /// <summary>
-    /// Uses a client that somebody else disposes of. A call that is cancelled ends as that client's options say.
+    /// Wraps an existing client, which the caller disposes. Cancellation follows that client's options.
     /// </summary>
     /// <param name="client">The client to use; not disposed here.</param>
     public KvClient(ChorusClient client) => Client = client;
@@ -31,29 +31,33 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     /// Starts a client; connects in the background. A call that is cancelled throws an <see
     /// cref="OperationCanceledException"/>; a write that was sent before may have been applied.
     /// </summary>
-    /// <param name="servers">Client addresses of some members, <c>host:port</c>, with commas between.</param>
-    /// <param name="logger">Where lines about connections, leader and session go; null: nowhere.</param>
-    /// <exception cref="FormatException">An address is none; the message says why.</exception>
+    /// <param name="servers">Client addresses of some members, <c>host:port</c>, separated by commas.</param>
+    /// <param name="logger">
+    /// Receives log messages about connections, the leader and the session; null disables logging.
+    /// </param>
+    /// <exception cref="FormatException">An address is invalid; the message says why.</exception>
     public KvClient(string servers, ILogger? logger = null)
         : this(new ChorusClientOptions { Servers = [servers] }, logger)
     {
     }
 
-    /// <summary>Starts a client with options, as they may come from configuration; otherwise the same.</summary>
-    /// <param name="options">The servers at least.</param>
-    /// <param name="logger">Where lines about connections, leader and session go; null: nowhere.</param>
-    /// <exception cref="FormatException">An address is none; the message says why.</exception>
+    /// <summary>Starts a client with the given options; connects in the background.</summary>
+    /// <param name="options">The settings; at least the servers must be set.</param>
+    /// <param name="logger">
+    /// Receives log messages about connections, the leader and the session; null disables logging.
+    /// </param>
+    /// <exception cref="FormatException">An address is invalid; the message says why.</exception>
     /// <exception cref="ArgumentException">There is no server.</exception>
     public KvClient(ChorusClientOptions options, ILogger? logger = null)
         : this(new ChorusClient(options with { ThrowsWhenCancelled = true }, logger)) => _isOwner = true;
 
-    /// <summary>The client below: the leader, the status of nodes, changes of the members.</summary>
+    /// <summary>The underlying client, for the leader's address, node status and membership changes.</summary>
     public ChorusClient Client { get; }
 
-    /// <summary>Ends the client, unless it was handed in.</summary>
+    /// <summary>Closes the underlying client, unless the caller supplied it.</summary>
     public ValueTask DisposeAsync() => _isOwner ? Client.DisposeAsync() : ValueTask.CompletedTask;
 
-    /// <summary>The same, for owners that cannot wait otherwise: blocks for up to a fifth of a second.</summary>
+    /// <summary>Closes the client synchronously; blocks for up to 200 ms.</summary>
     public void Dispose()
     {
         if (_isOwner)
@@ -74,19 +78,20 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
         Client.WriteAsync(Encode(KvCommand.Types.Operation.Delete, key, default), cancellation);
 
     /// <summary>
-    /// Sets a key if its value is an expected one; otherwise <see cref="Code.ConditionFailed"/>, with what stands
-    /// there.
+    /// Sets a key if it has the expected value; otherwise returns <see cref="Code.ConditionFailed"/> with the current
+    /// value.
     /// </summary>
     /// <param name="key">The key.</param>
-    /// <param name="expected">What must stand there, perhaps an empty value; null: nothing must.</param>
-    /// <param name="value">What to set.</param>
-    /// <param name="cancellation">Ends the wait, as for a write.</param>
+    /// <param name="expected">The required current value, which may be empty; null: the key must not exist.</param>
+    /// <param name="value">The new value.</param>
+    /// <param name="cancellation">Cancels the wait, as for a write.</param>
     public ValueTask<ClientResult> CompareAndSetAsync(
         ReadOnlyMemory<byte> key, ReadOnlyMemory<byte>? expected, ReadOnlyMemory<byte> value,
         CancellationToken cancellation = default) =>
         Client.WriteAsync(EncodeCompareAndSet(key, expected, value), cancellation);
 
-    /// <summary>The same for an array, of which the compiler would otherwise make an empty value where it is null.
+    /// <summary>
+    /// Compare-and-set for an array. This overload keeps a null array from being converted to an empty value.
     /// </summary>
     public ValueTask<ClientResult> CompareAndSetAsync(
         ReadOnlyMemory<byte> key, byte[]? expected, ReadOnlyMemory<byte> value,
@@ -94,54 +99,54 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
         CompareAndSetAsync(key, Optional(expected), value, cancellation);
 
     /// <summary>
-    /// Sets a key that does not exist; otherwise <see cref="Code.ConditionFailed"/>, with what stands there.
+    /// Sets a key if it does not exist; otherwise returns <see cref="Code.ConditionFailed"/> with the current value.
     /// </summary>
     public ValueTask<ClientResult> SetIfAbsentAsync(
         ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, CancellationToken cancellation = default) =>
         CompareAndSetAsync(key, (ReadOnlyMemory<byte>?)null, value, cancellation);
 
     /// <summary>
-    /// Adds to a number in decimal, none counting as 0, and tells the sum; <see cref="Code.ConditionFailed"/> where
-    /// something else stands there.
+    /// Adds to a decimal number and returns the sum; a missing key counts as 0. Returns
+    /// <see cref="Code.ConditionFailed"/> if the value is not a number.
     /// </summary>
     public ValueTask<ClientResult> IncrementAsync(
         ReadOnlyMemory<byte> key, long delta = 1, CancellationToken cancellation = default) =>
         Client.WriteAsync(EncodeIncrement(key, delta), cancellation);
 
     /// <summary>
-    /// Changes a key if the conditions hold. <see cref="Code.NotFound"/>: it must exist, and does not; <see
-    /// cref="Code.ConditionFailed"/>: <see cref="KeyEntry.Of"/> tells what is there. <see cref="ClientResult.Index"/>
-    /// is the version of the value that was written. Kvstore only.
+    /// Changes a key if the conditions hold. <see cref="Code.NotFound"/>: the key must exist but does not;
+    /// <see cref="Code.ConditionFailed"/>: <see cref="KeyEntry.Of"/> returns the current entry.
+    /// <see cref="ClientResult.Index"/> is the version of the value that was written. Kvstore only.
     /// </summary>
     public ValueTask<ClientResult> EditAsync(KeyEdit edit, CancellationToken cancellation = default) =>
         Client.WriteAsync(KeyEdit.Encode([edit]), cancellation);
 
     /// <summary>
-    /// Puts, removes and checks several keys at once: all, or none where a condition does not hold. Then <see
-    /// cref="KeyEntry.Of"/> names the first such key, and what is there. Kvstore only.
+    /// Puts, removes and checks several keys atomically. If a condition fails, nothing changes, and
+    /// <see cref="KeyEntry.Of"/> returns the current entry of the first such key. Kvstore only.
     /// </summary>
-    /// <param name="edits">1 to 128.</param>
-    /// <param name="cancellation">Ends the wait, as for a write.</param>
+    /// <param name="edits">1 to 128 edits.</param>
+    /// <param name="cancellation">Cancels the wait, as for a write.</param>
     public ValueTask<ClientResult> EditAsync(
         IReadOnlyList<KeyEdit> edits, CancellationToken cancellation = default) =>
         Client.WriteAsync(KeyEdit.Encode(edits), cancellation);
 
     /// <summary>
-    /// Has the cluster count versions, if it does not yet: from then on, <see cref="ClientResult.Index"/> of any write
-    /// is the version of its value. Changes nothing else. Needs Chorus 0.2.0 on all members; Kvstore only.
+    /// Enables versions in the cluster, if they are not enabled yet: from then on, <see cref="ClientResult.Index"/> of
+    /// any write is the version of its value. Changes nothing else. Needs Chorus 0.2.0 on all members; Kvstore only.
     /// </summary>
     public ValueTask<ClientResult> BeginVersionsAsync(CancellationToken cancellation = default) =>
         EditAsync(new KeyEdit("versions"u8.ToArray(), KvEdit.Check), cancellation);
 
     /// <summary>
-    /// Reads a key with what belongs to its value, linearizably: <see cref="KeyEntry.Of"/> tells it. Kvstore only.
+    /// Reads a key with its metadata, linearizably; decode the result with <see cref="KeyEntry.Of"/>. Kvstore only.
     /// </summary>
     /// <param name="key">The key.</param>
     /// <param name="needsVersion">
-    /// Whether a version is needed. A cluster begins to count them when it is first asked, and needs Chorus 0.2.0 on
-    /// all members for it.
+    /// Whether a version is needed. The first such request enables versions, which needs Chorus 0.2.0 or later on all
+    /// members.
     /// </param>
-    /// <param name="cancellation">Ends the wait.</param>
+    /// <param name="cancellation">Cancels the wait.</param>
     public async ValueTask<ClientResult> ReadAsync(
         ReadOnlyMemory<byte> key, bool needsVersion = true, CancellationToken cancellation = default)
     {
@@ -154,11 +159,11 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     }
 
     /// <summary>
-    /// Reads a key with what belongs to its value, as <see cref="KeyEntry.Of"/> tells it. Kvstore only.
+    /// Reads a key with its metadata; decode the result with <see cref="KeyEntry.Of"/>. Kvstore only.
     /// </summary>
     /// <param name="key">The key.</param>
-    /// <param name="reads">How it is answered; all but <see cref="ReadMode.Stale"/> are linearizable.</param>
-    /// <param name="cancellation">Ends the wait.</param>
+    /// <param name="reads">The read mode; all but <see cref="ReadMode.Stale"/> are linearizable.</param>
+    /// <param name="cancellation">Cancels the wait.</param>
     public ValueTask<ClientResult> ReadAsync(
         ReadOnlyMemory<byte> key, ReadMode reads, CancellationToken cancellation = default)
     {
@@ -169,12 +174,12 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     }
 
     /// <summary>
-    /// Reads several keys at one index of the log, so that no transaction shows in part. Needs Kvstore 0.3.0.
+    /// Reads several keys at one index of the log, so that no transaction is seen in part. Needs Kvstore 0.3.0.
     /// </summary>
-    /// <param name="keys">Up to 10,000, which have at most 16 MiB with their values.</param>
-    /// <param name="cancellation">Ends the wait.</param>
-    /// <exception cref="ArgumentException">There is no key.</exception>
-    /// <exception cref="ClientException">The cluster has not answered, or has refused the read.</exception>
+    /// <param name="keys">Up to 10,000 keys; with their values at most 16 MiB.</param>
+    /// <param name="cancellation">Cancels the wait.</param>
+    /// <exception cref="ArgumentException">The list of keys is empty.</exception>
+    /// <exception cref="ClientException">The cluster did not respond, or refused the read.</exception>
     public ValueTask<KeyReads> ReadManyAsync(
         IReadOnlyList<ReadOnlyMemory<byte>> keys, CancellationToken cancellation = default)
     {
@@ -182,16 +187,16 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
         return Queries(ReadMode.Server, cancellation).ReadManyAsync(keys);
     }
 
-    /// <summary>The same for keys that are text.</summary>
+    /// <summary>Reads several text keys at one index of the log. Needs Kvstore 0.3.0.</summary>
     [OverloadResolutionPriority(-1)]
     public ValueTask<KeyReads> ReadManyAsync(IReadOnlyList<string> keys, CancellationToken cancellation = default) =>
         ReadManyAsync([.. keys.Select(key => (ReadOnlyMemory<byte>)Bytes(key))], cancellation);
 
-    /// <summary>Reads a page of keys, in the order of their bytes and at one index of the log. Kvstore only.</summary>
+    /// <summary>Reads a page of keys, in byte order and at one index of the log. Kvstore only.</summary>
     /// <param name="listing">Which keys; for a further page, <see cref="KeyPage.Next"/>.</param>
-    /// <param name="cancellation">Ends the wait.</param>
+    /// <param name="cancellation">Cancels the wait.</param>
     /// <exception cref="ArgumentOutOfRangeException">The limit is not between 1 and 10,000.</exception>
-    /// <exception cref="ClientException">The cluster has not answered.</exception>
+    /// <exception cref="ClientException">The cluster did not respond.</exception>
     public ValueTask<KeyPage> ListAsync(KeyListing listing, CancellationToken cancellation = default)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(listing.Limit, 1);
@@ -200,14 +205,13 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     }
 
     /// <summary>
-    /// Goes through the keys that begin with some bytes, page by page, in the order of their bytes (from a server of
-    /// 0.2.0 in no order). No key comes twice, and none is missed that exists all the time, also over a fail-over.
-    /// Kvstore only.
+    /// Enumerates the keys with a prefix, page by page, in byte order (unordered from a 0.2.0 server). No key is
+    /// returned twice, and a key that exists throughout the scan is never missed, even across a failover. Kvstore only.
     /// </summary>
-    /// <param name="prefix">How they begin; empty: all keys.</param>
+    /// <param name="prefix">The key prefix; empty for all keys.</param>
     /// <param name="keysOnly">Whether the values are left out.</param>
-    /// <param name="cancellation">Ends it.</param>
-    /// <exception cref="ClientException">The cluster has not answered.</exception>
+    /// <param name="cancellation">Cancels the scan.</param>
+    /// <exception cref="ClientException">The cluster did not respond.</exception>
     public async IAsyncEnumerable<KeyEntry> ScanAsync(
         ReadOnlyMemory<byte> prefix, bool keysOnly = false,
         [EnumeratorCancellation] CancellationToken cancellation = default)
@@ -222,7 +226,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     public ValueTask<ClientResult> GetAsync(string key, CancellationToken cancellation = default) =>
         GetAsync(Bytes(key), cancellation);
 
-    /// <summary>Sets a key to a text.</summary>
+    /// <summary>Sets a key to a string.</summary>
     [OverloadResolutionPriority(-1)]
     public ValueTask<ClientResult> SetAsync(string key, string value, CancellationToken cancellation = default) =>
         SetAsync(Bytes(key), Bytes(value), cancellation);
@@ -238,37 +242,37 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     public ValueTask<ClientResult> DeleteAsync(string key, CancellationToken cancellation = default) =>
         DeleteAsync(Bytes(key), cancellation);
 
-    /// <summary>Sets a key to a text if an expected one stands there; null: nothing must.</summary>
+    /// <summary>Sets a key to a string if it has the expected value; null expects a missing key.</summary>
     [OverloadResolutionPriority(-1)]
     public ValueTask<ClientResult> CompareAndSetAsync(
         string key, string? expected, string value, CancellationToken cancellation = default) =>
         CompareAndSetAsync(Bytes(key), expected is null ? null : Bytes(expected), Bytes(value), cancellation);
 
-    /// <summary>Sets a key to bytes if expected ones stand there; null: nothing must.</summary>
+    /// <summary>Sets a key to bytes if it has the expected value; null expects a missing key.</summary>
     [OverloadResolutionPriority(-1)]
     public ValueTask<ClientResult> CompareAndSetAsync(
         string key, byte[]? expected, ReadOnlyMemory<byte> value, CancellationToken cancellation = default) =>
         CompareAndSetAsync(Bytes(key), expected, value, cancellation);
 
-    /// <summary>Sets a key that does not exist to a text.</summary>
+    /// <summary>Sets a key to a string if the key does not exist.</summary>
     [OverloadResolutionPriority(-1)]
     public ValueTask<ClientResult> SetIfAbsentAsync(
         string key, string value, CancellationToken cancellation = default) =>
         SetIfAbsentAsync(Bytes(key), Bytes(value), cancellation);
 
-    /// <summary>Sets a key that does not exist to bytes.</summary>
+    /// <summary>Sets a key to bytes if the key does not exist.</summary>
     [OverloadResolutionPriority(-1)]
     public ValueTask<ClientResult> SetIfAbsentAsync(
         string key, ReadOnlyMemory<byte> value, CancellationToken cancellation = default) =>
         SetIfAbsentAsync(Bytes(key), value, cancellation);
 
-    /// <summary>Adds to a number, none counting as 0; <see cref="ClientResult.Number"/> is the sum.</summary>
+    /// <summary>Adds to a number, counting a missing key as 0; <see cref="ClientResult.Number"/> is the sum.</summary>
     [OverloadResolutionPriority(-1)]
     public ValueTask<ClientResult> IncrementAsync(
         string key, long delta = 1, CancellationToken cancellation = default) =>
         IncrementAsync(Bytes(key), delta, cancellation);
 
-    /// <summary>The bytes of a compare-and-set.</summary>
+    /// <summary>Encodes a compare-and-set.</summary>
     public static byte[] EncodeCompareAndSet(
         ReadOnlyMemory<byte> key, ReadOnlyMemory<byte>? expected, ReadOnlyMemory<byte> value)
     {
@@ -278,16 +282,16 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
         return output.WrittenSpan.ToArray();
     }
 
-    /// <summary>The bytes of a compare-and-set that expects an array, or nothing where that is null.</summary>
+    /// <summary>Encodes a compare-and-set; a null array expects a missing key.</summary>
     public static byte[] EncodeCompareAndSet(
         ReadOnlyMemory<byte> key, byte[]? expected, ReadOnlyMemory<byte> value) =>
         EncodeCompareAndSet(key, Optional(expected), value);
 
-    /// <summary>The bytes of edits that are made together, all or none.</summary>
-    /// <param name="edits">1 to 128.</param>
+    /// <summary>Encodes edits that are applied atomically.</summary>
+    /// <param name="edits">1 to 128 edits.</param>
     public static byte[] EncodeEdits(IReadOnlyList<KeyEdit> edits) => KeyEdit.Encode(edits);
 
-    /// <summary>The bytes of an increment.</summary>
+    /// <summary>Encodes an increment.</summary>
     public static byte[] EncodeIncrement(ReadOnlyMemory<byte> key, long delta)
     {
         var output = new ArrayBufferWriter<byte>(key.Length + 32);
@@ -295,7 +299,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
         return output.WrittenSpan.ToArray();
     }
 
-    /// <summary>The bytes of a command.</summary>
+    /// <summary>Encodes a command.</summary>
     public static byte[] Encode(
         KvCommand.Types.Operation operation, ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value) =>
         new KvCommand

@@ -16,19 +16,19 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         string time = timeout.TotalSeconds.ToString("0.###", CultureInfo.InvariantCulture);
         // The deadline may fall into any attempt; what held up the earlier ones is the cause all the same.
         string cause = operation.Refusal is { Code: not Code.Ok, Message.Length: > 0 } refusal
-            ? $" (the answer to an earlier attempt: {refusal.Message})"
+            ? $" (the response to an earlier attempt: {refusal.Message})"
             : "";
         if (operation is { State: OperationState.Sent, IsWrite: true })
             return Unknown($"{operation.Connection!.Endpoint} did not answer within {time} s{cause}: {UnknownMeaning}");
 
         if (operation.MayBeApplied)
-            return Unknown($"no answer came within {time} s, nor when it was sent again{cause}: {UnknownMeaning}");
+            return Unknown($"no response arrived within {time} s, even after a retry{cause}: {UnknownMeaning}");
 
         if (operation.State == OperationState.Sent)
         {
             return NotLeader(
                 $"{operation.Connection!.Endpoint} did not answer within {time} s{cause}",
-                "Check that a majority of the replicas runs; Client status shows each of them");
+                "Check that a majority of the replicas is running; Client status shows each of them");
         }
 
         if (operation.Refusal.Code != Code.Ok)
@@ -38,23 +38,23 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
             return connections.All.Find(connection => connection.Endpoint == target)?.Objection is { } wrong
                 ? new ClientResult(Code.BadRequest, default, 0, wrong.Message, wrong.Cure)
                 : UnknownNames(connections.All.Where(connection => connection.Endpoint == target))
-                    ?? NotLeader($"{target} could not be reached within {time} s", "Check that it runs");
+                    ?? NotLeader($"{target} could not be reached within {time} s", "Check that it is running");
         }
 
         return Unsent(time);
     }
 
     internal static ClientResult Lost(Operation operation) =>
-        Unknown($"the connection with {operation.Connection!.Endpoint} broke before it answered: {UnknownMeaning}");
+        Unknown($"the connection to {operation.Connection!.Endpoint} broke before it responded: {UnknownMeaning}");
 
     internal static ClientResult Expired() =>
-        Unknown($"the session has expired before an answer came: {UnknownMeaning}");
+        Unknown($"the session expired before a response arrived: {UnknownMeaning}");
 
     internal static ClientResult ClusterReplaced() =>
-        Unknown($"another cluster replaced the client's before an answer came: {UnknownMeaning}");
+        Unknown($"another cluster replaced the client's before a response arrived: {UnknownMeaning}");
 
     internal static ClientResult RefusedLater(in ClientResult refusal) =>
-        Unknown($"no answer came, and when it was sent again: {refusal.Message}; {UnknownMeaning}");
+        Unknown($"no response arrived, and the retry failed: {refusal.Message}; {UnknownMeaning}");
 
     internal static ClientResult Cancelled(Operation operation) => Ended(operation, "the wait was cancelled");
 
@@ -67,7 +67,7 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         Code.TooLarge,
         default,
         0,
-        string.Create(CultureInfo.InvariantCulture, $"the request has {length} bytes; {lengthMax} is the most"),
+        string.Create(CultureInfo.InvariantCulture, $"the request has {length} bytes; the limit is {lengthMax}"),
         "Split the value");
 
     private static ClientResult Ended(Operation operation, string why)
@@ -75,8 +75,8 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         if (operation.State != OperationState.Sent && !operation.MayBeApplied)
             return NotLeader($"{why} before it was sent; nothing was done", "");
         return operation.IsWrite
-            ? Unknown($"{why} before an answer came: {UnknownMeaning}")
-            : new ClientResult(Code.OutcomeUnknown, default, 0, $"{why} before an answer came", "");
+            ? Unknown($"{why} before a response arrived: {UnknownMeaning}")
+            : new ClientResult(Code.OutcomeUnknown, default, 0, $"{why} before a response arrived", "");
     }
 
     private static ClientResult Unknown(string message) =>
@@ -93,7 +93,7 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
             ? null
             : NotLeader(
                 $"{string.Join("; ", failures.Take(ServersNamedMax))}; nothing was done",
-                "Check the name, and the name service of this machine");
+                "Check the host name and this machine's DNS settings");
     }
 
     private ClientResult Unsent(string time)
@@ -114,15 +114,15 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         {
             ClientResult result = UnknownNames(connections.All) ?? NotLeader(
                 $"no server could be reached within {time} s ({servers}); nothing was done",
-                "Check that the replicas run and that these are their client addresses");
+                "Check that the replicas are running and that these are their client addresses");
             return result with { IsUnreachable = true };
         }
 
         if (search.CanSend(long.MaxValue))
         {
             return NotLeader(
-                $"the leader {search.LeaderAddress} took no more requests within {time} s; nothing was done",
-                "Send less at once, or wait longer");
+                $"the leader {search.LeaderAddress} accepted no more requests within {time} s; nothing was done",
+                "Send fewer requests at once, or raise the timeout");
         }
 
         return NotLeader(

@@ -3,21 +3,21 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// A client of a state machine of one's own, with the types of its <c>StateMachine</c>. A command whose answer is lost
-/// is sent again in the client's session, and applied once. Thread-safe.
+/// A typed client of a custom <c>StateMachine</c>. A command whose response is lost is sent again in the client's
+/// session, and applied once. Thread-safe.
 /// </summary>
-/// <typeparam name="TCommand">What changes the state; <c>byte[]</c> travels as it is.</typeparam>
-/// <typeparam name="TQuery">What asks it.</typeparam>
-/// <typeparam name="TAnswer">What it answers.</typeparam>
-/// <param name="client">Carries the bytes; not disposed here.</param>
-/// <param name="serializer">The one of the state machine. Default: JSON.</param>
+/// <typeparam name="TCommand">The command type; <c>byte[]</c> is sent unchanged.</typeparam>
+/// <typeparam name="TQuery">The query type.</typeparam>
+/// <typeparam name="TAnswer">The response type.</typeparam>
+/// <param name="client">The client that sends the requests; the caller disposes it.</param>
+/// <param name="serializer">Must match the state machine's serializer. Default: JSON.</param>
 public sealed class StateClient<TCommand, TQuery, TAnswer>(ICommandClient client, IStateSerializer? serializer = null)
 {
     private readonly IStateSerializer _serializer = serializer ?? JsonStateSerializer.Default;
 
-    /// <summary>Has a command applied, on every replica.</summary>
-    /// <param name="command">What to do.</param>
-    /// <param name="cancellation">Ends the wait, not the command: it may still be applied.</param>
+    /// <summary>Sends a command, which every replica applies.</summary>
+    /// <param name="command">The command.</param>
+    /// <param name="cancellation">Cancels the wait, not the command: it may still be applied.</param>
     /// <exception cref="ArgumentException">JSON would drop a part of it; nothing was sent.</exception>
     /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
     public async ValueTask<ClientResult<TAnswer>> SendAsync(
@@ -25,9 +25,9 @@ public sealed class StateClient<TCommand, TQuery, TAnswer>(ICommandClient client
         Typed(await client.WriteAsync(StateBytes.WriteRequest(_serializer, command), cancellation)
             .ConfigureAwait(false));
 
-    /// <summary>Asks the state, which holds everything that was answered before.</summary>
-    /// <param name="query">What to ask.</param>
-    /// <param name="cancellation">Ends the wait.</param>
+    /// <summary>Queries the state, which reflects every command acknowledged before the call.</summary>
+    /// <param name="query">The query.</param>
+    /// <param name="cancellation">Cancels the wait.</param>
     /// <exception cref="ArgumentException">JSON would drop a part of it; nothing was sent.</exception>
     /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
     public async ValueTask<ClientResult<TAnswer>> QueryAsync(

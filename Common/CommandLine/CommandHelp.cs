@@ -65,8 +65,8 @@ public static class CommandHelp
         if (Options(parsed).Any(option => option is IFlag))
         {
             output.WriteLine();
-            output.WriteLine("Write -name value, -name=value or --name value. A flag that is not given is taken");
-            output.WriteLine("from the environment (CHORUS_NAME), else it has its default.");
+            output.WriteLine("Write -name value, -name=value or --name value. A flag that is not given is read");
+            output.WriteLine("from the environment (CHORUS_NAME), or takes its default.");
         }
         if (ExamplesOf.TryGetValue(command, out CommandExample[]? examples))
         {

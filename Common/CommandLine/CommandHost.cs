@@ -119,7 +119,7 @@ public static class CommandHost
             if (option.Tokens.FirstOrDefault(token => !ByteText.IsText(token.Value)) is { } token)
             {
                 throw ChorusException.Usage(
-                    $"{option.Option.Name}: '{ByteText.Show(token.Value)}' has bytes that are not UTF-8",
+                    $"{option.Option.Name}: '{ByteText.Show(token.Value)}' is not valid UTF-8",
                     "Write it in UTF-8");
             }
         }

@@ -180,7 +180,7 @@ public static class Flag
         {
             "text" => LogForm.Text,
             "json" => LogForm.Json,
-            _ => throw ChorusException.Usage($"-logformat: there is no format '{text}'", "Use text or json"),
+            _ => throw ChorusException.Usage($"-logformat: unknown format '{text}'", "Use text or json"),
         },
         LogForm.Text, "text");
 

@@ -8,6 +8,6 @@ internal static partial class HostLog
     [LoggerMessage(150, LogLevel.Critical, "unexpected failure")]
     public static partial void UnexpectedFailure(this ILogger logger, Exception error);
 
-    [LoggerMessage(151, LogLevel.Information, "Chorus {Version} over {Zmq}{Why}")]
+    [LoggerMessage(151, LogLevel.Information, "Chorus {Version}, ZeroMQ driver: {Zmq}{Why}")]
     public static partial void Starting(this ILogger logger, string version, string zmq, string why);
 }

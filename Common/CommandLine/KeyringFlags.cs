@@ -7,9 +7,9 @@ namespace Chorus.Common.Hosting;
 internal sealed class KeyringFlags
 {
     private readonly FlagOption<string?> _folder = Flag.Path(
-        "keyring", "FOLDER", "encrypt all connections, and authenticate with the keys in this folder");
+        "keyring", "FOLDER", "encrypt all connections, and authenticate with the CURVE keys in this folder");
     private readonly FlagOption<string?> _name = Flag.Text(
-        "as", "NAME", "whose key to use (default: that of -id, or 'client')");
+        "as", "NAME", "name of the CURVE key to use (default: the -id, or 'client')");
 
     private KeyringFlags()
     {
@@ -31,6 +31,7 @@ internal sealed class KeyringFlags
         if (parsed.GetValue(_folder) is { } folder)
             Keyring.Choose(folder, parsed.GetValue(_name));
         else if (parsed.GetResult(_name) is { Implicit: false })
-            throw ChorusException.Usage("-as names a key, and there is no -keyring", "Name the folder of the keys");
+            throw ChorusException.Usage("-as needs -keyring",
+                "Pass the folder with the CURVE keys as -keyring");
     }
 }

@@ -50,7 +50,7 @@ public sealed class Profiler : IDisposable
             _cpuFile!.Dispose();
             if (!ended || _copyError is not null)
             {
-                string why = _copyError?.Message ?? "it takes too long";
+                string why = _copyError?.Message ?? "writing it timed out";
                 throw ChorusException.Failed("profile", $"-cpuprofile: the trace is not complete: {why}");
             }
         }

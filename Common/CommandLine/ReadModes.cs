@@ -34,7 +34,7 @@ public static class ReadModes
         return TryParse(word, out ReadMode mode)
             ? mode
             : throw ChorusException.Usage(
-                $"{place}: '{word}' is not a kind of reads", "Use index, lease, log or stale.");
+                $"{place}: '{word}' is not a read mode", "Use index, lease, log or stale.");
     }
 
     /// <summary>Reads the flag of a server.</summary>
@@ -47,7 +47,7 @@ public static class ReadModes
         if (TryParse(word, out ReadMode mode) && mode != ReadMode.Stale)
             return mode;
         throw ChorusException.Usage(
-            $"-reads: '{word}' is not a kind of reads that a server answers by default",
-            "Use index, lease or log; stale reads are asked for by name, request by request");
+            $"-reads: '{word}' cannot be the default read mode of a server",
+            "Use index, lease or log; stale reads must be requested explicitly");
     }
 }

@@ -13,9 +13,10 @@ public sealed class ReplicaFlags
 
     private readonly FlagOption<string?> _id = Flag.Text(
         "id", "NAME", "name of this replica, unique in its cluster");
-    private readonly FlagOption<HostEndpoint?> _port = Flag.Endpoint("port", "where clients connect", ":11000");
+    private readonly FlagOption<HostEndpoint?> _port = Flag.Endpoint("port",
+        "listen for clients at this address", ":11000");
     private readonly FlagOption<HostEndpoint?> _raft = Flag.Endpoint(
-        "raft", "where the other replicas connect", ":12000");
+        "raft", "listen for the other replicas at this address", ":12000");
     private readonly FlagOption<HostEndpoint?> _hjoin = Flag.Endpoint(
         "hjoin", "accept new replicas at this address (default: off)");
     private readonly FlagOption<HostEndpoint?> _join = Flag.Endpoint(
@@ -26,8 +27,8 @@ public sealed class ReplicaFlags
     private readonly FlagOption<HostEndpoint?> _feed = Flag.Endpoint(
         "feed", "publish the committed log here (default: the port of -raft + 4000)");
     private readonly FlagOption<IReadOnlyList<HostPeer>> _peers = Flag.List(
-        "peer", "ID=HOST:PORT", "begin a cluster with these voters when all of them run and are empty: one -peer for "
-            + "each, this one included, with its -raft address; with -join, join the cluster if there is one",
+        "peer", "ID=HOST:PORT", "bootstrap a cluster with these voters, once all are running and empty: one -peer for "
+            + "each, including this one, with its -raft address; with -join, join the cluster if it exists",
         HostPeer.Parse);
     private readonly FlagOption<string?> _data = Flag.Text(
         "data", "FOLDER", "data directory: log, snapshots and votes (default data/NAME)");
@@ -37,15 +38,14 @@ public sealed class ReplicaFlags
         "restored", "the data directory was restored from an older copy: do not vote until it has caught up; for one "
             + "start");
     private readonly FlagOption<string?> _logFolder = Flag.Text(
-        "logfolder", "FOLDER", "also write each applied command to a log in this folder, and flush it before the "
-            + "answer");
+        "logfolder", "FOLDER", "also write each applied command to a log in this folder, and flush it before "
+            + "responding");
     private readonly FlagOption<string?> _reads = Flag.Text(
-        "reads", "index|lease|log", "read mode for requests that name none (default index)")
+        "reads", "index|lease|log", "read mode for requests that do not specify one (default index)")
         .WithVariableIf(text => text != "stale" && !Flag.IsNumber(text));
     private readonly FlagOption<long> _snapshot = Flag.Value(
         "snapshot", "SIZE",
-        "take a snapshot after this much log, such as 64M or 4G, or after as much log as the last snapshot is long, "
-            + "if that is more",
+        "take a snapshot after this much log, such as 64M or 4G, or the size of the last snapshot if that is larger",
         text => SizeText.Parse("-snapshot", text, SnapshotBytesMin, "1M"), new SnapshotOptions().EveryBytes, "1G");
     private readonly FlagOption<long> _keep = Flag.Value(
         "keep", "SIZE", "log to keep for lagging members, or 'all'; up to twice as much while one still needs it",
@@ -57,20 +57,20 @@ public sealed class ReplicaFlags
         "priority", "0-100", "of two equally up-to-date replicas, the one with the higher priority becomes leader", 50,
         0, ReplicaHostOptions.PriorityMax);
     private readonly FlagOption<int> _election = Flag.Integer(
-        "election", "MS", "a follower that hears no leader for this time, or up to twice as long, wants to lead; the "
-            + "same on every replica", 300, ElectionMsMin, 60_000);
+        "election", "MS", "election timeout: a follower campaigns after one to two times this long without a leader; "
+            + "must be the same on every replica", 300, ElectionMsMin, 60_000);
     private readonly FlagOption<int> _heartbeat = Flag.Integer(
-        "heartbeat", "MS", "a leader is heard at least this often; at most a third of -election", 50, TickMs, 20_000);
+        "heartbeat", "MS", "heartbeat interval; at most a third of -election", 50, TickMs, 20_000);
     private readonly FlagOption<int> _batchWait = Flag.Integer(
-        "batch-wait", "MS", "longest that a write waits for others that are expected; 0: none waits", 4, 0, TickMs);
+        "batch-wait", "MS", "maximum time that a write waits to be batched with others; 0: no wait", 4, 0, TickMs);
     private readonly FlagOption<string?> _advertise = Flag.Text(
         "advertise", "HOST", "host name under which other machines reach this one, if -port and -raft do not name it");
     private readonly FlagOption<bool> _insecure = Flag.Switch(
-        "insecure", "allow listening beyond this machine without keys: nothing is encrypted or authenticated");
+        "insecure", "allow listening beyond this machine without a keyring: nothing is encrypted or authenticated");
     private readonly FlagOption<HostEndpoint?> _http = Flag.Endpoint(
-        "http", "serve health, status and figures by HTTP at this address (default: off)");
+        "http", "serve health, status and metrics over HTTP at this address (default: off)");
     private readonly FlagOption<bool> _chaos = Flag.Switch(
-        "chaos", "for experiments: let 'Client chaos' break the network between this replica and the others");
+        "chaos", "for testing: let 'Client chaos' inject network faults between this replica and the others");
     private readonly FlagOption<string?> _cpuProfile = Flag.Text(
         "cpuprofile", "FILE", "write a CPU trace (.nettrace) to this file on exit");
     private readonly FlagOption<string?> _memoryProfile = Flag.Text(
@@ -103,13 +103,13 @@ public sealed class ReplicaFlags
         return root.WithExamples(
             new($"{name} -id node0 -hjoin :13000", "start a new cluster that others can join at port 13000"),
             new($"{name} -id node1 -port :11001 -raft :12001 -join :13000", "join it from the same machine"),
-            new($"{name} -id node1 -port :11001 -raft :12001", "start again after a stop or a crash"),
+            new($"{name} -id node1 -port :11001 -raft :12001", "restart after a stop or a crash"),
             new(
                 $"{name} -id a -peer a=:12000 -peer b=:12001 -peer c=:12002",
-                "one of three voters that start together; add -join, and the same line serves every start"),
+                "one of three voters that start together; add -join, and the same command works for every start"),
             new(
                 $"{name} -id node0 -port 10.0.0.5:11000 -raft 10.0.0.5:12000 -hjoin 10.0.0.5:13000 -insecure",
-                "be reached from other machines, on a network that you trust"));
+                "accept connections from other machines, on a trusted network"));
     }
 
     // What is in memory only is taken no snapshots of: it would be there three times.
@@ -126,7 +126,7 @@ public sealed class ReplicaFlags
         int heartbeat = parsed.GetValue(_heartbeat) / TickMs;
         if (election < 3 * heartbeat)
             throw ChorusException.Usage(
-                "-heartbeat: a leader would not be heard in time", "Choose at most a third of -election");
+                "-heartbeat: the interval is too long for the election timeout", "Choose at most a third of -election");
         var usual = new RaftOptions();
         return usual with
         {

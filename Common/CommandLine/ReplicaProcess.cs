@@ -109,9 +109,9 @@ public sealed record ReplicaProcessOptions
             Host.JoinListenEndpoint,
         ];
         if (Http is { } http && others.Any(other => other?.Port == http.Port))
-            throw ChorusException.Usage($"-http: another flag uses port {http.Port}", "Give it a port of its own");
+            throw ChorusException.Usage($"-http: another flag uses port {http.Port}", "Choose a different port");
         if (Verbose && Quiet)
-            throw ChorusException.Usage("-v and -quiet exclude each other");
+            throw ChorusException.Usage("-v and -quiet cannot be used together");
     }
 }
 

@@ -29,7 +29,7 @@ internal static class RetentionText
             && n >= 0 && n <= SecondsMax / Math.Max(unit, 1)
             ? n * Math.Max(unit, 1)
             : throw ChorusException.Usage(
-                $"-keepfor: '{text}' is not a time from 0 to {SecondsMax} seconds",
+                $"-keepfor: '{text}' is not a duration from 0 to {SecondsMax} seconds",
                 "Write a number of seconds, or a number with s, m, h or d, such as 7d");
     }
 }

@@ -11,7 +11,7 @@ internal static class ZmqFlag
     {
         FlagOption<ZmqLibrary?> flag = Flag.Value<ZmqLibrary?>(
             "zmq", "direct|native|managed",
-            "speak ZeroMQ without a library, by libzmq or by NetMQ (default: direct on Linux)",
+            "ZeroMQ driver: built in, libzmq or NetMQ (default: direct on Linux)",
             Parse, null, null);
         flag.Recursive = true;
         root.Options.Add(flag);
@@ -20,5 +20,5 @@ internal static class ZmqFlag
 
     private static ZmqLibrary? Parse(string text) => ZeroMq.TryParse(text, out ZmqLibrary library)
         ? library
-        : throw ChorusException.Usage($"-zmq: '{text}' is none of direct, native and managed");
+        : throw ChorusException.Usage($"-zmq: '{text}' must be direct, native or managed");
 }

@@ -63,7 +63,7 @@ public readonly ref struct KvCommandView
         {
             var command = KvCommand.Parser.ParseFrom(bytes);
             if (command.Key.IsEmpty)
-                return "the key is empty: it has at least one byte";
+                return "the key is empty: it must have at least one byte";
             if (command.Operation == KvCommand.Types.Operation.Edit)
                 return KvEditView.Unsound;
         }

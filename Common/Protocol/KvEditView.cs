@@ -15,8 +15,8 @@ internal readonly ref struct KvEditView
     public const int ExpiriesMax = 64;
 
     /// <summary>What is wrong with an edit that is not sound.</summary>
-    public const string Unsound = "an edit is up to 128 steps of PUT, DELETE and CHECK, each with a key, or one of "
-        + "the others; what ADD and SUBTRACT begin with is a number";
+    public const string Unsound = "an edit must be up to 128 PUT, DELETE and CHECK steps, each with a key, or a single "
+        + "step of another kind; the initial value of ADD and SUBTRACT must be a number";
 
     // Stays below what a DateTimeOffset can say.
     private const ulong TimeMsMax = 253_402_300_799_000;

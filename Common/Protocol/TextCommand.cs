@@ -134,7 +134,7 @@ public static class TextCommand
     {
         bool isIncrement = operation == KvCommand.Types.Operation.Increment;
         cure = isIncrement ? "Send incr-[key] or incr-[key]-[delta]" : "Send cas-[key]-[expected]-[value]";
-        message = $"'{Quote(frame)}' makes no sense";
+        message = $"'{Quote(frame)}' is malformed";
         long delta = 1;
         ReadOnlySpan<byte> key;
         if (isIncrement)
@@ -227,8 +227,8 @@ public static class TextCommand
     private static string Describe(Code code) => code switch
     {
         Code.NotLeader => "this replica is not the leader",
-        Code.BadRequest => "the command makes no sense",
-        Code.TooLarge => "key or value is over the server's limit",
+        Code.BadRequest => "the command is invalid",
+        Code.TooLarge => "the key or value exceeds the server's limit",
         Code.Overloaded => "too many requests are waiting; nothing was written",
         Code.DiskFull => "the leader's disk is full; nothing was written",
         Code.SessionExpired => "the session is unknown or has expired; nothing was written",

@@ -104,7 +104,7 @@ public sealed class Configuration
     public override string ToString()
     {
         string members = string.Join(", ", _members.Select(m => $"{m.Id} ({m.Kind.ToString().ToLowerInvariant()})"));
-        return IsJoint ? $"{members}; until this is settled also {Previous}" : members;
+        return IsJoint ? $"{members}; until the change completes also {Previous}" : members;
     }
 
     private static Member? Find(Member[] members, NodeId id)

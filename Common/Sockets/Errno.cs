@@ -25,8 +25,8 @@ internal static class Errno
     /// <summary>What an error number means.</summary>
     internal static string TextOf(int errno) => errno switch
     {
-        WrongState => "the socket cannot do this in its present state",
-        IncompatibleProtocol => "the socket cannot speak over this kind of address",
+        WrongState => "the operation is not valid in the socket's current state",
+        IncompatibleProtocol => "the socket does not support this kind of address",
         Terminated => "the ZeroMQ context is closed",
         // Windows would take these for its own error numbers, which mean something else.
         AccessDenied when OperatingSystem.IsWindows() => "Permission denied",

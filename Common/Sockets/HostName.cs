@@ -65,7 +65,7 @@ internal sealed class HostName(
         sentence = "";
         if (Volatile.Read(ref _isUntold) == 0 || Interlocked.Exchange(ref _isUntold, 0) == 0)
             return false;
-        sentence = $"{Failure}. Check the name, and the name service of this machine; it is looked up again and again";
+        sentence = $"{Failure}. Check the host name and this machine's DNS settings; the lookup is retried";
         return true;
     }
 

@@ -24,6 +24,6 @@ internal sealed class LogThrottle
         _causes[cause] = tells ? (0, nowMs + PauseMs) : (times, silentUntilMs);
         if (!tells)
             return null;
-        return times == 1 ? sentence : $"{sentence} ({times} times since this was last said)";
+        return times == 1 ? sentence : $"{sentence} ({times} times since it was last logged)";
     }
 }

@@ -11,8 +11,8 @@ internal static partial class MessagingLog
     [LoggerMessage(3001, LogLevel.Warning, "{Sentence}")]
     internal static partial void ConnectionTrouble(ILogger logger, string sentence);
 
-    [LoggerMessage(3002, LogLevel.Warning, "Too many clients wait for answers on {Endpoint}: requests of further "
-        + "clients are dropped")]
+    [LoggerMessage(3002, LogLevel.Warning, "Too many clients are waiting for responses on {Endpoint}: requests from "
+        + "further clients are dropped")]
     internal static partial void TooManyClients(ILogger logger, Endpoint endpoint);
 
     [LoggerMessage(
@@ -24,8 +24,8 @@ internal static partial class MessagingLog
 
     [LoggerMessage(
         3005, LogLevel.Warning,
-        "A subscriber of {Endpoint} asked for too many topics: all subscribers were disconnected and reconnect by "
-            + "themselves. This has happened {Times} times")]
+        "A subscriber of {Endpoint} asked for too many topics: all subscribers were disconnected and will reconnect. "
+            + "This has happened {Times} times")]
     internal static partial void TooManySubscriptions(ILogger logger, Endpoint endpoint, long times);
 
     [LoggerMessage(

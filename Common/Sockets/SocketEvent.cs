@@ -29,26 +29,26 @@ public readonly record struct SocketEvent(SocketEventKind Kind, int Value)
     /// <param name="endpoint">The other side's address, or for a listening socket its own.</param>
     public string Sentence(Endpoint endpoint) => Kind switch
     {
-        SocketEventKind.Connected => $"reached {endpoint}, greeting it",
+        SocketEventKind.Connected => $"reached {endpoint}, starting the handshake",
         SocketEventKind.ConnectDelayed => $"connecting to {endpoint}",
         SocketEventKind.ConnectRetried => $"{endpoint} cannot be reached, trying again in {Value} ms",
         SocketEventKind.Listening => $"listening on {endpoint}",
         SocketEventKind.BindFailed => $"could not listen on {endpoint}: {ErrorText}",
         SocketEventKind.Accepted => $"accepted a connection on {endpoint}",
         SocketEventKind.AcceptFailed =>
-            $"{endpoint} could not take a connection: {ErrorText}; if too many files are open, raise ulimit -n",
-        SocketEventKind.Closed => $"closed a connection of {endpoint}",
-        SocketEventKind.CloseFailed => $"could not close a connection of {endpoint}: {ErrorText}",
-        SocketEventKind.Disconnected => $"the connection with {endpoint} broke",
+            $"{endpoint} could not accept a connection: {ErrorText}; if too many files are open, raise ulimit -n",
+        SocketEventKind.Closed => $"closed a connection on {endpoint}",
+        SocketEventKind.CloseFailed => $"could not close a connection on {endpoint}: {ErrorText}",
+        SocketEventKind.Disconnected => $"lost the connection to {endpoint}",
         SocketEventKind.MonitorStopped => $"no longer watching {endpoint}",
         SocketEventKind.HandshakeFailed =>
-            $"the greeting with {endpoint} failed: the other side does not speak ZeroMQ, or went away",
-        SocketEventKind.HandshakeSucceeded => $"connected with {endpoint}",
+            $"the ZeroMQ handshake at {endpoint} failed: the peer does not use ZeroMQ, or disconnected",
+        SocketEventKind.HandshakeSucceeded => $"connected to {endpoint}",
         SocketEventKind.HandshakeFailedProtocol =>
-            $"the greeting with {endpoint} failed: the other side speaks another version of ZeroMQ, only one side " +
-            "uses keys, or the client knows another key of the server",
+            $"the ZeroMQ handshake at {endpoint} failed: the peer uses another version of ZeroMQ, only one side uses "
+                + "CURVE keys, or the client has the wrong public key for the server",
         SocketEventKind.HandshakeFailedAuthentication =>
-            $"{endpoint} refused this side's key: check that both sides have the right keys (answer {Value})",
+            $"{endpoint} refused our CURVE key: check the keyrings on both sides (status {Value})",
         _ => string.Create(CultureInfo.InvariantCulture, $"event {(int)Kind} on {endpoint}"),
     };
 

@@ -33,7 +33,7 @@ public static class ZeroMq
     /// <exception cref="LibzmqMissingException">libzmq was chosen, and cannot be loaded.</exception>
     public static string Description => (Keyring.IsChosen ? LibraryWithKeys : Library) switch
     {
-        ZmqLibrary.Direct => "Chorus itself",
+        ZmqLibrary.Direct => "direct (built in)",
         ZmqLibrary.Native => $"libzmq {LibzmqResolver.LoadedVersion}",
         _ => $"NetMQ {ManagedSocket.Version}",
     };
@@ -81,7 +81,7 @@ public static class ZeroMq
         {
             return TryParse(text, out ZmqLibrary named)
                 ? named
-                : throw new FormatException($"{Variable}: '{text}' is none of direct, native and managed");
+                : throw new FormatException($"{Variable}: '{text}' must be direct, native or managed");
         }
 
         if (OperatingSystem.IsLinux())

@@ -114,11 +114,13 @@ public sealed class ZmqContext : IDisposable
                 "a server with CURVE keys is not supported on Windows", "run it on Linux, or without -keyring");
         }
         if (_library != ZmqLibrary.Native)
-            throw new LibzmqMissingException("a server with keys needs libzmq, because NetMQ lets everybody in");
+            throw new LibzmqMissingException(
+                "a server with CURVE keys needs libzmq, because NetMQ cannot authenticate clients");
         if (Libzmq.Has("curve") == 0)
         {
             throw new KeyringException(
-                "this libzmq was built without CURVE, and cannot use keys", "Install the one of your distribution");
+                "this libzmq was built without CURVE, so it cannot use a keyring",
+                    "Install your distribution's libzmq package");
         }
         lock (_guarding)
             Gate ??= new ZapHandler(this, keys, () => Logger);

@@ -39,16 +39,16 @@ public sealed class ZmqException : Exception
         if (errno == Errno.AddressInUse)
         {
             return new ZmqException(
-                $"port {endpoint.Port} is in use by another process: " +
-                $"choose another with {flag} or end that process", errno);
+                $"port {endpoint.Port} is in use by another process: choose another with {flag} or stop that "
+                    + "process", errno);
         }
 
         if (errno == Errno.AddressNotAvailable || errno == Errno.NoDevice)
         {
             return new ZmqException(
                 $"{endpoint.Host} is not an address of this machine" +
-                (endpoint.IsName ? ", or cannot be looked up" : "") + $": name one of its own with {flag}, " +
-                $"or :{endpoint.Port} for loopback", errno);
+                (endpoint.IsName ? ", or cannot be looked up" : "") + $": choose a local address with {flag}, or "
+                    + $":{endpoint.Port} for loopback", errno);
         }
 
         if (errno == Errno.AccessDenied && OperatingSystem.IsWindows())
@@ -60,7 +60,7 @@ public sealed class ZmqException : Exception
 
         return errno == Errno.AccessDenied
             ? new ZmqException(
-                $"port {endpoint.Port} may only be opened by root: choose one from 1024 on with {flag}", errno)
+                $"port {endpoint.Port} may only be opened by root: choose 1024 or higher with {flag}", errno)
             : Last($"listening on {endpoint}", errno);
     }
 }

@@ -32,7 +32,7 @@ internal sealed class BodyBudget(MemoryBudget budget)
             throw new ProblemException(new Problem(
                 StatusCodes.Status503ServiceUnavailable, "overloaded", "Too many large bodies",
                 $"the {budget.BytesMax} bytes that this replica has for buffers are in use",
-                "Try again, or ask another replica"));
+                "Try again, or use another replica"));
         }
         context.Features.Set(new Held(now));
     }

@@ -157,14 +157,14 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
             if (!Utf8.IsValid(key.Span))
             {
                 throw new ProblemException(Problem.BadRequest(
-                    "one of these keys is not UTF-8, so this form of the list cannot name it",
-                    "Ask with &details and without &keys: such a key comes as key_base64"));
+                    "one of these keys is not UTF-8, so this form of the list cannot represent it",
+                    "Use &details without &keys: such a key is returned as key_base64"));
             }
             if (!names.Add(KeyJson.NameOf(key.Span, entry is null ? default : entry.Value.Span)))
             {
                 throw new ProblemException(Problem.BadRequest(
                     "a value that is not UTF-8 would be listed as KEY_base64, and another key has that name",
-                    "Ask with &details"));
+                    "Use &details"));
             }
         }
     }

@@ -33,7 +33,7 @@ internal static class KeyRequest
         return key is { Length: > 0 }
             ? key
             : throw new ProblemException(Problem.BadRequest(
-                "the path names no key, or has a % without two hexadecimal digits behind it",
+                "the path names no key, or has a % that is not followed by two hexadecimal digits",
                 "Write /key/KEY or /key?key=KEY"));
     }
 
@@ -92,7 +92,7 @@ internal static class KeyRequest
             "lease" or "weak" => ReadMode.Lease,
             "stale" or "none" => ReadMode.Stale,
             _ => throw new ProblemException(Problem.BadRequest(
-                $"there is no consistency '{mode}'", "Use index, lease or stale")),
+                $"unknown consistency '{mode}'", "Use index, lease or stale")),
         };
     }
 
@@ -106,7 +106,7 @@ internal static class KeyRequest
         return isNumber && seconds is > 0 and < 1e10
             ? TimeSpan.FromSeconds(seconds)
             : throw new ProblemException(Problem.BadRequest(
-                $"ttl={text} is no number of seconds", "Write ?ttl=60, or ?ttl=0.5"));
+                $"ttl={text} is not a valid number of seconds", "Write ?ttl=60, or ?ttl=0.5"));
     }
 
     // Stored as it comes, such a body would replace a value by a part of it, or by its compressed form.
@@ -134,7 +134,7 @@ internal static class KeyRequest
         {
             throw new ProblemException(new Problem(
                 StatusCodes.Status413PayloadTooLarge, "too_large", "The body is too long",
-                $"a request has at most {BodyBytesMax} bytes", "Split it"));
+                $"a request can have at most {BodyBytesMax} bytes", "Split it"));
         }
     }
 

@@ -78,8 +78,9 @@ public sealed class KeyRoutes
     {
         context.Response.Headers.Allow = "GET, HEAD, PUT, DELETE";
         throw new ProblemException(new Problem(
-            StatusCodes.Status405MethodNotAllowed, "method_not_allowed", "A key does not take this method",
-            $"{context.Request.Method} does nothing here", "Write with PUT /key/KEY, or with POST /key and JSON"));
+            StatusCodes.Status405MethodNotAllowed, "method_not_allowed", "Method not allowed",
+            $"{context.Request.Method} is not supported for a "
+                + "key", "Write with PUT /key/KEY, or with POST /key and JSON"));
     }
 
     // Pages of others must not read and write here by way of somebody's browser.
@@ -89,19 +90,19 @@ public sealed class KeyRoutes
         if (!endpoint.IsLoopback && !_options.Host.Insecure)
         {
             return Forbidden(
-                $"-http listens at {endpoint}, which other machines reach, and keys are not protected",
+                $"-http listens at {endpoint}, which other machines can reach, and has no authentication",
                 "Start the replica with -insecure if the network is trusted, or let -http listen on this machine only");
         }
         if (IsOfOtherSite(request))
-            return Forbidden("a page of another site or port has sent this request", "Send it from that site's server");
+            return Forbidden("this is a cross-origin request from a browser", "Send it from that site's server");
         string host = request.Host.Host.Trim('[', ']');
         bool isKnown = host.Length == 0 || IPAddress.TryParse(host, out _) || host == endpoint.Host
             || host == _options.Host.AdvertisedHost
             || string.Equals(host, "localhost", StringComparison.OrdinalIgnoreCase);
         return isKnown || !endpoint.IsLoopback
             ? null
-            : Forbidden($"the request was sent to '{host}', which is no name of this server",
-                "Use localhost; a proxy in front sets the header Host");
+            : Forbidden($"the request was sent to '{host}', which is not a name of this server",
+                "Use localhost, or have your proxy set the Host header");
     }
 
     // Without TLS, browsers send Sec-Fetch-Site to their own machine only; Origin comes with every write. A page at
@@ -121,7 +122,7 @@ public sealed class KeyRoutes
         new(Problem.Of(new ClientResult(Code.ConditionFailed, default, 0, "", "")));
 
     private static Problem Forbidden(string detail, string cure) =>
-        new(StatusCodes.Status403Forbidden, "forbidden", "The server does not answer this", detail, cure);
+        new(StatusCodes.Status403Forbidden, "forbidden", "Request not allowed", detail, cure);
 
     // GET /key/KEY, or GET /key?prefix=...
     private async Task GetAsync(HttpContext context)
@@ -184,7 +185,7 @@ public sealed class KeyRoutes
     private async Task PostAsync(HttpContext context)
     {
         if (context.Request.Headers.IfMatch.Count + context.Request.Headers.IfNoneMatch.Count > 0)
-            throw new ProblemException(Problem.BadRequest("POST /key takes no conditions", "Use PUT /key/KEY"));
+            throw new ProblemException(Problem.BadRequest("POST /key does not support conditions", "Use PUT /key/KEY"));
         byte[] body = await KeyRequest.BodyOfAsync(context, _budget).ConfigureAwait(false);
         TimeSpan? lifetime = KeyRequest.LifetimeOf(context);
         List<KeyEdit> edits = [];
@@ -200,8 +201,8 @@ public sealed class KeyRoutes
                 },
                 JsonValueKind.Null when key.Length > 0 => new KeyEdit(key, KvEdit.Delete),
                 _ => throw new ProblemException(Problem.BadRequest(
-                    $"the value of '{pair.Name}' is no text, or the key is empty",
-                    "Put it into quotation marks; null removes a key")),
+                    $"the value of '{pair.Name}' is not a string, or the key is empty",
+                    "Put it in quotation marks; null removes a key")),
             });
         }
         if (edits.Count is 0 or > 128)
@@ -256,7 +257,7 @@ public sealed class KeyRoutes
         {
         }
         throw new ProblemException(Problem.BadRequest(
-            "the body is no JSON object in UTF-8", """Send one such as {"foo": "bar"}"""));
+            "the body must be a JSON object in UTF-8", """Send one such as {"foo": "bar"}"""));
     }
 
     private async Task<ClientResult> WriteAsync(HttpContext context, KeyEdit edit)

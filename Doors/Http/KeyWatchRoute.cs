@@ -32,8 +32,8 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
             {
                 throw new ProblemException(new Problem(
                     StatusCodes.Status503ServiceUnavailable, "overloaded", "Too many streams",
-                    $"{StreamsMax} streams of changes are open here",
-                    "Ask another replica, or open one stream for a page"));
+                    $"this replica already has {StreamsMax} watch streams open",
+                    "Use another replica, or open only one stream per page"));
             }
             await StreamAsync(context, prefix, from).ConfigureAwait(false);
         }
@@ -49,8 +49,8 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
             ? new FeedCursor(Guid.Empty, new LogIndex(index), 0)
         : FeedCursor.TryParse(text, out FeedCursor cursor) ? cursor
         : throw new ProblemException(Problem.BadRequest(
-            $"'{text}' is neither an index of the log nor a position",
-            "Send the last id of an earlier stream, or leave it out to begin now"));
+            $"'{text}' is neither a log index nor a position",
+            "Send the last id of an earlier stream, or leave it out to start from now"));
 
     private async Task StreamAsync(HttpContext context, byte[] prefix, FeedCursor? from)
     {

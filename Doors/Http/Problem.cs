@@ -19,31 +19,31 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
 
     /// <summary>What a request that makes no sense is told.</summary>
     public static Problem BadRequest(string detail, string cure = "") =>
-        new(StatusCodes.Status400BadRequest, "bad_request", "The request makes no sense", detail, cure);
+        new(StatusCodes.Status400BadRequest, "bad_request", "Invalid request", detail, cure);
 
     /// <summary>What an answer of the store that is no success means.</summary>
     public static Problem Of(in ClientResult result)
     {
         (int status, string code, string title) = result.Code switch
         {
-            Common.Protocol.Code.NotFound => (404, "not_found", "There is no such key"),
-            Common.Protocol.Code.BadRequest => (400, "bad_request", "The request makes no sense"),
-            Common.Protocol.Code.TooLarge => (413, "too_large", "Key or value is too long"),
-            Common.Protocol.Code.ConditionFailed => (412, "condition_failed", "The condition does not hold"),
-            Common.Protocol.Code.DiskFull => (507, "disk_full", "A disk is full"),
+            Common.Protocol.Code.NotFound => (404, "not_found", "Key not found"),
+            Common.Protocol.Code.BadRequest => (400, "bad_request", "Invalid request"),
+            Common.Protocol.Code.TooLarge => (413, "too_large", "Key or value too large"),
+            Common.Protocol.Code.ConditionFailed => (412, "condition_failed", "Condition failed"),
+            Common.Protocol.Code.DiskFull => (507, "disk_full", "Disk full"),
             _ when Common.Protocol.RefusalReason.IsMemoryFull(result.Code, result.Payload.Span) =>
-                (507, "memory_full", "The memory quota is reached"),
-            Common.Protocol.Code.Overloaded => (503, "overloaded", "Too many requests wait"),
+                (507, "memory_full", "Memory quota reached"),
+            Common.Protocol.Code.Overloaded => (503, "overloaded", "Too many pending requests"),
             Common.Protocol.Code.NotLeader => (503, "no_leader", "The cluster has no leader"),
-            Common.Protocol.Code.OutcomeUnknown => (504, "outcome_unknown", "Nobody knows whether it was done"),
-            Common.Protocol.Code.Refused => (409, "refused", "Not in the present state of the cluster"),
-            _ => (500, "internal", "The server has a defect"),
+            Common.Protocol.Code.OutcomeUnknown => (504, "outcome_unknown", "Outcome unknown"),
+            Common.Protocol.Code.Refused => (409, "refused", "Not possible in the current cluster state"),
+            _ => (500, "internal", "Internal server error"),
         };
         string cure = result.Cure.Length > 0 ? result.Cure : status switch
         {
             404 => "Write it with PUT; GET /key?keys lists those that exist",
             412 => "Read the key again, and use its ETag",
-            413 => "Send a shorter one",
+            413 => "Send a shorter key or value",
             _ => "",
         };
         return new Problem(status, code, title, result.Message.Length > 0 ? result.Message : title, cure)

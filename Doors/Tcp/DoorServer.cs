@@ -60,7 +60,7 @@ internal sealed class DoorServer : IDisposable
                 ? ChorusException.Failed(
                     "port_in_use",
                     $"port {endpoint.Port} is in use by another process: {flag} cannot listen on {endpoint}",
-                    $"End that process, or give {flag} another port")
+                    $"Stop that process, or give {flag} another port")
                 : ChorusException.Failed(
                     "cannot_listen", $"{flag} cannot listen on {endpoint}: {error.Message}",
                     $"Use an address of this machine, or :{endpoint.Port} for this machine only");

@@ -228,7 +228,7 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
         reader.IsUnverified = false;
         int at = FirstAfter(start.Index.Value) - 1;
         return at >= 0 && _commands[at].Index == start.Index.Value && _commands[at].Cursor != start
-            ? new WrongClusterException(start.ClusterId, $"the log has another record at index {start.Index}")
+            ? new WrongClusterException(start.ClusterId, $"the log has a different record at index {start.Index}")
             : null;
     }
 

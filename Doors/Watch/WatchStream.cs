@@ -25,7 +25,7 @@ internal sealed class WatchStream(
     private FeedCursor _sent;
 
     private Status Status => hub.Status ?? throw new ChangesUnavailableException(
-        "this replica is opening its data", "Connect again, or ask another replica");
+        "this replica is opening its data", "Reconnect, or use another replica");
 
     /// <summary>Sends changes until the client goes, or until an event has said why there are no more.</summary>
     /// <param name="from">The position after which it begins, perhaps without a cluster; null: now.</param>
@@ -51,7 +51,7 @@ internal sealed class WatchStream(
         }
         catch (UnknownCommandException unknown)
         {
-            await EndAsync("unknown_command", unknown.Message, "Ask a replica that has been upgraded")
+            await EndAsync("unknown_command", unknown.Message, "Use a replica that has been upgraded")
                 .ConfigureAwait(false);
         }
     }
@@ -130,7 +130,7 @@ internal sealed class WatchStream(
             {
                 throw new ChangesUnavailableException(
                     hub.Status is null ? "this replica is opening its data" : "other streams are reading history here",
-                    "Connect again, or ask another replica");
+                    "Reconnect, or use another replica");
             }
             await Task.Delay(AttachInterval, stop).ConfigureAwait(false);
         }

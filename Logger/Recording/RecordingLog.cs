@@ -7,11 +7,11 @@ namespace Chorus.Logger.Recording;
 internal static partial class RecordingLog
 {
     [LoggerMessage(400, LogLevel.Error,
-        "{Name}: the text cannot be written behind record {Next}: {Why}. The log itself goes on; make room, and the "
-            + "text catches up by itself")]
+        "{Name}: the text file cannot be written after record {Next}: {Why}. The binary log continues; make room, and "
+            + "the text file catches up automatically")]
     public static partial void TextFails(this ILogger logger, string name, LogIndex next, string why);
 
-    [LoggerMessage(401, LogLevel.Information, "{Name}: the text goes on")]
+    [LoggerMessage(401, LogLevel.Information, "{Name}: the text file is being written again")]
     public static partial void TextGoesOn(this ILogger logger, string name);
 
     [LoggerMessage(402, LogLevel.Warning, "{Name}: the throughput cannot be written: {Why}")]

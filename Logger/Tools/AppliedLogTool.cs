@@ -20,7 +20,7 @@ internal sealed class AppliedLogTool(ToolContext context, string path, Cancellat
     public void Dump(LogIndex from, LogIndex to, RecordFilter filter, bool asTable)
     {
         if (to < from)
-            throw ChorusException.Usage($"-from {from} lies behind -to {to}", "Exchange the two");
+            throw ChorusException.Usage($"-from {from} is after -to {to}", "Swap them");
         // The column of the indexes is as wide as the last one.
         RecordTable? table = asTable ? new RecordTable(Count().Last.Index, null, context.Width) : null;
         using AppliedLogReader reader = AppliedLogReader.Open(path);

@@ -38,7 +38,7 @@ internal sealed class DiffCommand
             throw new ChorusException(
                 ExitCodes.CheckFailed,
                 "other_cluster",
-                $"{a.Location} is of cluster {a.Extent.ClusterId}, {b.Location} of cluster {b.Extent.ClusterId}",
+                $"{a.Location} belongs to cluster {a.Extent.ClusterId}, {b.Location} to cluster {b.Extent.ClusterId}",
                 "Compare logs of one cluster");
         LogIndex from = LogIndex.Max(a.Extent.First, b.Extent.First);
         LogIndex until = LogIndex.Min(a.Extent.Limit.Index, b.Extent.Limit.Index).Next;
@@ -95,7 +95,7 @@ internal sealed class DiffCommand
         foreach (LogFolder folder in (LogFolder[])[a, b])
         {
             if (folder.Extent.Limit.Index >= until)
-                text += $"\n{folder.Location} goes on to {folder.Extent.Limit.Index}";
+                text += $"\n{folder.Location} continues to {folder.Extent.Limit.Index}";
         }
         return text;
     }
@@ -107,8 +107,8 @@ internal sealed class DiffCommand
             + table.Row(right.Header, right.Payload);
         return IsKnown(a, index) || IsKnown(b, index)
             ? text
-            : text + "\nNeither folder knows the record to be committed: entries of replicas that no majority has may "
-                + "differ until a leader replaces them.";
+            : text + "\nNeither folder knows the record to be committed: uncommitted entries may differ until a leader "
+                + "replaces them.";
     }
 
     private static bool IsKnown(LogFolder folder, LogIndex index) => folder.Commit is not { } commit || index <= commit;

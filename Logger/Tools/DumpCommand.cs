@@ -30,8 +30,8 @@ internal sealed class DumpCommand
     {
         var dump = new DumpCommand(context);
         var command = new Command(
-            "dump", "Prints records, one per line. Binary data is in base 64. Entries that a replica does not know "
-                + "to be committed are marked: a leader may still replace them.")
+            "dump", "Prints records, one per line. Binary data is in base64. Entries that a replica does not know to "
+                + "be committed are marked: a leader may still replace them.")
         {
             dump._folder, dump._from, dump._to, dump._kind, dump._key, ToolFlags.StreamFormat,
         };
@@ -84,7 +84,7 @@ internal sealed class DumpCommand
     {
         LogExtent extent = folder.Extent;
         if (to < from)
-            throw ChorusException.Usage($"-from {from} lies behind -to {to}", "Exchange the two");
+            throw ChorusException.Usage($"-from {from} is after -to {to}", "Swap them");
         if (from < extent.First)
             throw ChorusException.Failed(
                 "not_kept",

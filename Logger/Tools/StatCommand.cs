@@ -27,8 +27,8 @@ internal sealed class StatCommand
             stat._folder, ToolFlags.Format,
         };
         command.SetAction(stat.Run);
-        return command.WithExamples(new("Logger stat data/log0", "for people"), new(
-            "Logger stat data/log0 -o json", "for a program"));
+        return command.WithExamples(new("Logger stat data/log0", "as a table"), new(
+            "Logger stat data/log0 -o json", "machine-readable output"));
     }
 
     private int Run(ParseResult parsed, CancellationToken stop)

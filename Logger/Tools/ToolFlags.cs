@@ -20,8 +20,8 @@ internal static class ToolFlags
     /// <summary>A folder with a log.</summary>
     public static Argument<string> Folder(string name) => new(name)
     {
-        Description = "a log folder, the data directory of a replica, or a file that -logfolder wrote; only read, even "
-            + "while its process runs",
+        Description = "a log folder, the data directory of a replica, or a file that -logfolder wrote; opened "
+            + "read-only, so its process may be running",
     };
 
     /// <summary>A flag with an index; null where it is not given.</summary>
@@ -32,7 +32,7 @@ internal static class ToolFlags
         text => ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong index)
             && index is > 0 and < ulong.MaxValue
             ? new LogIndex(index)
-            : throw ChorusException.Usage($"-{name}: '{text}' is not an index", "Use a whole number from 1 on"),
+            : throw ChorusException.Usage($"-{name}: '{text}' is not an index", "Use an integer of 1 or more"),
         null,
         null);
 
@@ -53,14 +53,14 @@ internal static class ToolFlags
         "noop" => RecordKind.NoOp,
         "session" => RecordKind.Session,
         _ => throw ChorusException.Usage(
-            $"-kind: there is no kind '{text}'", "Use command, configuration, session or noop"),
+            $"-kind: unknown kind '{text}'", "Use command, configuration, session or noop"),
     };
 
     private static ToolFormat ParseFormat(string text) => text switch
     {
         "table" => ToolFormat.Table,
         "json" or "ndjson" => ToolFormat.Json,
-        _ => throw ChorusException.Usage($"-o: there is no format '{text}'", "Use table or json"),
+        _ => throw ChorusException.Usage($"-o: unknown format '{text}'", "Use table or json"),
     };
 }
 

@@ -12,7 +12,8 @@ internal sealed class VerifyCommand
     private readonly ToolContext _context;
     private readonly Argument<string[]> _folders = new("DIR")
     {
-        Description = "log folders, or data directories of replicas; only read, even while their processes run",
+        Description =
+            "log folders, or data directories of replicas; opened read-only, so their processes may be running",
         Arity = ArgumentArity.OneOrMore,
     };
 
@@ -31,7 +32,7 @@ internal sealed class VerifyCommand
         command.SetAction(verify.Run);
         return command.WithExamples(
             new("Logger verify data/log0", "one folder"),
-            new("Logger verify data/* -o json", "all of them, for a program"));
+            new("Logger verify data/* -o json", "all folders, as JSON"));
     }
 
     private int Run(ParseResult parsed, CancellationToken stop)

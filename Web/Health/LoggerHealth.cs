@@ -21,7 +21,7 @@ internal sealed class LoggerHealth(LoggerView view, IClock clock, CancellationTo
         long turned = view.TurnedAtMicros;
         long silence = turned == 0 ? 0 : clock.MonotonicMicros - turned;
         yield return new HealthCheck(
-            "loop", silence < ReplicaHealth.HangMicros ? null : $"has not turned for {silence / 1_000_000} s");
+            "loop", silence < ReplicaHealth.HangMicros ? null : $"has been stalled for {silence / 1_000_000} s");
     }
 
     /// <summary>A line for each cluster.</summary>
@@ -32,7 +32,7 @@ internal sealed class LoggerHealth(LoggerView view, IClock clock, CancellationTo
         foreach (LoggerStatus logger in loggers)
             yield return new HealthCheck(logger.Id!, TroubleOf(logger, out string note), note);
         if (loggers.Count == 0)
-            yield return new HealthCheck("started", "not yet: it opens its records");
+            yield return new HealthCheck("started", "not yet: it is opening its logs");
     }
 
     private string? TroubleOf(LoggerStatus logger, out string note)

@@ -31,7 +31,7 @@ internal sealed class ReplicaHealth(ReplicaView view, IClock clock, Cancellation
             yield break;
         }
         long silence = clock.MonotonicMicros - figures.AtMicros;
-        yield return new HealthCheck("loop", silence < HangMicros ? null : $"has not turned for {Seconds(silence)}");
+        yield return new HealthCheck("loop", silence < HangMicros ? null : $"has been stalled for {Seconds(silence)}");
         long disk = figures.DiskBusyMicros;
         yield return new HealthCheck("disk", disk < HangMicros ? null : $"has not answered for {Seconds(disk)}");
     }
@@ -46,16 +46,17 @@ internal sealed class ReplicaHealth(ReplicaView view, IClock clock, Cancellation
             yield break;
         }
         long silence = clock.MonotonicMicros - figures.AtMicros;
-        yield return new HealthCheck("loop", silence < HangMicros ? null : $"has not turned for {Seconds(silence)}");
+        yield return new HealthCheck("loop", silence < HangMicros ? null : $"has been stalled for {Seconds(silence)}");
         long leaderless = figures.LeaderlessMicros;
         yield return new HealthCheck(
             "leader", leaderless < LeaderlessMicrosMax ? null : $"unknown for {Seconds(leaderless)}",
             figures.Status.Leader);
-        yield return new HealthCheck("member", figures.IsMember ? null : "the cluster does not name this node");
+        yield return new HealthCheck("member", figures.IsMember ? null : "this node is not in the cluster's "
+            + "configuration");
         string repair = figures.Status.Repair;
         yield return new HealthCheck("data", repair.Length == 0 ? null : repair);
         yield return new HealthCheck(
-            "applied", figures.HasCaughtUp ? null : "not yet what was committed when the node started");
+            "applied", figures.HasCaughtUp ? null : "still catching up with what was committed when the node started");
         Status status = figures.Status;
         long stall = figures.ApplyStallMicros;
         yield return new HealthCheck(

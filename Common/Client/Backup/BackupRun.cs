@@ -139,8 +139,8 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
     private ChorusException Gap(LogIndex wanted, SourceChoice sources, IReadOnlyList<string> refusals) =>
         ChorusException.Failed(
             "gap",
-            $"no source keeps index {wanted} any more (the oldest that one has is "
-                + $"{sources.Sources.Min(source => source.First)}), or has a snapshot behind it: "
+            $"no source keeps index {wanted} any more (the oldest available is "
+                + $"{sources.Sources.Min(source => source.First)}), or has a snapshot after it: "
                 + string.Join("; ", refusals),
             $"Name a replica among the sources, or a logger that keeps more; {options.Directory} keeps its data");
 

@@ -111,7 +111,7 @@ public sealed class SnapshotDownload(
         {
             throw ChorusException.Failed(
                 "wrong_cluster", $"a source sent a snapshot of cluster {found.Header.ClusterId}",
-                "Name sources of one cluster");
+                "List sources of one cluster only");
         }
         string name = SnapshotNames.Of(found.Index);
         storage.Rename(SnapshotNames.Fetched, name);

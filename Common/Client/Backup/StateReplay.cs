@@ -36,7 +36,7 @@ public sealed class StateReplay
         if (to > end)
         {
             throw ChorusException.Failed(
-                "not_there", $"-to {to}: what {folder.Location} holds ends at index {end}", "Name an earlier one");
+                "not_there", $"-to {to}: {folder.Location} ends at index {end}", "Name an earlier one");
         }
         _until = to ?? end;
         if (folder.Damages.Count == 0 && folder.Identity is { IsObserver: true, NodeId: BackupRun.NodeName }
@@ -163,7 +163,7 @@ public sealed class StateReplay
                 string.Create(
                     CultureInfo.InvariantCulture,
                     $"the log in {_folder.Location} goes from {extent.First} to {extent.Limit.Index}, and its snapshot "
-                        + $"up to {begin}: the state at {_until} cannot be made of them"),
+                        + $"up to {begin}: the state at {_until} cannot be rebuilt from them"),
                 "Restore another index, or name another directory");
         }
         if (snapshot is null || begin < extent.First || begin > extent.Limit.Index)

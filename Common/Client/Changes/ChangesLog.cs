@@ -6,7 +6,7 @@ namespace Chorus.Common.Client;
 /// <summary>Lines of readers of changes, and of their registration. Event ids 750 to 769.</summary>
 internal static partial class ChangesLog
 {
-    [LoggerMessage(750, LogLevel.Warning, "{Name} cannot deliver: {Why}. {Cure}")]
+    [LoggerMessage(750, LogLevel.Warning, "{Name} cannot deliver changes: {Why}. {Cure}")]
     public static partial void ChangesUnavailable(this ILogger logger, string name, string why, string cure);
 
     [LoggerMessage(751, LogLevel.Information, "{Name} can deliver again")]

@@ -86,7 +86,7 @@ internal sealed class FeedSurvey : IDisposable
             return null;
         string feeds = string.Join(", ", _feeds.Keys);
         if (recent.Length == 0)
-            return new Obstacle($"nothing comes from {feeds}", SubscriptionDiagnosis.UnreachableCure);
+            return new Obstacle($"nothing is received from {feeds}", SubscriptionDiagnosis.UnreachableCure);
         if (recent.All(header => header.ClusterId != _clusterId))
         {
             return new Obstacle(
@@ -96,8 +96,9 @@ internal sealed class FeedSurvey : IDisposable
             { IsOtherLog = true };
         }
         return new Obstacle(
-            $"no leader is heard at {feeds}, so changes may be missing",
-            "Check that a majority of the replicas runs, and that the feeds of all of them are named and reachable");
+            $"no leader is reachable through {feeds}, so changes may be missing",
+            "Check that a majority of the replicas is running, and that the feeds of all of them are named and "
+                + "reachable");
     }
 
     private readonly record struct Heard(FeedHeader Header, long Micros);

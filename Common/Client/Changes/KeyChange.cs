@@ -5,21 +5,21 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
 
-/// <summary>A committed write to a key that took place.</summary>
-/// <param name="Index">Its place in the log.</param>
+/// <summary>A committed write that changed a key.</summary>
+/// <param name="Index">Its index in the log.</param>
 /// <param name="Term">Term of its record.</param>
-/// <param name="Time">When the leader took it, by the leader's clock.</param>
+/// <param name="Time">When the leader accepted it, by the leader's clock.</param>
 /// <param name="Operation">
-/// What was asked for. An edit that sets a value, removes a key or adds to a number is told as a set, a delete or an
-/// increment. <see cref="KvCommand.Types.Operation.Edit"/> is left for what <see cref="Edit"/> tells apart: an append
-/// or a prepend, whose value is the part that was added, and a touch, which leaves the value as it is.
+/// The requested operation. An edit that sets a value, removes a key or adds to a number is reported as a set, a delete
+/// or an increment. <see cref="KvCommand.Types.Operation.Edit"/> is used for the others, which <see cref="Edit"/>
+/// distinguishes: an append or a prepend, whose value is the part that was added, and a touch, which leaves the value
+/// unchanged.
 /// </param>
 /// <param name="Key">The key.</param>
 /// <param name="Value">
-/// What stands there now; empty for a removal. A <c>KeyWatch</c> does not know the sum of an increment: there it is
-/// empty.
+/// The new value; empty for a removal. A <c>KeyWatch</c> does not know the sum of an increment: there it is empty.
 /// </param>
-/// <param name="Delta">What an increment adds.</param>
+/// <param name="Delta">The amount that an increment adds.</param>
 public sealed record KeyChange(
     ulong Index, ulong Term, DateTimeOffset Time, KvCommand.Types.Operation Operation, ReadOnlyMemory<byte> Key,
     ReadOnlyMemory<byte> Value, long Delta)
@@ -28,18 +28,19 @@ public sealed record KeyChange(
     public bool IsDelete => Operation == KvCommand.Types.Operation.Delete;
 
     /// <summary>
-    /// Stands behind its record: who stores it with what is made of the change goes on there. While <see
-    /// cref="HasMore"/>, it stands before the record, so that none of its changes is lost.
+    /// The position after this change's record. Store it with the data derived from the change, and resume from it.
+    /// While <see cref="HasMore"/> is true, it is the position before the record, so that none of the record's changes
+    /// is lost.
     /// </summary>
     public FeedCursor Cursor { get; init; }
 
-    /// <summary>Which edit it was; null: none, but one of the other operations.</summary>
+    /// <summary>The kind of edit; null if the operation was not an edit.</summary>
     public KvEdit? Edit { get; init; }
 
-    /// <summary>What a client has stored beside the value.</summary>
+    /// <summary>The flags that a client stored with the value.</summary>
     public uint Flags { get; init; }
 
-    /// <summary>When the value expires; null: never. Its removal is a change of its own.</summary>
+    /// <summary>When the value expires; null: never. Its removal is reported as a separate change.</summary>
     public DateTimeOffset? Expires { get; init; }
 
     /// <summary>Whether the same command has changed another key, which comes next.</summary>

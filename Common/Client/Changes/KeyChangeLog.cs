@@ -15,16 +15,16 @@ namespace Chorus.Common.Client;
 
 /// <summary>
 /// The changes of keys that one or several clusters have committed, each once, in the order of its log: <c>await
-/// foreach (KeyChange change in log.ReadAsync(cursor, stop))</c>. Thread-safe; each reading is one of its own.
+/// foreach (KeyChange change in log.ReadAsync(cursor, stop))</c>. Thread-safe; each enumeration is independent.
 /// </summary>
 /// <remarks>
-/// Exactly once needs the reader's help: it stores <see cref="KeyChange.Cursor"/> with what it makes of the change, in
-/// one transaction, and begins there the next time.
+/// For exactly-once processing, store <see cref="KeyChange.Cursor"/> in the same transaction as the data derived from
+/// the change, and resume from it.
 /// </remarks>
 public sealed class KeyChangeLog
 {
     /// <summary>
-    /// So many bytes of changes, and one fetch more, wait for a slow reader. Then no more are taken from the cluster.
+    /// Bytes of changes buffered for a slow reader, plus at most one fetch. At this limit, fetching pauses.
     /// </summary>
     public const long WaitingBytesMax = 8 << 20;
 
@@ -47,28 +47,28 @@ public sealed class KeyChangeLog
         "chorus.changes.lag",
         () => Readings.Keys.Select(reading => new Measurement<long>(
             reading.Lag, new KeyValuePair<string, object?>("cluster", reading.ClusterId.ToString()))),
-        "{record}", "Committed records that a reader of changes has not come to.");
+        "{record}", "Committed records that a change reader has not read yet.");
 
     /// <summary>The changes of one cluster.</summary>
-    /// <param name="servers">Client addresses of some members, <c>host:port</c>, with commas between.</param>
-    /// <param name="loggers">Where lines go; null: nowhere.</param>
+    /// <param name="servers">Client addresses of some members, <c>host:port</c>, separated by commas.</param>
+    /// <param name="loggers">The logger factory; null disables logging.</param>
     public KeyChangeLog(string servers, ILoggerFactory? loggers = null)
         : this([servers], loggers)
     {
     }
 
     /// <summary>The changes of several clusters.</summary>
-    /// <param name="clusters">For each of them client addresses of some members, with commas between.</param>
-    /// <param name="loggers">Where lines go; null: nowhere.</param>
+    /// <param name="clusters">For each cluster, client addresses of some members, separated by commas.</param>
+    /// <param name="loggers">The logger factory; null disables logging.</param>
     public KeyChangeLog(IEnumerable<string> clusters, ILoggerFactory? loggers = null) =>
         (_clusters, _loggers) = ([.. clusters], loggers ?? NullLoggerFactory.Instance);
 
-    /// <summary>The CURVE keys with which it connects; null: those chosen for the process, or none.</summary>
+    /// <summary>The CURVE keys to connect with; null uses the keyring of the process, if any.</summary>
     public Keyring? Keys { get; init; }
 
     /// <summary>
-    /// How long a reading may be unable to deliver before it throws a <see cref="ChangesUnavailableException"/>, or
-    /// calls <see cref="Unavailable"/>. Default 20 s.
+    /// How long a read may be unable to deliver before it throws a <see cref="ChangesUnavailableException"/>, or calls
+    /// <see cref="Unavailable"/>. Default 20 s.
     /// </summary>
     /// <exception cref="ArgumentOutOfRangeException">It is not positive.</exception>
     public TimeSpan UnavailableAfter
@@ -79,55 +79,57 @@ public sealed class KeyChangeLog
     } = ChangesUnavailableException.DefaultAfter;
 
     /// <summary>
-    /// If set, it is called once for each outage, on any thread, and the reading keeps trying instead of throwing.
+    /// If set, it is called once for each outage, on any thread, and the read keeps trying instead of throwing.
     /// </summary>
     public Action<ChangesUnavailableException>? Unavailable { get; init; }
 
     /// <summary>Called after each round of a reading with its outage, or null.</summary>
     internal Action<ChangesUnavailableException?>? RoundEnded { get; init; }
 
-    /// <summary>Reads the changes of one cluster, and goes on as they come, until it is cancelled.</summary>
-    /// <param name="cursor">Of the last change that was taken; null: begins with the first of all.</param>
+    /// <summary>Reads the changes of one cluster, and waits for new ones until cancelled.</summary>
+    /// <param name="cursor">
+    /// The cursor of the last change processed; null starts with the first change in the log.
+    /// </param>
     /// <param name="cancellation">
-    /// Ends it with an <see cref="OperationCanceledException"/>, never between the changes of one command.
+    /// Ends the read with an <see cref="OperationCanceledException"/>, never between the changes of one command.
     /// </param>
     /// <exception cref="HistoryGapException">
-    /// What comes next is no longer kept: see <see cref="ReadStateAsync"/>.
+    /// The next changes are no longer kept: see <see cref="ReadStateAsync"/>.
     /// </exception>
     /// <exception cref="UnknownOutcomeException">
-    /// Nobody can tell whether a conditional write took place: read the key, and begin behind its cursor.
+    /// The outcome of a conditional write is unknown: read the key, and resume from the change's cursor.
     /// </exception>
     /// <exception cref="WrongClusterException">
-    /// The cursor is of another log, or the cluster was restored or replaced during the reading.
+    /// The cursor belongs to another log, or the cluster was restored or replaced during the read.
     /// </exception>
     /// <exception cref="ChangesUnavailableException">See <see cref="UnavailableAfter"/>.</exception>
-    /// <exception cref="UnknownCommandException">The servers are of a newer version.</exception>
+    /// <exception cref="UnknownCommandException">The servers run a newer version.</exception>
     [OverloadResolutionPriority(1)]
     public IAsyncEnumerable<KeyChange> ReadAsync(
         FeedCursor? cursor = null, CancellationToken cancellation = default) =>
         ReadAsync(cursor is { } one ? [one] : Array.Empty<FeedCursor>(), LogIndex.Zero, cancellation);
 
-    /// <summary>Reads the changes of several clusters; otherwise the same.</summary>
+    /// <summary>Reads the changes of several clusters, and waits for new ones until cancelled.</summary>
     /// <param name="cursors">
-    /// For each cluster that of its last change, in any order. One without a cursor begins with its first change.
+    /// The last cursor of each cluster, in any order. A cluster without a cursor starts with its first change.
     /// </param>
-    /// <param name="cancellation">Ends it with an <see cref="OperationCanceledException"/>.</param>
+    /// <param name="cancellation">Ends the read with an <see cref="OperationCanceledException"/>.</param>
     public IAsyncEnumerable<KeyChange> ReadAsync(
         IEnumerable<FeedCursor> cursors, CancellationToken cancellation = default) =>
         ReadAsync([.. cursors], LogIndex.Zero, cancellation);
 
-    /// <summary>Reads the changes from an index of the log on; otherwise the same.</summary>
-    /// <param name="index">The first index that may hold one.</param>
-    /// <param name="cancellation">Ends it with an <see cref="OperationCanceledException"/>.</param>
+    /// <summary>Reads the changes from a log index on, and waits for new ones until cancelled.</summary>
+    /// <param name="index">The first index to read.</param>
+    /// <param name="cancellation">Ends the read with an <see cref="OperationCanceledException"/>.</param>
     public IAsyncEnumerable<KeyChange> ReadFromAsync(ulong index, CancellationToken cancellation = default) =>
         ReadAsync([], new LogIndex(index), cancellation);
 
     /// <summary>
-    /// Fetches the state that replaces a history which is no longer kept: all keys and values as of one index. What
-    /// was made of earlier changes is to be replaced by it; then the reading goes on behind its cursor.
+    /// Fetches a snapshot of all keys and values, for a reader whose next changes are no longer kept. Replace the data
+    /// derived from earlier changes with it, then resume from its cursor.
     /// </summary>
-    /// <param name="gap">What is missing.</param>
-    /// <param name="cancellation">Ends it.</param>
+    /// <param name="gap">The gap that the read reported.</param>
+    /// <param name="cancellation">Cancels the scan.</param>
     /// <exception cref="IOException">No member has a snapshot now, or the disk for temporary files failed.</exception>
     public async Task<KeySnapshot> ReadStateAsync(HistoryGapException gap, CancellationToken cancellation = default)
     {
@@ -211,7 +213,8 @@ public sealed class KeyChangeLog
             {
                 var id = new Guid(found[0].ClusterId.Span);
                 if (found.Any(status => new Guid(status.ClusterId.Span) != id))
-                    throw new ArgumentException($"{servers} belong to different clusters: name each cluster by itself");
+                    throw new ArgumentException(
+                        $"{servers} belong to different clusters: list servers of one cluster only");
                 return new Cluster(id, SourcesOf(found));
             }
             if (isReported || Stopwatch.GetElapsedTime(start) < UnavailableAfter)
@@ -227,7 +230,7 @@ public sealed class KeyChangeLog
             ? new ChangesUnavailableException(refusal.Message, refusal.Cure)
             : new ChangesUnavailableException(
                 $"no member of a cluster answers at {servers}",
-                "Check that the replicas run and that these are their client addresses");
+                "Check that the replicas are running and that these are their client addresses");
 
     private void Report(ChangesUnavailableException outage) => (Unavailable ?? throw outage)(outage);
 
@@ -323,12 +326,12 @@ public sealed class KeyChangeLog
     }
 }
 
-/// <summary>Changes that a reader has not taken are no longer kept by any member.</summary>
+/// <summary>Changes that a reader has not read are no longer kept by any member.</summary>
 /// <param name="clusterId">The cluster.</param>
-/// <param name="gap">What is missing.</param>
+/// <param name="gap">The gap that the read reported.</param>
 public sealed class HistoryGapException(Guid clusterId, FollowerGap gap) : ChorusClientException(
     $"the log of cluster {clusterId} is no longer kept from index {gap.LostFrom} to {gap.KeptFrom.Previous}. Fetch the "
-        + $"state that replaces it by {nameof(KeyChangeLog)}.{nameof(KeyChangeLog.ReadStateAsync)}")
+        + $"state that replaces it with {nameof(KeyChangeLog)}.{nameof(KeyChangeLog.ReadStateAsync)}")
 {
     /// <summary>The cluster.</summary>
     public Guid ClusterId => clusterId;
@@ -341,18 +344,18 @@ public sealed class HistoryGapException(Guid clusterId, FollowerGap gap) : Choru
 }
 
 /// <summary>
-/// The servers have another log than the one that a cursor or a running reader belongs to: the cluster was restored or
-/// replaced, or the addresses are those of another one.
+/// The servers have a different log from the one that a cursor or a running reader belongs to: the cluster was restored
+/// or replaced, or the addresses are those of another cluster.
 /// </summary>
 public sealed class WrongClusterException : ChorusClientException
 {
     /// <summary>What to do about it.</summary>
-    internal const string Cure = "Name the servers of that log, or discard the cursor and what was made from it";
+    internal const string Cure = "Name the servers of that log, or discard the cursor and the data derived from it";
 
-    /// <summary>A cursor is of a cluster to which none of the servers belongs.</summary>
+    /// <summary>A cursor is from a cluster to which none of the servers belongs.</summary>
     /// <param name="clusterId">The cluster of the cursor.</param>
     public WrongClusterException(Guid clusterId)
-        : this(clusterId, $"the cursor is of cluster {clusterId}, to which none of the servers belongs")
+        : this(clusterId, $"the cursor is from cluster {clusterId}, to which none of the servers belongs")
     {
     }
 

@@ -18,16 +18,16 @@ public sealed class KeySnapshot : IDisposable
 
     private KeySnapshot(PosixStorage storage, FeedCursor cursor) => (_storage, Cursor) = (storage, cursor);
 
-    /// <summary>Stands behind the last change that is in the state: the reading goes on there.</summary>
+    /// <summary>The position after the last change in the snapshot; resume reading from it.</summary>
     public FeedCursor Cursor { get; }
 
-    /// <summary>Reads the keys with their values, in no order. Each call begins anew.</summary>
+    /// <summary>Reads the keys with their values, in no order. Each call starts from the beginning.</summary>
     public IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>>> ReadEntries() =>
         ReadAll().Select(entry => KeyValuePair.Create(entry.Key, entry.Value));
 
     /// <summary>
-    /// Reads the keys with their values and what belongs to them, in no order; without those that had expired. Each
-    /// call begins anew.
+    /// Reads the keys with their values and metadata, in no order; without those that had expired. Each call starts
+    /// from the beginning.
     /// </summary>
     public IEnumerable<KeyEntry> ReadAll()
     {
@@ -49,7 +49,7 @@ public sealed class KeySnapshot : IDisposable
     /// <param name="atLeast">Index that it must have at least.</param>
     /// <param name="sources">Who is asked, in this order.</param>
     /// <param name="keys">The CURVE keys; null: those of the process, or none.</param>
-    /// <param name="stop">Ends it.</param>
+    /// <param name="stop">Cancels the scan.</param>
     internal static KeySnapshot Fetch(
         Guid clusterId, ulong atLeast, IEnumerable<FollowSource> sources, Keyring? keys, CancellationToken stop)
     {

@@ -8,14 +8,14 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// Watches the keys that begin with a prefix, at one feed of several; at the next one when it falls silent. A hint:
-/// what the feed drops, and what is written while the watch moves, it never hears of. Each change comes once at most,
-/// in the order of the log. Owned by one thread. For every change, use a <see cref="Hosting.LogSubscription"/>.
+/// Watches the keys with a prefix on one of several feeds, and switches to the next feed if that one falls silent. Best
+/// effort: it misses changes that the feed drops and changes made during a switch. Each change arrives at most once, in
+/// log order. Not thread-safe. To receive every change, use a <see cref="Hosting.LogSubscription"/>.
 /// </summary>
 public sealed class KeyWatch : IDisposable
 {
     /// <summary>
-    /// A feed from which nothing came for so long is left for the next one. Heartbeats come every 100 ms.
+    /// How long a feed may be silent before the watch switches to the next one. Heartbeats arrive every 100 ms.
     /// </summary>
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
 
@@ -42,19 +42,19 @@ public sealed class KeyWatch : IDisposable
 
     /// <summary>Connects in the background.</summary>
     /// <param name="clusterId">The cluster; messages of others are dropped.</param>
-    /// <param name="feeds"><c>host:port</c> of feeds, the best one first; one at least.</param>
-    /// <param name="prefix">What the keys begin with; empty: any key.</param>
+    /// <param name="feeds"><c>host:port</c> of feeds, in order of preference; at least one.</param>
+    /// <param name="prefix">The key prefix; empty for all keys.</param>
     /// <exception cref="FormatException">An address is invalid; the message says why.</exception>
     public KeyWatch(Guid clusterId, IReadOnlyList<string> feeds, ReadOnlySpan<byte> prefix)
         : this(clusterId, feeds, prefix, null)
     {
     }
 
-    /// <summary>Connects in the background, with CURVE keys of its own.</summary>
+    /// <summary>Connects in the background, with the given CURVE keys.</summary>
     /// <param name="clusterId">The cluster; messages of others are dropped.</param>
-    /// <param name="feeds"><c>host:port</c> of feeds, the best one first; one at least.</param>
-    /// <param name="prefix">What the keys begin with; empty: any key.</param>
-    /// <param name="keys">Null: those chosen for the process, or none.</param>
+    /// <param name="feeds"><c>host:port</c> of feeds, in order of preference; at least one.</param>
+    /// <param name="prefix">The key prefix; empty for all keys.</param>
+    /// <param name="keys">Null uses the keyring of the process, if any.</param>
     /// <exception cref="FormatException">An address is invalid; the message says why.</exception>
     public KeyWatch(Guid clusterId, IReadOnlyList<string> feeds, ReadOnlySpan<byte> prefix, Keyring? keys)
     {
@@ -75,24 +75,24 @@ public sealed class KeyWatch : IDisposable
         }
     }
 
-    /// <summary>The feed that is listened to.</summary>
+    /// <summary>The current feed.</summary>
     public string Feed => _feeds[_at];
 
-    /// <summary>Whether it has spoken since the watch listens to it: from then on it tells of every write.</summary>
+    /// <summary>Whether the current feed has sent anything yet; from then on it reports every write.</summary>
     public bool IsHeard { get; private set; }
 
-    /// <summary>What the feed says it is.</summary>
+    /// <summary>The role that the feed reports.</summary>
     public FeedRole Role { get; private set; }
 
-    /// <summary>Messages that made no sense, or came from another cluster.</summary>
+    /// <summary>Messages that were malformed, or came from another cluster.</summary>
     public long GarbageTotal { get; private set; }
 
     /// <summary>How long an outage lasts before <see cref="Outage"/> shows it. Default 20 s.</summary>
     public TimeSpan UnavailableAfter { get; init; } = ChangesUnavailableException.DefaultAfter;
 
     /// <summary>
-    /// Set while the watch cannot tell a quiet log from missed changes: no feed is heard, or none of a leader. Updated
-    /// by <see cref="TryReceive"/>, which keeps trying.
+    /// Set while the watch cannot tell a quiet log from missed changes: no feed is reachable, or none is in contact
+    /// with a leader. Updated by <see cref="TryReceive"/>, which keeps trying.
     /// </summary>
     public ChangesUnavailableException? Outage { get; private set; }
 
@@ -100,9 +100,9 @@ public sealed class KeyWatch : IDisposable
     internal bool IsInTransaction { get; private set; }
 
     /// <summary>Waits for the next change.</summary>
-    /// <param name="wait">How long at most; whole milliseconds.</param>
+    /// <param name="wait">The timeout, in whole milliseconds.</param>
     /// <param name="change">The change.</param>
-    /// <returns>False when none came in that time; <see cref="Feed"/> may be another one by now.</returns>
+    /// <returns>False on timeout; <see cref="Feed"/> may have changed meanwhile.</returns>
     /// <exception cref="WrongClusterException">The feeds now belong to another cluster.</exception>
     /// <exception cref="UnknownCommandException">A watched key was changed by a command of a newer version.</exception>
     public bool TryReceive(TimeSpan wait, out KeyChange? change)

@@ -11,15 +11,14 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Hosting;
 
 /// <summary>
-/// Follows the committed log of a cluster for an application, on a thread of its own: hands each record to a handler
-/// once, in order, without a gap, from whichever member has it. The cluster does not know of it and never
-/// waits for it.
+/// Follows the committed log of a cluster for an application, on its own thread: passes each record to a handler once,
+/// in order, without a gap, from whichever member has it. The cluster does not know of it and never waits for it.
 /// </summary>
 /// <remarks>
-/// Exactly once needs the application's help: it stores a <see cref="FeedCursor"/> with what it makes of the records
-/// and begins there the next time. A handler that throws ends the subscription; what it threw is in <see
-/// cref="Completion"/>. So is a <see cref="WrongClusterException"/> when the sources have another log, and an <see
-/// cref="UnknownCommandException"/>. It outlasts outages: see <see cref="LogSubscriptionOptions.Unavailable"/>.
+/// For exactly-once processing, store a <see cref="FeedCursor"/> with the data derived from the records, and resume
+/// from it. If the handler throws, the subscription ends and <see cref="Completion"/> has the exception. It also ends
+/// with a <see cref="WrongClusterException"/> if the sources have a different log, or with an
+/// <see cref="UnknownCommandException"/>. It survives outages: see <see cref="LogSubscriptionOptions.Unavailable"/>.
 /// </remarks>
 public sealed class LogSubscription : ILogSink, IDisposable
 {
@@ -54,10 +53,10 @@ public sealed class LogSubscription : ILogSink, IDisposable
     private Configuration _members = Configuration.Empty;
     private bool _membersChanged;
 
-    /// <summary>Starts to follow the changes of keys, of a cluster of Kvstore or DiskStorage.</summary>
-    /// <param name="options">What, and from where on.</param>
+    /// <summary>Starts following the key changes of a Kvstore or DiskStorage cluster.</summary>
+    /// <param name="options">The sources and the start position.</param>
     /// <param name="handler">
-    /// Takes each change that took place, once, in order. Compare-and-sets and increments that were refused are left
+    /// Receives each change that took place, once, in order. Compare-and-sets and increments that were refused are left
     /// out.
     /// </param>
     public LogSubscription(LogSubscriptionOptions options, Action<KeyChange> handler)
@@ -65,9 +64,9 @@ public sealed class LogSubscription : ILogSink, IDisposable
     {
     }
 
-    /// <summary>Starts to follow all records.</summary>
-    /// <param name="options">What, and from where on.</param>
-    /// <param name="handler">Takes the records.</param>
+    /// <summary>Starts following all records.</summary>
+    /// <param name="options">The sources and the start position.</param>
+    /// <param name="handler">Receives the records.</param>
     public LogSubscription(LogSubscriptionOptions options, RecordHandler handler)
         : this(options, handler, null)
     {
@@ -86,16 +85,19 @@ public sealed class LogSubscription : ILogSink, IDisposable
         _thread.Start();
     }
 
-    /// <summary>Where it stands. Any thread.</summary>
+    /// <summary>The current status. Thread-safe.</summary>
     public LogSubscriptionStatus Status => _status;
 
-    /// <summary>Ends with the subscription: in good order, or with what the handler threw.</summary>
+    /// <summary>Completes when the subscription ends; faults with the exception that ended it, if any.</summary>
     public Task Completion => _completion.Task;
 
-    /// <summary>Has <see cref="LogSubscriptionOptions.HasRoom"/> asked again. Any thread, before the end.</summary>
+    /// <summary>
+    /// Makes the subscription call <see cref="LogSubscriptionOptions.HasRoom"/> again. Call it from any thread before
+    /// disposal.
+    /// </summary>
     public void GoOn() => _wakeup.Signal();
 
-    /// <summary>Ends it, after the record that is being handled. Not to be called by the handler.</summary>
+    /// <summary>Stops the subscription after the current record. Do not call it from the handler.</summary>
     public void Dispose()
     {
         _isStopping = true;
@@ -105,7 +107,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
     }
 
     /// <summary>Starts to follow the changes of keys, a whole command at a time.</summary>
-    /// <param name="options">What, and from where on.</param>
+    /// <param name="options">The sources and the start position.</param>
     /// <param name="handler">Takes the changes of a command, and whether it is certain that they took place.</param>
     internal static LogSubscription OfCommands(LogSubscriptionOptions options, Action<KeyChange[], bool> handler) =>
         new(options, null, handler);
@@ -354,7 +356,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
         return _clock.MonotonicMicros - _waitingFor.SinceMicros < SettleMicros
             ? null
             : new Obstacle(
-                $"the log does not say yet what came of the {UnknownOutcomeException.NameOf(change)} at index "
+                $"the log does not yet record the outcome of the {UnknownOutcomeException.NameOf(change)} at index "
                     + $"{change.Index}",
                 "Upgrade the leader: the subscription continues when a replica of this version or a newer one leads");
     }
@@ -365,30 +367,30 @@ public sealed class LogSubscription : ILogSink, IDisposable
     }
 }
 
-/// <summary>Where a subscription stood a short while ago.</summary>
-/// <param name="State">Where it stands.</param>
+/// <summary>A recent status of a subscription.</summary>
+/// <param name="State">Its state.</param>
 /// <param name="Position">Last index that was handled.</param>
-/// <param name="Commit">Last index that its source says to be committed.</param>
+/// <param name="Commit">The commit index that its source reports.</param>
 /// <param name="Source">Name of its source; empty when there is none.</param>
-/// <param name="Why">Why it takes nothing; empty while it does.</param>
-/// <param name="Cure">What to do about that.</param>
+/// <param name="Why">Why it receives no records; empty while it does.</param>
+/// <param name="Cure">How to fix that.</param>
 /// <param name="HeldBytes">Bytes of live records held back while history is fetched.</param>
 public sealed record LogSubscriptionStatus(
     FollowerState State, LogIndex Position, LogIndex Commit, string Source, string Why, string Cure, long HeldBytes);
 
 /// <summary>
-/// Nobody can tell any more whether a compare-and-set or an increment took place, and the application has not said what
-/// to do then.
+/// The outcome of a compare-and-set or an increment can no longer be determined, and the application has set no handler
+/// for that case.
 /// </summary>
-/// <param name="change">What was asked for.</param>
+/// <param name="change">The requested change.</param>
 public sealed class UnknownOutcomeException(KeyChange change) : ChorusClientException(
     $"the log does not say whether the {NameOf(change)} of the key '{Encoding.UTF8.GetString(change.Key.Span)}' at "
         + $"index {change.Index} took place: the leader was of a version that does not record outcomes, or all "
         + "replicas were killed before one had recorded it. Set "
-        + $"{nameof(LogSubscriptionOptions)}.{nameof(LogSubscriptionOptions.UnknownOutcome)} and read the key "
-        + "there, or begin behind the cursor of the change")
+        + $"{nameof(LogSubscriptionOptions)}.{nameof(LogSubscriptionOptions.UnknownOutcome)} and read the key there, "
+        + "or start after the cursor of the change")
 {
-    /// <summary>What was asked for; its cursor stands behind it.</summary>
+    /// <summary>The requested change; its cursor is the position after it.</summary>
     public KeyChange Change => change;
 
     /// <summary>All changes that the command asked for; <see cref="Change"/> is the last. Read each key.</summary>

@@ -8,36 +8,37 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>Takes one committed record. Called by the subscription's thread, for each index once, in order.</summary>
+/// <summary>
+/// Receives one committed record. Called by the subscription's thread, for each index once, in order.
+/// </summary>
 /// <param name="header">Index, term, time, chain, kind.</param>
 /// <param name="payload">Valid during the call.</param>
-/// <param name="cursor">Stands behind this record: to be stored with what is made of it.</param>
+/// <param name="cursor">The position after this record; store it with the data derived from the record.</param>
 public delegate void RecordHandler(in RecordHeader header, ReadOnlySpan<byte> payload, in FeedCursor cursor);
 
-/// <summary>What to follow, and from where on.</summary>
+/// <summary>The sources and the start position of a subscription.</summary>
 public sealed record LogSubscriptionOptions
 {
     /// <summary>
-    /// Members to begin with, see <see cref="FollowSource.At"/>; at least one. Those that the log names are followed,
-    /// too.
+    /// Initial sources, see <see cref="FollowSource.At"/>; at least one. Members that appear in the log are used too.
     /// </summary>
     public required IReadOnlyList<FollowSource> Sources { get; init; }
 
     /// <summary>
-    /// Where the last one ended, as stored with the data; null: at <see cref="FromEnd"/> or at the beginning, of
-    /// whichever cluster answers first.
+    /// The stored cursor to resume from. Null starts at the beginning, or at the end with <see cref="FromEnd"/>, of the
+    /// first cluster that responds.
     /// </summary>
     public FeedCursor? Cursor { get; init; }
 
-    /// <summary>Without a cursor: whether to begin behind what is committed now, rather than at index 1.</summary>
+    /// <summary>Without a cursor: whether to start after the current commit index, rather than at index 1.</summary>
     public bool FromEnd { get; init; }
 
-    /// <summary>First index that is wanted; what lies before it is passed over. Default 0: everything.</summary>
+    /// <summary>First index to deliver; earlier records are skipped. Default 0: everything.</summary>
     public LogIndex From { get; init; }
 
     /// <summary>
-    /// Asked in each round whether the handler wants more now; history is fetched later then, and live records are held
-    /// back as far as they fit. Null: always.
+    /// Called regularly to check whether the handler can accept more records. While it returns false, fetching pauses
+    /// and live records are buffered up to a limit. Null: always true.
     /// </summary>
     public Func<bool>? HasRoom { get; init; }
 
@@ -48,15 +49,13 @@ public sealed record LogSubscriptionOptions
     public Func<FollowerGap, bool>? AcceptsGap { get; init; }
 
     /// <summary>
-    /// With changes of keys: called instead of the handler for a compare-and-set or an increment whose outcome can no
-    /// longer be known; read the key to see. Logs of versions that did not record outcomes have such commands.
-    /// Null: the subscription ends with an <see cref="UnknownOutcomeException"/>.
+    /// For key changes: called instead of the handler for a compare-and-set or an increment whose outcome can no longer
+    /// be known; read the key to find out. Logs of versions that did not record outcomes have such commands. Null: the
+    /// subscription ends with an <see cref="UnknownOutcomeException"/>.
     /// </summary>
     public Action<KeyChange>? UnknownOutcome { get; init; }
 
-    /// <summary>
-    /// The CURVE keys with which it connects; null: those chosen for the process, or none. Default null.
-    /// </summary>
+    /// <summary>The CURVE keys to connect with; null uses the keyring of the process, if any. Default null.</summary>
     public Keyring? Keys { get; init; }
 
     /// <summary>
@@ -74,18 +73,18 @@ public sealed record LogSubscriptionOptions
     /// <summary>Changes the limits of the follower.</summary>
     internal Func<LogFollowerOptions, LogFollowerOptions>? Limits { get; init; }
 
-    /// <summary>Name in lines about it. Default <c>subscription</c>.</summary>
+    /// <summary>Its name in log messages. Default <c>subscription</c>.</summary>
     public string Name { get; init; } = "subscription";
 
-    /// <summary>Where lines go; nowhere by default.</summary>
+    /// <summary>The logger factory. Default: no logging.</summary>
     public ILoggerFactory Loggers { get; init; } = NullLoggerFactory.Instance;
 
-    /// <summary>Stops at settings that cannot work.</summary>
+    /// <summary>Throws if the settings are invalid.</summary>
     /// <exception cref="ArgumentException">There is no source, or the time is not positive.</exception>
     public void Validate()
     {
         if (Sources.Count == 0)
-            throw new ArgumentException("a subscription needs at least one source to begin with");
+            throw new ArgumentException("a subscription needs at least one initial source");
         if (UnavailableAfter <= TimeSpan.Zero)
             throw new ArgumentException($"{nameof(UnavailableAfter)} must be positive");
     }

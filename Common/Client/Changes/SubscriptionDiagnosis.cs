@@ -26,8 +26,8 @@ internal sealed record Obstacle(string Why, string Cure)
 internal sealed class SubscriptionDiagnosis(Guid clusterId, LogFollower follower, SourceProbe probe)
 {
     /// <summary>What to do when no source answers.</summary>
-    public const string UnreachableCure = "Check that the replicas run, that their feed and transfer ports are "
-        + "reachable from here, and that they trust this client's CURVE key if they use keys";
+    public const string UnreachableCure = "Check that the replicas are running, that their feed and transfer ports are "
+        + "reachable from here, and that they trust this client's CURVE key if they use a keyring";
 
     /// <summary>The members of the cluster, from the most advanced source that has answered.</summary>
     public IReadOnlyList<FollowSource> Members { get; private set; } = [];
@@ -70,7 +70,8 @@ internal sealed class SubscriptionDiagnosis(Guid clusterId, LogFollower follower
         if (follower.State == FollowerState.Diverged)
         {
             return new Obstacle(
-                $"cluster {clusterId} has another record at index {position} than the cursor: its log was set back",
+                $"cluster {clusterId} has a different record at index {position} than the cursor: its log was rolled "
+                    + "back",
                 WrongClusterException.Cure)
             { IsOtherLog = true };
         }

@@ -1,17 +1,17 @@
 namespace Chorus.Common.Hosting;
 
 /// <summary>
-/// A failure that was expected and has words for people: one sentence for the cause, one for the cure. The
-/// command's entry prints it without a stack trace and exits with its code.
+/// An expected failure with a readable message: one sentence for the cause and one for the fix. A command prints it
+/// without a stack trace and exits with its code.
 /// </summary>
 public sealed class ChorusException : Exception
 {
-    /// <summary>Makes one.</summary>
+    /// <summary>Creates the exception.</summary>
     /// <param name="exitCode">One of <see cref="ExitCodes"/>.</param>
     /// <param name="code">Short name for programs, such as <c>address_in_use</c>.</param>
     /// <param name="message">The cause.</param>
     /// <param name="cure">What to do about it; empty when the cause says it.</param>
-    /// <param name="inner">Where it came from.</param>
+    /// <param name="inner">The underlying exception.</param>
     public ChorusException(int exitCode, string code, string message, string cure = "", Exception? inner = null)
         : base(message, inner)
     {
@@ -26,10 +26,10 @@ public sealed class ChorusException : Exception
     /// <summary>Short name for programs, such as <c>address_in_use</c>.</summary>
     public string Code { get; }
 
-    /// <summary>What to do about it; may be empty.</summary>
+    /// <summary>How to fix the failure; may be empty.</summary>
     public string Cure { get; }
 
-    /// <summary>As every exception, with the cure behind the cause: for programs that end with it.</summary>
+    /// <summary>The usual exception text, with the fix after the cause.</summary>
     public override string ToString() =>
         Cure.Length == 0
             ? base.ToString()

@@ -29,11 +29,11 @@ internal static class Failures
         ReplicaStoppedException stopped => ChorusException.Failed("stopped", stopped.Message, stopped.Cure, stopped),
         OperationCanceledException => new ChorusException(ExitCodes.Interrupted, "interrupted", "interrupted"),
         UnauthorizedAccessException denied => ChorusException.Failed(
-            "access_denied", denied.Message, "Check who owns the file and its folder", denied),
+            "access_denied", denied.Message, "Check the owner and permissions of the file and its folder", denied),
         FileNotFoundException or DirectoryNotFoundException => ChorusException.Failed(
             "not_found", error.Message, "Check the path", error),
         IOException io when PosixStorage.IsOutOfDescriptors(io) => ChorusException.Failed(
-            "open_files", io.Message, "Let the process open more files (ulimit -n)", io),
+            "open_files", io.Message, "Raise the limit on open files (ulimit -n)", io),
         IOException io => ChorusException.Failed("io", io.Message, "", io),
         InvariantViolationException broken => ChorusException.Failed(
             "invariant",
@@ -41,7 +41,7 @@ internal static class Failures
             "The data on disk is intact: start it again, and report this with its log",
             broken),
         OutOfMemoryException memory => ChorusException.Failed(
-            "out_of_memory", "the machine has no memory left", "Give it more, or store less", memory),
+            "out_of_memory", "the machine has no memory left", "Add memory, or store less data", memory),
         _ => ChorusException.Failed(
             UnexpectedCode, $"unexpected failure: {error.GetType().Name}: {error.Message}", "", error),
     };

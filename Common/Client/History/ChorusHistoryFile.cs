@@ -26,7 +26,7 @@ public static class ChorusHistoryFile
         if (lines[^1].TrimEnd() != string.Create(CultureInfo.InvariantCulture, $"end {lines.Length - 2}"))
         {
             throw new HistoryFormatException(
-                "it ends early: the program that wrote it did not end properly", "Record the history again.");
+                "it ends early: the program that wrote it did not exit cleanly", "Record the history again.");
         }
         return new RecordedHistory([.. lines[1..^1].Select((line, i) => Parse(line.TrimEnd(), i + 2))], [], true);
     }
@@ -39,7 +39,7 @@ public static class ChorusHistoryFile
             || ActionOf(parts[2]) is not { } action
             || !long.TryParse(parts[6], CultureInfo.InvariantCulture, out long called)
             || !long.TryParse(parts[7], CultureInfo.InvariantCulture, out long returned))
-            throw new HistoryFormatException($"line {number}: '{line}' is no operation", Cure);
+            throw new HistoryFormatException($"line {number}: '{line}' is not an operation", Cure);
         bool isDone = outcome == HistoryOutcome.Done;
         bool found = parts[10] == "1";
         return new HistoryOperation

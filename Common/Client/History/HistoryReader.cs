@@ -85,24 +85,24 @@ public sealed class HistoryReader
         catch (OverflowException)
         {
             throw new HistoryFormatException(
-                "a time is too large", "Give nanoseconds as whole numbers, or seconds with a fraction.");
+                "a time is too large", "Give nanoseconds as integers, or seconds with a fraction.");
         }
     }
 
     private void Take(string line)
     {
         if (line.AsSpan().TrimStart() is ['[', ..])
-            throw Wrong("expected an object a line, found a JSON array", "Convert the file with jq -c '.[]'.");
+            throw Wrong("expected one object per line, found a JSON array", "Convert the file with jq -c '.[]'.");
         try
         {
             using JsonDocument document = JsonDocument.Parse(line);
             if (document.RootElement.ValueKind != JsonValueKind.Object)
-                throw Wrong("this is no JSON object", Example);
+                throw Wrong("this is not a JSON object", Example);
             Take(document.RootElement);
         }
         catch (JsonException error)
         {
-            throw Wrong($"this is no JSON from byte {error.BytePositionInLine} on", Example);
+            throw Wrong($"invalid JSON at byte {error.BytePositionInLine}", Example);
         }
         catch (InvalidOperationException)
         {
@@ -126,8 +126,8 @@ public sealed class HistoryReader
         {
             case "invoke" when call is not null:
                 throw Wrong(
-                    $"process {process} asks again before its last operation ended",
-                    "Clients that run at the same time are processes of their own; what got no answer ends with info.");
+                    $"process {process} starts an operation before its last operation ended",
+                    "Give each concurrent client its own process; end an operation that got no response with info.");
             case "invoke":
                 _underWay[process] = call = new Call(Asked(process, entry), time);
                 _calls.Add(call);
@@ -138,7 +138,7 @@ public sealed class HistoryReader
                     string.Join(' ', Name(entry), Text(entry, "value")).Trim()));
                 break;
             case "ok" or "fail" when call is null:
-                throw Wrong($"process {process} has asked for nothing that could end", "Write its invoke before.");
+                throw Wrong($"process {process} has no pending operation to complete", "Put its invoke line first.");
             case "ok":
                 call!.Operation = Answered(call.Operation, entry);
                 call.ReturnedAt = time;
@@ -152,7 +152,8 @@ public sealed class HistoryReader
                 break;
             default:
                 throw Wrong(
-                    $"there is no type '{type}'", "Use invoke, ok, fail (it never happened) or info (nobody knows).");
+                    $"unknown type '{type}'",
+                        "Use invoke, ok, fail (it never happened) or info (unknown outcome).");
         }
     }
 
@@ -211,13 +212,13 @@ public sealed class HistoryReader
         "increment" => HistoryAction.Increment,
         "append" => HistoryAction.Append,
         "" => throw Wrong("'op' is missing", Example),
-        _ => throw Wrong($"there is no op '{name}'", "Use read, write, delete, cas, increment or append."),
+        _ => throw Wrong($"unknown op '{name}'", "Use read, write, delete, cas, increment or append."),
     };
 
     private string WholeNumber(string text) =>
         long.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long number)
             ? number.ToString(CultureInfo.InvariantCulture)
-            : throw Wrong($"'{text}' is no whole number", "An increment adds one and answers with the sum.");
+            : throw Wrong($"'{text}' is not an integer", "An increment adds one and returns the sum.");
 
     private decimal TimeOf(JsonElement entry, string name = "time")
     {
@@ -227,7 +228,7 @@ public sealed class HistoryReader
         if (!hasTime)
             return _position;
         if (time.ValueKind != JsonValueKind.Number || !time.TryGetDecimal(out decimal at))
-            throw Wrong($"'{name}' is no number", "Give nanoseconds as whole numbers, or seconds with a fraction.");
+            throw Wrong($"'{name}' must be a number", "Give nanoseconds as integers, or seconds with a fraction.");
         _isInSeconds |= at != decimal.Truncate(at);
         return at;
     }

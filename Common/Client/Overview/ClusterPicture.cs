@@ -133,7 +133,7 @@ public sealed record ClusterPicture
             Applied = state.AppliedIndex,
             Trouble = state.DiskFull ? "its disk is full: make room"
                 : state.Repair.Length > 0 || unheard.Length == 0 ? state.Repair
-                : $"does not hear {string.Join(", ", unheard)}",
+                : $"does not hear from {string.Join(", ", unheard)}",
             Unheard = unheard,
             Snapshots = state.Counters.GetValueOrDefault("chorus_snapshots_total"),
             Refusals = RefusalsOf(state),

@@ -181,8 +181,8 @@ public sealed record ClusterStatus
         {
             throw ChorusException.Failed(
                 "wrong_cluster", $"the servers belong to {clusters.Length} clusters: {string.Join("; ", clusters)}",
-                "Name servers of one cluster. A node that was started without -join has begun a cluster of its own; "
-                    + "Client status -only -servers ADDRESS shows one node");
+                "List servers of one cluster only. A node that was started without -join has created a separate "
+                    + "cluster; Client status -only -servers ADDRESS shows one node");
         }
     }
 

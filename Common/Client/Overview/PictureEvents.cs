@@ -12,14 +12,14 @@ internal static class PictureEvents
         if (now.Leader != before.Leader)
         {
             yield return now.Leader.Length == 0
-                ? Event("bad", "nobody leads: writes wait for an election")
+                ? Event("bad", "no leader: writes wait for an election")
                 : Event("good", string.Create(CultureInfo.InvariantCulture, $"{now.Leader} leads, term {now.Term}"));
         }
         Dictionary<string, PictureNode> known = before.Nodes.DistinctBy(node => node.Id).ToDictionary(node => node.Id);
         foreach (PictureNode node in now.Nodes)
         {
             if (!known.Remove(node.Id, out PictureNode? old))
-                yield return Event("plain", $"{node.Id} is new: {node.Kind}");
+                yield return Event("plain", $"{node.Id} has joined: {node.Kind}");
             else
                 foreach ((string kind, string text) in Between(old, node))
                     yield return Event(kind, text);
@@ -36,7 +36,7 @@ internal static class PictureEvents
         if (old.Kind != now.Kind)
         {
             yield return (
-                "plain", now.Kind == "voter" ? $"{id} votes from now on" : $"{id} is a {now.Kind} from now on");
+                "plain", now.Kind == "voter" ? $"{id} is now a voter" : $"{id} is now a {now.Kind}");
         }
         if (now.Kind == "observer" && now.Follows != old.Follows && now.Follows.Length > 0)
         {
@@ -49,6 +49,6 @@ internal static class PictureEvents
         if (now.Refusals > old.Refusals && old.Answers)
             yield return ("bad", $"{id} has refused messages or connections; its log names the cause");
         if (now.Trouble != old.Trouble && now.Answers)
-            yield return now.Trouble.Length > 0 ? ("bad", $"{id}: {now.Trouble}") : ("good", $"{id} is well again");
+            yield return now.Trouble.Length > 0 ? ("bad", $"{id}: {now.Trouble}") : ("good", $"{id} is healthy again");
     }
 }

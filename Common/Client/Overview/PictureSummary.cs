@@ -24,10 +24,10 @@ public sealed record PictureSummary(string Kind, string Text, string Detail)
         if (picture.Leader.Length == 0)
         {
             return answering < majority
-                ? new("bad", Say($"Writes stand still: {answering} of {voters.Length} voters answer."),
+                ? new("bad", Say($"Writes are blocked: {answering} of {voters.Length} voters answer."),
                     Say($"{majority} are needed. Start {Names(silent)} again."))
-                : new("bad", "Nobody leads at the moment.",
-                    "The voters elect a leader, which takes about a second. Writes wait until then.");
+                : new("bad", "There is no leader.",
+                    "The voters are electing a leader, which takes about a second. Writes wait until then.");
         }
         if (silent.Length > 0)
         {
@@ -36,25 +36,25 @@ public sealed record PictureSummary(string Kind, string Text, string Detail)
                 "warn", $"{picture.Leader} leads. {Names(silent)} {(silent.Length == 1 ? "does" : "do")} not answer.",
                 spare <= 0
                     ? $"The cluster works, but one more failure stops it: start {Names(silent)} again."
-                    : Say($"The cluster works, and survives {spare} more. Start {Names(silent)} again."));
+                    : Say($"The cluster works, and can tolerate {spare} more. Start {Names(silent)} again."));
         }
         if (picture.Nodes.FirstOrDefault(node => node.Trouble.Length > 0) is { } ill)
-            return new("warn", $"{picture.Leader} leads. {ill.Id} needs help.", $"{ill.Id}: {ill.Trouble}");
+            return new("warn", $"{picture.Leader} leads. {ill.Id} needs attention.", $"{ill.Id}: {ill.Trouble}");
         return voters.Length == 1
-            ? new("good", $"{picture.Leader} leads alone.", "With one voter, every failure stops the cluster.")
+            ? new("good", $"{picture.Leader} leads alone.", "With one voter, any failure stops the cluster.")
             : new("good", Say($"{picture.Leader} leads, and all {voters.Length} voters answer."),
-                Say($"The cluster survives the failure of {Count(voters.Length - majority)}."));
+                Say($"The cluster can tolerate the failure of {Count(voters.Length - majority)}."));
     }
 
     private static PictureSummary OfBrokenNetwork(string leader, PictureNode[] voters)
     {
         string detail = string.Concat(voters.Select(node =>
             !node.Answers ? $"{node.Id} does not answer. "
-            : node.Unheard.Count > 0 ? $"{node.Id} does not hear {string.Join(", ", node.Unheard)}. "
+            : node.Unheard.Count > 0 ? $"{node.Id} does not hear from {string.Join(", ", node.Unheard)}. "
             : "")) + "Check the network between them.";
         return leader.Length == 0
-            ? new("bad", "Nobody leads: voters do not hear each other.", detail)
-            : new("warn", $"{leader} leads, but not all voters hear each other.", detail);
+            ? new("bad", "No leader: the voters cannot reach each other.", detail)
+            : new("warn", $"{leader} leads, but not all voters can reach each other.", detail);
     }
 
     private static string Names(PictureNode[] nodes) => string.Join(" and ", nodes.Select(node => node.Id));

@@ -15,25 +15,25 @@ public static class FetchErrors
         {
             FetchFailureKind.NoLongerKept => ChorusException.Failed(
                 "gap",
-                $"index {failure.At} is no longer kept by any source; the oldest that one still has is "
+                $"index {failure.At} is no longer kept by any source; the oldest available is "
                     + $"{failure.FirstKept}.{why}",
                 "Name a source that keeps more, such as a replica or a logger with a larger -keep"),
             FetchFailureKind.NotYetThere => ChorusException.Failed(
-                "not_there", $"no source has index {failure.At}, and none came to have it.{why}",
+                "not_there", $"no source has index {failure.At}, and none received it in time.{why}",
                 "Name the source that has it, or ask for an earlier index"),
             FetchFailureKind.Damaged => new ChorusException(
-                ExitCodes.Corruption, "corruption", $"index {failure.At} cannot be had undamaged.{why}",
+                ExitCodes.Corruption, "corruption", $"no source has an undamaged copy of index {failure.At}.{why}",
                 "Name another source; check the data of this one with Logger verify"),
             FetchFailureKind.Disagreement => new ChorusException(
                 ExitCodes.Corruption, "disagreement",
                 $"the sources hold different records, and no majority of them says which are right.{why}",
-                "Get the state from each alone, and compare their data with Logger diff"),
+                "Get the state from each source separately, and compare their data with Logger diff"),
             FetchFailureKind.WrongCluster => ChorusException.Failed(
-                "wrong_cluster", $"the sources belong to another cluster.{why}", "Name sources of one cluster"),
+                "wrong_cluster", $"the sources belong to another cluster.{why}", "List sources of one cluster only"),
             FetchFailureKind.NotServed => ChorusException.Failed(
-                "not_served", $"no source has what was asked for.{why}", "Name another source"),
+                "not_served", $"no source has the requested data.{why}", "Name another source"),
             _ => new ChorusException(
-                ExitCodes.Unreachable, "unreachable", $"no source goes on sending at index {failure.At}.{why}",
+                ExitCodes.Unreachable, "unreachable", $"all sources stopped sending at index {failure.At}.{why}",
                 "Start a source, or name another one"),
         };
     }

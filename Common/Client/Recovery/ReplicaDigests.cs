@@ -64,7 +64,8 @@ public sealed class ReplicaDigests(Func<IReadOnlyList<Status>> ask)
             IReadOnlyList<Status> answers = ask();
             StateBase ??= answers.Count > 0 ? answers[0].StateBase : null;
             if (answers.Count == 0)
-                return Comparison.None(end, "no replica could be asked for its digest; name their addresses: -servers");
+                return Comparison.None(end,
+                    "no replica could be asked for its digest; pass their addresses with -servers");
             ulong at = to?.Value ?? answers.Select(status => status.AppliedIndex).Where(index => index >= limit.Value)
                 .DefaultIfEmpty().Min();
             Status[] there =
@@ -74,11 +75,11 @@ public sealed class ReplicaDigests(Func<IReadOnlyList<Status>> ask)
             if (to is not null && answers.All(status => status.AppliedIndex > at))
             {
                 return Comparison.None(
-                    end, "the replicas are beyond that index, and tell the digest of their newest state only");
+                    end, "the replicas are past that index, and report the digest of their newest state only");
             }
             stop.ThrowIfCancellationRequested();
             if (Environment.TickCount64 >= deadline)
-                return Comparison.None(end, $"no replica has told its digest at index {end} within 5 s");
+                return Comparison.None(end, $"no replica reported its digest at index {end} within 5 s");
             stop.WaitHandle.WaitOne(Pause);
         }
     }
@@ -92,7 +93,7 @@ public sealed class ReplicaDigests(Func<IReadOnlyList<Status>> ask)
                 ExitCodes.CheckFailed, "divergence",
                 $"replicas {there[0].Id} and {other.Id} hold different states at index {index}: {there[0].Digest} and "
                     + other.Digest,
-                "Keep the data of both for study; the one that differs from the majority must be replaced");
+                "Keep the data of both for analysis; the one that differs from the majority must be replaced");
         }
         return new Comparison(index, there[0].Digest, [.. there.Select(status => status.Id)], "");
     }

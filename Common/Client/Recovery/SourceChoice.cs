@@ -49,9 +49,9 @@ public sealed record SourceChoice
         {
             throw ChorusException.Failed(
                 "wrong_cluster",
-                $"the sources are of different clusters: {answered[0].Address} of {answered[0].ClusterId}, "
+                $"the sources belong to different clusters: {answered[0].Address} of {answered[0].ClusterId}, "
                     + $"{other.Address} of {other.ClusterId}",
-                "Name sources of one cluster");
+                "List sources of one cluster only");
         }
         return new SourceChoice
         {
@@ -91,7 +91,7 @@ public sealed record SourceChoice
         if (!stateBase.StartsWith(PreloadWord, StringComparison.Ordinal))
         {
             throw ChorusException.Failed(
-                "state_base", $"the cluster started from '{stateBase}', which this version cannot make",
+                "state_base", $"the cluster started from '{stateBase}', which this version cannot recreate",
                 "Use the version of Recovery that came with the replicas");
         }
         return Preload.Parse(stateBase[PreloadWord.Length..]);

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Client;
 
-/// <summary>Brings the clients of a cluster into a collection of services.</summary>
+/// <summary>Registers the clients of a cluster for dependency injection.</summary>
 /// <remarks>
 /// <para>
 /// Registers an <see cref="IKeyValueStore"/>, an <see cref="IKeyValueWatcher"/>, a <see cref="KvClient"/>, a <see
@@ -21,42 +21,43 @@ namespace Chorus.Common.Client;
 public static class ChorusClientServices
 {
     /// <summary>Adds the clients of a cluster.</summary>
-    /// <param name="services">Where to.</param>
-    /// <param name="servers">Client addresses of some members, <c>host:port</c>, with commas between.</param>
+    /// <param name="services">The service collection.</param>
+    /// <param name="servers">Client addresses of some members, <c>host:port</c>, separated by commas.</param>
     public static IServiceCollection AddChorusClient(this IServiceCollection services, string servers) =>
         services.AddChorusClient(new ChorusClientOptions { Servers = [servers] });
 
     /// <summary>Adds the clients of a cluster.</summary>
-    /// <param name="services">Where to.</param>
+    /// <param name="services">The service collection.</param>
     /// <param name="configuration">
-    /// A section with <c>Servers</c>, and whatever else of <see cref="ChorusClientOptions"/> is to differ from its
-    /// default.
+    /// A section with <c>Servers</c>, and any other <see cref="ChorusClientOptions"/> to override.
     /// </param>
-    /// <exception cref="FormatException">A setting is unknown, or its value does not fit.</exception>
+    /// <exception cref="FormatException">A setting is unknown, or its value is invalid.</exception>
     public static IServiceCollection AddChorusClient(this IServiceCollection services, IConfiguration configuration) =>
         services.AddChorusClient(SettingsReader.Read(configuration, new ChorusClientOptions { Servers = [] }));
 
     /// <summary>Adds the clients of a cluster.</summary>
-    /// <param name="services">Where to.</param>
-    /// <param name="options">The servers at least.</param>
+    /// <param name="services">The service collection.</param>
+    /// <param name="options">The settings; at least the servers must be set.</param>
     /// <exception cref="ArgumentException">There is no server.</exception>
-    /// <remarks>The first call counts. A later one with other servers is ignored with a warning in the log.</remarks>
+    /// <remarks>
+    /// Only the first call takes effect. A later one with other servers is ignored with a warning in the log.
+    /// </remarks>
     public static IServiceCollection AddChorusClient(this IServiceCollection services, ChorusClientOptions options) =>
         services.AddSingleton(new Registration(null, Checked(options))).AddDefaultChorusClient(options);
 
     /// <summary>Adds the clients of one of several clusters, as keyed services.</summary>
-    /// <param name="services">Where to.</param>
+    /// <param name="services">The service collection.</param>
     /// <param name="key">The service key, as in <c>[FromKeyedServices("orders")] IKeyValueStore store</c>.</param>
-    /// <param name="servers">Client addresses of some members, <c>host:port</c>, with commas between.</param>
+    /// <param name="servers">Client addresses of some members, <c>host:port</c>, separated by commas.</param>
     public static IServiceCollection AddKeyedChorusClient(
         this IServiceCollection services, object key, string servers) =>
         services.AddKeyedChorusClient(key, new ChorusClientOptions { Servers = [servers] });
 
     /// <summary>Adds the clients of one of several clusters, as keyed services.</summary>
-    /// <param name="services">Where to.</param>
+    /// <param name="services">The service collection.</param>
     /// <param name="key">The service key.</param>
     /// <param name="configuration">A section with settings of <see cref="ChorusClientOptions"/>.</param>
-    /// <exception cref="FormatException">A setting is unknown, or its value does not fit.</exception>
+    /// <exception cref="FormatException">A setting is unknown, or its value is invalid.</exception>
     public static IServiceCollection AddKeyedChorusClient(
         this IServiceCollection services, object key, IConfiguration configuration) =>
         services.AddKeyedChorusClient(
@@ -66,9 +67,9 @@ public static class ChorusClientServices
     /// Adds the clients of one of several clusters, as keyed services: all but a <see
     /// cref="StateClient{TCommand,TQuery,TAnswer}"/>, which is made from the keyed <see cref="ICommandClient"/>.
     /// </summary>
-    /// <param name="services">Where to.</param>
+    /// <param name="services">The service collection.</param>
     /// <param name="key">The service key.</param>
-    /// <param name="options">The servers at least.</param>
+    /// <param name="options">The settings; at least the servers must be set.</param>
     /// <exception cref="ArgumentException">There is no server.</exception>
     public static IServiceCollection AddKeyedChorusClient(
         this IServiceCollection services, object key, ChorusClientOptions options)

@@ -4,11 +4,11 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// Whether the cluster of <see cref="ChorusClientServices"/> can take writes: a server answers and knows a leader.
-/// Degraded: it does, but takes no part itself at the moment.
+/// Whether the cluster of <see cref="ChorusClientServices"/> can accept writes: a server responds and has a leader.
+/// Degraded: that server is not participating at the moment.
 /// </summary>
-/// <param name="client">Asks.</param>
-/// <param name="options">Names the servers.</param>
+/// <param name="client">The client that queries the servers.</param>
+/// <param name="options">Lists the servers.</param>
 public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions options) : IHealthCheck
 {
     /// <inheritdoc/>
@@ -43,7 +43,7 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
         return degraded ?? new HealthCheckResult(
             context.Registration.FailureStatus,
             answers > 0
-                ? $"{answers} of {servers} servers answer, and none knows a leader: a majority must run"
+                ? $"{answers} of {servers} servers answer, and none knows a leader: a majority must be running"
                 : $"no server answers: {string.Join(", ", options.Servers)}");
     }
 

@@ -18,7 +18,7 @@ internal static class SettingsReader
     /// <param name="section">The section.</param>
     /// <param name="options">With the defaults; changed in place, so a copy that nobody else has.</param>
     /// <returns>The options.</returns>
-    /// <exception cref="FormatException">A name or a value is none; says which, and what would be.</exception>
+    /// <exception cref="FormatException">A setting is unknown or its value is invalid.</exception>
     internal static T Read<[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicProperties)] T>(
         IConfiguration section, T options)
         where T : class
@@ -33,7 +33,7 @@ internal static class SettingsReader
             if (!known.TryGetValue(setting.Key, out PropertyInfo? property))
             {
                 throw new FormatException(
-                    $"{setting.Path}: there is no such setting. Known are {string.Join(", ", known.Keys)}");
+                    $"{setting.Path}: there is no such setting. Valid settings: {string.Join(", ", known.Keys)}");
             }
             property.SetValue(options, ValueOf(setting, property.PropertyType));
         }
@@ -58,10 +58,10 @@ internal static class SettingsReader
         catch (Exception error) when (error is FormatException or ArgumentException or NotSupportedException)
         {
             string example = type.IsEnum ? string.Join(", ", Enum.GetNames(type))
-                : type == typeof(TimeSpan) ? "a time, as 00:00:05"
+                : type == typeof(TimeSpan) ? "a duration, such as 00:00:05"
                 : type == typeof(bool) ? "true or false"
                 : "a number";
-            throw new FormatException($"{setting.Path}: '{setting.Value}' does not fit. Write {example}", error);
+            throw new FormatException($"{setting.Path}: '{setting.Value}' is not valid. Write {example}", error);
         }
     }
 }

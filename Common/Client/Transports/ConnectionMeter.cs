@@ -96,14 +96,14 @@ internal sealed class ConnectionMeter(IConnectionGauge gauge, ConnectionLimits l
             if (!gauge.TryMeasure(line.Descriptor, out long received, out long acknowledged))
                 Remove(line);
             else if (isSettled && IsEndless(line, received, nowMs))
-                End(line, $"sent more than {limits.MessageBytesMax >> 10} KiB of one message without an end");
+                End(line, $"sent more than {limits.MessageBytesMax >> 10} KiB of one message without finishing it");
             else if (IsDeaf(line, acknowledged, nowMs))
-                End(line, $"left answers of {line.Waiting >> 20} MiB waiting and took none of them");
+                End(line, $"left {line.Waiting >> 20} MiB of responses unread");
         }
         while (_unfinished > limits.MessageBytesInAllMax && _lines.MaxBy(static line => line.Unfinished) is { } longest)
-            End(longest, "sent most of all that had not come to the end of their messages");
+            End(longest, "held the largest share of unfinished messages");
         while (_waiting > limits.WaitingBytesInAllMax && FindMost(nowMs) is { } most)
-            End(most, $"left answers of {most.Waiting >> 20} MiB waiting, of {_waiting >> 20} MiB for all clients");
+            End(most, $"left {most.Waiting >> 20} MiB of responses unread, of {_waiting >> 20} MiB for all clients");
     }
 
     // What libzmq held at the look before, and what is still no whole message, though all whole ones have been taken.

@@ -28,9 +28,10 @@ internal static class KeyPermits
         {
             Code = Code.BadRequest,
             Message = key.Role == KeyRole.Member
-                ? $"the key is that of {key.Name}, and {member.Id} wants to join with it"
-                : $"{member.Id} wants to vote, and its key is that of {key.Name}, who is trusted as {role} only",
-            Cure = $"Give {member.Id} a key of its own, and trust it here: Client keys trust FILE -role member",
+                ? $"the CURVE key belongs to {key.Name}, but {member.Id} is trying to join with it"
+                : $"{member.Id} is joining as a voter, but its CURVE key belongs to {key.Name}, which is trusted as "
+                    + $"{role} only",
+            Cure = $"Give {member.Id} its own CURVE key, and trust it here: Client keys trust FILE -role member",
         }.ToByteArray();
     }
 

@@ -144,8 +144,8 @@ internal sealed class ListenerWatch : IDisposable
     internal void NoteSender(TrustedKey holder)
     {
         _counters.CountGarbage();
-        string sentence = $"a node with the key of {holder.Name} speaks at {_endpoint} under another name and is not "
-            + "heard: give each node a key of its own";
+        string sentence = $"a node with the CURVE key of {holder.Name} connected to {_endpoint} under another name, so "
+            + "its messages are ignored: give each node its own CURVE key";
         if (_told.Tell(SenderCause, Environment.TickCount64, sentence) is { } told)
             MessagingLog.KeyTrouble(_logger, told);
     }
@@ -194,7 +194,7 @@ internal sealed class ListenerWatch : IDisposable
     private void NoteCut(string why)
     {
         _counters.CountCut();
-        if (_told.Tell(CutCause, Environment.TickCount64, $"closed a connection of {_endpoint} that {why}") is { } told)
+        if (_told.Tell(CutCause, Environment.TickCount64, $"closed a connection on {_endpoint} that {why}") is { } told)
             MessagingLog.ConnectionTrouble(_logger, told);
     }
 }

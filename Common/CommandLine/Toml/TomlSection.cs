@@ -44,7 +44,7 @@ public sealed class TomlSection
             return null;
         return value.AsInteger >= min && value.AsInteger <= max
             ? value.AsInteger
-            : throw Fail(value.Position, $"{Name(key)} is {value.AsInteger}, not within {min} to {max}");
+            : throw Fail(value.Position, $"{Name(key)} is {value.AsInteger}, outside the range {min} to {max}");
     }
 
     /// <summary>A number, whole or not, within limits, or null when the key is absent.</summary>
@@ -55,7 +55,7 @@ public sealed class TomlSection
         return value.AsFloat >= min && value.AsFloat <= max
             ? value.AsFloat
             : throw Fail(value.Position, FormattableString.Invariant(
-                $"{Name(key)} is {value.AsFloat}, not within {min} to {max}"));
+                $"{Name(key)} is {value.AsFloat}, outside the range {min} to {max}"));
     }
 
     /// <summary>An array of texts, or null when the key is absent.</summary>
@@ -126,7 +126,7 @@ public sealed class TomlSection
             string problem = $"unknown key '{entry.Key}'{(_path.Length == 0 ? "" : $" in [{_path}]")}";
             throw Fail(entry.Position, NearestName.Find(entry.Key, _known) is { } nearest
                 ? $"{problem}; did you mean '{nearest}'?"
-                : $"{problem}; known are {string.Join(", ", _known.Distinct())}");
+                : $"{problem}; valid settings: {string.Join(", ", _known.Distinct())}");
         }
         foreach (TomlSection child in _children)
             child.Finish();

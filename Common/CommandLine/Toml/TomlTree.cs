@@ -110,7 +110,7 @@ internal sealed partial class TomlTree(string file, string text)
         string raw = value.Token!.Text!;
         bool isShort = value.Token.TokenKind == TokenKind.String;
         if (isShort && raw.Contains('\n'))
-            throw _problem.At(value, $"a string in one pair of quotes ends on its line; {TomlProblem.BackslashCure}");
+            throw _problem.At(value, $"a single-line string must end on its line; {TomlProblem.BackslashCure}");
         return (isShort || value.Token.TokenKind == TokenKind.StringMulti) && NewEscape().IsMatch(raw)
             ? throw _problem.At(value, $"\\e and \\x are not escapes of TOML 1.0; {TomlProblem.BackslashCure}")
             : value.Value!;
@@ -134,7 +134,8 @@ internal sealed partial class TomlTree(string file, string text)
             if (digit == '_')
                 continue;
             if (number > long.MaxValue >> bits)
-                throw _problem.At(value, $"'{value.Token.Text}' is not within {long.MinValue} to {long.MaxValue}");
+                throw _problem.At(value,
+                    $"'{value.Token.Text}' is outside the range {long.MinValue} to {long.MaxValue}");
             number = (number << bits) | (uint)Convert.ToInt32(digit.ToString(), 16);
         }
         return number;
@@ -167,7 +168,7 @@ internal sealed partial class TomlTree(string file, string text)
         }
         Stay(value.CloseBrace!, ref line);
         if (value.Items.LastOrDefault()?.Comma is { } last)
-            throw _problem.At(last, "an inline table ends without a comma");
+            throw _problem.At(last, "an inline table cannot have a trailing comma");
         var table = new TomlTable(at);
         AddAll(table, value.Items.Select(item => item.KeyValue!));
         return table;
@@ -176,7 +177,7 @@ internal sealed partial class TomlTree(string file, string text)
     private void Stay(SyntaxNode node, ref int line)
     {
         if (node.Span.Start.Line != line)
-            throw _problem.At(node, "an inline table stands on one line");
+            throw _problem.At(node, "an inline table must be on one line");
         line = node is KeyValueSyntax ? line : node.Span.End.Line;
     }
 

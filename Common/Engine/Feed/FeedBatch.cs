@@ -18,7 +18,7 @@ internal static class FeedBatch
         if (reader.Error is { } error)
             return error;
         if (count != header.Count || count == 0)
-            return $"{count} records came where {header.Count} were announced";
+            return $"{count} records arrived, but {header.Count} were announced";
         if (last.Index > header.Commit)
             return $"it sends index {last.Index}, but says that {header.Commit} is the last one committed";
         return last.Term > header.Term ? $"it sends term {last.Term}, but says that it is in {header.Term}" : null;
@@ -54,7 +54,7 @@ internal static class FeedBatch
         {
             RecordHeader header = RecordCodec.Header(records);
             if (first == position.Index && isChainKnown && header.Chain != position.Chain)
-                return $"its record {first} is another one: the chains differ";
+                return $"its record {first} differs: the hash chains do not match";
             records = records[header.RecordLength..];
             first = first.Next;
         }

@@ -53,8 +53,8 @@ public readonly record struct FeedHeader(
     /// <summary>What is wrong with bytes that are no header, with the cure where there is one.</summary>
     public static string Objection(ReadOnlySpan<byte> bytes) =>
         bytes.Length == SizeBytes && bytes[0] != Version
-            ? $"it speaks version {bytes[0]} of the feed, this version {Version}: upgrade the older one"
-            : "what it sends is not a message of the feed";
+            ? $"it uses feed protocol version {bytes[0]}, this process version {Version}: upgrade the older one"
+            : "it sent something that is not a feed message";
 
     /// <summary>Reads a header; false for anything that is none. Never throws.</summary>
     public static bool TryDecode(ReadOnlySpan<byte> bytes, out FeedHeader header)

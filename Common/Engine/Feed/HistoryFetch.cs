@@ -115,10 +115,10 @@ internal sealed class HistoryFetch(
         switch (_stream.Refusal)
         {
             case TransferRefusal.WrongChain:
-                return _stream.Reason.Length > 0 ? _stream.Reason : $"its record {position} is another one";
+                return _stream.Reason.Length > 0 ? _stream.Reason : $"its record {position} differs";
             case TransferRefusal.WrongCluster:
                 counters.MessagesForeign++;
-                sources.Avoid(source, SourceTrouble.Foreign, "its log is that of another cluster", nowMicros);
+                sources.Avoid(source, SourceTrouble.Foreign, "its log belongs to another cluster", nowMicros);
                 return null;
             case TransferRefusal.NoLongerKept when _stream.FirstKept > position.Next:
                 source.FirstKept = _stream.FirstKept;

@@ -217,7 +217,7 @@ public sealed class LogFollower
     private void Compare(FeedSource source, ulong chain, long now)
     {
         if (chain != _position.Chain)
-            SetWrongChain(source, $"its record {_position.Index} is another one: the chains differ", now);
+            SetWrongChain(source, $"its record {_position.Index} differs: the hash chains do not match", now);
         else
             source.HasWrongChain = false;
     }
@@ -270,7 +270,7 @@ public sealed class LogFollower
         if (first <= _position.Index)
             wrong = Mutants.SubscriberRewinds ? null : FeedBatch.Trim(first, _position, _isChainKnown, ref records);
         else if (_isChainKnown && previousChain != _position.Chain)
-            wrong = $"its record {_position.Index} is another one: the chains differ";
+            wrong = $"its record {_position.Index} differs: the hash chains do not match";
         if (wrong is not null && !Mutants.GapAccepted)
         {
             SetWrongChain(source, wrong, now);

@@ -68,9 +68,10 @@ public sealed record LogFollowerOptions
     /// <summary>Stops at settings that cannot work.</summary>
     public void Validate()
     {
-        Check.That(SilenceMicros > 0 && LagMicros > 0 && StallMicros > 0, "times are positive");
-        Check.That(AvoidMicros > 0 && AvoidMicrosMax >= AvoidMicros, "a bad source is avoided for some time");
-        Check.That(HeldBytesMax > 0 && MessagesPerRound > 0 && SourcesMax > 0, "limits are positive");
+        Check.That(SilenceMicros > 0 && LagMicros > 0 && StallMicros > 0, "durations must be positive");
+        Check.That(AvoidMicros > 0 && AvoidMicrosMax >= AvoidMicros,
+            "the time for which a bad source is avoided must be positive");
+        Check.That(HeldBytesMax > 0 && MessagesPerRound > 0 && SourcesMax > 0, "limits must be positive");
         Fetch.Validate();
     }
 }

@@ -43,7 +43,7 @@ internal sealed class ProgressWatch(SourceTable sources, HistoryFetch history, B
             return false;
         _chosenMicros = now;
         EndFetch(chosen, now);
-        string why = $"it says that index {chosen.Commit} is committed, but sends nothing behind {position}";
+        string why = $"it says that index {chosen.Commit} is committed, but sends nothing after {position}";
         sources.Avoid(chosen, SourceTrouble.Stalled, why, now);
         return true;
     }

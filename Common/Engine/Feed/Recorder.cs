@@ -221,7 +221,7 @@ public sealed class Recorder : ILogSink
         ? throw Stops(new ReplicaStoppedException(
             $"record {index} is a configuration of version {configuration[0]}, this version reads up to "
                 + $"{ConfigurationCodec.Version}: it was made by a newer Chorus",
-            "Install that version here, too; the record goes on where it ends", null))
+            "Install that version here, too; recording resumes where it stopped", null))
         : _membership.TryTake(configuration);
 
     private bool TakeCompletions(long now)
@@ -363,7 +363,7 @@ public sealed class Recorder : ILogSink
             return RecorderStatus.GapCure;
         return _follower.Heard.Any(source => source.Snapshot > _log.LastIndex)
             ? null
-            : "Start a replica: the record begins with its snapshot";
+            : "Start a replica: recording begins with its snapshot";
     }
 
     // A snapshot is offered only while the log continues it. Once retention has cut the log, it only takes room.
@@ -422,7 +422,7 @@ public sealed class Recorder : ILogSink
     {
         var stopped = new ReplicaStoppedException(
             $"the disk failed: {error.Message}",
-            "Look at the disk. Restart when it is sound; if the record is lost, begin with an empty folder",
+            "Check the disk. Restart when the disk is healthy; if the log is lost, start with an empty folder",
             error);
         return Stops(stopped);
     }

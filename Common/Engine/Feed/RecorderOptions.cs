@@ -67,7 +67,8 @@ public sealed record RecorderOptions
     {
         Check.That(!Id.IsNone && Incarnation != 0, "an observer has a name and an incarnation");
         Check.That(FlushPauseMicros >= 0 && FlushBytes > 0, "what is recorded is written some time");
-        Check.That(ReportMicros > 0 && ReportMicrosMax >= ReportMicros && CommitMicros > 0, "times are positive");
+        Check.That(ReportMicros > 0 && ReportMicrosMax >= ReportMicros && CommitMicros > 0,
+            "durations must be positive");
         Check.That(KeepBytes is null or > 0, "something is kept");
         Follow.Validate();
     }

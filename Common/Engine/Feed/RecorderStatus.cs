@@ -15,12 +15,12 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
 
     /// <summary>The fix for <see cref="RemovedWhy"/>.</summary>
     public const string RemovedCure =
-        "Start it again with -join to be taken in again: it goes on where it ended. Or remove its folder";
+        "Start it again with -join to rejoin: it resumes where it stopped. Or remove its folder";
 
     /// <summary>The fix for a gap in a record.</summary>
     public const string GapCure =
-        "Start a source that keeps more. Or start this logger with -newrecord: it keeps the present record in a "
-            + "subfolder and begins a new one with a snapshot";
+        "Start a source that keeps more. Or start this logger with -newrecord: it keeps the current log in a subfolder "
+            + "and begins a new one with a snapshot";
 
     private const string ForeignCure =
         "Start a replica of its own cluster. To record a restored or a new cluster, start it with another -logfolder";
@@ -44,9 +44,9 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
         {
             (true, _) => ("removed", RemovedWhy, RemovedCure),
             _ when log.IsDiskFull =>
-                ("disk full", "its disk has no room for the next file", "Make room; it goes on by itself"),
+                ("disk full", "its disk has no room for the next file", "Make room; it resumes automatically"),
             (_, { Failure.Length: > 0 }) when isFetching || follower.State == FollowerState.Gap =>
-                ("fetching snapshot", fetch.Failure, "It tries again by itself, also at other sources"),
+                ("fetching snapshot", fetch.Failure, "It retries automatically, also with other sources"),
             _ when isFetching => ("fetching snapshot", "", ""),
             _ when isStalled && follower.Why.Length == 0 => Stall(),
             _ when follower is { State: FollowerState.Searching, Why.Length: > 0, Counters.MessagesForeign: > 0 } =>
@@ -77,10 +77,10 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
     }
 
     private (string State, string Why, string Cure) Stall() => log.PendingBytes > 0
-        ? ("stalled", $"its disk does not complete a write{(log.WaitsFor is { } what ? $": it waits for {what}" : "")}",
-            "Check the disk; it goes on by itself")
+        ? ("stalled", $"its disk has not completed a write{(log.WaitsFor is { } what ? $": it waits for {what}" : "")}",
+            "Check the disk; it resumes automatically")
         : ("stalled", $"its sources have newer records, but none delivers them: {follower.Troubles}",
-            "Check that this machine reaches their -hrecov addresses; it goes on by itself");
+            "Check that this machine reaches their -hrecov addresses; it resumes automatically");
 
     // Not an error: the upstream may be a logger that joins later.
     private string Notice(RecorderMembership membership)

@@ -125,7 +125,7 @@ internal sealed class SourceTable(
         if (Chosen is { } chosen && !IsHeard(chosen, nowMicros))
         {
             long silent = (nowMicros - chosen.HeardMicros) / 1000;
-            Say(chosen, SourceTrouble.Silent, $"nothing came from it for {silent} ms", 0, nowMicros);
+            Say(chosen, SourceTrouble.Silent, $"it has sent nothing for {silent} ms", 0, nowMicros);
             Leave(nowMicros);
         }
         if (Chosen is null && nowMicros < _listenUntilMicros && !_sources.TrueForAll(s => s.HasSpoken))

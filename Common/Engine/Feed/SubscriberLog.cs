@@ -19,6 +19,6 @@ internal static partial class SubscriberLog
     [LoggerMessage(302, LogLevel.Information, "{Name} is {State} at index {Index}")]
     public static partial void Goes(this ILogger logger, string name, FollowerState state, LogIndex index);
 
-    [LoggerMessage(303, LogLevel.Error, "{Name} takes no records behind index {Index}: {Why}. {Cure}")]
+    [LoggerMessage(303, LogLevel.Error, "{Name} accepts no records after index {Index}: {Why}. {Cure}")]
     public static partial void Waits(this ILogger logger, string name, LogIndex index, string why, string cure);
 }

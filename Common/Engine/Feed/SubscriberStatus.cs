@@ -26,7 +26,7 @@ internal sealed class SubscriberStatus(
     /// <summary>What is wrong with each source.</summary>
     public string Troubles => Each(s => s.Trouble.Length > 0 ? s.Trouble
         : s.FirstKept > LogIndex.Zero ? $"it keeps its log from index {s.FirstKept} on"
-        : s.HasSpoken ? $"it was last heard at index {s.Commit}" : "it does not answer");
+        : s.HasSpoken ? $"it was last seen at index {s.Commit}" : "it does not answer");
 
     /// <summary>The subscriber itself was not running for a while.</summary>
     public void Forgive(long pauseMicros)
@@ -109,24 +109,24 @@ internal sealed class SubscriberStatus(
     private (string Why, string Cure) Explain(LogIndex position) => State switch
     {
         FollowerState.AheadOfSources => (
-            $"it has more than every source that answers: {Each(s => $"it ends at {s.Commit}")}",
-            "Wait until they have caught up; it goes on by itself. If the cluster was set back to older data, keep "
-                + "this log for study and start with an empty one"),
+            $"it is ahead of every source that answers: {Each(s => $"it ends at {s.Commit}")}",
+            "Wait until they have caught up; it resumes automatically. If the cluster was rolled back to older data, "
+                + "keep this log for analysis and start with an empty one"),
         FollowerState.Gap => (
             $"records {position.Next} to {Gap!.KeptFrom.Previous} are lost: the oldest that is kept, by {Gap.KeptBy}, "
                 + $"is {Gap.KeptFrom}",
             options.GapCure()!),
         FollowerState.Diverged => (
-            $"every source that answers has another log: {Each(s => s.Trouble)}",
-            "One of the two was damaged or replaced. Verify both; then follow the right cluster, or keep this log "
-                + "for study and start with an empty one"),
+            $"every source that answers has a different log: {Each(s => s.Trouble)}",
+            "One of the two was damaged or replaced. Verify both; then follow the right cluster, or keep this log for "
+                + "analysis and start with an empty one"),
         _ => (
             "none of its sources can be followed: "
                 + Each(s => s.Trouble.Length > 0 ? s.Trouble : "it does not answer"),
-            "Start a replica, or correct the addresses; it goes on by itself"),
+            "Start a replica, or correct the addresses; it resumes automatically"),
     };
 
     private string Each(Func<FeedSource, string> say) => sources.All.Count == 0
-        ? "it knows none"
+        ? "it has no known sources"
         : string.Join("; ", sources.All.Select(s => $"{s.Who.Id} at {s.Who.FeedAddress}: {say(s)}"));
 }

@@ -55,7 +55,7 @@ internal sealed class KvListings(KvStore store)
             {
                 message = fields.Bytes.IsEmpty
                     ? "a key is empty; each must have at least one byte"
-                    : $"one read takes at most {KvListing.EntriesMax} keys; split it";
+                    : $"one read can name at most {KvListing.EntriesMax} keys; split it";
                 return Code.BadRequest;
             }
             places.Add(store.Find(fields.Bytes));

@@ -50,7 +50,7 @@ internal sealed class KvScan(KvStore store)
         }
         if (cursor != 0 && (uint)(cursor >> 32) != _store)
         {
-            message = "the scan was begun at another replica, or before it was restarted; begin it anew";
+            message = "the scan was started on another replica, or before a restart; start it again";
             return Code.Refused;
         }
         int place = (int)Math.Min((uint)cursor, int.MaxValue);

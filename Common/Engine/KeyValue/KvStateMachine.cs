@@ -90,7 +90,7 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState
         }
         if (!view.IsWrite && view.Operation != Operation.Get)
         {
-            message = "this can only be asked as a read";
+            message = "this command must be sent as a read";
             return Code.BadRequest;
         }
         return view.Operation == Operation.Edit ? CheckSteps(command, out message) : CheckLimits(view, out message);

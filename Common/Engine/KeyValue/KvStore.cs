@@ -136,11 +136,11 @@ internal sealed class KvStore(KvStateMachineOptions options)
                 if (!KvPieces.TryRead(
                     ref piece, out ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, out KvAttributes attributes)
                     || !TryLoad(key, value, attributes))
-                    throw snapshot.Damage("a piece of it holds no entries of keys and values");
+                    throw snapshot.Damage("a chunk does not hold key-value entries");
             }
         }
         if (Digest != snapshot.Digest)
-            throw snapshot.Damage($"the digest of its state is {Digest:x16}, and was {snapshot.Digest:x16}");
+            throw snapshot.Damage($"the digest of its state is {Digest:x16}, but should be {snapshot.Digest:x16}");
     }
 
     private bool TryLoad(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, in KvAttributes attributes)

@@ -26,7 +26,7 @@ public sealed class SlotFile : IDisposable
     private static readonly SlotHeader Lost = new(SlotKind.Damaged, LogIndex.Zero, 0, 0);
 
     private const string Remedy =
-        "Remove the file and start the node again: it is made anew from snapshot and log. Should it happen again, the "
+        "Remove the file and start the node again: it is rebuilt from snapshot and log. If this happens again, the "
         + "disk is failing";
 
     private readonly IStorageFile _file;
@@ -255,7 +255,7 @@ public sealed class SlotFile : IDisposable
         return new SlotFileException(
             $"-file: {path} belongs to another node, or to an earlier data directory of this one (cluster "
                 + $"{other.ClusterId}, incarnation {other.Incarnation:x})",
-            "Name another -file; or remove this one if no node uses it: a node makes its file anew from its log");
+            "Name another -file; or remove this one if no node uses it: a node rebuilds its file from its log");
     }
 
     private static void Create(
@@ -271,7 +271,7 @@ public sealed class SlotFile : IDisposable
             throw new SlotFileException(
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"-file: {path} takes {room:n0} bytes, and the device has {storage.FreeBytes:n0}"),
+                    $"-file: {path} needs {room:n0} bytes, and the device has {storage.FreeBytes:n0}"),
                 "Make room, name a -file on another device, or start a cluster with fewer -slots");
         }
         byte[] block = new byte[SlotSuperblock.BlockBytes];
@@ -305,7 +305,7 @@ public sealed class SlotFile : IDisposable
                 return null;
             }
             if (file.Length < FirstSlotAt + superblock.Owner.Geometry.LengthBytes)
-                throw DamagedFile(path, $"it has {file.Length} bytes and was longer");
+                throw DamagedFile(path, $"it was truncated to {file.Length} bytes");
             journal = SlotJournal.Open(storage, name, superblock.Owner, journalBytes);
             var slots = new SlotFile(file, journal, path, superblock);
             slots.Redo();
@@ -334,15 +334,15 @@ public sealed class SlotFile : IDisposable
             if (format < SlotSuperblock.Format)
             {
                 throw new SlotFileException(
-                    $"-file: {path} has format {format}, which knows nothing of the sessions of clients: it was made "
-                    + "by an older Chorus",
-                    "Remove the file and start the node again: it is made anew from snapshot and log");
+                    $"-file: {path} has format {format}, which does not store client sessions: it was made by an older "
+                    + "Chorus",
+                    "Remove the file and start the node again: it is rebuilt from snapshot and log");
             }
             if (newest is null || found.Sequence > newest.Sequence)
                 newest = found;
         }
         if (newest is not { Owner.Geometry.IsValid: true })
-            throw DamagedFile(path, "neither of its two superblocks is whole, or it is not a slot file at all");
+            throw DamagedFile(path, "neither of its two superblocks is intact, or it is not a slot file at all");
         return newest;
     }
 
@@ -359,7 +359,7 @@ public sealed class SlotFile : IDisposable
         // The two superblocks that a new file has are no checkpoints.
         ulong sequence = newest?.Sequence ?? 1;
         if (sequence != _superblock.Sequence && sequence != _superblock.Sequence + 1)
-            throw Damaged("the journal of its last checkpoint is missing, or not what was written");
+            throw Damaged("the journal of its last checkpoint is missing, or damaged");
         if (newest is null)
             return;
         try
@@ -368,7 +368,7 @@ public sealed class SlotFile : IDisposable
         }
         catch (InvalidDataException error)
         {
-            throw Damaged($"the sessions of clients in its journal are not what was written: {error.Message}");
+            throw Damaged($"the client sessions in its journal are damaged: {error.Message}");
         }
         if (newest.Sequence == _superblock.Sequence)
             return;
@@ -417,7 +417,7 @@ public sealed class SlotFile : IDisposable
     private void CheckUnchanged()
     {
         if (_file.Length < FirstSlotAt + Geometry.LengthBytes)
-            throw Damaged($"it was cut to {_file.Length} bytes while it was in use");
+            throw Damaged($"it was truncated to {_file.Length} bytes while it was in use");
         if (ReadSuperblock(_file, _path) != _superblock)
             throw Damaged("it was overwritten while it was in use");
     }

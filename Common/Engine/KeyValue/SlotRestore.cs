@@ -30,7 +30,7 @@ internal static class SlotRestore
                 if (!KvPieces.TryRead(ref piece, out ReadOnlySpan<byte> text, out ReadOnlySpan<byte> value)
                     || !file.Geometry.TryParseKey(text, out long key) || value.Length > file.Geometry.ValueBytesMax
                     || written[(int)key])
-                    throw snapshot.Damage("a piece of it holds what fits no slot");
+                    throw snapshot.Damage("a chunk holds data that fits no slot");
                 ulong hash = SlotCodec.Hash(key, value);
                 file.WriteValue(key, index, value, hash);
                 written[(int)key] = true;
@@ -39,7 +39,7 @@ internal static class SlotRestore
             }
         }
         if (digest != snapshot.Digest)
-            throw snapshot.Damage($"the digest of its state is {digest:x16}, and was {snapshot.Digest:x16}");
+            throw snapshot.Damage($"the digest of its state is {digest:x16}, but should be {snapshot.Digest:x16}");
         SessionTable sessions = SessionTable.Of(snapshot);
         Clear(file, written);
         Mark(file, index, count, digest, snapshot.Sessions);

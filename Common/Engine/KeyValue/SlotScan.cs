@@ -29,7 +29,7 @@ public sealed record SlotScan(long Count, ulong Digest, LogIndex Newest)
         {
             int read = file.ReadImage(key * geometry.SlotBytes, piece);
             if (read < geometry.SlotBytes)
-                throw file.Damaged("it was cut while it was read");
+                throw file.Damaged("it was truncated while it was being read");
             for (int at = 0; at + geometry.SlotBytes <= read; at += geometry.SlotBytes, key++)
             {
                 SlotHeader header = SlotCodec.Decode(piece.AsSpan(at), key, geometry.ValueBytesMax);

@@ -59,8 +59,8 @@ public sealed class SlotStateMachine : IStateMachine, IImageSource, IDisposable
         if (superblock.Applied > end)
         {
             throw file.Damaged(
-                $"it holds entry {superblock.Applied}, and the log ends at {end}: the log lost entries or is another "
-                + "one");
+                $"it holds entry {superblock.Applied}, and the log ends at {end}: the log lost entries or was "
+                + "replaced");
         }
         var tags = new SlotTags(file.Geometry.Slots);
         // Where nothing is applied, nothing counts: a snapshot was about to be restored when the node died.
@@ -226,7 +226,8 @@ public sealed class SlotStateMachine : IStateMachine, IImageSource, IDisposable
     {
         SlotScan scan = SlotScan.Run(file, tags);
         if (scan.Digest != superblock.Digest || scan.Count != superblock.Count || scan.Newest > superblock.Applied)
-            throw file.Damaged($"what it holds is not what it held at index {superblock.Applied}: writes were lost");
+            throw file.Damaged(
+                $"its contents differ from the checkpoint at index {superblock.Applied}: writes were lost");
     }
 
     private void StartAt(LogIndex index)
@@ -434,7 +435,7 @@ internal static class SlotMessages
             && (digits.Length == 1 || digits[0] != '0');
         return isNumber
             ? $"the key {Shown(key)} is out of range; {range}"
-            : $"the key '{Shown(key)}' is not a number in decimal without leading zeros; {range}";
+            : $"the key '{Shown(key)}' is not a decimal number without leading zeros; {range}";
     }
 
     /// <summary>The value does not fit.</summary>

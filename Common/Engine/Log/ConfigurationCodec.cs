@@ -45,7 +45,7 @@ public static class ConfigurationCodec
         ReadOnlySpan<byte> payload, [NotNullWhen(true)] out Configuration? configuration, out string error)
     {
         configuration = null;
-        error = "its configuration is cut off";
+        error = "its configuration is truncated";
         if (payload.Length < 2)
             return false;
         byte version = payload[0];
@@ -63,7 +63,7 @@ public static class ConfigurationCodec
             return false;
         if (payload.Length > 0)
         {
-            error = "bytes are left behind its configuration";
+            error = "extra bytes follow its configuration";
             return false;
         }
         configuration = new Configuration(members);
@@ -105,7 +105,7 @@ public static class ConfigurationCodec
     private static string? Judge(Member member, List<Member> before)
     {
         if (!NodeId.IsValid(member.Id.Value) || !Enum.IsDefined(member.Kind))
-            return "a member of its configuration has an impossible name or kind";
+            return "a member of its configuration has an invalid name or kind";
         return before.Count > 0 && before[^1].Id.CompareTo(member.Id) >= 0
             ? "the members of its configuration are not in order"
             : null;

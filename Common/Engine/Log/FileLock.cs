@@ -52,8 +52,8 @@ internal sealed class FileLock : IDisposable
         file.Dispose();
         return LibC.IsHeldByAnother(code) ? null : throw new NodeDirectoryException(
             $"{path} cannot be locked ({LibC.Describe(code)}), so nothing would keep a second process out",
-            "Use a file system that locks files, or mount it with locks; or set "
-                + $"{Variable}=1, and see to it that no two processes use this directory");
+            $"Use a file system that locks files, or mount it with locks; or set {Variable}=1, and make sure that no "
+                + "two processes use this directory");
     }
 
     /// <summary>

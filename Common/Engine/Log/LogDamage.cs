@@ -6,24 +6,23 @@ namespace Chorus.Common.Log;
 internal static class LogDamage
 {
     private const string Remedy =
-        "It was acknowledged, so it is never cut off. A node that is started on it fetches what is missing from the "
-            + "other members and the observers of its cluster, and takes part again when it has it. If no node "
-            + "has it: restore the file from a copy.";
+        "It was acknowledged, so it is never truncated. A node started on this directory fetches what is missing from "
+            + "the other members and the observers of its cluster, and then rejoins. If no node has it: restore the "
+            + "file from a copy.";
 
     private const string NoRemedy =
-        "No other node has what stood in this file. While a majority of the other voters is healthy: remove this node "
-        + "from the cluster, move the data directory away, and join again with an empty one. Otherwise restore the "
-        + "file from a copy.";
+        "No other node has the contents of this file. While a majority of the other voters is healthy: remove this "
+        + "node from the cluster, move the data directory away, and join again with an empty one. Otherwise restore "
+        + "the file from a copy.";
 
     private const string VoteRemedy =
         "No other node knows in which terms this node has voted, so it must not vote or acknowledge under its name "
-            + "again. Replace it: 'Client members remove ID' through any other member, move the data directory "
-            + "away, and join again with an empty one. Do not put an older copy of the file there: it would vote "
-            + "twice.";
+            + "again. Replace it: 'Client members remove ID' through any other member, move the data directory away, "
+            + "and join again with an empty one. Do not restore an older copy of the file: the node could vote twice.";
 
     private const string ReadersRemedy =
-        "It was whole when it was written, so the disk gives back other bytes. Read this part of the log from another "
-        + "replica or logger and look at the disk; its node repairs the log at its next start.";
+        "It was intact when it was written, so the disk has corrupted it. Read this part of the log from another "
+        + "replica or logger and check the disk; its node repairs the log at its next start.";
 
     /// <summary>A record that was acknowledged is not valid.</summary>
     public static LogCorruptionException Record(

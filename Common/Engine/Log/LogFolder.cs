@@ -73,7 +73,7 @@ public sealed class LogFolder
         {
             if (attempt == AttemptsMax)
                 throw new NodeDirectoryException(
-                    $"Files of {folder.Location} went away while they were read, {AttemptsMax} times",
+                    $"Files of {folder.Location} were removed while they were being read, {AttemptsMax} times",
                     "Try again when its process writes less");
         }
         if (folder.Identity is { IsObserver: true })
@@ -161,7 +161,7 @@ public sealed class LogFolder
             return null;
         }
         if (error is null && header.Sequence != sequence)
-            error = $"it is segment {header.Sequence} under another one's name";
+            error = $"it is segment {header.Sequence} under the wrong file name";
         if (error is null && Identity is { } identity && header.ClusterId != identity.ClusterId)
             error = $"it belongs to cluster {header.ClusterId}, the folder to {identity.ClusterId}";
         return error is null ? header : throw LogDamage.ReadFile(Storage, name, error);

@@ -44,9 +44,9 @@ public sealed record LogOptions
     {
         Check.That(FilledBatchBytesMax >= 0, "the length of a batch is not negative");
         Check.That(RemovedBytesPerSecond > 0, "what is no longer kept goes");
-        Check.That(PayloadBytesMax > 0, "the largest payload must have a byte");
+        Check.That(PayloadBytesMax > 0, "the maximum payload must be at least 1 byte");
         Check.That(ChunkBytes >= 4096, "a chunk of memory must be at least 4096 bytes");
-        Check.That(CacheBytes >= ChunkBytes, "the cache must hold a chunk at least");
+        Check.That(CacheBytes >= ChunkBytes, "the cache must hold at least one chunk");
         Check.That(PendingBytesMax >= PayloadBytesMax + RecordHeader.SizeBytes, "the largest record may not wait");
         Check.That(
             SegmentSizeBytes >= SegmentPreparer.SmallestBytes(this), "a segment must hold the largest record");

@@ -200,13 +200,13 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
             if (error.Length > 0)
                 Notes.Add(
                     $"{Path.Combine(_storage.Location, name)}, offset {position}: the last write was torn ({what}); "
-                    + $"the log goes on behind record {Last.Index}, nothing that was acknowledged is lost.");
+                    + $"the log continues after record {Last.Index}, and nothing that was acknowledged is lost.");
             return false;
         }
         _mayBeStale |= !resumes && next!.Header.Sequence != segment.Header.Sequence + 1;
         string behind = resumes
             ? $"valid records follow it at offset {_cursor.Position}, from {first} on"
-            : "a later segment continues behind it";
+            : "a later segment continues after it";
         AddHole(new LogHole
         {
             From = expected,
@@ -236,7 +236,7 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
         LogIndex expected = Last.Index.Next;
         ReadOnlySpan<byte> bytes = _cursor.Peek(RecordHeader.SizeBytes);
         if (bytes.Length < sizeof(uint) || RecordCodec.Length(bytes) == 0)
-            return bytes.IndexOfAnyExcept((byte)0) < 0 ? "" : "zeros stand where a record began";
+            return bytes.IndexOfAnyExcept((byte)0) < 0 ? "" : "there are zeros where a record should begin";
         if (RecordCodec.Length(bytes) == BatchMark.Magic)
         {
             long position = _cursor.Position;

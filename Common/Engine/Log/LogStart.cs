@@ -22,7 +22,7 @@ internal static class LogStart
         {
             storage.Delete(HardStateFile.Name);
             HardStateFile made = HardStateFile.Open(storage, out _);
-            note = $"{Path.Combine(storage.Location, HardStateFile.Name)}: both copies were damaged; made anew, "
+            note = $"{Path.Combine(storage.Location, HardStateFile.Name)}: both copies were damaged; recreated, "
                 + "because an observer has no votes to lose.";
             return made;
         }
@@ -120,8 +120,8 @@ internal static class LogStart
     {
         recovery.Notes.Add(
             $"{storage.Location}: the newest segments of the log are gone or cannot be read; it ends with record "
-            + $"{recovery.Last.Index} now. This node neither votes nor acknowledges before it has what its cluster has "
-            + "committed.");
+            + $"{recovery.Last.Index} now. This node neither votes nor acknowledges until it has caught up with its "
+            + "cluster.");
         if (!hardState.Recovered.HasLostEntries)
             hardState.Recover(hardState.Recovered.AfterLoss());
     }

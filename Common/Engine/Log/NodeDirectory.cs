@@ -72,7 +72,7 @@ public sealed class NodeDirectory : IDisposable
         if (new DirectoryInfo(path).LinkTarget is { } target && !Directory.Exists(path))
             throw new NodeDirectoryException(
                 $"The data directory {Path.GetFullPath(path)} is a symbolic link to {target}, which does not exist",
-                "Make the folder that it leads to, or correct the link");
+                "Create the target folder, or correct the link");
         PosixStorage storage;
         try
         {
@@ -81,7 +81,7 @@ public sealed class NodeDirectory : IDisposable
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
             throw new NodeDirectoryException(
-                $"The data directory {Path.GetFullPath(path)} cannot be made: {error.Message}",
+                $"The data directory {Path.GetFullPath(path)} cannot be created: {error.Message}",
                 "Give a path that this user may write to with -data");
         }
         RefuseForeign(storage);
@@ -129,14 +129,13 @@ public sealed class NodeDirectory : IDisposable
         if (storage.Exists(IdentityName))
             return;
         if (storage.List().Any(IsOfNode))
-            throw LogDamage.File(storage, IdentityName, "it is gone, and the other files of a node are here");
+            throw LogDamage.File(storage, IdentityName, "it is missing, although the node's other files exist");
         string? foreign = storage.List().FirstOrDefault(name => name is not (IdentityTempName or LockName or PidName))
             ?? Directory.EnumerateDirectories(storage.Location).Select(Path.GetFileName)
                 .FirstOrDefault(name => name != EventFolderName);
         if (foreign is not null)
             throw new NodeDirectoryException(
-                $"{storage.Location} is not a data directory of Chorus: it holds '{foreign}' and no file "
-                + $"'{IdentityName}'",
+                $"{storage.Location} is not a Chorus data directory: it holds '{foreign}' and no file '{IdentityName}'",
                 "Give an empty or a new directory with -data");
     }
 
@@ -172,8 +171,8 @@ public sealed class NodeDirectory : IDisposable
         catch (IOException error) when (PosixStorage.IsReadOnly(error))
         {
             throw new NodeDirectoryException(
-                $"The data directory {storage.Location} is on a file system that is read-only",
-                "See why (dmesg), mount it writable again, or give another -data");
+                $"The data directory {storage.Location} is on a read-only file system",
+                "Find the cause (dmesg), mount it writable again, or give another -data");
         }
     }
 
@@ -239,8 +238,8 @@ public sealed class NodeDirectory : IDisposable
                 $"{storage.Location} is the data directory of replica '{identity.NodeId}'",
                 "Give the observer a folder of its own with -logfolder")
             : new NodeDirectoryException(
-                $"{storage.Location} is what observer '{identity.NodeId}' records; no replica can go on with it",
-                "Give the replica another -data; 'Recovery -out' makes a data directory from what is recorded");
+                $"{storage.Location} is the log folder of observer '{identity.NodeId}'; a replica cannot use it",
+                "Give the replica another -data; 'Recovery -out' creates a data directory from the recorded log");
     }
 
     private static void Store(PosixStorage storage, NodeIdentity identity)

@@ -14,7 +14,7 @@ internal static class RecordCheck
         if (length < RecordHeader.SizeBytes || length > (uint)bytes.Length)
             return $"a record claims {length} bytes, {bytes.Length} are there";
         LogIndex index = RecordCodec.Header(bytes).Index;
-        return index == expected ? null : $"a record has index {index} where {expected} belongs";
+        return index == expected ? null : $"a record has index {index} where {expected} is expected";
     }
 
     /// <summary>Whether a record is what was once encoded, and something that this version understands.</summary>
@@ -46,9 +46,9 @@ internal static class RecordCheck
     {
         RecordHeader header = RecordCodec.Header(record);
         if (header.Term < previous.Term)
-            return $"a record of term {header.Term} stands behind one of term {previous.Term}";
+            return $"a record of term {header.Term} follows one of term {previous.Term}";
         if (header.TimeMicros < previous.TimeMicros)
-            return "the time of a record lies before that of its predecessor";
+            return "a record has an earlier time than its predecessor";
         return chain == header.Chain
             ? null
             : "the chain of a record does not continue its predecessor's";

@@ -14,10 +14,10 @@ internal sealed class RecordCursor
     private const int BlockBytes = 1 << 20;
 
     /// <summary>What is wrong where the records of a segment simply end.</summary>
-    public const string FileEnds = "the file ends where it must begin";
+    public const string FileEnds = "the file ends where the record should begin";
 
     /// <summary>What is wrong where the rest of a segment was never written.</summary>
-    public const string NothingThere = "nothing stands where it must begin";
+    public const string NothingThere = "there is no data where the record should begin";
 
     private byte[] _buffer = GC.AllocateUninitializedArray<byte>(FirstFillBytes);
     private int _outStart;

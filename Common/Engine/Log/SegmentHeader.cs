@@ -80,13 +80,13 @@ internal readonly record struct SegmentHeader(
         header = default;
         crc = 0;
         if (block.Length < UsedBytes || BinaryPrimitives.ReadUInt64LittleEndian(block) != Magic)
-            return "it does not begin like a segment of the log";
+            return "it does not begin with a log segment header";
         uint format = BinaryPrimitives.ReadUInt32LittleEndian(block[8..]);
         crc = BinaryPrimitives.ReadUInt32LittleEndian(block[12..]);
         if (crc != Crc32C.Compute(block[16..UsedBytes]))
             return "the checksum of its header does not match";
         if (!IsFormat(format))
-            return $"the number of its format is damaged: none is {format}";
+            return $"its format number is damaged: {format} is not a valid format";
         if (format > Format)
             return $"it has format {format}, this version reads up to {Format}: it was made by a newer Chorus";
         header = new SegmentHeader(

@@ -88,7 +88,7 @@ internal sealed class SegmentInventory(SegmentCatalog catalog)
         foreach ((string name, SegmentHeader header) in misnamed)
         {
             Notes.Add(
-                $"{Path.Combine(_storage.Location, name)}: it is segment {header.Sequence} under another one's name; "
+                $"{Path.Combine(_storage.Location, name)}: it is segment {header.Sequence} under the wrong file name; "
                 + "renamed.");
             _storage.Rename(name, header.Name + MovedSuffix);
         }

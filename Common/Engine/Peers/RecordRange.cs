@@ -39,7 +39,7 @@ public static class RecordRange
             RecordHeader header = reader.Header;
             if (header.TimeMicros > TimeMicrosMax)
             {
-                error = $"entry {header.Index} bears a time behind the year 9999";
+                error = $"entry {header.Index} has a time after the year 9999";
                 return null;
             }
             if (runs.Count == 0 || runs[^1].Term != header.Term)

@@ -15,11 +15,11 @@ internal static class SessionMessages
 
     public const string Acknowledged = "the client has acknowledged this sequence; it is not applied again";
 
-    public const string AcknowledgedCure = "Count sequences upwards from 1, and acknowledge only what was answered";
+    public const string AcknowledgedCure = "Number requests upwards from 1, and acknowledge only what was answered";
 
     public const string TooFarAhead = "the sequence is too far ahead of what is acknowledged";
 
-    public const string TooFarAheadCure = "Wait for the answers to older ones, and acknowledge them";
+    public const string TooFarAheadCure = "Wait for the responses to earlier requests, and acknowledge them";
 
     public const string Invalid = "session and sequence must not be 0, nor acknowledged_below above the sequence";
 

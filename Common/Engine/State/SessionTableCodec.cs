@@ -42,11 +42,11 @@ internal static class SessionTableCodec
         {
             Session session = Decode(ref reader);
             if (session.ActivityIndex < last || !table.TryAdd(session))
-                throw new InvalidDataException($"session {session.Id} stands where it does not belong");
+                throw new InvalidDataException($"session {session.Id} is out of order");
             last = session.ActivityIndex;
         }
         if (!reader.IsAtEnd)
-            throw new InvalidDataException("bytes are left behind the last session");
+            throw new InvalidDataException("extra bytes follow the last session");
         return table;
     }
 
@@ -87,7 +87,7 @@ internal static class SessionTableCodec
             var code = (Code)reader.UInt32();
             byte[] payload = reader.Bytes(reader.UInt32()).ToArray();
             if (sequence < session.AcknowledgedBelow || ~session.Find(sequence) != session.Count)
-                throw new InvalidDataException($"session {session.Id}: answers do not stand by rising sequence");
+                throw new InvalidDataException($"session {session.Id}: responses are not in sequence order");
             session.Insert(session.Count, new KeptAnswer(sequence, at, code, payload));
         }
         return session;
@@ -108,7 +108,7 @@ internal static class SessionTableCodec
         public ReadOnlySpan<byte> Bytes(uint length)
         {
             if (length > (uint)_rest.Length)
-                throw new InvalidDataException("the bytes of the sessions end too early");
+                throw new InvalidDataException("the session data is truncated");
             ReadOnlySpan<byte> taken = _rest[..(int)length];
             _rest = _rest[(int)length..];
             return taken;

@@ -6,7 +6,7 @@ namespace Chorus.Common.Snapshots;
 internal static class SnapshotDamage
 {
     private const string Remedy =
-        "The node goes on from an older snapshot, from its whole log, or from a snapshot of another member. Look at "
+        "The node continues from an older snapshot, from its whole log, or from a snapshot of another member. Check "
         + "the disk.";
 
     public static LogCorruptionException At(IStorage storage, string name, long offset, string what)

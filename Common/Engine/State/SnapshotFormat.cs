@@ -145,7 +145,7 @@ public sealed record SnapshotHeader
                 new LogIndex(BinaryPrimitives.ReadUInt64LittleEndian(bytes[72..])), configuration),
             StateBase = Encoding.UTF8.GetString(bytes[(FixedBytes + configurationBytes)..]),
         };
-        error = "its header names an impossible place in the log";
+        error = "its header names an invalid log position";
         return header.Last.Index > LogIndex.Zero && header.Last.Term > Term.Zero
             && header.Configuration.Index <= header.Last.Index;
     }

@@ -124,7 +124,7 @@ internal sealed class FileLedger
         using SafeFileHandle file = File.OpenHandle(path, share: FileShare.ReadWrite | FileShare.Delete);
         long length = RandomAccess.GetLength(file);
         if (length != entry.Length)
-            return $"was {(length < entry.Length ? "cut" : "changed")} from {entry.Length} to {length} bytes";
+            return $"was {(length < entry.Length ? "truncated" : "changed")} from {entry.Length} to {length} bytes";
         uint head = Crc32C.Compute(buffer[..RandomAccess.Read(file, buffer[..HeadBytes], 0)]);
         return head == (entry.Head ??= head) ? null : "was replaced by another file";
     }

@@ -44,8 +44,8 @@ public sealed class PosixStorage : IStorage
     public IReadOnlyList<string> Notes =>
     [
         .. _syncsNames ? (string[])[] : [
-            $"{Location}: the file system does not sync directories, so a loss of power may take names of files with "
-                + "it; what is lost is then fetched from the others."],
+            $"{Location}: the file system does not sync directories, so a power failure may lose new files; missing "
+                + "data is then fetched from the others."],
     ];
 
     /// <inheritdoc/>

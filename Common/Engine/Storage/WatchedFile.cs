@@ -127,7 +127,7 @@ internal sealed class WatchedFile : IStorageFile
             (expected, resizes) = (_length, _resizes);
         long length = _file.Length;
         return length < expected && resizes == Volatile.Read(ref _resizes)
-            ? $"was cut from {expected} to {length} bytes"
+            ? $"was truncated from {expected} to {length} bytes"
             : null;
     }
 

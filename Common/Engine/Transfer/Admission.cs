@@ -42,7 +42,7 @@ internal sealed class Admission(TransferSource source, LogReader reader, Transfe
         {
             case TransferContent.Image:
                 if (source.Image is null)
-                    return Refusal.NotServed($"{source.Id} has no file of slots", "Ask for its log instead");
+                    return Refusal.NotServed($"{source.Id} has no slot file", "Ask for its log instead");
                 if (open.Position < 0 || open.Position % source.Image.SlotBytes != 0)
                     return Refusal.BadRequest($"No slot of {source.Image.SlotBytes} bytes begins at {open.Position}");
                 LogIndex next = source.Image.AppliedIndex.Next;
@@ -53,7 +53,8 @@ internal sealed class Admission(TransferSource source, LogReader reader, Transfe
                 return Range(open, extent);
             default:
                 return Refusal.NotServed(
-                    $"{source.Id} knows no content of kind {(byte)open.Content}", "Ask for its log, or a newer Chorus");
+                    $"{source.Id} does not support content kind "
+                        + $"{(byte)open.Content}", "Ask for its log, or upgrade it");
         }
     }
 

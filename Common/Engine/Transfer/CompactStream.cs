@@ -101,7 +101,7 @@ public sealed class CompactStream : TransferStream
     private string? Wrong(in TransferHeader chunk, ReadOnlySpan<byte> body)
     {
         if (chunk.First != Next)
-            return $"it goes on at index {chunk.First} where {Next} belongs";
+            return $"it continues at index {chunk.First} where {Next} is expected";
         if (chunk.Until < chunk.First || chunk.Until > _until)
             return $"it sends up to index {chunk.Until}, but was asked for {chunk.First} to {_until}";
         LogIndex next = Next;
@@ -115,10 +115,10 @@ public sealed class CompactStream : TransferStream
                 return what;
             bool isCommand = record.Kind is RecordKind.Command or RecordKind.SessionCommand;
             if (record.Index < next || record.Index >= chunk.Until || !isCommand)
-                return $"record {record.Index} of kind {record.Kind} has no place in a range that goes on at {next}";
+                return $"record {record.Index} of kind {record.Kind} is not valid in a range that continues at {next}";
             next = record.Index.Next;
             body = body[record.RecordLength..];
         }
-        return count == chunk.Count ? null : $"{count} records came where {chunk.Count} were announced";
+        return count == chunk.Count ? null : $"{count} records arrived, but {chunk.Count} were announced";
     }
 }

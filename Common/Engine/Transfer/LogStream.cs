@@ -166,7 +166,7 @@ public sealed class LogStream : TransferStream
     private string? WrongFrame(in TransferHeader chunk, int bytes)
     {
         if (chunk.First != Next)
-            return $"it sends index {chunk.First} where {Next} belongs";
+            return $"it sends index {chunk.First} where {Next} is expected";
         if (chunk.Until < chunk.First || chunk.Until - chunk.First != chunk.Count)
             return $"{chunk.Count} records do not reach from index {chunk.First} to {chunk.Until}";
         if (_until != LogIndex.Zero && chunk.Until > _until)
@@ -177,7 +177,7 @@ public sealed class LogStream : TransferStream
             return $"it sends {bytes} bytes at once, but was asked for {_chunkBytes} at most";
         _hasOtherChain = _isChainKnown && chunk.Count > 0 && chunk.Chain != Last.Chain;
         if (_hasOtherChain)
-            return $"its record {Last.Index} is another one: the chains differ";
+            return $"its record {Last.Index} differs: the hash chains do not match";
         return null;
     }
 
@@ -194,7 +194,7 @@ public sealed class LogStream : TransferStream
             last = reader.Header;
         }
         if (reader.Error is null && count != chunk.Count)
-            return $"{count} records came where {chunk.Count} were announced";
+            return $"{count} records arrived, but {chunk.Count} were announced";
         return reader.Error;
     }
 }

@@ -8,11 +8,11 @@ internal sealed record Refusal(
     TransferRefusal Code, string Text, LogIndex First = default, LogIndex Limit = default, LogIndex Snapshot = default)
 {
     public static Refusal BadRequest(string cause) => new(
-        TransferRefusal.BadRequest, $"{cause}. Ask as docs/wire-protocol.md describes it.");
+        TransferRefusal.BadRequest, $"{cause}. See docs/wire-protocol.md.");
 
     public static Refusal OtherVersion(string id, byte asked) => new(
         TransferRefusal.BadRequest,
-        $"{id} speaks version {TransferHeader.Version} of Transfer, not {asked}. Upgrade the older one.");
+        $"{id} uses version {TransferHeader.Version} of the transfer protocol, not {asked}. Upgrade the older one.");
 
     public static Refusal WrongCluster(string id, Guid own, Guid asked) => new(
         TransferRefusal.WrongCluster,
@@ -28,25 +28,25 @@ internal sealed record Refusal(
 
     public static Refusal SnapshotNotYetThere(string id, LogIndex asked, LogIndex newest, LogExtent extent) => new(
         TransferRefusal.NotYetThere,
-        $"The newest snapshot of {id} is of index {newest}, and {asked} at least was asked for. Ask another source, or "
+        $"The newest snapshot of {id} is of index {newest}, but {asked} or later was requested. Ask another source, or "
             + "for its log.",
         extent.First, extent.Limit.Index, newest);
 
     public static Refusal SnapshotNoLongerKept(string id, LogIndex asked, LogIndex newest, LogExtent extent) => new(
         TransferRefusal.NoLongerKept,
-        $"{id} does not have that very snapshot of index {asked}, but another one of index {newest}. Start again with "
+        $"{id} no longer has the requested snapshot of index {asked}; it has one of index {newest}. Start again with "
             + "it.",
         extent.First, extent.Limit.Index, newest);
 
     public static Refusal SnapshotGivenUp(LogExtent extent) => new(
         TransferRefusal.NoLongerKept,
-        "The snapshot that was sent while it was taken has been given up. Start again: the source sends another one.",
+        "The snapshot was abandoned while it was being sent. Start again: the source will send another one.",
         extent.First, extent.Limit.Index);
 
     public static Refusal NotYetThere(string id, LogIndex asked, LogExtent extent) => new(
         TransferRefusal.NotYetThere,
         $"{id} has its log up to index {extent.Limit.Index}; {asked} is not there yet. Ask again later, or a source "
-            + "that is further.",
+            + "that is further ahead.",
         extent.First, extent.Limit.Index);
 
     public static Refusal Empty(string id) => new(
@@ -54,8 +54,8 @@ internal sealed record Refusal(
 
     public static Refusal WrongChain(string id, LogIndex at, LogExtent extent) => new(
         TransferRefusal.WrongChain,
-        $"The record {at} of {id} is another one than the receiver's: one of the two logs does not belong here. Verify "
-            + "both with 'Logger verify', and use an empty directory for the wrong one.",
+        $"The record {at} of {id} differs from the receiver's: one of the two logs does not belong here. Verify both "
+            + "with 'Logger verify', and use an empty directory for the wrong one.",
         extent.First, extent.Limit.Index);
 
     public static Refusal Overloaded(string cause, string cure) => new(
@@ -63,7 +63,7 @@ internal sealed record Refusal(
 
     public static Refusal Damaged(string id, LogIndex at, LogExtent extent) => new(
         TransferRefusal.Damaged,
-        $"{id} cannot read its own log at index {at}: its log of messages says why. Ask another source, and repair or "
+        $"{id} cannot read its own log at index {at}: its server log says why. Ask another source, and repair or "
             + "replace this one.",
         extent.First, extent.Limit.Index);
 

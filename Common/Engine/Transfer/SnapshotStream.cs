@@ -135,11 +135,11 @@ public sealed class SnapshotStream : TransferStream
                 : $"it ends at offset {Position} of {Math.Max(Length, message.Length)}";
         }
         if (message.Count == 0)
-            return body.IsEmpty ? null : "it sends bytes that belong to nothing";
+            return body.IsEmpty ? null : "it sends unexpected bytes";
         bool isOther = Index > LogIndex.Zero && message.First != Index;
         // A length that is known, here or there, does not change.
         if (isOther || message.Length < 0 || (Length > 0 && message.Length != Length))
-            return $"the snapshot is another one now: {message.Length} bytes, index {message.First}";
+            return $"the snapshot has changed: it now has {message.Length} bytes, index {message.First}";
         bool isLong = message.Length > 0 && body.Length > message.Length - Position;
         if (message.Position != Position || isLong)
             return $"{body.Length} bytes at offset {message.Position} of {message.Length} follow offset {Position}";

@@ -44,6 +44,6 @@ public sealed record StripedFetchOptions
     {
         Stream.Validate();
         Check.That(StripesPerSource > 0 && SourcesMax > 0 && LiesMax > 0, "a fetch must be able to ask somebody");
-        Check.That(BackOffMicros > 0 && SlowMicros > 0 && PatienceMicros > 0, "times are positive");
+        Check.That(BackOffMicros > 0 && SlowMicros > 0 && PatienceMicros > 0, "durations must be positive");
     }
 }

@@ -130,8 +130,8 @@ public readonly record struct TransferHeader
     /// <summary>What is wrong with bytes that are no header, with the cure where there is one.</summary>
     public static string Objection(ReadOnlySpan<byte> bytes) =>
         bytes.Length == SizeBytes && bytes[0] != Version
-            ? $"it speaks version {bytes[0]} of Transfer, this version {Version}: upgrade the older one"
-            : "what it sends is not a message of Transfer";
+            ? $"it uses transfer protocol version {bytes[0]}, this process version {Version}: upgrade the older one"
+            : "it sent something that is not a transfer message";
 
     /// <summary>Reads a header; false for anything that is none. Never throws.</summary>
     public static bool TryDecode(ReadOnlySpan<byte> bytes, out TransferHeader header)

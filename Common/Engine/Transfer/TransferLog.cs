@@ -9,12 +9,12 @@ internal static partial class TransferLog
     [LoggerMessage(3100, LogLevel.Error, "{Node} cannot serve a part of its log: {Why}")]
     public static partial void Damaged(this ILogger logger, string node, string why);
 
-    [LoggerMessage(3101, LogLevel.Warning, "{Node} does not serve a stream: {Why}")]
+    [LoggerMessage(3101, LogLevel.Warning, "{Node} refused a stream: {Why}")]
     public static partial void Refused(this ILogger logger, string node, string why);
 
     [LoggerMessage(3110, LogLevel.Error,
-        "{Node} finds its log damaged: records {First} to {Last} are missing, {Holes} place(s) in all. It takes no "
-            + "part in its cluster before it has them again, and asks the others for them. {Why}")]
+        "{Node} has a damaged log: records {First} to {Last} are missing, {Holes} place(s) in all. It stays out of its "
+            + "cluster until it has fetched them from other members. {Why}")]
     public static partial void RepairBegins(
         this ILogger logger, NodeId node, LogIndex first, LogIndex last, int holes, string why);
 
@@ -23,19 +23,21 @@ internal static partial class TransferLog
         this ILogger logger, NodeId node, string source, LogIndex first, LogIndex last);
 
     [LoggerMessage(3112, LogLevel.Warning,
-        "{Node} waits for records {First} to {Last} of its damaged log: {Why}. It goes on by itself when a node that "
-            + "has them answers; or restore the file from a copy and start again")]
+        "{Node} waits for records {First} to {Last} of its damaged log: {Why}. It resumes automatically when a node "
+            + "that has them answers; or restore the file from a copy and start again")]
     public static partial void RepairWaits(
         this ILogger logger, NodeId node, LogIndex first, LogIndex last, string why);
 
     [LoggerMessage(3113, LogLevel.Warning,
-        "{Node} has repaired its log: records {First} to {Last} came from {Source}, fit on both sides and are durable")]
+        "{Node} has repaired its log: records {First} to {Last} came from {Source}, match the adjacent records and are "
+            + "durable")]
     public static partial void RepairDone(
         this ILogger logger, NodeId node, LogIndex first, LogIndex last, string source);
 
     [LoggerMessage(3114, LogLevel.Warning,
-        "{Node} ends its log before record {First}: {Source} has committed other records there, so those after the "
-            + "damage were never committed. The files are set aside. The node does not vote until it has caught up")]
+        "{Node} truncates its log before record {First}: {Source} has committed other records there, so those after "
+            + "the damage were never committed. The files are set aside. The node does not vote until it has caught "
+            + "up")]
     public static partial void RepairEnds(this ILogger logger, NodeId node, LogIndex first, string source);
 
     [LoggerMessage(3115, LogLevel.Warning,

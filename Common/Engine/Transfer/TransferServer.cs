@@ -216,12 +216,12 @@ public sealed class TransferServer : IDisposable
         if (open >= _options.StreamsMax)
         {
             return Refusal.Overloaded(
-                $"{_source.Id} serves {open} streams already, as many as it may",
+                $"{_source.Id} is already serving {open} streams, which is its limit",
                 "Ask again later, or another source");
         }
         return connection.Outstanding >= _options.StreamsPerConnectionMax
             ? Refusal.Overloaded(
-                $"This receiver has {connection.Outstanding} streams open already, as many as one may have",
+                $"This receiver already has {connection.Outstanding} streams open, which is the limit",
                 "Close one before opening another")
             : null;
     }
@@ -361,8 +361,8 @@ public sealed class TransferServer : IDisposable
             if (now - stream.HeardMicros >= _options.ReceiverSilenceMicros)
             {
                 Refuse(stream.Connection, stream.Header, Refusal.Overloaded(
-                    $"The receiver said nothing for {_options.ReceiverSilenceMicros / 1_000_000} seconds",
-                    "Open the stream again where it was, and give credit from time to time"));
+                    $"The receiver was silent for {_options.ReceiverSilenceMicros / 1_000_000} seconds",
+                    "Reopen the stream at its last position, and send credit regularly"));
                 stream.Close();
             }
             else if (now - stream.SaidMicros >= _options.SignOfLifeMicros)

@@ -60,6 +60,6 @@ public sealed record TransferServerOptions
         Check.That(ChunkBytesMax > 0 && RoundBytesMax > 0 && RoundMessagesMax > 0, "a round must carry something");
         Check.That(AheadBytesMax > 0 && AheadChunksMax > 0, "a stream must be able to send something");
         Check.That(
-            FollowMicros > 0 && SignOfLifeMicros > 0 && ReceiverSilenceMicros > 0, "times are positive");
+            FollowMicros > 0 && SignOfLifeMicros > 0 && ReceiverSilenceMicros > 0, "durations must be positive");
     }
 }

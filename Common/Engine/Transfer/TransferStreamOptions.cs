@@ -34,6 +34,6 @@ public sealed record TransferStreamOptions
     public void Validate()
     {
         Check.That(ChunkBytes > 0 && WindowChunks > 0, "a stream must be able to carry something");
-        Check.That(SilenceMicros > 0 && KeepAliveMicros > 0 && RetryMicros > 0, "times are positive");
+        Check.That(SilenceMicros > 0 && KeepAliveMicros > 0 && RetryMicros > 0, "durations must be positive");
     }
 }

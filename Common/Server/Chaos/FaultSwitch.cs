@@ -41,8 +41,8 @@ public sealed class FaultSwitch(string id)
         if (faults.DelayMs.Count != count * count && faults.DelayMs.Count > 0)
             return $"{count} members need {count * count} numbers for delays, not {faults.DelayMs.Count}";
         if (faults.Loss.Any(share => share is not (>= 0 and <= 1)))
-            return "a loss is a number from 0 to 1";
-        return faults.DelayMs.Any(delay => delay > DelayMaxMs) ? $"a delay is at most {DelayMaxMs} ms" : null;
+            return "a loss rate must be from 0 to 1";
+        return faults.DelayMs.Any(delay => delay > DelayMaxMs) ? $"a delay must be at most {DelayMaxMs} ms" : null;
     }
 
     /// <summary>Puts other faults in force.</summary>

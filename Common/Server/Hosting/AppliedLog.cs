@@ -81,7 +81,7 @@ public sealed class AppliedLog : IStateMachine, IMeasuredState, IDisposable
             throw ChorusException.Failed(
                 "applied_log",
                 $"-logfolder: {folder} cannot be used: {error.Message}",
-                "Name a folder that can be written",
+                "Name a writable folder",
                 error);
         }
     }

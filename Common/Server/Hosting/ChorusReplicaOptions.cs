@@ -4,8 +4,8 @@ using Chorus.Raft;
 namespace Chorus.Common.Hosting;
 
 /// <summary>
-/// What a replica inside a program of one's own is told. Three nodes differ only in <see cref="Id"/>. Binds from
-/// configuration.
+/// Settings of a replica embedded in an application. The nodes of a cluster need differ only in <see cref="Id"/>. Binds
+/// from configuration.
 /// </summary>
 public sealed record ChorusReplicaOptions
 {
@@ -15,25 +15,23 @@ public sealed record ChorusReplicaOptions
     public string Id { get; init; } = "";
 
     /// <summary>
-    /// The nodes that begin the cluster, once all of them run, this one among them, each as <c>name=host:port</c> with
-    /// the port where the others reach it; one text may hold several, with commas between. The same on all of them.
-    /// Without a host: this machine. Empty: this node begins alone, or joins (<see cref="Join"/>). Without meaning once
-    /// there is data.
+    /// The initial voters, including this node, each as <c>name=host:port</c> with its peer address; one string may
+    /// list several, separated by commas. The list must be the same on all of them, and the cluster starts once all are
+    /// running. An omitted host means this machine. Empty: this node starts a cluster alone, or joins one
+    /// (<see cref="Join"/>). Ignored once the node has data.
     /// </summary>
     public IReadOnlyList<string> Members { get; init; } = [];
 
     /// <summary>
-    /// Where the other replicas connect, <c>host:port</c>. Default: as <see cref="Members"/> says, else loopback, port
-    /// 12000. The ports 2,000 and 4,000 above serve observers and nodes that are behind.
+    /// Where the other replicas connect, <c>host:port</c>. Default: the address in <see cref="Members"/>, else
+    /// loopback, port 12000. The ports 2,000 and 4,000 above serve observers and nodes that are behind.
     /// </summary>
     public string? PeerAddress { get; init; }
 
     /// <summary>Where clients connect, <c>host:port</c>. Default: 1,000 below <see cref="PeerAddress"/>.</summary>
     public string? ClientAddress { get; init; }
 
-    /// <summary>
-    /// Where nodes ask that want to join later, <c>host:port</c>. Default: nowhere.
-    /// </summary>
+    /// <summary>Where this node accepts joins from new nodes, <c>host:port</c>. Default: disabled.</summary>
     public string? JoinAddress { get; init; }
 
     /// <summary>
@@ -41,35 +39,36 @@ public sealed record ChorusReplicaOptions
     /// </summary>
     public string? Join { get; init; }
 
-    /// <summary>
-    /// Folder of the log and the snapshots, of this node alone. Default: <c>data</c>, and in it a folder called as the
-    /// node.
-    /// </summary>
+    /// <summary>Folder for this node's log and snapshots; it must not be shared. Default: <c>data/ID</c>.</summary>
     public string? DataDirectory { get; init; }
 
-    /// <summary>Keeps everything in memory: a node that stops has forgotten what it promised. Default false.</summary>
+    /// <summary>
+    /// Keeps everything in memory: a node that stops loses its votes and acknowledged writes. Default false.
+    /// </summary>
     public bool InMemory { get; init; }
 
     /// <summary>
-    /// Listens beyond loopback, where anybody who reaches a port can read and write: connections are neither encrypted
-    /// nor authenticated. Default false.
+    /// Allows listening beyond loopback without CURVE keys. Anyone who can reach a port can read and write: connections
+    /// are neither encrypted nor authenticated. Default false.
     /// </summary>
     public bool Insecure { get; init; }
 
     /// <summary>
-    /// The CURVE keys of this node, which the clients that come with it use, too. Default: those of <see
-    /// cref="KeyringFolder"/>, else those chosen for the process, or none.
+    /// The CURVE keys of this node, also used by the clients registered with it. Default: those of
+    /// <see cref="KeyringFolder"/>, else the keyring of the process, if any.
     /// </summary>
     public Keyring? Keys { get; init; }
 
     /// <summary>A folder with the CURVE key named <see cref="Id"/>, for configuration files.</summary>
     public string? KeyringFolder { get; init; }
 
-    /// <summary>Changes what no other setting names. Default: nothing.</summary>
+    /// <summary>Adjusts host options that have no setting here. Default: no change.</summary>
     public Func<ReplicaHostOptions, ReplicaHostOptions>? Host { get; init; }
 
-    /// <summary>The options of the host below.</summary>
-    /// <exception cref="ChorusException">They make no sense; says which, and what to write.</exception>
+    /// <summary>Converts these settings to the options of the underlying host.</summary>
+    /// <exception cref="ChorusException">
+    /// A setting is invalid; the message says which one and how to fix it.
+    /// </exception>
     /// <exception cref="KeyringException">The keys in <see cref="KeyringFolder"/> cannot be read.</exception>
     public ReplicaHostOptions ToHostOptions()
     {
@@ -81,7 +80,7 @@ public sealed record ChorusReplicaOptions
         if (members.Length > 0 && self == default)
         {
             throw ChorusException.Usage(
-                $"Members does not name this node, '{Id}'",
+                $"Members does not include this node, '{Id}'",
                 $"It names {string.Join(", ", members.Select(one => one.Id))}");
         }
         HostEndpoint peers = PeerAddress is { } address ? HostEndpoint.Parse(address, nameof(PeerAddress))
@@ -110,8 +109,8 @@ public sealed record ChorusReplicaOptions
         return equals > 0 && NodeId.IsValidForNew(text[..equals])
             ? new HostPeer(new NodeId(text[..equals]), HostEndpoint.Parse(text[(equals + 1)..], nameof(Members)))
             : throw ChorusException.Usage(
-                $"Members: '{text}' is no member", "Write name=host:port, as n0=127.0.0.1:12000. "
-                    + $"A name: {ReplicaHostOptions.NameRule}");
+                $"Members: '{text}' is not a valid member", "Write name=host:port, as in n0=127.0.0.1:12000. "
+                    + $"{ReplicaHostOptions.NameRule}");
     }
 
     private static HostEndpoint? Parsed(string? address, string setting) =>

@@ -10,25 +10,29 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>Makes a program a member of a cluster of its own.</summary>
+/// <summary>Embeds a replica in an application.</summary>
 public static class ChorusReplicaServices
 {
     /// <summary>Adds a replica, which starts and stops with the host.</summary>
-    /// <param name="services">Where to.</param>
+    /// <param name="services">The service collection.</param>
     /// <param name="configure">Changes the defaults: <c>o => o with { Id = "n0" }</c>.</param>
-    /// <returns>Takes the state machine.</returns>
-    /// <exception cref="ChorusException">The options make no sense; says which, and what to write.</exception>
+    /// <returns>A builder for adding the state machine.</returns>
+    /// <exception cref="ChorusException">
+    /// A setting is invalid; the message says which one and how to fix it.
+    /// </exception>
     public static ChorusReplicaBuilder AddChorusReplica(
         this IServiceCollection services, Func<ChorusReplicaOptions, ChorusReplicaOptions> configure) =>
         new(services, configure(new ChorusReplicaOptions()).ToHostOptions());
 
     /// <summary>Adds a replica, which starts and stops with the host.</summary>
-    /// <param name="services">Where to.</param>
+    /// <param name="services">The service collection.</param>
     /// <param name="configuration">A section with settings of <see cref="ChorusReplicaOptions"/>.</param>
-    /// <param name="configure">Changes what it says; null: nothing.</param>
-    /// <returns>Takes the state machine.</returns>
-    /// <exception cref="FormatException">A setting is unknown, or its value does not fit.</exception>
-    /// <exception cref="ChorusException">The options make no sense; says which, and what to write.</exception>
+    /// <param name="configure">Overrides settings from the configuration; may be null.</param>
+    /// <returns>A builder for adding the state machine.</returns>
+    /// <exception cref="FormatException">A setting is unknown, or its value is invalid.</exception>
+    /// <exception cref="ChorusException">
+    /// A setting is invalid; the message says which one and how to fix it.
+    /// </exception>
     public static ChorusReplicaBuilder AddChorusReplica(
         this IServiceCollection services, IConfiguration configuration,
         Func<ChorusReplicaOptions, ChorusReplicaOptions>? configure = null)
@@ -38,26 +42,26 @@ public static class ChorusReplicaServices
     }
 }
 
-/// <summary>A replica that waits for its state machine.</summary>
-/// <param name="services">Where it goes.</param>
-/// <param name="options">What to run.</param>
+/// <summary>Completes the registration of a replica with its state machine.</summary>
+/// <param name="services">The service collection.</param>
+/// <param name="options">The settings of the replica.</param>
 public sealed class ChorusReplicaBuilder(IServiceCollection services, ReplicaHostOptions options)
 {
     /// <summary>
     /// Adds the replica with a state machine. Also adds clients of its cluster, as <see cref="ChorusClientServices"/>
-    /// does, unless there are some already.
+    /// does, unless they are already registered.
     /// </summary>
     /// <typeparam name="T">
     /// Derived from <see cref="StateMachine{TCommand,TQuery,TAnswer}"/>, or an <see cref="IStateMachine"/>. Its
-    /// constructor may ask for services. It is made more than once, so it is not one of them itself.
+    /// constructor may ask for services. It is created more than once, so it is not registered as a service itself.
     /// </typeparam>
     public IServiceCollection AddStateMachine<
         [DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] T>()
         where T : class, IStateMachine =>
         AddStateMachine(provider => ActivatorUtilities.CreateInstance<T>(provider));
 
-    /// <summary>Adds the replica with a state machine; otherwise the same.</summary>
-    /// <param name="make">Makes one as it is before the first command; another one at each call.</param>
+    /// <summary>Adds the replica with a state machine that a factory creates.</summary>
+    /// <param name="make">Creates a new state machine in its initial state on each call.</param>
     public IServiceCollection AddStateMachine(Func<IServiceProvider, IStateMachine> make)
     {
         services.AddSingleton<IHostedService>(provider =>

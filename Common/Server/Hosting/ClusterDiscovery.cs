@@ -110,7 +110,7 @@ internal sealed class ClusterDiscovery(
             {
                 Code = Code.NotLeader,
                 Message = $"{options.Id} has no cluster yet: {founding.Obstacle}",
-                Cure = "Start the other founders",
+                Cure = "Start the other nodes listed with -peer",
             }.ToByteArray());
         }
     }

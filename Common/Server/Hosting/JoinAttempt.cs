@@ -104,6 +104,6 @@ internal sealed class JoinAttempt : IDisposable
 
     private static ChorusException NotJoinSocket(Endpoint target, bool mayWantKey = false) => ChorusException.Failed(
         "join_refused",
-        $"what listens at {target} takes in no nodes" + (mayWantKey ? ", or wants a key (-keyring)" : ""),
-        "Name the address that a member got with -hjoin");
+        $"the server at {target} does not accept joins" + (mayWantKey ? ", or requires a CURVE key (-keyring)" : ""),
+        "Use the -hjoin address of a member");
 }

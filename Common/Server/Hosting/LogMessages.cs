@@ -6,8 +6,8 @@ namespace Chorus.Common.Hosting;
 internal static partial class LogMessages
 {
     [LoggerMessage(115, LogLevel.Warning,
-        "NetMQ ends the process when a connection breaks the ZeroMQ protocol, and {Address} can be reached from "
-            + "other machines: install libzmq here (package libzmq5 or zeromq; not on Windows)")]
+        "NetMQ exits the process when a peer violates the ZeroMQ protocol, and {Address} can be reached from other "
+            + "machines: install libzmq here (package libzmq5 or zeromq; not on Windows)")]
     public static partial void ExposedNetMQ(this ILogger logger, string address);
 
     [LoggerMessage(100, LogLevel.Information, "waiting to join through {Target}: {Why}")]
@@ -17,18 +17,18 @@ internal static partial class LogMessages
     public static partial void Joined(this ILogger logger, Guid cluster, string target);
 
     [LoggerMessage(102, LogLevel.Information,
-        "clients at {Clients}, peers at {Peers}, joins at {Joins}, data in {Data}")]
+        "listening for clients at {Clients}, peers at {Peers}, joins: {Joins}; data in {Data}")]
     public static partial void Listening(this ILogger logger, string clients, string peers, string joins, string data);
 
     [LoggerMessage(103, LogLevel.Warning,
-        "-inmem: nothing is written to disk; a restarted node has lost everything that it acknowledged")]
+        "-inmem: nothing is written to disk; a restarted node loses everything that it acknowledged")]
     public static partial void InMemory(this ILogger logger);
 
-    [LoggerMessage(104, LogLevel.Information, "log recovered in {Milliseconds} ms: {Entries} entries")]
+    [LoggerMessage(104, LogLevel.Debug, "log recovered in {Milliseconds} ms: {Entries} entries")]
     public static partial void Recovered(this ILogger logger, long milliseconds, ulong entries);
 
     [LoggerMessage(105, LogLevel.Warning,
-        "-insecure: connections are neither encrypted nor authenticated; everyone who reaches {Address} can read and "
+        "-insecure: connections are neither encrypted nor authenticated; anyone who can reach {Address} can read and "
             + "write")]
     public static partial void Insecure(this ILogger logger, string address);
 
@@ -42,17 +42,18 @@ internal static partial class LogMessages
     [LoggerMessage(111, LogLevel.Error, "skipped a snapshot: {Why}")]
     public static partial void SnapshotPassedOver(this ILogger logger, string why);
 
-    [LoggerMessage(112, LogLevel.Information,
+    [LoggerMessage(112, LogLevel.Debug,
         "snapshot of index {Index} verified in {Milliseconds} ms: {Bytes} bytes")]
     public static partial void SnapshotFound(
         this ILogger logger, long milliseconds, Chorus.Raft.LogIndex index, long bytes);
 
     [LoggerMessage(113, LogLevel.Error,
-        "the log in {Location} cannot be repaired, because the disk is full: {Why}. Make room; it goes on by itself")]
+        "the log in {Location} cannot be repaired, because the disk is full: {Why}. Make room; it resumes "
+            + "automatically")]
     public static partial void LogNeedsRoom(this ILogger logger, string location, string why);
 
     [LoggerMessage(107, LogLevel.Information,
-        "starting from the own data; {Target} did not confirm the membership: {Why}")]
+        "starting from local data; {Target} did not confirm the membership: {Why}")]
     public static partial void JoinUnconfirmed(this ILogger logger, string target, string why);
 
     [LoggerMessage(114, LogLevel.Warning,
@@ -65,8 +66,8 @@ internal static partial class LogMessages
     public static partial void TransferStopped(this ILogger logger, Exception error);
 
     [LoggerMessage(116, LogLevel.Error,
-        "{Machine} threw at entry {Index}, as on every other replica; its client is told, and what the command had "
-            + "changed stays")]
+        "{Machine} threw at entry {Index}, as on every other replica; its client gets the error, and changes that the "
+            + "command had already made remain")]
     public static partial void StateMachineThrew(
         this ILogger logger, Exception error, string machine, Chorus.Raft.LogIndex index);
 

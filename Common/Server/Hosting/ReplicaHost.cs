@@ -192,7 +192,7 @@ public sealed class ReplicaHost(
         }
         finally
         {
-            View?.Clear(stop.IsCancellationRequested ? "it stops" : "it begins anew from a snapshot");
+            View?.Clear(stop.IsCancellationRequested ? "it is stopping" : "it is restarting from a snapshot");
         }
         replica.SaveHeardStarts();
         Drain(log);
@@ -460,8 +460,8 @@ public sealed class ReplicaHost(
             return;
         throw new ChorusException(
             ExitCodes.Corruption, "log_begins_late",
-            $"the log in {options.DataDirectory} begins at index {log.FirstIndex}: what stood before is gone, and the "
-                + "state cannot be made without it",
+            $"the log in {options.DataDirectory} begins at index {log.FirstIndex}: earlier entries are missing, and "
+                + "the state cannot be rebuilt without them",
             "Remove this node from the cluster, move the directory away, and join again with an empty one; or restore "
                 + "the missing snapshots or segment files from a copy");
     }
@@ -479,7 +479,7 @@ public sealed class ReplicaHost(
     {
         _logger.Listening(
             options.ClientEndpoint.ToString(), options.PeerEndpoint.ToString(),
-            options.JoinListenEndpoint?.ToString() ?? "(not taken)",
+            options.JoinListenEndpoint?.ToString() ?? "off",
             options.InMemory ? "(memory)" : options.DataDirectory);
         if (options.InMemory)
             _logger.InMemory();

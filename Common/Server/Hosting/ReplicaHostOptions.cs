@@ -12,7 +12,7 @@ public sealed record ReplicaHostOptions
 {
     /// <summary>What a node may be called, for errors.</summary>
     public const string NameRule =
-        "Use 1 to 64 letters, digits, dots, hyphens and underscores, without a hyphen in front, and not . or ..";
+        "Use 1 to 64 letters, digits, dots, hyphens and underscores, not starting with a hyphen, and not . or ..";
 
     /// <summary>Highest <see cref="Priority"/>.</summary>
     public const int PriorityMax = 100;
@@ -172,9 +172,9 @@ public sealed record ReplicaHostOptions
     public void Validate()
     {
         Require(IsName(Id, DataDirectory), $"-id: '{Id}' is not a valid node name", NameRule);
-        Require(Priority is >= 0 and <= PriorityMax, $"-priority: {Priority} is not within 0 to {PriorityMax}");
-        Require(DataDirectory.Length > 0 || InMemory, "-data: the folder has no name", "Name one, or use -inmem");
-        Require(!(Restored && InMemory), "-restored and -inmem exclude each other", "Leave one of them out");
+        Require(Priority is >= 0 and <= PriorityMax, $"-priority: {Priority} is outside the range 0 to {PriorityMax}");
+        Require(DataDirectory.Length > 0 || InMemory, "-data: the path is empty", "Name one, or use -inmem");
+        Require(!(Restored && InMemory), "-restored and -inmem cannot be used together", "Use only one of them");
         ValidateListeners();
         ValidatePeers();
         try
@@ -207,13 +207,13 @@ public sealed record ReplicaHostOptions
         {
             Require(
                 endpoint.Port <= IPEndPoint.MaxPort,
-                $"{flag}: its default would be port {endpoint.Port}, which does not exist",
+                $"{flag}: its default would be port {endpoint.Port}, which is out of range",
                 $"Give {flag} a port, or -raft a lower one");
             Require(
                 endpoint.IsLoopback || UsesKeys || Insecure,
                 $"{flag}: {endpoint} can be reached from other machines, and connections are neither encrypted nor "
                     + "authenticated",
-                "Use keys (-keyring), add -insecure if the network is trusted, or listen on this machine only, "
+                "Use CURVE keys (-keyring), add -insecure if the network is trusted, or listen on this machine only, "
                     + $"as in {flag} :{endpoint.Port}");
             Require(
                 !endpoint.IsWildcard || AdvertisedHost is not null || flag == "-hjoin",
@@ -223,7 +223,7 @@ public sealed record ReplicaHostOptions
         foreach (var same in listeners.GroupBy(listener => listener.Endpoint.Port).Where(group => group.Count() > 1))
         {
             string flags = string.Join(" and ", same.Select(listener => listener.Flag));
-            throw ChorusException.Usage($"{flags} use the same port {same.Key}", "Give each a port of its own");
+            throw ChorusException.Usage($"{flags} use the same port {same.Key}", "Give each a different port");
         }
         if (AdvertisedHost is { } host)
         {
@@ -231,7 +231,7 @@ public sealed record ReplicaHostOptions
                 || HostEndpoint.TryParse($"[{host}]:1", out advertised, out _);
             Require(
                 isHost && host.Length > 0 && !advertised.IsWildcard,
-                $"-advertise: '{host}' is not a valid host name that others could use",
+                $"-advertise: '{host}' is not a host name that other machines can use",
                 "Write a name or an address, without a port");
         }
     }
@@ -247,7 +247,8 @@ public sealed record ReplicaHostOptions
         foreach (var same in Peers.GroupBy(peer => peer.Address).Where(group => group.Count() > 1))
         {
             string names = string.Join(" and ", same.Select(peer => peer.Id));
-            throw ChorusException.Usage($"-peer: {names} have the same address {same.Key}", "Give each its own");
+            throw ChorusException.Usage($"-peer: {names} have the same address {same.Key}",
+                "Give each a different address");
         }
         foreach (HostPeer peer in Peers)
         {

@@ -14,56 +14,60 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Chorus.Common.Hosting;
 
 /// <summary>
-/// A state machine of one's own: derive from it, and every replica has the same state. One command is applied at a
-/// time, on every replica the same ones in the same order, and all else is done for you: the log, elections, sessions,
-/// files.
+/// Base class of a custom replicated state machine. Every replica applies the same commands in the same order, one at a
+/// time, and so has the same state. Chorus handles the log, elections, sessions and files.
 /// </summary>
 /// <remarks>
 /// <para>
-/// <b>The one rule: apply by nothing but the state and the command.</b> No clock (<see cref="LogEntry.Time"/> is the
-/// time), no random numbers, no new <see cref="Guid"/> (<see cref="LogEntry.Index"/> is unique), no order of a <see
-/// cref="HashSet{T}"/>, no files, no network. Otherwise replicas differ. <c>StateMachineCheck</c> in Chorus.Testing
-/// finds most such mistakes in a unit test, and a running cluster reports replicas that have answered differently.
+/// <b>Apply must depend only on the state and the command.</b> No clock (<see cref="LogEntry.Time"/> is the time), no
+/// random numbers, no new <see cref="Guid"/> (<see cref="LogEntry.Index"/> is unique), no order of a
+/// <see cref="HashSet{T}"/>, no files, no network. Otherwise replicas differ. <c>StateMachineCheck</c> in
+/// Chorus.Testing finds most such mistakes in a unit test, and a running cluster reports replicas that returned
+/// different responses.
 /// </para>
 /// <para>
 /// All members are called by one thread at a time, which may block without harm to the cluster's elections. An
-/// exception in <see cref="Apply"/> is what its command is answered, on every replica; what it had changed by then
-/// stays.
+/// exception in <see cref="Apply"/> becomes the command's response on every replica; changes made before it remain.
 /// </para>
 /// <para>
-/// A snapshot is one array of bytes, made while nothing is applied: right for states up to about 100 MB. For larger
-/// ones implement <see cref="IStateMachine"/>, which hands a snapshot out piece by piece.
+/// A snapshot is one array of bytes, made while nothing is applied: suitable for states up to about 100 MB. For larger
+/// ones implement <see cref="IStateMachine"/>, which writes a snapshot in chunks.
 /// </para>
 /// </remarks>
 /// <typeparam name="TCommand">
-/// What changes the state; <c>byte[]</c> for bytes as they are. Several kinds of commands are records with a common
-/// base, which names them in <c>JsonDerivedType</c> attributes.
+/// The command type; <c>byte[]</c> for raw bytes. For several kinds of commands, use records with a common base that
+/// lists them in <c>JsonDerivedType</c> attributes.
 /// </typeparam>
-/// <typeparam name="TQuery">What asks the state.</typeparam>
-/// <typeparam name="TAnswer">What commands and queries are answered.</typeparam>
+/// <typeparam name="TQuery">The query type.</typeparam>
+/// <typeparam name="TAnswer">The response type of commands and queries.</typeparam>
 public abstract class StateMachine<TCommand, TQuery, TAnswer> : StateMachine
 {
-    /// <summary>Applies one command that the cluster has agreed on.</summary>
-    /// <param name="command">What to do.</param>
-    /// <param name="entry">Where it stands in the log, and its time.</param>
-    /// <returns>What the client gets, who may have died since.</returns>
+    /// <summary>Applies one committed command.</summary>
+    /// <param name="command">The command.</param>
+    /// <param name="entry">Its log index and time.</param>
+    /// <returns>The response for the client, which may have disconnected.</returns>
     public abstract TAnswer Apply(TCommand command, LogEntry entry);
 
-    /// <summary>Answers from the state without changing it. What was answered before is in it.</summary>
-    /// <param name="query">What is asked.</param>
+    /// <summary>
+    /// Answers a query without changing the state. The state reflects every command acknowledged before the query.
+    /// </summary>
+    /// <param name="query">The query.</param>
     public abstract TAnswer Query(TQuery query);
 
-    /// <summary>The whole state as bytes: a node starts from them, and the log before them is removed.</summary>
-    /// <returns>Null: none are made. Then the log grows for ever, and each start applies all of it.</returns>
+    /// <summary>
+    /// Serializes the whole state. A node restarts from the snapshot, and the log before it can be removed.
+    /// </summary>
+    /// <returns>
+    /// The snapshot, or null to disable snapshots; the log then grows without limit, and every start replays all of it.
+    /// </returns>
     public abstract byte[]? WriteSnapshot();
 
-    /// <summary>Replaces the whole state by that of a snapshot. Called at most once, before anything else.</summary>
+    /// <summary>Replaces the whole state with a snapshot. Called at most once, before anything else.</summary>
     /// <param name="snapshot">From <see cref="WriteSnapshot"/>, perhaps of an earlier version of the program.</param>
     public abstract void ReadSnapshot(byte[] snapshot);
 
     /// <summary>
-    /// The version from which on a command is known, where <see cref="StateMachine.CommandVersion"/> was raised.
-    /// Default 0: it was there from the beginning.
+    /// The <see cref="StateMachine.CommandVersion"/> that introduced a command. Default 0: the first version.
     /// </summary>
     /// <param name="command">A command.</param>
     public virtual byte VersionOf(TCommand command) => 0;
@@ -86,8 +90,7 @@ public abstract class StateMachine<TCommand, TQuery, TAnswer> : StateMachine
 }
 
 /// <summary>
-/// What all state machines of one's own have in common: derive from
-/// <see cref="StateMachine{TCommand,TQuery,TAnswer}"/>.
+/// The non-generic base of custom state machines; derive from <see cref="StateMachine{TCommand,TQuery,TAnswer}"/>.
 /// </summary>
 public abstract class StateMachine : IStateMachine
 {
@@ -101,12 +104,13 @@ public abstract class StateMachine : IStateMachine
     {
     }
 
-    /// <summary>Turns commands, queries and answers into bytes and back. Default: JSON.</summary>
+    /// <summary>Serializes commands, queries and responses. Default: JSON.</summary>
     public virtual IStateSerializer Serializer => JsonStateSerializer.Default;
 
     /// <summary>
     /// Highest version of commands that this program applies. Default 0. A program with a new command raises it by one,
-    /// and says that number for the new command: then the cluster refuses it until every member runs the new program.
+    /// and returns that number from <c>VersionOf</c>: the cluster then refuses the command until every member runs the
+    /// new program.
     /// </summary>
     public virtual byte CommandVersion => 0;
 
@@ -189,7 +193,7 @@ public abstract class StateMachine : IStateMachine
             bytes.Write(piece);
         if (bytes.WrittenCount < DigestBytes
             || BinaryPrimitives.ReadUInt64LittleEndian(bytes.WrittenSpan) != snapshot.Digest)
-            throw snapshot.Damage($"no {GetType().Name} has written it");
+            throw snapshot.Damage($"it was not written by {GetType().Name}");
         Load(bytes.WrittenSpan[DigestBytes..].ToArray());
         (_answers, _restored) = (snapshot.Digest, index);
     }
@@ -237,10 +241,10 @@ public abstract class StateMachine : IStateMachine
     }
 }
 
-/// <summary>Where a command stands in the log.</summary>
-/// <param name="Index">Its index: rises from command to command, and is the same on every replica.</param>
+/// <summary>The position and time of a command in the log.</summary>
+/// <param name="Index">Its index: increases from command to command, and is the same on every replica.</param>
 /// <param name="Time">
-/// The leader's clock when it took the command, in UTC: the time to reckon with. It never falls from one command to the
-/// next.
+/// The leader's time when it accepted the command, in UTC; use it instead of the system clock. It never decreases from
+/// one command to the next.
 /// </param>
 public readonly record struct LogEntry(ulong Index, DateTimeOffset Time);

@@ -5,24 +5,24 @@ namespace Chorus.Common.Hosting;
 /// <summary>Lines of a logger's process. Event ids 120 to 129 and 820 to 829.</summary>
 internal static partial class LoggerHostLog
 {
-    [LoggerMessage(120, LogLevel.Information, "{Name}: feed at {Feed}, transfers at {Transfer}, record in {Folder}")]
+    [LoggerMessage(120, LogLevel.Information, "{Name}: feed at {Feed}, transfers at {Transfer}, log in {Folder}")]
     public static partial void ClusterListening(
         this ILogger logger, string name, string feed, string transfer, string folder);
 
-    [LoggerMessage(121, LogLevel.Error, "{Name} is given up; the other clusters go on: {Why}")]
+    [LoggerMessage(121, LogLevel.Error, "stopped recording {Name}; the other clusters continue: {Why}")]
     public static partial void ClusterFailed(this ILogger logger, string name, string why);
 
     [LoggerMessage(122, LogLevel.Information, "{Name} joined cluster {Cluster} through {Target}")]
     public static partial void ClusterJoined(this ILogger logger, string name, Guid cluster, string target);
 
-    [LoggerMessage(123, LogLevel.Information, "{Name} ends at index {Index}")]
+    [LoggerMessage(123, LogLevel.Information, "{Name} stopped at index {Index}")]
     public static partial void ClusterEnded(this ILogger logger, string name, ulong index);
 
     [LoggerMessage(124, LogLevel.Warning,
-        "{Name} ends at index {Index}; the disk did not take everything in {Seconds} s")]
+        "{Name} stopped at index {Index}; the disk did not finish writing within {Seconds} s")]
     public static partial void ClusterNotDrained(this ILogger logger, string name, ulong index, long seconds);
 
     [LoggerMessage(820, LogLevel.Warning,
-        "{Name} begins a new record at index {First}. The previous record, which ends at a gap, is kept in {Folder}")]
+        "{Name} begins a new log at index {First}. The previous log, which ends at a gap, is kept in {Folder}")]
     public static partial void RecordArchived(this ILogger logger, string name, ulong first, string folder);
 }

@@ -21,22 +21,22 @@ internal sealed class OpenedObserver : IDisposable
     public static readonly FollowingReport Starting = new()
     {
         State = "starting",
-        Why = "it has not opened its record yet",
-        Cure = "Wait: it verifies the whole record first",
+        Why = "it has not opened its log yet",
+        Cure = "Wait: it verifies the whole log first",
     };
 
     private static readonly FollowingReport DiskFull = new()
     {
         State = "disk full",
-        Why = "its disk has no room to open the record",
-        Cure = "Make room; it goes on by itself",
+        Why = "its disk has no room to open the log",
+        Cure = "Make room; it resumes automatically",
     };
 
     private static readonly FollowingReport Repairing = new()
     {
         State = "repairing",
-        Why = "its record is damaged, and it fetches the missing part from other members",
-        Cure = "Its log names the file. If no member keeps that part, start it with another -logfolder",
+        Why = "its log is damaged, and it is fetching the missing part from other members",
+        Cure = "Its server log names the file. If no member keeps that part, start it with another -logfolder",
     };
 
     private readonly DiskThread _disk;
@@ -97,7 +97,7 @@ internal sealed class OpenedObserver : IDisposable
         else if (!hasRecord)
         {
             throw ChorusException.Usage(
-                $"-join: {options.Folder} holds no record that says which cluster '{options.Id}' observes",
+                $"-join: {options.Folder} holds no log that says which cluster '{options.Id}' observes",
                 "Give -join with the -hjoin address of any member");
         }
         return Open(
@@ -118,8 +118,8 @@ internal sealed class OpenedObserver : IDisposable
         if (welcome.ClusterId.Length != ClusterIdBytes)
         {
             throw ChorusException.Failed(
-                "join_refused", $"what listens at {join} answers without a cluster",
-                "Name the address that a member got with -hjoin");
+                "join_refused", $"the server at {join} responded without a cluster id",
+                "Use the -hjoin address of a member");
         }
         var clusterId = new Guid(welcome.ClusterId.Span);
         directory.CheckCluster(clusterId);

@@ -29,7 +29,7 @@ internal sealed class EventLines(NodeId node, IClock clock, ILogger logger)
         // Most events concern no entry.
         string at = e.Index == LogIndex.Zero ? "" : $", index {e.Index}";
         if (cure.Length == 0)
-            logger.RaftEvent(node, e.Kind, e.Node, e.Term, at, e.Index.Value);
+            logger.RaftEvent(level, node, e.Kind, e.Node, e.Term, at, e.Index.Value);
         else
             logger.RaftEventToActOn(level, node, e.Kind, e.Node, e.Term, at, e.Index.Value, cure);
     }
@@ -62,19 +62,19 @@ internal sealed class EventLines(NodeId node, IClock clock, ILogger logger)
     {
         RaftEventKind.LostQuorum => (
             LogLevel.Warning,
-            "Too few voters have answered for an election timeout. Check them and the network between: this node no "
-                + "longer leads, and the others elect a leader if they are a majority"),
+            "Too few voters responded within an election timeout. Check them and the network: this node has stepped "
+                + "down, and the others elect a leader if they are a majority"),
         RaftEventKind.DiskStalled => (
             LogLevel.Warning,
-            "Its disk makes no progress: this node neither leads nor campaigns until it does. Look at the disk"),
+            "Its disk makes no progress: this node neither leads nor campaigns until it does. Check the disk"),
         RaftEventKind.WrongIncarnation => (
             LogLevel.Warning,
             "Its data directory is not the one that this member had. If that one is lost: Client members replace "
                 + e.Node),
         RaftEventKind.LogLossProven => (
             LogLevel.Error,
-            "It may have acknowledged what is missing: no votes and no acknowledgements until it has caught up. "
-                + "Look at its disk"),
+            "It may have acknowledged what is missing: no votes and no acknowledgements until it has caught up. Check "
+                + "its disk"),
         RaftEventKind.AwaitsFounder => (
             LogLevel.Warning,
             "Not every voter's data directory is known yet, as when a cluster starts with -peer: an election may "
@@ -82,8 +82,10 @@ internal sealed class EventLines(NodeId node, IClock clock, ILogger logger)
                 + "(docs/operations.md)"),
         RaftEventKind.TermTooFar => (
             LogLevel.Warning,
-            "No election can have reached that term: its messages are refused. If it goes on, the data of that node "
-                + "are damaged: Client members replace " + e.Node),
+            "No election can have reached that term: its messages are refused. If this continues, that node's data is "
+                + "damaged: Client members replace " + e.Node),
+        // Intermediate steps: the outcome of the election or of the change gets its own line.
+        RaftEventKind.BecameCandidate or RaftEventKind.ConfigurationActive => (LogLevel.Debug, ""),
         _ => (LogLevel.Information, ""),
     };
 

@@ -396,8 +396,8 @@ public sealed class Replica
             $"the disk failed: {error.Message}",
             error is DiskFullException
                 ? "Make room, then start this node again"
-                : "Look at the disk. Restart this node when it is sound; if its data is lost, remove the node from the "
-                    + "cluster and join it again with an empty data directory",
+                : "Check the disk. Restart this node when the disk is healthy; if its data is lost, remove the node "
+                    + "from the cluster and join it again with an empty data directory",
             error);
         _logger.Stopping(_options.Id, stopped.Message, stopped.Cure);
         return stopped;

@@ -11,7 +11,7 @@ namespace Chorus.Common.Replica;
 public sealed class ReplicaView
 {
     private volatile ReplicaFigures? _newest;
-    private volatile string _pause = "it opens its data";
+    private volatile string _pause = "it is opening its data";
 
     /// <summary>What was shown last; null while no loop turns, as while a log is recovered.</summary>
     public ReplicaFigures? Newest => _newest;

@@ -13,7 +13,7 @@ internal static partial class ResourceLog
     public static partial void QuotaReached(
         this ILogger logger, NodeId node, long usedBytes, NodeId owner, long quotaBytes);
 
-    [LoggerMessage(601, LogLevel.Warning, "hands the leadership over to {Successor}, because its own disk is full")]
+    [LoggerMessage(601, LogLevel.Warning, "transfers leadership to {Successor}, because its own disk is full")]
     public static partial void HandsOverForDisk(this ILogger logger, NodeId node, NodeId successor);
 
     [LoggerMessage(602, LogLevel.Warning,

@@ -4,9 +4,6 @@ namespace Chorus.Common.Messaging;
 /// Hands out what a <see cref="DirectSocket"/> has received: one message of each connection in turn, in the shape that
 /// belongs to the type of the socket. Used under the socket's lock.
 /// </summary>
-/// <param name="type">Of the socket.</param>
-/// <param name="settings">Of the socket.</param>
-/// <param name="dialogue">Of REQ and REP.</param>
 internal sealed class Incoming(SocketType type, SocketSettings settings, RequestReplyState dialogue)
 {
     // What subscribers ask for beyond so much that was not looked at waits on their connections.

@@ -6,11 +6,6 @@ namespace Chorus.Common.Messaging;
 /// Makes messages of the frames that a <see cref="DirectSocket"/> is given, and sends each, when it is whole, to those
 /// connections that belong to the type of the socket. Used under the socket's lock.
 /// </summary>
-/// <param name="type">Of the socket.</param>
-/// <param name="settings">Of the socket.</param>
-/// <param name="wires">All connections.</param>
-/// <param name="incoming">Knows who has subscribed.</param>
-/// <param name="dialogue">Of REQ and REP.</param>
 internal sealed class Outgoing(
     SocketType type, SocketSettings settings, List<ZmtpConnection> wires, Incoming incoming, RequestReplyState dialogue)
 {

@@ -1,6 +1,6 @@
 namespace Chorus.Common.Messaging;
 
-/// <summary>Who has subscribed to what, at a publisher. A message goes to whose topic it begins with.</summary>
+/// <summary>A publisher's subscriptions. A subscriber gets messages that start with its prefix.</summary>
 internal sealed class TopicTable
 {
     private readonly Dictionary<byte[], List<ZmtpConnection>> _byTopic = new(new BytesComparer());

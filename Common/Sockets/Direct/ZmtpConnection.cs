@@ -374,7 +374,7 @@ internal sealed class ZmtpConnection : IWatched
         frame[header] = 4;
         "PONG"u8.CopyTo(frame[(header + 1)..]);
         context.CopyTo(frame[(header + 5)..]);
-        // Who asks and does not read has enough waiting that shows that this side is there.
+        // Skip the PONG if the queue is full: queued data already shows that we are alive.
         if (!IsFull)
             Send(frame[..(header + 5 + context.Length)]);
     }

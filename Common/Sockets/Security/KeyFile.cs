@@ -48,15 +48,15 @@ public sealed class KeyFile
             bool isSecret = path.EndsWith(SecretEnd, StringComparison.Ordinal);
             if (isSecret && !OperatingSystem.IsWindows()
                 && (File.GetUnixFileMode(path) & (UnixFileMode.OtherRead | UnixFileMode.OtherWrite)) != 0)
-                throw new KeyringException($"everybody on this machine may read {path}", $"chmod 600 {path}");
+                throw new KeyringException($"every user on this machine can read {path}", $"chmod 600 {path}");
             if (new FileInfo(path) is { Length: > FileBytesMax })
-                throw new KeyringException($"{path} is too long for a key", "Name the file of a key");
+                throw new KeyringException($"{path} is too long for a CURVE key", "Name a CURVE key file");
             string name = Path.GetFileNameWithoutExtension(path);
             return Parse(File.ReadAllText(path), name) is { } key && (key.IsSecret || !isSecret)
                 ? key
                 : throw new KeyringException(
                     $"{path} holds no {(isSecret ? "secret" : "public")} key",
-                    "Copy it once more, or make a new key: Client keys new NAME");
+                    "Copy it again, or create a new CURVE key: Client keys new NAME");
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {

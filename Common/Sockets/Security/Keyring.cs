@@ -100,11 +100,12 @@ public sealed class Keyring
     internal (string Message, string Cure)? Objection(SocketEventKind happened, Endpoint endpoint) => happened switch
     {
         SocketEventKind.HandshakeFailedAuthentication => (
-            $"{endpoint} does not trust the key of {Name}",
-            $"Have it trusted there (Client keys trust {Name}{KeyFile.PublicEnd}), in a role that may do this"),
+            $"{endpoint} does not trust the CURVE key of {Name}",
+            $"Trust it on that server (Client keys trust {Name}{KeyFile.PublicEnd}), in a role that allows this"),
         SocketEventKind.HandshakeFailed or SocketEventKind.HandshakeFailedProtocol => (
-            $"{endpoint} ended the greeting: it has another key than {Folder} says, or uses none",
-            $"Copy the public key of its cluster there, as {ServerName}{KeyFile.PublicEnd}"),
+            $"{endpoint} closed the connection during the handshake: its CURVE key differs from the one in {Folder}, "
+                + "or it uses none",
+            $"Copy the public CURVE key of its cluster there, as {ServerName}{KeyFile.PublicEnd}"),
         _ => null,
     };
 
@@ -135,8 +136,8 @@ public sealed class Keyring
         if (!File.Exists(own))
         {
             throw new KeyringException(
-                $"there is no key of '{Name}' in {Folder}",
-                $"Make it (Client keys new {Name} -keyring {Folder}), or name another one with -as");
+                $"there is no CURVE key for '{Name}' in {Folder}",
+                $"Create it (Client keys new {Name} -keyring {Folder}), or name another one with -as");
         }
         string[] servers = Directory.Exists(Folder)
             ? [.. Directory.EnumerateFiles(Folder, ServerName + "*" + KeyFile.PublicEnd).Order(StringComparer.Ordinal)]
@@ -144,9 +145,9 @@ public sealed class Keyring
         if (servers.Length == 0)
         {
             throw new KeyringException(
-                $"there is no public key of the servers in {Folder}",
-                $"Copy {ServerName}{KeyFile.PublicEnd} of the cluster there, or make it for a new cluster (Client keys "
-                    + $"new {ServerName} -keyring {Folder})");
+                $"there is no public CURVE key for the servers in {Folder}",
+                $"Copy {ServerName}{KeyFile.PublicEnd} of the cluster there, or create it for a new cluster (Client "
+                    + $"keys new {ServerName} -keyring {Folder})");
         }
         return new Held(KeyFile.Read(own).Keys, [.. servers.Select(file => KeyFile.Read(file).Keys.PublicKey)]);
     }

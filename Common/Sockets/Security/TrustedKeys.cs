@@ -65,10 +65,10 @@ internal sealed class TrustedKeys(string folder)
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
-            return [$"{folder} cannot be read, so the keys that were trusted before still are: {error.Message}"];
+            return [$"{folder} cannot be read, so the previously trusted CURVE keys remain trusted: {error.Message}"];
         }
         if (found.Count == 0)
-            return [$"{folder} holds no key, so those that were trusted before still are"];
+            return [$"{folder} holds no CURVE key, so the previously trusted ones remain trusted"];
         foreach (string name in _files.Keys.Except(found.Keys).ToArray())
             Remove(name);
         foreach ((string name, string text) in found)
@@ -78,8 +78,8 @@ internal sealed class TrustedKeys(string folder)
             if (KeyFile.Parse(text, Path.GetFileNameWithoutExtension(name)) is { } key)
                 Add(name, text, key);
             else
-                troubles.Add($"{Path.Combine(folder, name)} holds no key" + (_files.ContainsKey(name)
-                    ? ", so the one that it held before is still trusted" : " and is passed over"));
+                troubles.Add($"{Path.Combine(folder, name)} holds no CURVE key" + (_files.ContainsKey(name)
+                    ? ", so the one that it held before is still trusted" : " and is skipped"));
         }
         _byKey = _files.Values.GroupBy(file => file.PublicKey)
             .ToDictionary(file => file.Key, file => file.First().Key);

@@ -40,7 +40,7 @@ internal sealed class ZapHandler : IDisposable
         if (_trusted.Count == 0)
         {
             throw new KeyringException(
-                $"{_trusted.Folder} holds no key, so nobody could connect",
+                $"{_trusted.Folder} holds no CURVE key, so all connections would be refused",
                 "Trust the nodes and clients of the cluster: Client keys trust FILE -role member, observer, client or "
                     + "reader");
         }
@@ -50,7 +50,7 @@ internal sealed class ZapHandler : IDisposable
         if (!_socket.TryBind(Address))
         {
             _socket.Dispose();
-            throw ZmqException.Last("guarding the sockets");
+            throw ZmqException.Last("setting up authentication");
         }
         _thread = new Thread(Run) { Name = "keys", IsBackground = true };
         _thread.Start();
@@ -104,7 +104,7 @@ internal sealed class ZapHandler : IDisposable
         _socket.SendFrame("1.0"u8, more: true);
         _socket.SendFrame(id, more: true);
         _socket.SendFrame(holder is null ? "400"u8 : "200"u8, more: true);
-        _socket.SendFrame(holder is null ? "this key is not trusted here"u8 : "OK"u8, more: true);
+        _socket.SendFrame(holder is null ? "this CURVE key is not trusted here"u8 : "OK"u8, more: true);
         _socket.SendFrame(Encoding.ASCII.GetBytes(user), more: true);
         _socket.SendFrame(default);
     }
@@ -122,8 +122,8 @@ internal sealed class ZapHandler : IDisposable
             return holder;
         // Seen at once by somebody who looks for a key that was copied wrongly.
         string which = holder is null
-            ? $"its key {key[..KeyLettersShown]}... is not in {_trusted.Folder}"
-            : $"the key of {holder.Name} is that of a {holder.Role.ToString().ToLowerInvariant()}";
+            ? $"its CURVE key {key[..KeyLettersShown]}... is not in {_trusted.Folder}"
+            : $"the CURVE key of {holder.Name} has the role {holder.Role.ToString().ToLowerInvariant()}";
         string cure = holder is null ? "Trust it with Client keys trust FILE" : "Trust it in another role";
         int cause = (int)((uint)string.GetHashCode(key, StringComparison.Ordinal) % Causes);
         if (_told.Tell(cause, Environment.TickCount64,

@@ -12,7 +12,7 @@ internal sealed class Callers(Run run) : IAsyncDisposable
     public void Add(Store store, Func<IProtocol> connect)
     {
         _tasks.Add(run.Spawn("a writer", () => WriteAsync(store, connect())));
-        _tasks.Add(run.Spawn("a reader", () => ReadAsync(store, connect())));
+        _tasks.Add(run.Spawn("a change reader", () => ReadAsync(store, connect())));
     }
 
     public void Repeat(string name, int pauseMs, Func<Task> work) => _tasks.Add(run.Spawn(name, async () =>

@@ -28,13 +28,13 @@ public sealed class ChaosCommandTests : IDisposable
         string all = string.Join(',', new[] { a, b, c }.Select(replica => replica.Client));
         Await(() => Voters(a) == 3);
         Assert.Equal(2, _program.Run("chaos", "partition", "3", "-servers", all));
-        Assert.Contains("K: 3 is not within 1 to 2", _program.Error, StringComparison.Ordinal);
+        Assert.Contains("K: 3 is outside the range 1 to 2", _program.Error, StringComparison.Ordinal);
 
         Assert.Equal(0, _program.Run("chaos", "partition", "1", "-servers", all));
         Await(() => Leader(b) is "b" or "c");
         Assert.Equal(0, _program.Run("set", "k", "v", "-servers", $"{b.Client},{c.Client}", "-timeout", "20"));
         Await(() => _program.Run("status", "-servers", all) == 0
-            && _program.Out.Contains("a does not hear b, c", StringComparison.Ordinal));
+            && _program.Out.Contains("a does not hear from b, c", StringComparison.Ordinal));
 
         Assert.Equal(0, _program.Run("chaos", "kill", "b", "-servers", all));
         Assert.Contains("killed: b", _program.Out, StringComparison.Ordinal);

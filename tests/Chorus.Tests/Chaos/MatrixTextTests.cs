@@ -12,9 +12,9 @@ public sealed class MatrixTextTests
     [Theory]
     [InlineData("0 1", "m has 1 rows, the cluster has 2 or 3 members")]
     [InlineData("0 1\n0", "m, line 2: 1 numbers, but the matrix has 2 rows")]
-    [InlineData("0 1\n0 x", "m, line 2: 'x' is no number from 0 to 1")]
-    [InlineData("0 1.1\n0 0", "m, line 1: '1.1' is no number from 0 to 1")]
-    [InlineData("0 NaN\n0 0", "m, line 1: 'NaN' is no number from 0 to 1")]
+    [InlineData("0 1\n0 x", "m, line 2: 'x' is not a number from 0 to 1")]
+    [InlineData("0 1.1\n0 0", "m, line 1: '1.1' is not a number from 0 to 1")]
+    [InlineData("0 NaN\n0 0", "m, line 1: 'NaN' is not a number from 0 to 1")]
     public void A_wrong_shape_is_refused_with_what_is_expected(string text, string cause)
     {
         ChorusException error = Assert.Throws<ChorusException>(() => MatrixText.Parse(text, "m", [2, 3], 1));

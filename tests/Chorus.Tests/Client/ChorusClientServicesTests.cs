@@ -43,8 +43,8 @@ public sealed class ChorusClientServicesTests
 
     [Theory]
     [InlineData("Server", "a:1", "Chorus:Server: there is no such setting", "Servers")]
-    [InlineData("Timeout", "soon", "Chorus:Timeout: 'soon' does not fit", "00:00:05")]
-    [InlineData("Reads", "fast", "Chorus:Reads: 'fast' does not fit", nameof(ReadMode.Lease))]
+    [InlineData("Timeout", "soon", "Chorus:Timeout: 'soon' is not valid", "00:00:05")]
+    [InlineData("Reads", "fast", "Chorus:Reads: 'fast' is not valid", nameof(ReadMode.Lease))]
     [InlineData("UseSession", "maybe", "Chorus:UseSession", "true or false")]
     public void A_wrong_setting_is_refused_by_name_and_with_what_would_be_right(
         string name, string value, string cause, string cure)

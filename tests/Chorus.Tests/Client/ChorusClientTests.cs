@@ -166,7 +166,7 @@ public sealed class ChorusClientTests
         next.Leading(term: 2);
         ClientResult lost = await write.WaitAsync(TimeSpan.FromSeconds(10));
         Assert.Equal(Code.OutcomeUnknown, lost.Code);
-        Assert.Contains("broke before it answered", lost.Message);
+        Assert.Contains("broke before it responded", lost.Message);
         Assert.Equal(Code.Ok, (await read.WaitAsync(TimeSpan.FromSeconds(10))).Code);
         Assert.Equal(1, next.Seen);
     }

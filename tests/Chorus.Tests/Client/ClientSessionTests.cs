@@ -78,7 +78,7 @@ public sealed class ClientSessionTests
         await using ChorusClient client = new(server.Options());
         ClientResult result = await client.WriteAsync("a"u8.ToArray());
         Assert.Equal(Code.OutcomeUnknown, result.Code);
-        Assert.Contains("session has expired", result.Message, StringComparison.Ordinal);
+        Assert.Contains("session expired", result.Message, StringComparison.Ordinal);
         Assert.NotEmpty(result.Cure);
     }
 

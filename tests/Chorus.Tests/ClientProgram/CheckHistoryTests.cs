@@ -31,7 +31,7 @@ public sealed class CheckHistoryTests : IDisposable
         JsonNode answer = JsonNode.Parse(_program.Out)!;
         Assert.False((bool?)answer["linearizable"]);
         Assert.Equal(
-            "No order explains the answer to client 2, 'read: nothing'. It could have been a & b.",
+            "No order explains the response to client 2, 'read: nothing'. It could have been a & b.",
             (string?)answer["contradictions"]![0]!["reason"]);
         Assert.Contains("Open h.ndjson.html", _program.Error, StringComparison.Ordinal);
         string page = File.ReadAllText(Path.Combine(_program.Folder, "h.ndjson.html"));
@@ -53,7 +53,7 @@ public sealed class CheckHistoryTests : IDisposable
     {
         WriteFile("{\"process\":1,\"type\":\"invoke\",\"op\":\"jump\"}");
         Assert.Equal(1, _program.Run("check-history", "h.ndjson"));
-        Assert.Contains("h.ndjson: line 1: there is no op 'jump'", _program.Error, StringComparison.Ordinal);
+        Assert.Contains("h.ndjson: line 1: unknown op 'jump'", _program.Error, StringComparison.Ordinal);
         Assert.Equal(1, _program.Run("check-history", "missing"));
         Assert.Equal(2, _program.Run("check-history"));
     }

@@ -46,7 +46,7 @@ public sealed class ClusterFileTests : IDisposable
         Assert.Equal(new ClusterHost(line, address), HostFile.Parse(line, "hosts", _notes.Add).Single());
 
     [Theory]
-    [InlineData("# none", "names no machine")]
+    [InlineData("# none", "lists no machines")]
     [InlineData("a,b", "several machines")]
     [InlineData("a b c", "several machines")]
     [InlineData("a\nb:2222", "hosts:2: 'b:2222'")]
@@ -125,7 +125,7 @@ public sealed class ClusterFileTests : IDisposable
     [Theory]
     [InlineData("heartbeat_timeout: 0.25\nelection_timeout_start: 300", "is read as 300000 ms")]
     [InlineData("heartbeat_timeout: 0,25", "not '0,25'")]
-    [InlineData("\nheartbeat: 50", "times:2: there is no setting 'heartbeat'")]
+    [InlineData("\nheartbeat: 50", "times:2: unknown setting 'heartbeat'")]
     [InlineData("servers: [\"far\"]", "servers names far")]
     public void A_doubtful_chaos_configuration_is_refused(string text, string message) => Assert.Contains(
         message, Assert.Throws<ChorusException>(() => ChaosConfig.Parse(text, "times", true, _notes.Add)).Message);

@@ -98,13 +98,13 @@ public sealed class CommandTests : IDisposable
     [InlineData("unknown flag '-acked'. Write --", "verify", "-acked", "f")]
     [InlineData("did you mean '-clients'?", "-clinets", "5")]
     [InlineData("no command given", "")]
-    [InlineData("there is no format 'xml'", "get", "a", "-o", "xml")]
+    [InlineData("unknown format 'xml'", "get", "a", "-o", "xml")]
     [InlineData("is not hexadecimal", "get", "xyz", "-hex")]
     [InlineData("is not a port", "get", "a", "-servers", ":99999")]
     [InlineData("-timeout", "get", "a", "-timeout", "soon")]
     [InlineData("-timeout: '0' is not a number from 0.001 to 3600", "get", "a", "-timeout", "0")]
     [InlineData("KEY", "get")]
-    [InlineData("there is no mode 'put-get'", "bench", "-mode", "put-get")]
+    [InlineData("unknown mode 'put-get'", "bench", "-mode", "put-get")]
     [InlineData("-config: there is no file", "load", "-config", "missing.toml")]
     public void A_wrong_command_line_is_exit_code_2_and_says_what_is_wrong(string message, params string[] args)
     {
@@ -241,7 +241,7 @@ public sealed class CommandTests : IDisposable
         Assert.Equal(2, _program.Run("set", $"k{ByteText.Lost}", "v"));
         Assert.Contains("-hex", _program.Error, StringComparison.Ordinal);
         Assert.Equal(2, _program.Run("get", "k", "-config", ByteText.Decode([0xe4])));
-        Assert.Contains(@"-config: '\xe4' has bytes that are not UTF-8", _program.Error, StringComparison.Ordinal);
+        Assert.Contains(@"-config: '\xe4' is not valid UTF-8", _program.Error, StringComparison.Ordinal);
         Assert.Equal(2, _program.Run("get", ""));
         Assert.Contains("the key is empty", _program.Error, StringComparison.Ordinal);
         Assert.Empty(_program.Cluster.Values);

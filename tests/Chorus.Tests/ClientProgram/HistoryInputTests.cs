@@ -35,7 +35,7 @@ public sealed class HistoryInputTests : IDisposable
     [InlineData("", "no operations")]
     [InlineData("[\n{}\n]", "found a JSON array")]
     [InlineData("[{:process 0, :type :invoke, :f :read}\n", "line 2: the file ends")]
-    [InlineData("\n{:process 0, :type :invoke, :f :txn}", "line 2: there is no op 'txn'")]
+    [InlineData("\n{:process 0, :type :invoke, :f :txn}", "line 2: unknown op 'txn'")]
     [InlineData("{:process 0, :type}", "line 1: a map has a key without a value")]
     [InlineData("""{"process":"\ud800","type":"invoke"}""", "line 1: a string")]
     public void A_file_that_is_no_history_does_not_pass(string text, string cause)

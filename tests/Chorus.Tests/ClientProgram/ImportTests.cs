@@ -45,7 +45,7 @@ public sealed class ImportTests : IDisposable
     [InlineData("""{"key":"a","value":"1","flags":-1}""", "'flags' must be an integer")]
     [InlineData("""{"key":"a","value":"1","expires":"01/02/2030"}""", "'expires' must be a time")]
     [InlineData("""{"key":"a","value":"1","ttl":"1h"}""", "'ttl' must be a number")]
-    [InlineData("""[{"key":"a","flags":0,"value":"not encoded"}]""", "'value' is not base 64")]
+    [InlineData("""[{"key":"a","flags":0,"value":"not encoded"}]""", "'value' is not base64")]
     [InlineData("""{"key":"a","value":"1""", "invalid JSON")]
     [InlineData("key,value", "expected a JSON object")]
     public void A_refusal_names_line_field_and_how_many_keys_were_set(string line, string cause)

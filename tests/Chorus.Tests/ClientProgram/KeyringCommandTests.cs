@@ -17,7 +17,7 @@ public sealed class KeyringCommandTests : IDisposable
         Assert.Equal(0, _program.Run("keys", "new", "server"));
         Assert.Equal(0, _program.Run("keys", "new", "node0,node1", "-role", "member"));
         string before = KeyFile.Read(Path.Combine(Keys, "trusted", "node0.key")).PublicKey;
-        Assert.Contains($"node0: made, and trusted as member ({before})", _program.Out, StringComparison.Ordinal);
+        Assert.Contains($"node0: created and trusted as member ({before})", _program.Out, StringComparison.Ordinal);
 
         Assert.Equal(0, _program.Run("keys", "trust", Path.Combine("keys", "node1.key"), "-role", "observer"));
         Assert.Equal(KeyRole.Observer, KeyFile.Read(Path.Combine(Keys, "trusted", "node1.key")).Role);

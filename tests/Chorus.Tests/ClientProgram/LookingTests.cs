@@ -56,7 +56,7 @@ public sealed class LookingTests : IDisposable
     {
         _program.Reach = Reached;
         Assert.Equal(0, _program.Run("doctor", "-servers", ":11000"));
-        Assert.Equal("nothing found: 3 members looked at\n", _program.Out);
+        Assert.Equal("nothing found: 3 members checked\n", _program.Out);
     }
 
     [Fact]
@@ -66,7 +66,7 @@ public sealed class LookingTests : IDisposable
         leader.Members[1].Member.ClientAddress = "10.0.0.2:11000";
         ClusterStatus status = new() { Nodes = [new NodeStatus("a", AddressOf("a"), leader)] };
         Finding open = Assert.Single(Diagnosis.Keys(status, folder: null));
-        Assert.Contains("whoever reaches b can read and write", open.Message, StringComparison.Ordinal);
+        Assert.Contains("anyone who can reach b can read and write", open.Message, StringComparison.Ordinal);
 
         using var folder = new TemporaryDirectory();
         Assert.Empty(Diagnosis.Keys(status, folder.Path));
@@ -97,12 +97,12 @@ public sealed class LookingTests : IDisposable
         JsonArray findings = JsonNode.Parse(_program.Out)!["findings"]!.AsArray();
         Assert.Equal(
             [
-                "b: its log is in memory: after a restart it has forgotten what it acknowledged",
-                "b: 1 of 100 flushes of its disk takes 204 ms or longer",
+                "b: its log is in memory: a restart loses the writes that it acknowledged",
+                "b: 1% of its disk flushes take 204 ms or longer",
                 "b: its clock is 4.0 s ahead of that of a",
                 "cluster: its members run several versions: 0.1.0 (b), 0.2.0 (a, c)",
-                "b: the name nowhere leads to no address from here",
-                "c: 127.0.0.1:11002, its -port, does not take connections from here",
+                "b: the name nowhere does not resolve on this machine",
+                "c: 127.0.0.1:11002, its -port, does not accept connections from this machine",
             ],
             findings.Select(finding => $"{finding!["about"]}: {finding["message"]}"));
         Assert.All(findings, finding => Assert.NotEmpty($"{finding!["cure"]}"));

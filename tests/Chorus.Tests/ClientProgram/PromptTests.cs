@@ -133,7 +133,7 @@ public sealed class PromptTests(DoorServers servers) : IDisposable
         ClusterAccess silent = cluster with { Send = (_, _) => new(new TaskCompletionSource<ClientResult>().Task) };
         Completion late = await new Completer(silent, text, TimeSpan.FromMilliseconds(1))
             .CompleteAsync("get t", []).WaitAsync(Patience);
-        Assert.Contains("in time", late.Note, StringComparison.Ordinal);
+        Assert.Contains("timed out", late.Note, StringComparison.Ordinal);
     }
 
     private async Task<ClusterAccess> WithKeysAsync(params IEnumerable<string> keys)

@@ -49,7 +49,7 @@ public sealed class SettingsTests
         LoadSettings byTime = Read("[load]\nrequests = 9", flags: new() { ["time"] = "2.5" });
         Assert.Equal((0, 2.5), (byTime.Plan.Requests, byTime.Plan.TimeSec));
         Refused("[load]\nrequests = 9\ntimeSec = 3", "client.toml:2:12: a load ends after");
-        Refused("[load]\ntimeSec = 0", "neither requests nor a time");
+        Refused("[load]\ntimeSec = 0", "neither a request count nor a time");
     }
 
     [Theory]
@@ -58,16 +58,16 @@ public sealed class SettingsTests
     [InlineData("[load]\nrep = 1", "client.toml:2:1: unknown key 'rep'")]
     [InlineData("[laod]\nclients = 1", "client.toml:1:2: unknown key 'laod'")]
     [InlineData("load = 1", "client.toml:1:1: load must be a table")]
-    [InlineData("[load]\nclients = \"5\"", "client.toml:2:11: load.clients must be a whole number")]
+    [InlineData("[load]\nclients = \"5\"", "client.toml:2:11: load.clients must be an integer")]
     [InlineData("[load]\nclients = 0", "client.toml:2:11: clients is 0; it must be from 1 to 100000")]
     [InlineData("[load]\nreadShare = 1.5", "client.toml:2:13: readShare is 1.5; it must be from 0 to 1")]
     [InlineData("[load]\nratePerSec = nan", "client.toml:2:14: load.ratePerSec must be a number")]
-    [InlineData("svrIps = \"a\"", "client.toml:1:10: svrIps must be a list of texts")]
-    [InlineData("svrIps = []", "names no server")]
+    [InlineData("svrIps = \"a\"", "client.toml:1:10: svrIps must be a list of strings")]
+    [InlineData("svrIps = []", "lists no servers")]
     [InlineData("svrIps = [\"127.0.0.1\"]", "'127.0.0.1' is not an endpoint")]
     [InlineData("rep = 3\nsvrIps = [\":1\", \":2\"]", "client.toml:1:7: rep is 3, but svrIps lists 2")]
     [InlineData("localip = \"not here\"", "client.toml:1:11: localip")]
-    [InlineData("[load]\ntolerate = [\"OK\"]", "there is no error called 'OK'")]
+    [InlineData("[load]\ntolerate = [\"OK\"]", "unknown error code 'OK'")]
     [InlineData("[load]\nacked = \"f\"\nvalueBytes = 10", "client.toml:3:14: values of 10 bytes")]
     public void A_wrong_file_is_refused_with_its_place(string text, string message) => Refused(text, message);
 

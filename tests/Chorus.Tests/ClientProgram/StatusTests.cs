@@ -212,7 +212,7 @@ public sealed class StatusTests : IDisposable
         Assert.Equal(0, _program.Run("status", "-recov", ":14003"));
         string[] lines = _program.Out.TrimEnd().Split('\n');
         Assert.Matches(@"^\? +no log yet +- +- +- +- +- +- +127\.0\.0\.1:14003$", lines[1]);
-        const string why = "127.0.0.1:14003: it runs and has recorded nothing yet. ";
+        const string why = "127.0.0.1:14003: it is running but has recorded nothing yet. ";
         Assert.StartsWith(why, lines[2], StringComparison.Ordinal);
         Assert.Equal(0, _program.Run("status", "-recov", ":14003", "-o", "json"));
         JsonNode logger = Assert.Single(JsonNode.Parse(_program.Out)!["loggers"]!.AsArray())!;

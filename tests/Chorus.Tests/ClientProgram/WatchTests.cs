@@ -88,7 +88,7 @@ public sealed class WatchTests : IDisposable
         _follower.EachRound = feed => feed.Set("a", "1");
         Assert.Equal(3, Run("a", "-timeout", "0.5"));
         Assert.Equal("", _program.Out);
-        Assert.Contains("nothing came from", _program.Error, StringComparison.Ordinal);
+        Assert.Contains("nothing was received from", _program.Error, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -124,7 +124,7 @@ public sealed class WatchTests : IDisposable
     public void A_bad_limit_is_exit_code_2(string flag, string value)
     {
         Assert.Equal(2, Run("a", flag, value));
-        Assert.Contains($"{flag}: '{value}' is not a number above 0", _program.Error, StringComparison.Ordinal);
+        Assert.Contains($"{flag}: '{value}' is not a positive number", _program.Error, StringComparison.Ordinal);
     }
 
     private int Run(params string[] args) => _program.Run(["watch", .. args, "-servers", ":11000,:11001"]);

@@ -33,7 +33,7 @@ public sealed class DiskStorageCommandTests
     [InlineData("-slotsize: 1000 is not a multiple of 512", "-id", "d", "-slotsize", "1000")]
     [InlineData("-file: 'here/' is a folder", "-id", "d", "-file", "here/")]
     [InlineData("unknown flag '-preload'", "-id", "d", "-preload", "1,1")]
-    [InlineData("-v and -quiet exclude", "-id", "d", "-v", "-quiet")]
+    [InlineData("-v and -quiet cannot be used together", "-id", "d", "-v", "-quiet")]
     public void A_wrong_command_line_is_refused_before_anything_is_started(string expected, params string[] args)
     {
         (int code, string error, DiskStorageOptions? options) = Run(args);

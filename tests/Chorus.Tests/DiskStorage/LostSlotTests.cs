@@ -75,7 +75,7 @@ public sealed class LostSlotTests : IDisposable
     }
 
     [Theory]
-    [InlineData("cut")]
+    [InlineData("truncated")]
     [InlineData("overwritten")]
     public void No_checkpoint_is_written_into_a_file_that_was_cut_or_overwritten(string damage)
     {
@@ -83,7 +83,7 @@ public sealed class LostSlotTests : IDisposable
         byte[] older = new byte[file.Length];
         file.Read(0, older);
         Store(Set("7", "1"));
-        if (damage == "cut")
+        if (damage == "truncated")
             file.SetLength(SlotAt);
         else
             file.Write(0, older);

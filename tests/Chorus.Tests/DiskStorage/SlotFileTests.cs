@@ -59,7 +59,7 @@ public sealed class SlotFileTests
         Write(storage, 50 + SlotSuperblock.BlockBytes * 1, 0xAA);
         Write(storage, 50, 0xAA);
         LogCorruptionException damage = Assert.Throws<LogCorruptionException>(() => Applied(storage));
-        Assert.Contains("neither of its two superblocks is whole", damage.Message);
+        Assert.Contains("neither of its two superblocks is intact", damage.Message);
     }
 
     [Fact]
@@ -196,7 +196,7 @@ public sealed class SlotFileTests
         var storage = new MemoryStorage(capacityBytes: 18_000);
         SlotFileException full = Assert.Throws<SlotFileException>(
             () => SlotFile.Open(storage, "f", SlotWork.Owner, journalBytes: 2_000));
-        Assert.Contains("takes 18,336 bytes", full.Message);
+        Assert.Contains("needs 18,336 bytes", full.Message);
         SlotFile.Open(storage, "f", SlotWork.Owner, journalBytes: 1_000).Dispose();
         using IStorageFile journal = storage.Open("f.journal1", writable: false);
         Assert.Equal(1_000, journal.Length);
@@ -207,7 +207,7 @@ public sealed class SlotFileTests
     {
         var storage = new MemoryStorage(capacityBytes: 10_000);
         SlotFileException full = Assert.Throws<SlotFileException>(() => SlotFile.Open(storage, "f", SlotWork.Owner));
-        Assert.Contains("takes 14,336 bytes", full.Message);
+        Assert.Contains("needs 14,336 bytes", full.Message);
         Assert.Empty(storage.List());
     }
 

@@ -56,12 +56,12 @@ public sealed class SlotStateMachineTests
     [InlineData("12", "the key 12 is out of range; use one from 0 to 11, or start a cluster with more -slots")]
     [InlineData("-1", "the key -1 is out of range; ")]
     [InlineData("99999999999999999999999", "the key 99999999999999999999999 is out of range; ")]
-    [InlineData("seven", "the key 'seven' is not a number in decimal without leading zeros; use one from 0 to 11")]
-    [InlineData("-", "the key '-' is not a number")]
-    [InlineData("07", "the key '07' is not a number in decimal without leading zeros; ")]
-    [InlineData("+1", "the key '+1' is not a number")]
-    [InlineData("1.0", "the key '1.0' is not a number")]
-    [InlineData(" 1", "the key ' 1' is not a number")]
+    [InlineData("seven", "the key 'seven' is not a decimal number without leading zeros; use one from 0 to 11")]
+    [InlineData("-", "the key '-' is not a decimal number")]
+    [InlineData("07", "the key '07' is not a decimal number without leading zeros; ")]
+    [InlineData("+1", "the key '+1' is not a decimal number")]
+    [InlineData("1.0", "the key '1.0' is not a decimal number")]
+    [InlineData(" 1", "the key ' 1' is not a decimal number")]
     public void A_key_that_names_no_slot_is_refused_with_cause_and_cure(string key, string cause)
     {
         using SlotStateMachine machine = SlotWork.Open(_storage, 0);
@@ -155,7 +155,7 @@ public sealed class SlotStateMachineTests
         SlotWork.Open(_storage, 7).Dispose();
         Write("slots.journal1", offset, 0xEE);
         LogCorruptionException damage = Assert.Throws<LogCorruptionException>(() => SlotWork.Open(_storage, 7));
-        Assert.Contains("the journal of its last checkpoint is missing, or not what was written", damage.Message);
+        Assert.Contains("the journal of its last checkpoint is missing, or damaged", damage.Message);
         _storage.Delete("slots.journal1");
         Assert.Throws<LogCorruptionException>(() => SlotWork.Open(_storage, 7));
         // The cure that the message names.

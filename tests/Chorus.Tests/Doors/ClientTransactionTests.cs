@@ -55,13 +55,13 @@ public sealed class ClientTransactionTests(DoorServers servers) : IDisposable
     [InlineData("\n", "is empty")]
     [InlineData("set unsent 1\nincr a", "line 2 of the transaction: 'incr a' is neither")]
     [InlineData("set unsent 1\nexists(a)", "conditions first")]
-    [InlineData("set unsent 1\n\nset unsent 2", "a condition fails")]
-    [InlineData("missing(unsent)\n\n\nset unsent 2", "a condition fails")]
+    [InlineData("set unsent 1\n\nset unsent 2", "a failure branch")]
+    [InlineData("missing(unsent)\n\n\nset unsent 2", "a failure branch")]
     [InlineData("value(a) != 1\nset unsent 1", "cannot be checked")]
     [InlineData("version(a) = -1", "cannot be checked")]
     [InlineData("exists()", "one key")]
     [InlineData("set unsent 'open", "not closed")]
-    [InlineData("set unsent 1 -ttl 0", "not a number of seconds")]
+    [InlineData("set unsent 1 -ttl 0", "not a positive number of seconds")]
     public void A_wrong_line_changes_nothing(string lines, string cause)
     {
         Assert.Equal(2, Run(lines, "txn"));

@@ -262,7 +262,7 @@ public sealed class LogFollowerTests
         world.Pass(5 * Second);
         Assert.Equal(10ul, world.Last);
         Assert.Equal(FollowerState.Diverged, world.Follower.State);
-        Assert.Contains("another log", world.Follower.Why, StringComparison.Ordinal);
+        Assert.Contains("a different log", world.Follower.Why, StringComparison.Ordinal);
         Assert.NotEmpty(world.Follower.Cure);
         right.IsUp = true;
         world.Commit(11, right);
@@ -309,7 +309,7 @@ public sealed class LogFollowerTests
         world.Use();
         world.Pass(8 * Second);
         Assert.Equal(FollowerState.AheadOfSources, world.Follower.State);
-        Assert.Contains("more than every source", world.Follower.Why, StringComparison.Ordinal);
+        Assert.Contains("is ahead of every source", world.Follower.Why, StringComparison.Ordinal);
         world.Commit(61, a);
         world.Pass(Second);
         Assert.Equal(61ul, world.Last);
@@ -380,6 +380,6 @@ public sealed class LogFollowerTests
         world.Follower.Use([]);
         world.Pass(10 * Second);
         Assert.Equal(FollowerState.Searching, world.Follower.State);
-        Assert.Contains("knows none", world.Follower.Why, StringComparison.Ordinal);
+        Assert.Contains("has no known sources", world.Follower.Why, StringComparison.Ordinal);
     }
 }

@@ -43,18 +43,19 @@ public sealed class HistoryReaderTests
     }
 
     [Theory]
-    [InlineData("{", "line 2: this is no JSON from byte 1 on")]
-    [InlineData("7", "line 2: this is no JSON object")]
+    [InlineData("{", "line 2: invalid JSON at byte 1")]
+    [InlineData("7", "line 2: this is not a JSON object")]
     [InlineData("""{"type":"invoke","op":"read"}""", "line 2: 'process' is missing")]
     [InlineData("""{"process":1,"op":"read"}""", "line 2: 'type' is missing")]
-    [InlineData("""{"process":1,"type":"begin","op":"read"}""", "line 2: there is no type 'begin'")]
+    [InlineData("""{"process":1,"type":"begin","op":"read"}""", "line 2: unknown type 'begin'")]
     [InlineData("""{"process":1,"type":"invoke"}""", "line 2: 'op' is missing")]
-    [InlineData("""{"process":1,"type":"invoke","op":"swap"}""", "line 2: there is no op 'swap'")]
+    [InlineData("""{"process":1,"type":"invoke","op":"swap"}""", "line 2: unknown op 'swap'")]
     [InlineData("""{"process":1,"type":"invoke","op":"cas","value":3}""", "line 2: a cas needs two values")]
-    [InlineData("""{"process":1,"type":"ok","value":3}""", "line 2: process 1 has asked for nothing that could end")]
-    [InlineData("""{"process":0,"type":"invoke","op":"read"}""", "line 2: process 0 asks again before its last")]
+    [InlineData("""{"process":1,"type":"ok","value":3}""", "line 2: process 1 has no pending operation to complete")]
+    [InlineData("""{"process":0,"type":"invoke","op":"read"}""",
+        "line 2: process 0 starts an operation before its last")]
     [InlineData("""{"process":1,"type":"invoke","op":"read","time":3}""", "line 2: some lines have a time")]
-    [InlineData("""{"process":1,"type":"invoke","op":"increment","value":"x"}""", "line 2: 'x' is no whole number")]
+    [InlineData("""{"process":1,"type":"invoke","op":"increment","value":"x"}""", "line 2: 'x' is not an integer")]
     public void A_wrong_line_is_named_with_what_belongs_there(string line, string cause)
     {
         HistoryFormatException error = Assert.Throws<HistoryFormatException>(

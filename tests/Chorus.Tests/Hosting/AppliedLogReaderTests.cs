@@ -112,7 +112,7 @@ public sealed class AppliedLogReaderTests : IDisposable
         var options = new RecoveryOptions { Sources = [], LogFolder = _folder.FullName, Quiet = true };
         var error = Assert.Throws<ChorusException>(
             () => RecoveryProcess.Run(options, TextWriter.Null, CancellationToken.None));
-        Assert.Contains("holds no log of an application", error.Message, StringComparison.Ordinal);
+        Assert.Contains("holds no log of applied commands", error.Message, StringComparison.Ordinal);
     }
 
     private static IEnumerable<string?> Verdicts(ToolRun run) =>

@@ -57,8 +57,8 @@ public sealed class ChorusReplicaServicesTests : IDisposable
 
     [Theory]
     [InlineData("", "n0=:12000", "the replica has no name", "Id")]
-    [InlineData("n7", "n0=:12000,n1=:12001", "Members does not name this node, 'n7'", "n0, n1")]
-    [InlineData("n0", ":12000", "Members: ':12000' is no member", "name=host:port")]
+    [InlineData("n7", "n0=:12000,n1=:12001", "Members does not include this node, 'n7'", "n0, n1")]
+    [InlineData("n0", ":12000", "Members: ':12000' is not a valid member", "name=host:port")]
     [InlineData("n0", "n0=12000", "Members: '12000' is not an endpoint", "")]
     public void A_setting_that_makes_no_sense_is_refused_by_name(string id, string members, string cause, string cure)
     {

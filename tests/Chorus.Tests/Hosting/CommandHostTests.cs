@@ -244,7 +244,8 @@ public sealed class CommandHostTests
         Expect(new TomlException("f.toml", new TomlPosition(1, 2), "no"), 2, "error: f.toml:1:2: no.\n");
         Expect(new LogCorruptionException("segment 1, offset 7: bad crc"), 5, "error: segment 1, offset 7: bad crc.\n");
         Expect(new AggregateException(new IOException("disk on fire")), 1, "error: disk on fire.\n");
-        Expect(new UnauthorizedAccessException("no"), 1, "error: no. Check who owns the file and its folder.\n");
+        Expect(new UnauthorizedAccessException("no"), 1,
+            "error: no. Check the owner and permissions of the file and its folder.\n");
         Expect(new OperationCanceledException(), 130, "error: interrupted.\n");
         Expect(new InvariantViolationException("term fell"), 1, "error: an internal check failed");
         Expect(new InvalidCastException("odd"), 1, "error: unexpected failure: InvalidCastException: odd.\n");
@@ -278,7 +279,7 @@ public sealed class CommandHostTests
         Assert.Equal((0, ""), (code, error));
         (int refused, _, string why) = Run(_ => { }, "-zmq", "netmq");
         Assert.Equal(ExitCodes.Usage, refused);
-        Assert.Contains("'netmq' is none of direct, native and managed", why, StringComparison.Ordinal);
+        Assert.Contains("'netmq' must be direct, native or managed", why, StringComparison.Ordinal);
     }
 
     private (int Code, string Output, string Error) Run(Action<ParseResult> check, params string[] args)

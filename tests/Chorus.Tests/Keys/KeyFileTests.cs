@@ -37,7 +37,7 @@ public sealed class KeyFileTests : IDisposable
             File.GetUnixFileMode(Path.Combine(_folder.Path, "node0.key_secret")));
         File.SetUnixFileMode(Path.Combine(_folder.Path, "node0.key_secret"), (UnixFileMode)0b110_100_100);
         KeyringException open = Assert.Throws<KeyringException>(() => keys.Open("node0"));
-        Assert.Contains("everybody on this machine may read", open.Message, StringComparison.Ordinal);
+        Assert.Contains("every user on this machine can read", open.Message, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -69,8 +69,8 @@ public sealed class KeyFileTests : IDisposable
         File.WriteAllText(keys.TrustedFile("alice"), "half");
         File.WriteAllText(keys.TrustedFile("carol"), "nothing");
         string told = string.Join('\n', trusted.Read().Order(StringComparer.Ordinal));
-        Assert.Contains("alice.key holds no key, so the one that it held before", told, StringComparison.Ordinal);
-        Assert.Contains("carol.key holds no key and is passed over", told, StringComparison.Ordinal);
+        Assert.Contains("alice.key holds no CURVE key, so the one that it held before", told, StringComparison.Ordinal);
+        Assert.Contains("carol.key holds no CURVE key and is skipped", told, StringComparison.Ordinal);
         Assert.Same(before, trusted.Find(alice));
 
         File.Delete(keys.TrustedFile("bob"));
@@ -78,9 +78,11 @@ public sealed class KeyFileTests : IDisposable
         Assert.Equal((null, 1), (trusted.Find(bob), trusted.Removals));
 
         Directory.Delete(keys.TrustedPath, recursive: true);
-        Assert.Contains("that were trusted before still are", Assert.Single(trusted.Read()), StringComparison.Ordinal);
+        Assert.Contains("the previously trusted ones remain trusted", Assert.Single(trusted.Read()),
+            StringComparison.Ordinal);
         Directory.CreateDirectory(keys.TrustedPath);
-        Assert.Contains("holds no key, so those", Assert.Single(trusted.Read()), StringComparison.Ordinal);
+        Assert.Contains("holds no CURVE key, so the previously", Assert.Single(trusted.Read()),
+            StringComparison.Ordinal);
         Assert.Same(before, trusted.Find(before.Number));
     }
 
@@ -94,7 +96,7 @@ public sealed class KeyFileTests : IDisposable
         File.Delete(Path.Combine(_folder.Path, "server.key"));
         keys.Make("dora");
         Assert.Contains(
-            "no public key of the servers", Assert.Throws<KeyringException>(() => keys.Open("dora")).Message,
+            "no public CURVE key for the servers", Assert.Throws<KeyringException>(() => keys.Open("dora")).Message,
             StringComparison.Ordinal);
     }
 }

@@ -50,7 +50,7 @@ public sealed class KeyedClusterTests : IDisposable
         Assert.True((await client.SetAsync("key", "value")).IsSuccess);
         Assert.Equal("value"u8.ToArray(), (await reader.GetAsync("key")).Payload.ToArray());
         ClientResult refused = await reader.SetAsync("key", "other");
-        Assert.Contains("the key of reader may only read", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("the CURVE key of reader may only read", refused.Message, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -71,14 +71,15 @@ public sealed class KeyedClusterTests : IDisposable
                 return await stranger.GetAsync("key");
             },
             ended => !ended.IsUnreachable);
-        Assert.Contains("does not trust the key of stranger", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("does not trust the CURVE key of stranger", refused.Message, StringComparison.Ordinal);
     }
 
     [Fact]
     public void The_key_of_an_observer_gives_no_vote_and_that_of_a_node_no_other_name()
     {
         Assert.Contains("trusted as observer only", Join("b", "log0"), StringComparison.Ordinal);
-        Assert.Contains("the key is that of b, and c wants to join", Join("c", "b"), StringComparison.Ordinal);
+        Assert.Contains("the CURVE key belongs to b, but c is trying to join", Join("c", "b"),
+            StringComparison.Ordinal);
     }
 
     [Fact]
@@ -104,7 +105,7 @@ public sealed class KeyedClusterTests : IDisposable
         ClientResult refused = default;
         await Waiting.UntilAsync(
             async () => !(refused = await client.GetAsync("key")).IsSuccess, "the key to be refused");
-        Assert.Contains("does not trust the key of client", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("does not trust the CURVE key of client", refused.Message, StringComparison.Ordinal);
     }
 
     private static SocketEventKind Greet(ZmqContext context, HostEndpoint port, bool isFeed = false)
@@ -152,7 +153,7 @@ public sealed class KeyedClusterTests : IDisposable
         };
         await Waiting.UntilAsync(
             async () => (await Record.ExceptionAsync(async () => await log.ReadAsync().FirstAsync()))
-                is ChangesUnavailableException outage && outage.Why.Contains("the key of stranger"),
+                is ChangesUnavailableException outage && outage.Why.Contains("the CURVE key of stranger"),
             "the key is named");
     }
 

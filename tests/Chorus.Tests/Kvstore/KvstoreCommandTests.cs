@@ -82,9 +82,9 @@ public sealed class KvstoreCommandTests
     [InlineData("-preload: '10,x' is not", "-id", "n", "-preload", "10,x")]
     [InlineData("-preload: '1,2,3' is not", "-id", "n", "-preload", "1,2,3")]
     [InlineData("over the limit of 100", "-id", "n", "-preload", "1,101", "-valuemax", "100")]
-    [InlineData("-discard and -preload exclude", "-id", "n", "-discard", "-preload", "1,1")]
+    [InlineData("-discard and -preload cannot be used together", "-id", "n", "-discard", "-preload", "1,1")]
     [InlineData("-insecure", "-id", "n", "-port", "example.org:1")]
-    [InlineData("-v and -quiet exclude", "-id", "n", "-v", "-quiet")]
+    [InlineData("-v and -quiet cannot be used together", "-id", "n", "-v", "-quiet")]
     [InlineData("unexpected argument 'start'", "-id", "n", "start")]
     public void A_wrong_command_line_is_refused_before_anything_is_started(string expected, params string[] args)
     {

@@ -27,8 +27,8 @@ public sealed class FileLedgerTests : IDisposable
     [Theory]
     [InlineData("removed", true)]
     [InlineData("removed", false)]
-    [InlineData("cut", true)]
-    [InlineData("cut", false)]
+    [InlineData("truncated", true)]
+    [InlineData("truncated", false)]
     [InlineData("replaced", true)]
     [InlineData("replaced", false)]
     [InlineData("overwritten", true)]
@@ -44,7 +44,7 @@ public sealed class FileLedgerTests : IDisposable
         if (change is "removed" or "replaced")
             File.Delete(FilePath);
         if (change != "removed")
-            Overwrite(FilePath, change == "cut" ? BlockBytes : 2 * BlockBytes);
+            Overwrite(FilePath, change == "truncated" ? BlockBytes : 2 * BlockBytes);
 
         FileLoss loss = Assert.Single(_ledger.Check(isComplete: false));
         Assert.StartsWith($"{FilePath} was {change}", loss.ToString(), StringComparison.Ordinal);

@@ -42,7 +42,8 @@ public sealed class NodeDirectoryTests : IDisposable
         using (NodeDirectory again = NodeDirectory.Open(Data, "n1", isObserver))
             Assert.Equal(isObserver, again.Identity.IsObserver);
         var error = Assert.Throws<NodeDirectoryException>(() => NodeDirectory.Open(Data, "n1", !isObserver));
-        Assert.Contains(isObserver ? "observer 'n1' records" : "replica 'n1'", error.Message, StringComparison.Ordinal);
+        Assert.Contains(isObserver ? "log folder of observer 'n1'" : "replica 'n1'",
+            error.Message, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -116,9 +116,9 @@ public sealed class DumpTests : IDisposable
     [Theory]
     [InlineData(2, "-from: '0' is not an index", "-from", "0")]
     [InlineData(2, "-to: 'x' is not an index", "-to", "x")]
-    [InlineData(2, "-from 5 lies behind -to 4. Exchange the two", "-from", "5", "-to", "4")]
-    [InlineData(2, "-kind: there is no kind 'set'", "-kind", "set")]
-    [InlineData(2, "-o: there is no format 'xml'", "-o", "xml")]
+    [InlineData(2, "-from 5 is after -to 4. Swap them", "-from", "5", "-to", "4")]
+    [InlineData(2, "-kind: unknown kind 'set'", "-kind", "set")]
+    [InlineData(2, "-o: unknown format 'xml'", "-o", "xml")]
     [InlineData(2, "unknown flag '-form'; did you mean '-from'?", "-form", "1")]
     [InlineData(1, "record 50 is not there", "-from", "50")]
     public void A_wrong_question_is_answered_with_its_cure(int code, string expected, params string[] flags)

@@ -87,7 +87,7 @@ public sealed class LateLoggerTests : IDisposable
             () => logger.View.Statuses is [{ State: "given up" }, { State: "given up" }, { State: "live" }],
             "two clusters are given up");
         AssertNotRecording(logger, "a", "as a replica");
-        AssertNotRecording(logger, "log1", "cannot be made");
+        AssertNotRecording(logger, "log1", "cannot be created");
         Assert.Contains("-upstream lgo1 is not a member", logger.View.Statuses[2].Following!.Notice);
 
         await using ClusterAccess access = ClusterAccess.Connect(

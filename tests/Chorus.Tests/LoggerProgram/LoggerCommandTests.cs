@@ -68,10 +68,10 @@ public sealed class LoggerCommandTests
     [InlineData("add -insecure", "-id", "a", "-raft", "example.org:1")]
     [InlineData("Add -advertise", "-id", "a", "-raft", "*:1", "-insecure")]
     [InlineData("-upstream: 'a' cannot follow itself", "-id", "a", "-raft", ":1", "-upstream", "a")]
-    [InlineData("-format: there is no format 'xml'", "-id", "a", "-raft", ":1", "-format", "xml")]
+    [InlineData("-format: unknown format 'xml'", "-id", "a", "-raft", ":1", "-format", "xml")]
     [InlineData("-keep: '10k' is not a size of at least 1M", "-id", "a", "-raft", ":1", "-keep", "10k")]
     [InlineData("-nice: '20' is not a number from 0 to 19", "-id", "a", "-raft", ":1", "-nice", "20")]
-    [InlineData("-v and -quiet exclude", "-id", "a", "-raft", ":1", "-v", "-quiet")]
+    [InlineData("-v and -quiet cannot be used together", "-id", "a", "-raft", ":1", "-v", "-quiet")]
     [InlineData("unknown flag '-hjion'", "-id", "a", "-raft", ":1", "-hjion", ":1")]
     public void A_wrong_command_line_is_refused_before_anything_is_started(string expected, params string[] args)
     {

@@ -57,7 +57,7 @@ public sealed class StatAndDiffTests : IDisposable
         Assert.Equal((1, 200), (json.GetProperty("from").GetInt32(), json.GetProperty("to").GetInt32()));
         ToolRun text = ToolRun.Of("diff", b, a);
         Assert.Contains("equal from 1 to 200: 200 records", text.Output, StringComparison.Ordinal);
-        Assert.Contains($"{b} goes on to 260", text.Output, StringComparison.Ordinal);
+        Assert.Contains($"{b} continues to 260", text.Output, StringComparison.Ordinal);
     }
 
     [Fact]

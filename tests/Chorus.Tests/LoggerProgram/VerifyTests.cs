@@ -91,7 +91,7 @@ public sealed class VerifyTests : IDisposable
         File.Delete(SampleLog.Segments(folder)[1]);
         ToolRun run = ToolRun.Of("verify", folder);
         Assert.Equal(ExitCodes.Corruption, run.Code);
-        Assert.Contains("where it must begin", run.Output, StringComparison.Ordinal);
+        Assert.Contains("where the record should begin", run.Output, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -129,7 +129,7 @@ public sealed class VerifyTests : IDisposable
         File.Copy(segments[0], segments[1], overwrite: true);
         ToolRun run = ToolRun.Of("verify", folder);
         Assert.Equal(ExitCodes.Corruption, run.Code);
-        Assert.Contains("under another one's name", run.Output, StringComparison.Ordinal);
+        Assert.Contains("under the wrong file name", run.Output, StringComparison.Ordinal);
         File.WriteAllBytes(segments[1], [1, 2, 3]);
         ToolRun text = ToolRun.Of("verify", folder, "-o", "json");
         Assert.Equal(ExitCodes.Corruption, text.Code);

@@ -13,7 +13,7 @@ public sealed class LogThrottleTests
             Assert.Null(told.Tell(1, i, "door"));
         Assert.Equal("fire", told.Tell(2, 1_001, "fire"));
         Assert.Equal(
-            "door (1001 times since this was last said)", told.Tell(1, LogThrottle.PauseMs, "door"));
+            "door (1001 times since it was last logged)", told.Tell(1, LogThrottle.PauseMs, "door"));
         Assert.Null(told.Tell(1, LogThrottle.PauseMs + 1, "door"));
     }
 }

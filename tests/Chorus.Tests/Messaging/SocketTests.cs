@@ -94,7 +94,7 @@ public sealed class SocketTests : IDisposable
         Endpoint taken = first.Bind(AnyPort);
         ZmqException refused = Assert.Throws<ZmqException>(() => second.Bind(taken, "-raft"));
         Assert.Equal(
-            $"port {taken.Port} is in use by another process: choose another with -raft or end that process",
+            $"port {taken.Port} is in use by another process: choose another with -raft or stop that process",
             refused.Message);
     }
 

@@ -36,7 +36,7 @@ public sealed class ReplicaDigestsTests
         Comparison passed = Choose(100, 50, [At("a", 90, "y")]);
         Assert.Null(passed.Digest);
         Assert.Equal(new LogIndex(50), passed.Index);
-        Assert.Contains("beyond that index", passed.WhyNot);
+        Assert.Contains("past that index", passed.WhyNot);
     }
 
     [Fact]

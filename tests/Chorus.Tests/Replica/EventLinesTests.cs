@@ -29,7 +29,7 @@ public sealed class EventLinesTests
         Assert.Contains("BecamePreCandidate", _heard.Lines[0], StringComparison.Ordinal);
         Assert.All(
             _heard.Lines.Skip(2),
-            line => Assert.Contains("known of no leader for", line, StringComparison.Ordinal));
+            line => Assert.Contains("had no leader for", line, StringComparison.Ordinal));
         Note(RaftEventKind.LeaderKnown);
         Note(RaftEventKind.BecamePreCandidate);
         Assert.Equal(13, _heard.Lines.Count);
@@ -51,8 +51,8 @@ public sealed class EventLinesTests
     }
 
     [Theory]
-    [InlineData(RaftEventKind.LostQuorum, "the network between")]
-    [InlineData(RaftEventKind.DiskStalled, "Look at the disk")]
+    [InlineData(RaftEventKind.LostQuorum, "Check them and the network")]
+    [InlineData(RaftEventKind.DiskStalled, "Check the disk")]
     [InlineData(RaftEventKind.WrongIncarnation, "Client members replace b")]
     [InlineData(RaftEventKind.LogLossProven, "until it has caught up")]
     [InlineData(RaftEventKind.AwaitsFounder, "Start b")]

@@ -81,7 +81,7 @@ public sealed class FoundingTests
         Deliver("a", Envelope("b", "a"), new TimeoutNow(new NodeId("b"), 7, new NodeId("a"), new Term(3)));
         Turn(5_500, a);
         Assert.Equal(FoundingOutcome.Refused, a.Result?.Outcome);
-        Assert.Contains("b at b:1 speaks to a as to a member", a.Result!.Message, StringComparison.Ordinal);
+        Assert.Contains("b at b:1 treats a as a member", a.Result!.Message, StringComparison.Ordinal);
         Assert.Contains("Client members replace a", a.Result.Cure, StringComparison.Ordinal);
     }
 
@@ -106,7 +106,7 @@ public sealed class FoundingTests
         Bootstrap a = Start("a", "a", "b"), b = Start("b", "a", "b", "c");
         Turn(1_000, a, b);
         Assert.Null(a.Result);
-        Assert.Contains("b was started with other founders", a.Obstacle, StringComparison.Ordinal);
+        Assert.Contains("b was started with other initial voters", a.Obstacle, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -54,7 +54,7 @@ public sealed class MemberSurveyTests : IDisposable
     {
         Ask((id, mark) => mark.Digest = id == "b" ? "00000000000000ff" : mark.Digest);
         string line = Assert.Single(_heard.Lines);
-        Assert.Contains("b holds another state than this node at index 2", line, StringComparison.Ordinal);
+        Assert.Contains("b has a different state from this node at index 2", line, StringComparison.Ordinal);
         Ask((id, mark) => mark.Digest = id == "b" ? "00000000000000ff" : mark.Digest);
         Assert.Single(_heard.Lines);
     }
@@ -85,10 +85,10 @@ public sealed class MemberSurveyTests : IDisposable
     {
         Assert.Equal(Code.Ok, _survey.Check(0, out _, out _));
         Assert.Equal(Code.Overloaded, _survey.Check(1, out string message, out _));
-        Assert.Contains("has not said yet", message, StringComparison.Ordinal);
+        Assert.Contains("has not yet", message, StringComparison.Ordinal);
         Ask((_, _) => { }, id => id == "c" ? 0u : 1u);
         Assert.Equal(Code.Refused, _survey.Check(1, out message, out string cure));
-        Assert.Contains("c does not know this command yet", message, StringComparison.Ordinal);
+        Assert.Contains("c does not support this command yet", message, StringComparison.Ordinal);
         Assert.Contains("newer program", cure, StringComparison.Ordinal);
         Ask((_, _) => { }, _ => 1);
         Assert.Equal(Code.Ok, _survey.Check(1, out _, out _));

@@ -89,7 +89,7 @@ public sealed class MembershipOfReplicasTests : IAsyncLifetime
         string other = _replicas.Keys.First(id => id != lost);
         ClientResult alive = await ChangeAsync(other, Of(Action.Replace, lost));
         Assert.Equal(Code.Refused, alive.Code);
-        Assert.Contains($"{lost} answers", alive.Message, StringComparison.Ordinal);
+        Assert.Contains($"{lost} is still running", alive.Message, StringComparison.Ordinal);
         _replicas.Remove(lost, out RunningReplica? stopped);
         HostEndpoint peer = stopped!.Peer;
         stopped.Dispose();

@@ -28,7 +28,7 @@ public sealed class NewCommandTests
             Assert.Equal(Code.Ok, (await client.WriteAsync("old"u8.ToArray())).Code);
             ClientResult refused = await client.WriteAsync("new"u8.ToArray());
             Assert.Equal(Code.Refused, refused.Code);
-            Assert.StartsWith("c does not know this command yet", refused.Message, StringComparison.Ordinal);
+            Assert.StartsWith("c does not support this command yet", refused.Message, StringComparison.Ordinal);
 
             HostEndpoint[] endpoints = c.Endpoints;
             c.Dispose();

@@ -48,13 +48,13 @@ public sealed class ObserverMembershipTests : IDisposable
     public void The_kind_of_a_member_never_changes()
     {
         Join("log0", 7);
-        Assert.Contains("log0 is a member already, as an observer, and stays one",
+        Assert.Contains("log0 is already a member, as an observer, and stays one",
             Refusal("log0", 7, kind: Kind.Learner), StringComparison.Ordinal);
-        Assert.Contains("log0 is a member already, as an observer", Refusal("log0", 7, kind: Kind.Voter),
+        Assert.Contains("log0 is already a member, as an observer", Refusal("log0", 7, kind: Kind.Voter),
             StringComparison.Ordinal);
         Join("b", 8, "127.0.0.1:3", Kind.Learner);
         string refusal = Refusal("b", 8, "127.0.0.1:3");
-        Assert.Contains("b is a member already, as a replica, and stays one", refusal, StringComparison.Ordinal);
+        Assert.Contains("b is already a member, as a replica, and stays one", refusal, StringComparison.Ordinal);
         Assert.Contains("remove it first (Client members remove b)", refusal, StringComparison.Ordinal);
         Assert.Equal(["Voter", "Learner", "Observer"], Members().Select(member => member.Member.Kind.ToString()));
     }
@@ -79,8 +79,8 @@ public sealed class ObserverMembershipTests : IDisposable
         Assert.Contains($"log0 is a member at the same address {Address}", Refusal("log1", 9),
             StringComparison.Ordinal);
         Assert.Contains("malformed address", Refusal("log1", 9, "nowhere"), StringComparison.Ordinal);
-        Assert.Contains("names no valid node", Refusal("log 1", 9), StringComparison.Ordinal);
-        Assert.Contains("names no valid node", Refusal("log1", 0), StringComparison.Ordinal);
+        Assert.Contains("the request has no valid node name", Refusal("log 1", 9), StringComparison.Ordinal);
+        Assert.Contains("the request has no valid node name", Refusal("log1", 0), StringComparison.Ordinal);
     }
 
     [Fact]

@@ -74,7 +74,7 @@ public sealed class RestoredSessionsTests
         foreach (string name in world.Storage.List().Where(name => SnapshotNames.TryParse(name, out _)).ToArray())
             world.Storage.Delete(name);
         ReplicaStoppedException stopped = Assert.Throws<ReplicaStoppedException>(() => world.Restart());
-        Assert.Contains("without the sessions", stopped.Message, StringComparison.Ordinal);
+        Assert.Contains("without the client sessions", stopped.Message, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -99,7 +99,7 @@ public sealed class RestoredSessionsTests
             world.Clock.MonotonicMicros += Often.RetryMicros;
             world.Run(10);
         }
-        Assert.Single(world.Heard.Lines, line => line.Contains("makes no snapshots", StringComparison.Ordinal));
+        Assert.Single(world.Heard.Lines, line => line.Contains("takes no snapshots", StringComparison.Ordinal));
         Assert.Equal(1ul, world.Log.FirstIndex.Value);
     }
 

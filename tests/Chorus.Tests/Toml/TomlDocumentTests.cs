@@ -100,7 +100,7 @@ public sealed class TomlDocumentTests
     [InlineData("a = 1_e2", "1:5: '1_e2' is not a value")]
     [InlineData("a = -0x1", "1:5: '-0x1' is not a value")]
     [InlineData("a = 0x", "1:5: '0x' is not a value")]
-    [InlineData("a = 0x8000000000000000", "1:5: '0x8000000000000000' is not within -9223372036854775808 to 9")]
+    [InlineData("a = 0x8000000000000000", "1:5: '0x8000000000000000' is outside the range -9223372036854775808 to 9")]
     [InlineData("a = 0o1000000000000000000000", "1:5: '0o1000000000000000000000' is no")]
     [InlineData("a = 9223372036854775808", "1:5: '9223372036854775808' is not a value")]
     [InlineData("a = 1.", "1:5: '1.' is not a value")]
@@ -111,10 +111,10 @@ public sealed class TomlDocumentTests
     [InlineData("a = [1", "1:7: ")]
     [InlineData("a = [1 2]", "1:8: ")]
     [InlineData("a = [,]", "1:6: ")]
-    [InlineData("a = {x = 1,}", "1:11: an inline table ends without a comma")]
-    [InlineData("a = {x = 1\n}", "2:1: an inline table stands on one line")]
-    [InlineData("a = {x = 1,\ny = 2}", "2:1: an inline table stands on one line")]
-    [InlineData("a = \"x\\\ny\"", "1:5: a string in one pair of quotes ends on its line")]
+    [InlineData("a = {x = 1,}", "1:11: an inline table cannot have a trailing comma")]
+    [InlineData("a = {x = 1\n}", "2:1: an inline table must be on one line")]
+    [InlineData("a = {x = 1,\ny = 2}", "2:1: an inline table must be on one line")]
+    [InlineData("a = \"x\\\ny\"", "1:5: a single-line string must end on its line")]
     [InlineData("\"😀\" = 1\n\"😀😀\" x", "2:6: expecting `=` after a key")]
     public void An_error_in_a_value_names_file_line_column_and_what_is_wrong(string text, string expected) =>
         Expect(text, expected);

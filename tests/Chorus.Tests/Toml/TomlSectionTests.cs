@@ -53,7 +53,7 @@ public sealed class TomlSectionTests
         root.Integer("clients");
         root.Integer("requests");
         TomlException error = Assert.Throws<TomlException>(root.Finish);
-        Assert.Equal("f.toml:1:1: unknown key 'zebra'; known are clients, requests", error.Message);
+        Assert.Equal("f.toml:1:1: unknown key 'zebra'; valid settings: clients, requests", error.Message);
     }
 
     [Fact]
@@ -61,11 +61,11 @@ public sealed class TomlSectionTests
     {
         TomlSection root = Open("a = \"x\"\nb = 200\nc = [1, 'y']\nd = 1.5\ne = nan\n[t]\nu = 1");
         Expect("1:5: 'a' is a string, but an integer is expected", () => root.Integer("a"));
-        Expect("2:5: 'b' is 200, not within 1 to 100", () => root.Integer("b", 1, 100));
+        Expect("2:5: 'b' is 200, outside the range 1 to 100", () => root.Integer("b", 1, 100));
         Expect("3:6: an element of 'c' is an integer, but a string is expected", () => root.Strings("c"));
         Expect("4:5: 'd' is a number, but an integer is expected", () => root.Integer("d"));
-        Expect("4:5: 'd' is 1.5, not within 0 to 1", () => root.Number("d", 0, 1));
-        Expect("5:5: 'e' is NaN, not within 0 to 1", () => root.Number("e", 0, 1));
+        Expect("4:5: 'd' is 1.5, outside the range 0 to 1", () => root.Number("d", 0, 1));
+        Expect("5:5: 'e' is NaN, outside the range 0 to 1", () => root.Number("e", 0, 1));
         Expect("7:5: 't.u' is an integer, but true or false is expected", () => root.Section("t")!.Boolean("u"));
         Expect("3:5: 'c' is an array, but a table is expected", () => root.Section("c"));
         Assert.Equal("f.toml:2:5: too many", root.Fail("b", "too many").Message);

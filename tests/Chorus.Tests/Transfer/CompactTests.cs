@@ -112,13 +112,13 @@ public sealed class CompactTests : TransferFixture
     }
 
     [Theory]
-    [InlineData("first", "where 1 belongs")]
+    [InlineData("first", "where 1 is expected")]
     [InlineData("until", "but was asked for")]
     [InlineData("count", "were announced")]
     [InlineData("bit", "checksum")]
-    [InlineData("order", "has no place")]
-    [InlineData("outside", "has no place")]
-    [InlineData("kind", "has no place")]
+    [InlineData("order", "is not valid")]
+    [InlineData("outside", "is not valid")]
+    [InlineData("kind", "is not valid")]
     [InlineData("cut", "must begin")]
     [InlineData("end", "ends before index 3")]
     public void A_lie_is_noticed(string lie, string reason)

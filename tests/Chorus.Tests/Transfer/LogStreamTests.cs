@@ -235,15 +235,15 @@ public sealed class LogStreamTests
     }
 
     [Theory]
-    [InlineData("index", "sends index 2 where 1 belongs")]
+    [InlineData("index", "sends index 2 where 1 is expected")]
     [InlineData("count", "do not reach")]
     [InlineData("backwards", "do not reach")]
-    [InlineData("missing", "came where")]
-    [InlineData("empty", "came where")]
-    [InlineData("filled", "came where")]
+    [InlineData("missing", "arrived, but")]
+    [InlineData("empty", "arrived, but")]
+    [InlineData("filled", "arrived, but")]
     [InlineData("beyond", "asked for what is before 10")]
     [InlineData("limit", "may send up to 3")]
-    [InlineData("chain", "chains differ")]
+    [InlineData("chain", "chains do not match")]
     [InlineData("other", "does not continue")]
     [InlineData("bit", "checksum")]
     [InlineData("cluster", "instead of")]
@@ -296,8 +296,8 @@ public sealed class LogStreamTests
             Open(0, 0);
             Assert.True(_stream.TryAccept(Source, garbage, default, _now, out _));
             AssertUntrue(garbage == frame
-                ? "it speaks version 9 of Transfer, this version 1: upgrade"
-                : "not a message of Transfer");
+                ? "it uses transfer protocol version 9, this process version 1: upgrade"
+                : "not a transfer message");
         }
     }
 

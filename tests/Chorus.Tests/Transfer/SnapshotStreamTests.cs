@@ -77,7 +77,7 @@ public sealed class SnapshotStreamTests : IDisposable
         _stream.GoOn(There, Guid.Empty, new LogIndex(5), Now);
         _receiver.Pump();
         Assert.Equal(TransferRefusal.NoLongerKept, _stream.Refusal);
-        Assert.Contains("another one of index 12", _stream.Reason, StringComparison.Ordinal);
+        Assert.Contains("; it has one of index 12", _stream.Reason, StringComparison.Ordinal);
         _stream.Forget();
         _receiver.Got.Clear();
         _stream.GoOn(There, Guid.Empty, new LogIndex(5), Now);

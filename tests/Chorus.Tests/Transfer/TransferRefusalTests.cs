@@ -15,7 +15,7 @@ public sealed class TransferRefusalTests : TransferFixture
     [InlineData("image", TransferRefusal.NotServed, "Ask for its log")]
     [InlineData("zero", TransferRefusal.BadRequest, "wire-protocol")]
     [InlineData("backwards", TransferRefusal.BadRequest, "wire-protocol")]
-    [InlineData("content", TransferRefusal.NotServed, "a newer Chorus")]
+    [InlineData("content", TransferRefusal.NotServed, "upgrade it")]
     [InlineData("compact future", TransferRefusal.NotYetThere, "Ask again later")]
     public void What_cannot_be_served_is_refused_with_cause_and_cure(string what, TransferRefusal code, string cure)
     {

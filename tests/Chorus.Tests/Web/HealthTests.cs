@@ -13,9 +13,9 @@ public sealed class HealthTests
     [Fact]
     public void A_node_that_opens_its_data_lives_and_is_not_ready()
     {
-        _view.Clear("it opens its data");
+        _view.Clear("it is opening its data");
         Assert.Empty(Troubles(Health().Live()));
-        Assert.Equal(["[-]started not yet: it opens its data"], Troubles(Health().Ready()));
+        Assert.Equal(["[-]started not yet: it is opening its data"], Troubles(Health().Ready()));
     }
 
     [Fact]
@@ -33,7 +33,7 @@ public sealed class HealthTests
         _clock.MonotonicMicros += 9_900_000;
         Assert.Empty(Troubles(Health().Live()));
         _clock.MonotonicMicros += 200_000;
-        Assert.Equal(["[-]loop has not turned for 10 s"], Troubles(Health().Live()));
+        Assert.Equal(["[-]loop has been stalled for 10 s"], Troubles(Health().Live()));
     }
 
     [Fact]
@@ -58,8 +58,9 @@ public sealed class HealthTests
         _view.Show(Figures() with { IsMember = false, HasCaughtUp = false });
         _view.Newest!.Status.Repair = "its log has lost entries";
         Assert.Equal(
-            ["[-]running stops", "[-]member the cluster does not name this node", "[-]data its log has lost entries",
-                "[-]applied not yet what was committed when the node started"],
+            ["[-]running stops", "[-]member this node is not in the cluster's configuration",
+                "[-]data its log has lost entries",
+                "[-]applied still catching up with what was committed when the node started"],
             Troubles(Health(new CancellationToken(canceled: true)).Ready()));
     }
 

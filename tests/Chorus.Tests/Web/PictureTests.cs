@@ -16,19 +16,19 @@ public sealed class PictureTests
         PictureSummary one = Picture("b", "bc").Summary;
         Assert.Equal(("warn", "b leads. a does not answer."), (one.Kind, one.Text));
         Assert.Contains("one more failure stops it", one.Detail, StringComparison.Ordinal);
-        Assert.Equal("Nobody leads at the moment.", Picture("", "ab").Summary.Text);
+        Assert.Equal("There is no leader.", Picture("", "ab").Summary.Text);
         var nobody = new ClusterStatus { Nodes = [] };
         Assert.StartsWith(
             "No member", ClusterPicture.Of(nobody, null, Start).Summary.Text, StringComparison.Ordinal);
         PictureSummary stopped = Picture("", "a").Summary;
         Assert.Equal(
-            ("bad", "Writes stand still: 1 of 3 voters answer.", "2 are needed. Start b and c again."),
+            ("bad", "Writes are blocked: 1 of 3 voters answer.", "2 are needed. Start b and c again."),
             (stopped.Kind, stopped.Text, stopped.Detail));
     }
 
     [Theory]
-    [InlineData("b", "abc", "warn", "b does not hear a. Check the network")]
-    [InlineData("", "abc", "bad", "b does not hear a. Check the network")]
+    [InlineData("b", "abc", "warn", "b does not hear from a. Check the network")]
+    [InlineData("", "abc", "bad", "b does not hear from a. Check the network")]
     [InlineData("b", "bc", "warn", "The cluster works, but one more failure stops it")]
     public void A_picture_says_who_does_not_hear_a_voter_that_runs(
         string leader, string answering, string kind, string detail)

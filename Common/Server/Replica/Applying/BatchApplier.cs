@@ -116,8 +116,8 @@ internal sealed class BatchApplier : Applier
             ExceptionDispatchInfo.Capture(error).Throw();
         return new ReplicaStoppedException(
             $"the disk that holds the state failed: {error.Message}",
-            "Look at the disk, and start this node again when it is sound; a file of the state that is lost is made "
-                + "anew from the log",
+            "Check the disk, and start this node again when the disk is healthy; a lost state file is rebuilt from the "
+                + "log",
             error);
     }
 }

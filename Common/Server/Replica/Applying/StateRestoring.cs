@@ -97,10 +97,11 @@ public static class StateRestoring
     }
 
     private static ReplicaStoppedException Unknown(LogIndex index, RecordLog log) => new(
-        $"the state machine's file holds the state of index {index} without the sessions of clients, and the log, "
-            + $"which is from {log.FirstIndex} to {log.LastIndex}, does not say them",
-        "Remove the file: the state is made anew from the log, or fetched from another member. A state machine that "
-            + "keeps its state in a file needs KeepsStateInFile, and best keeps the sessions that Applied hands to it",
+        $"the state machine's file holds the state of index {index} without the client sessions, and the log, which is "
+            + $"from {log.FirstIndex} to {log.LastIndex}, does not contain them",
+        "Remove the file: the state is rebuilt from the log, or fetched from another member. A state machine that "
+            + "keeps its state in a file needs KeepsStateInFile, and should store the sessions that Applied hands to "
+            + "it",
         null);
 
     /// <summary>

@@ -15,7 +15,7 @@ namespace Chorus.Common.Replica;
 public class RepairRequestHandler(ReplicaOptions options, DamagedLog damaged, IClientTransport clients)
 {
     private const int FramesPerRound = 256;
-    private const string Cure = "Ask another member; this one takes part again when its log is whole";
+    private const string Cure = "Ask another member; this one rejoins when its log is repaired";
 
     private readonly Responder _responder = new(clients);
 
@@ -66,7 +66,7 @@ public class RepairRequestHandler(ReplicaOptions options, DamagedLog damaged, IC
     private void Refuse(in ReplyTarget target)
     {
         _responder.Take(target.Connection);
-        _responder.Fail(target, Code.NotLeader, $"{options.Id} repairs its log", Cure);
+        _responder.Fail(target, Code.NotLeader, $"{options.Id} is repairing its log", Cure);
     }
 
     private byte[] Describe(string repair)

@@ -231,7 +231,7 @@ internal sealed class SnapshotFetch(
         bool mayBecomeNews = foreign is null && outcome == SnapshotOutcome.Ignored && snapshot.Index > node.Commit;
         if (mayBecomeNews && nowMicros < _offerUntil)
             return;
-        Drop(foreign ?? (outcome == SnapshotOutcome.Committed ? "" : "its snapshot is of no use here"));
+        Drop(foreign ?? (outcome == SnapshotOutcome.Committed ? "" : "its snapshot cannot be used here"));
     }
 
     private static string? Foreign(ReplicaOptions options, SnapshotHeader header)
@@ -258,13 +258,13 @@ internal sealed class SnapshotFetch(
         else if (error is DiskFullException)
         {
             logger.SnapshotWithoutRoom(options.Id);
-            Drop("the own disk has no room for its snapshot");
+            Drop("the local disk has no room for its snapshot");
         }
         else
         {
             throw new ReplicaStoppedException(
                 $"the disk failed while a fetched snapshot was written: {error.Message}",
-                "Look at the disk, and start this node again when it is sound",
+                "Check the disk, and start this node again when the disk is healthy",
                 error);
         }
     }

@@ -205,13 +205,13 @@ internal sealed class ClientRequestHandler(
         else if (field == ChangeSessionField)
             ChangeSession(target, body);
         else
-            responder.Fail(target, Code.BadRequest, "the request asks for nothing that this version knows",
+            responder.Fail(target, Code.BadRequest, "this version does not support the request type",
                 "See docs/wire-protocol.md");
     }
 
     private void FailReadOnly(in ReplyTarget target) => responder.Fail(
-        target, Code.BadRequest, $"the key of {target.Connection.ReadOnlyName} may only read",
-        "Trust it as that of a client on all servers: Client keys trust FILE -role client");
+        target, Code.BadRequest, $"the CURVE key of {target.Connection.ReadOnlyName} may only read",
+        "Trust it as a client on all servers: Client keys trust FILE -role client");
 
     private static bool IsBody(int field) =>
         field is WriteField or ReadField or StatusField or RemoveMemberField or ChangeField
@@ -248,7 +248,8 @@ internal sealed class ClientRequestHandler(
         if (!node.TransferTarget.IsNone)
         {
             if (!_held.TryAdd(target, envelope, command, clock.MonotonicMicros))
-                responder.Fail(target, Code.Overloaded, "too many writes wait for the next leader", Responder.TryLater);
+                responder.Fail(target, Code.Overloaded,
+                    "too many writes are waiting for the next leader", Responder.TryLater);
             return;
         }
         if (envelope != default)
@@ -287,7 +288,7 @@ internal sealed class ClientRequestHandler(
     {
         if (mode is < ReadMode.Index or > ReadMode.Stale)
         {
-            responder.Fail(target, Code.BadRequest, $"this version knows no kind of reads with the number {mode:D}",
+            responder.Fail(target, Code.BadRequest, $"this version does not support read mode {mode:D}",
                 "See docs/wire-protocol.md");
             return;
         }

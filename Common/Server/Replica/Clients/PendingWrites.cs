@@ -8,7 +8,7 @@ namespace Chorus.Common.Replica;
 internal sealed class PendingWrites(Responder responder)
 {
     private const string UnknownCure =
-        "Read the key to see; send the write again only if applying it twice does no harm";
+        "Read the key to check; send the write again only if applying it twice does no harm";
 
     private Entry[] _ring = new Entry[1024];
     private int _head;

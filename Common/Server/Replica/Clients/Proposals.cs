@@ -25,7 +25,7 @@ internal sealed class Proposals(
         if (payloadBytes > log.PayloadBytesMax)
         {
             responder.Fail(target, Code.TooLarge,
-                $"the command has {payloadBytes} bytes and the log takes {log.PayloadBytesMax}", "Send it in parts");
+                $"the command has {payloadBytes} bytes and the limit is {log.PayloadBytesMax}", "Send it in parts");
             return false;
         }
         if (log.HasRoom(recordBytes))
@@ -34,9 +34,9 @@ internal sealed class Proposals(
             Disks.Refuse(target);
         else if (Disks is null && log.IsDiskFull)
             responder.Fail(target, Code.DiskFull, "the leader's disk is full",
-                "Make room on it; it goes on by itself");
+                "Make room on it; it resumes automatically");
         else
-            responder.Fail(target, Code.Overloaded, "too much is waiting for the disk", Responder.TryLater);
+            responder.Fail(target, Code.Overloaded, "too many writes are waiting for the disk", Responder.TryLater);
         return false;
     }
 

@@ -74,7 +74,7 @@ internal sealed class Responder(IClientTransport transport, ReplicaCounters? cou
         {
             code = Code.TooLarge;
             payload = default;
-            message = "the answers to the requests of one frame are too large together";
+            message = "the responses to the requests in one frame are too large in total";
             cure = "Ask for less in one frame, or use a DEALER socket";
         }
         // A REQ connection that kept its answers back (see Send) may be listed already: twice does no harm.

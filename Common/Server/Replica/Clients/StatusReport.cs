@@ -18,7 +18,7 @@ internal sealed class StatusReport(
     private const long ReportPatienceMicros = 2_500_000;
 
     private const string LossText =
-        "its log has lost entries: it neither votes nor acknowledges before it has what the cluster has committed";
+        "its log has lost entries: it neither votes nor acknowledges until it has caught up with the cluster";
 
     private readonly IClock _clock = ports.Clock;
     private readonly long _startMicros = ports.Clock.MonotonicMicros;
@@ -127,7 +127,7 @@ internal sealed class StatusReport(
         PromotionWait.Entries => string.Create(
             CultureInfo.InvariantCulture,
             $"{node.LastIndex.Value - peer.Match.Value} entries behind, votes at {options.Raft.PromotionLagEntries}"),
-        PromotionWait.OtherChange => "another change of the members is under way",
+        PromotionWait.OtherChange => "another membership change is in progress",
         _ => "",
     };
 

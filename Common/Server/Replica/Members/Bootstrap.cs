@@ -71,11 +71,12 @@ internal sealed class Bootstrap
         get
         {
             if (_member is { } member)
-                return $"{member.From} at {member.PeerAddress} speaks to this node as to a member, but has no leader";
+                return $"{member.From} at {member.PeerAddress} treats this node as a member, but has no leader";
             string missing = string.Join(", ", _options.Founders.Where(one => !IsPresent(one)).Select(Text));
             return _obstacle.Length > 0 ? _obstacle
-                : missing.Length > 0 ? $"a new cluster begins when all its founders run; missing: {missing}"
-                : $"{_options.Founders.FirstOrDefault()?.Id} begins the cluster";
+                : missing.Length > 0 ? "a new cluster starts when all its initial voters are running; missing: "
+                    + $"{missing}"
+                : $"{_options.Founders.FirstOrDefault()?.Id} is bootstrapping the cluster";
         }
     }
 
@@ -96,8 +97,8 @@ internal sealed class Bootstrap
         {
             Result = new FoundingResult(FoundingOutcome.Refused, member.ClusterId)
             {
-                Message = $"{member.From} at {member.PeerAddress} speaks to {Self} as to a member of its cluster, and "
-                    + "the data directory is empty",
+                Message = $"{member.From} at {member.PeerAddress} treats {Self} as a member of its cluster, but the "
+                    + "data directory is empty",
                 Cure = $"Give {Self} its own -data. If that is lost, replace the member (Client members replace "
                     + $"{Self}), then start it again with -join. If the old cluster is not wanted, stop its nodes",
             };
@@ -141,13 +142,13 @@ internal sealed class Bootstrap
             return;
         if (!other.Founders.SequenceEqual(_options.Founders.Select(Text)))
         {
-            _obstacle = $"{from.From} was started with other founders ({string.Join(", ", other.Founders)}): give all "
-                + "of them the same -peer lines";
+            _obstacle = $"{from.From} was started with other initial voters ({string.Join(", ", other.Founders)}): "
+                + "give all of them the same -peer flags";
         }
         else if (other.StateBase != _options.Request.StateBase)
         {
             _obstacle = $"{from.From} starts from '{other.StateBase}', this node from '{_options.Request.StateBase}': "
-                + "give all founders the same -preload, or -slots and -slotsize";
+                + "give all initial voters the same -preload, or -slots and -slotsize";
         }
         else
         {

@@ -11,8 +11,8 @@ internal static class CopyErrors
     /// <param name="other">Address of the process that the peer has heard before.</param>
     public static ReplicaStoppedException Refused(NodeId self, NodeId by, string other) => new(
         $"{by} has heard from another process of {self}, at {other}, with a newer state of its data directory. This "
-            + "one is a copy, or an older state that was brought back: what the node has voted and acknowledged since "
-            + "is not in it",
+            + "one is a copy, or an older state that was restored: it lacks the node's later votes and "
+            + "acknowledged entries",
         $"Run one process of {self}, on its newest data directory. If that is lost, start this one once with "
             + $"-restored; or run Client members replace {self}, and start it with an empty one. A copy of a machine "
             + "needs a name and an empty data directory of its own",

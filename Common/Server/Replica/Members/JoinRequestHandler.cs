@@ -140,12 +140,12 @@ internal sealed class JoinRequestHandler(
         if (request.ProtocolVersion != ProtocolVersion)
         {
             return new(Code.BadRequest,
-                $"the node speaks version {request.ProtocolVersion} of the join protocol, this cluster version "
+                $"the node uses version {request.ProtocolVersion} of the join protocol, this cluster version "
                     + $"{ProtocolVersion}",
                 "Install the same version of Chorus on both");
         }
         if (request.Member is not { } member || !IsName(member.Id) || member.Incarnation == 0)
-            return new(Code.BadRequest, "the request names no valid node",
+            return new(Code.BadRequest, "the request has no valid node name",
                 $"Give it a name with -id: {MemberChanges.NameRule}");
         // Nobody asks an observer anything: it has no client socket.
         bool isSound = AddressText.IsReachable(member.PeerAddress)

@@ -31,10 +31,10 @@ internal sealed class LeadershipTransferHandler(ReplicaOptions options, RaftNode
         {
             TransferProposal.AlreadyLeads => new(Code.Ok, Payload: options.Id.Value),
             TransferProposal.UnderWay => new(
-                Code.Refused, $"the leadership is being handed over to {node.TransferTarget}", "Try again in a second"),
+                Code.Refused, $"leadership is being transferred to {node.TransferTarget}", "Try again in a second"),
             TransferProposal.NotVoter => new(
                 Code.BadRequest, $"{target} is not a voter; members are {node.Configuration}",
-                "Name a voter, or none: then the voter with the longest log is taken"),
+                "Name a voter, or none to choose the voter with the longest log"),
             TransferProposal.Silent => new(
                 Code.Refused,
                 target.IsNone ? "no other voter answers the leader" : $"{target} does not answer the leader",
@@ -53,8 +53,8 @@ internal sealed class LeadershipTransferHandler(ReplicaOptions options, RaftNode
         if (node.Role == Role.Leader)
         {
             End(new(
-                Code.Refused, "the other node did not take the leadership over within an election timeout",
-                "See in Client status how far it is, then try again or name another one"));
+                Code.Refused, "the other node did not become leader within an election timeout",
+                "Check its lag with Client status, then try again or name another one"));
         }
         else if (!node.Leader.IsNone)
             End(new(Code.Ok, Payload: node.Leader.Value));

@@ -12,7 +12,7 @@ namespace Chorus.Common.Replica;
 internal sealed class MemberChanges(ReplicaOptions options, RaftNode node)
 {
     /// <summary>What a new node may be called.</summary>
-    public const string NameRule = "1 to 64 of A-Z a-z 0-9 . _ -, no hyphen in front, and is not . or ..";
+    public const string NameRule = "1 to 64 of A-Z a-z 0-9 . _ -, no leading hyphen, and is not . or ..";
 
     /// <summary>Most changes at once.</summary>
     public const int CountMax = Configuration.MembersMax;
@@ -26,7 +26,7 @@ internal sealed class MemberChanges(ReplicaOptions options, RaftNode node)
         next = node.Configuration.Target;
         if (asked.Count is 0 or > CountMax)
         {
-            return new(Code.BadRequest, $"a request names 1 to {CountMax} members, not {asked.Count}",
+            return new(Code.BadRequest, $"a request must name 1 to {CountMax} members, not {asked.Count}",
                 "Name fewer at once");
         }
         foreach (MemberChange change in asked)
@@ -42,7 +42,7 @@ internal sealed class MemberChanges(ReplicaOptions options, RaftNode node)
         bool isNew = change.Action == Action.Add && next.Find(new NodeId(change.Id)) is null;
         if (!(isNew ? NodeId.IsValidForNew(change.Id) : NodeId.IsValid(change.Id)))
         {
-            return new(Code.BadRequest, "a change names no valid node",
+            return new(Code.BadRequest, "the request has no valid node name",
                 $"A name has {NameRule}; see Client members list");
         }
         var id = new NodeId(change.Id);
@@ -66,7 +66,7 @@ internal sealed class MemberChanges(ReplicaOptions options, RaftNode node)
             Action.Replace => Replace(known, ref next),
             Action.Promote => Put(Promoted(known), ref next),
             Action.Demote => Put(known with { Kind = MemberKind.Learner, IsHeld = true }, ref next),
-            _ => new(Code.BadRequest, "the request wants a change that this version does not know",
+            _ => new(Code.BadRequest, "this version does not support the requested change",
                 "Install the same version of Chorus everywhere"),
         };
     }
@@ -88,7 +88,7 @@ internal sealed class MemberChanges(ReplicaOptions options, RaftNode node)
             return null;
         if (known is not null)
         {
-            return new(Code.BadRequest, $"{id} is a member already, at {known.PeerAddress}",
+            return new(Code.BadRequest, $"{id} is already a member, at {known.PeerAddress}",
                 $"Choose another name; or, if its data is lost: Client members replace {id}");
         }
         if (next.Members.FirstOrDefault(member => member.PeerAddress == address) is { } rival)
@@ -111,8 +111,8 @@ internal sealed class MemberChanges(ReplicaOptions options, RaftNode node)
             return null;
         if (answers)
         {
-            return new(Code.Refused, $"{known.Id} answers, with the data directory that the cluster knows",
-                $"Stop it first if it is to be replaced; to take its vote, use Client members demote {known.Id}");
+            return new(Code.Refused, $"{known.Id} is still running with its registered data directory",
+                $"Stop it first if it is to be replaced; to remove its vote, use Client members demote {known.Id}");
         }
         return Put(known with { Incarnation = 0, Kind = MemberKind.Learner, IsHeld = false }, ref next);
     }

@@ -93,15 +93,15 @@ internal sealed class MemberSurvey(
             {
                 if (said.CommandVersion >= version)
                     continue;
-                message = $"{member.Id} does not know this command yet: it knows versions up to {said.CommandVersion}, "
-                    + $"and the command has version {version}";
+                message = $"{member.Id} does not support this command yet: it supports versions up to "
+                    + $"{said.CommandVersion}, and the command has version {version}";
                 cure = "Install the newer program on every member first";
                 return Code.Refused;
             }
             if (!node.Peers.Any(peer => peer.Id == member.Id && peer.RecentlyActive))
                 continue;
             _nextMicros = Math.Min(_nextMicros, clock.MonotonicMicros);
-            message = $"{member.Id} has not said yet whether it knows this command";
+            message = $"{member.Id} has not yet reported whether it supports this command";
             cure = Responder.TryLater;
             return Code.Overloaded;
         }

@@ -16,7 +16,7 @@ internal sealed class MembershipChangeHandler(
 
     private static readonly OperatorAnswer Replaced = new(
         Code.OutcomeUnknown, "the leader was replaced before the change was committed",
-        "See Client members list, then ask again");
+        "See Client members list, then try again");
 
     private readonly MemberChanges _rules = new(options, node);
 
@@ -44,7 +44,7 @@ internal sealed class MembershipChangeHandler(
         {
             string kind = known.Kind == MemberKind.Observer ? "an observer" : "a replica";
             done(new OperatorAnswer(
-                Code.BadRequest, $"{wanted.Id} is a member already, as {kind}, and stays one",
+                Code.BadRequest, $"{wanted.Id} is already a member, as {kind}, and stays one",
                 known.Kind == MemberKind.Voter
                     ? "Choose another -id"
                     : $"Choose another -id, or remove it first (Client members remove {wanted.Id})"));
@@ -57,8 +57,8 @@ internal sealed class MembershipChangeHandler(
                 $"{wanted.Id} is a member with another data directory: the directory of this node was wiped or is "
                     + "new, so it does not know what that member has voted and acknowledged",
                 known.Kind == MemberKind.Observer
-                    ? "If its record still exists, name that folder with -logfolder. Otherwise remove the old one "
-                        + $"(Client members remove {wanted.Id}), then start this one again with -join"
+                    ? "If its log still exists, name that folder with -logfolder. Otherwise remove the old one (Client "
+                        + $"members remove {wanted.Id}), then start this one again with -join"
                     : $"Replace the old one (Client members replace {wanted.Id}), then start this one again with "
                         + "-join"));
             return;
@@ -75,7 +75,7 @@ internal sealed class MembershipChangeHandler(
         if (known is null && current.Members.Count >= Configuration.MembersMax)
         {
             done(new OperatorAnswer(
-                Code.BadRequest, $"the cluster has {Configuration.MembersMax} members, the most that it may have",
+                Code.BadRequest, $"the cluster has {Configuration.MembersMax} members, which is the maximum",
                 "Remove one first (Client members remove ID)"));
             return;
         }
@@ -248,14 +248,14 @@ internal sealed class MembershipChangeHandler(
         {
             ConfigurationProposal.NotLeader => OperatorAnswer.NotLeader,
             ConfigurationProposal.TransferUnderWay => new(
-                Code.Refused, "the leadership is being handed over", TryAgain),
+                Code.Refused, "leadership is being transferred", TryAgain),
             ConfigurationProposal.ChangeInFlight => new(
-                Code.Refused, $"another change of the members is under way: {node.Configuration}",
-                "Wait until it is done (Client members list), then ask again"),
+                Code.Refused, $"another membership change is in progress: {node.Configuration}",
+                "Wait until it is done (Client members list), then try again"),
             ConfigurationProposal.NoQuorum => NoQuorum(next),
             _ => new(
-                Code.BadRequest, $"these members are not possible: {next}",
-                "A cluster keeps its leader's vote, the kind of its observers, and 64 members at most"),
+                Code.BadRequest, $"this membership is not valid: {next}",
+                "The leader must remain a voter, observers must remain observers, and the limit is 64 members"),
         });
         return false;
     }
@@ -292,6 +292,6 @@ internal sealed class MembershipChangeHandler(
                 + $"{string.Join(", ", answering)} would answer",
             silent.Length > 0
                 ? $"Start {silent} first, or remove or replace what is lost for good"
-                : "A cluster needs one voter at least");
+                : "A cluster needs at least one voter");
     }
 }

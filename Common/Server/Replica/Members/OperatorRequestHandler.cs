@@ -15,8 +15,8 @@ internal sealed class OperatorRequestHandler(
     private static readonly Response NoFaults = new()
     {
         Code = Code.Refused,
-        Message = "this server makes up no faults",
-        Cure = "Start every replica with -chaos, and only in an experiment",
+        Message = "fault injection is disabled on this server",
+        Cure = "Start every replica with -chaos (for testing only)",
     };
 
     private static readonly Response Malformed = new()
@@ -30,11 +30,11 @@ internal sealed class OperatorRequestHandler(
     {
         Code = Code.OutcomeUnknown,
         Message = "the leader did not answer: the change may or may not have been made",
-        Cure = "See Client status, then ask again",
+        Cure = "See Client status, then try again",
     };
 
     private static readonly OperatorAnswer NoSuccessor = new(
-        Code.Refused, "the leader is among those that would lose their vote, and no other voter that remains answers",
+        Code.Refused, "the change would remove the leader's vote, and none of the remaining voters answers",
         "Start another voter first; see Client members list");
 
     /// <summary>Goes on with what waits for a commit or for another leader; called once a round.</summary>

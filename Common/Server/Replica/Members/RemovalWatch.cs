@@ -28,9 +28,9 @@ internal sealed class RemovalWatch(
     private const int AskedMax = 2 * Configuration.MembersMax;
 
     private const string RemovedCure =
-        "Start it again with -join to have it taken in again, or stop it and remove its data directory";
+        "Start it again with -join to rejoin, or stop it and remove its data directory";
 
-    private const string ReplacedCure = "Stop it: this data directory is no longer that of a member";
+    private const string ReplacedCure = "Stop it: this data directory no longer belongs to a member";
 
     private readonly Dictionary<string, LogDescription> _answers = [];
     private readonly Dictionary<string, bool> _asked = [];

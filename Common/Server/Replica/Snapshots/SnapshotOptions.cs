@@ -57,7 +57,7 @@ public sealed record SnapshotOptions
     /// <summary>Stops at settings that cannot work.</summary>
     public void Validate()
     {
-        Check.That(EveryBytes > 0 && KeepBytes >= 0 && KeepMicros >= 0, "sizes and times are not negative");
+        Check.That(EveryBytes > 0 && KeepBytes >= 0 && KeepMicros >= 0, "sizes and durations must not be negative");
         Check.That(PieceBytes > 0 && BytesPerSecond > 0 && RetryMicros > 0, "a snapshot goes on");
         Check.That(
             StaleBytes > 0 && HurriedBytesPerSecond > 0 && NewerMicrosMax > 0, "who waits for a snapshot gets one");

@@ -371,8 +371,8 @@ internal sealed class SnapshotTaker
         {
             throw new ReplicaStoppedException(
                 $"the disk failed while a snapshot was written: {error.Message}",
-                "Look at the disk, and start this node again when it is sound; its log and its older snapshots are "
-                    + "untouched",
+                "Check the disk, and start this node again when the disk is healthy; its log and its older snapshots "
+                    + "are untouched",
                 error);
         }
         _logger.SnapshotWithoutRoom(_options.Id);
