@@ -78,7 +78,7 @@ public sealed class KeyFileTests : IDisposable
         Assert.Equal((null, 1), (trusted.Find(bob), trusted.Removals));
 
         Directory.Delete(keys.TrustedPath, recursive: true);
-        Assert.Contains("the previously trusted ones remain trusted", Assert.Single(trusted.Read()),
+        Assert.Contains("the previously trusted CURVE keys remain trusted", Assert.Single(trusted.Read()),
             StringComparison.Ordinal);
         Directory.CreateDirectory(keys.TrustedPath);
         Assert.Contains("holds no CURVE key, so the previously", Assert.Single(trusted.Read()),
