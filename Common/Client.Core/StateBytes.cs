@@ -9,7 +9,7 @@ internal static class StateBytes
     /// <summary>The bytes of a command or a query.</summary>
     /// <exception cref="ArgumentException">JSON would drop a part of it.</exception>
     internal static byte[] WriteRequest<T>(IStateSerializer serializer, T value) =>
-        serializer is JsonStateSerializer json && value is not byte[]
+        value is not byte[] && serializer is JsonStateSerializer json
             ? json.WriteWhole(value)
             : Write(serializer, value);
 

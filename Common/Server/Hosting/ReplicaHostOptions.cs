@@ -12,7 +12,7 @@ public sealed record ReplicaHostOptions
 {
     /// <summary>What a node may be called, for errors.</summary>
     public const string NameRule =
-        "Use 1 to 64 letters, digits, dots, hyphens and underscores, not starting with a hyphen, and not . or ..";
+        "Use 1 to 64 letters, digits, dots, hyphens and underscores, without a hyphen in front, and not . or ..";
 
     /// <summary>Highest <see cref="Priority"/>.</summary>
     public const int PriorityMax = 100;

@@ -78,7 +78,8 @@ public sealed class ClusterFileTests : IDisposable
             Hosts = [new("a", "a"), new("b", "b"), new("c", "c")],
             Loggers = 1,
             Flags = ["-snapshot", "4G", "--insecure=yes"],
-        }.NewPlan() with { Count = 3 };
+        }.NewPlan() with
+        { Count = 3 };
         List<string> line = ServerFlags.Of(plan, new ServerProcess(true, 0), "log0", "", ServerProcess.Node(0));
         Assert.Equal(
             "-id log0 -logfolder log0 -join a:13000 -raft c:12500 -http c:18500 -insecure", string.Join(' ', line));

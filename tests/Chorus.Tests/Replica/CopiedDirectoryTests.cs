@@ -55,6 +55,8 @@ public sealed class CopiedDirectoryTests : IAsyncLifetime
     [Fact]
     public async Task An_older_copy_that_was_brought_back_stops_until_it_is_started_as_restored()
     {
+        // Otherwise the copy may not know yet that there are three voters.
+        await FollowsAsync();
         HostEndpoint[] endpoints = _replicas["c"].Endpoints;
         _replicas["c"].Dispose();
         Copy(Folder("c"), Folder("copy"));
