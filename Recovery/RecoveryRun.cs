@@ -50,7 +50,7 @@ internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress prog
         {
             throw ChorusException.Failed(
                 "gap", "-compact: no source keeps the log from index 1",
-                "Leave out -compact to begin with a snapshot, or name a logger that has the whole log");
+                "Leave out -compact to begin with a snapshot");
         }
         using DataDirectoryWriter? directory = options.OutDirectory is { } path
             ? DataDirectoryWriter.Create(path, options.NodeName, sources.ClusterId, stateBase)

@@ -156,6 +156,13 @@ public sealed class StateReplay
     private void CheckConnection(SnapshotHeader? snapshot, LogExtent extent)
     {
         LogIndex begin = snapshot?.Index ?? LogIndex.Zero;
+        if (snapshot is null && _damage is null && extent.First > begin.Next && NewestSnapshot > _until)
+        {
+            LogIndex earliest = SnapshotStore.Indexes(_folder.Storage).Last();
+            throw ChorusException.Failed(
+                "not_there", $"-to {_until}: the earliest state in {_folder.Location} is that of index {earliest}",
+                "Name that index or a later one");
+        }
         if (_until > begin && (extent.First > begin.Next || extent.Limit.Index < _until))
         {
             throw _damage as Exception ?? new ChorusException(

@@ -43,7 +43,9 @@ public sealed record PictureSummary(string Kind, string Text, string Detail)
         return voters.Length == 1
             ? new("good", $"{picture.Leader} leads alone.", "With one voter, any failure stops the cluster.")
             : new("good", Say($"{picture.Leader} leads, and all {voters.Length} voters answer."),
-                Say($"The cluster can tolerate the failure of {Count(voters.Length - majority)}."));
+                voters.Length == majority
+                    ? "Any failure stops the cluster: add a third voter."
+                    : Say($"The cluster can tolerate the failure of {Count(voters.Length - majority)}."));
     }
 
     private static PictureSummary OfBrokenNetwork(string leader, PictureNode[] voters)

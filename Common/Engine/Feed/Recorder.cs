@@ -58,6 +58,10 @@ public sealed class Recorder : ILogSink
     private long _reportedMicros;
     private long _showMicros = long.MinValue;
     private long _gapSinceMicros;
+
+    // A new logger may take its first records from one that has a gap. It must not stop at that gap, too.
+    private bool _isNew;
+    private long _emptyAtMicros;
     private LogIndex _reported;
     private bool _wasDiskFull;
 
@@ -141,7 +145,7 @@ public sealed class Recorder : ILogSink
     internal void CloseFiles() => _baseFetch?.Dispose();
 
     private bool MayBeginAnew =>
-        _baseFetch is not null && (_options.BeginsAnewAtGap || _log.LastIndex == _log.Base.Index);
+        _baseFetch is not null && (_options.BeginsAnewAtGap || _isNew || _log.LastIndex == _log.Base.Index);
 
     /// <summary>One round.</summary>
     /// <returns>Whether anything was done.</returns>
@@ -328,8 +332,13 @@ public sealed class Recorder : ILogSink
     {
         if (_baseFetch is { IsActive: true } fetch)
             return FetchBase(fetch, now);
+        if (_log.LastIndex == LogIndex.Zero)
+            (_isNew, _emptyAtMicros) = (true, now);
         bool worked = _follower.DoWork();
         JudgeMembership(now);
+        if (_follower.State == FollowerState.Live
+            && (_follower.HearsAll || now - _emptyAtMicros >= SilentSourceMicros))
+            _isNew = false;
         if (_follower.State != FollowerState.Gap)
             _gapSinceMicros = now;
         else if (MayBeginAnew && _log.PendingBytes == 0

@@ -17,8 +17,8 @@ internal static class LogDamage
 
     private const string VoteRemedy =
         "No other node knows in which terms this node has voted, so it must not vote or acknowledge under its name "
-            + "again. Replace it: 'Client members remove ID' through any other member, move the data directory away, "
-            + "and join again with an empty one. Do not restore an older copy of the file: the node could vote twice.";
+            + "again. Replace it: move the data directory away, run 'Client members replace' with its name, and start "
+            + "it with -join. Do not restore an older copy of the file: the node could vote twice.";
 
     private const string ReadersRemedy =
         "It was intact when it was written, so the disk has corrupted it. Read this part of the log from another "

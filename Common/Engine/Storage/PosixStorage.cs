@@ -49,8 +49,21 @@ public sealed class PosixStorage : IStorage
     ];
 
     /// <inheritdoc/>
-    public long FreeBytes =>
-        OperatingSystem.IsWindows() ? WindowsFiles.FreeBytes(Location) : _drive!.AvailableFreeSpace;
+    public long FreeBytes
+    {
+        get
+        {
+            try
+            {
+                return OperatingSystem.IsWindows() ? WindowsFiles.FreeBytes(Location) : _drive!.AvailableFreeSpace;
+            }
+            catch (IOException) when (!Directory.Exists(Location))
+            {
+                // The check of the files reports the removed directory; a full disk would be the wrong cause.
+                return long.MaxValue;
+            }
+        }
+    }
 
     /// <inheritdoc/>
     public IReadOnlyList<string> List()

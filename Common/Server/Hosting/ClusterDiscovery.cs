@@ -46,7 +46,7 @@ internal sealed class ClusterDiscovery(
                 Request = request,
                 Founders = FirstMembers.Founders(options, self),
                 Question = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))),
-                QuietMicros = (long)options.QuietTime.TotalMicroseconds,
+                QuietMicros = QuietMicros(options),
                 WaitsForLeader = options.Peers.Count > 0,
             },
             sockets.Peers, clock, logger);
@@ -72,6 +72,14 @@ internal sealed class ClusterDiscovery(
             _attempt?.Dispose();
         }
     }
+
+    /// <summary>
+    /// How long a single founder listens for a cluster that it may belong to. If it was their leader, the others are
+    /// silent for up to two election timeouts, and then take a moment to reconnect.
+    /// </summary>
+    internal static long QuietMicros(ReplicaHostOptions options) => options.QuietTime == TimeSpan.Zero
+        ? 0
+        : Math.Max((long)options.QuietTime.TotalMicroseconds, (20_000L * options.Raft.ElectionTimeoutTicks) + 400_000);
 
     // No cluster begins while somebody who may know one is being asked.
     private FoundingResult? AskAt(HostEndpoint target, JoinRequest request, Bootstrap founding)

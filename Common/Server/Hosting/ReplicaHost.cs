@@ -32,7 +32,8 @@ public sealed class ReplicaHost(
     private const long HandOverMicrosMax = 2_000_000;
     private const long LastAnswersMicros = 50_000;
     private const string LossRemedy =
-        "Then start the node again: it fetches what its log lacks from the other members, or says how to replace it";
+        "If the whole directory is gone, run Client members replace and start the node with -join. Otherwise start it "
+            + "again: it fetches what its log lacks from the other members, or says how to replace it";
 
     private readonly ILogger _logger = loggers.CreateLogger("replica");
     private readonly SystemClock _clock = new();
@@ -84,10 +85,22 @@ public sealed class ReplicaHost(
         using FileWatcher files = _files = new FileWatcher();
         if (directory is not null)
             files.Add(directory.Files, FileWatcher.IsOfNode, LossRemedy);
-        int? code = RunLife(directory, storage, stop);
-        // A snapshot of another member stands for more than this node had: it begins anew from it, as after a crash.
-        while (code is null)
-            code = RunLife(directory, storage, stop);
+        int? code = null;
+        try
+        {
+            // A snapshot of another member stands for more than this node had: it restarts from it, as after a crash.
+            while (code is null)
+                code = RunLife(directory, storage, stop);
+        }
+        catch (Exception error)
+            when ((error.InnerException ?? error) is FileNotFoundException or DirectoryNotFoundException)
+        {
+            // The loop has met a removed file before the watcher did, which has the better explanation.
+            files.CheckAll();
+            if (files.TryTake() is { } lost)
+                throw lost.ToError();
+            throw;
+        }
         _installation?.Dispose();
         return code.Value;
     }
@@ -120,7 +133,9 @@ public sealed class ReplicaHost(
             // The process died between naming its cluster and writing its first configuration.
             bootstrap = FirstConfiguration(node.Incarnation);
         }
-        if (directory is not null && bootstrap is null && !isNew && options.JoinEndpoint is { } target)
+        // A directory that has lost its votes cannot start. Its request would cancel the member's replacement.
+        if (directory is not null && bootstrap is null && !isNew && options.JoinEndpoint is { } target
+            && storage.Exists(HardStateFile.Name) && HardStateFile.TryRead(storage, out _))
             Know(new JoinClient(context, _logger).Confirm(At(target), RequestFor(node.Incarnation, node.ClusterId)));
         _node = node;
         return RunLoop(node, bootstrap, directory, storage, sockets, wakeup, stop);
@@ -472,7 +487,8 @@ public sealed class ReplicaHost(
             return;
         throw ChorusException.Usage(
             $"the data in {options.DataDirectory} started from '{node.StateBase}', not from '{options.StateBase}'",
-            "Give the same -preload, or -slots and -slotsize, as at the first start, or another -data");
+            "Use the same program, and the same -preload or -slots and -slotsize, as at the first start; or use "
+                + "another -data");
     }
 
     private void Announce()

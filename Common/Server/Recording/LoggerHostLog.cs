@@ -9,7 +9,7 @@ internal static partial class LoggerHostLog
     public static partial void ClusterListening(
         this ILogger logger, string name, string feed, string transfer, string folder);
 
-    [LoggerMessage(121, LogLevel.Error, "stopped recording {Name}; the other clusters continue: {Why}")]
+    [LoggerMessage(121, LogLevel.Error, "stopped recording {Name}; any other clusters continue: {Why}")]
     public static partial void ClusterFailed(this ILogger logger, string name, string why);
 
     [LoggerMessage(122, LogLevel.Information, "{Name} joined cluster {Cluster} through {Target}")]

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Diagnostics;
 using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -28,6 +29,27 @@ public sealed class LostFilesTests : IDisposable
         File.Delete(segment);
         LogCorruptionException error = Assert.IsType<LogCorruptionException>(replica.AwaitEnd());
         Assert.StartsWith($"{segment} was removed", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_leader_whose_directory_is_removed_stops_and_names_the_replacement()
+    {
+        string data = Path.Combine(_folder.Path, "a");
+        using var replica = new RunningReplica("a", data);
+        await SetAsync(replica, 1);
+        Directory.Move(data, data + ".gone");
+        LogCorruptionException error = Assert.IsType<LogCorruptionException>(replica.AwaitEnd());
+        Assert.Contains("members replace", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void An_emptied_founder_listens_until_its_old_followers_have_campaigned()
+    {
+        var options = new ReplicaHostOptions { Id = "a", DataDirectory = _folder.Path };
+        Assert.Equal(1_000_000, ClusterDiscovery.QuietMicros(options));
+        Assert.InRange(
+            ClusterDiscovery.QuietMicros(options with { Raft = new() { ElectionTimeoutTicks = 150 } }),
+            3_250_000, 4_000_000);
     }
 
     [Fact]

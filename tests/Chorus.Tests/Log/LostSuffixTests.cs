@@ -105,7 +105,7 @@ public sealed class LostSuffixTests : IDisposable
     {
         _disk.Lose(HardStateFile.Name);
         var error = Assert.Throws<LogCorruptionException>(() => DamagedDisk.TryOpen(_disk.Storage, out _));
-        Assert.Contains("members remove", error.Message, StringComparison.Ordinal);
+        Assert.Contains("members replace", error.Message, StringComparison.Ordinal);
         Assert.False(_disk.Storage.Exists(HardStateFile.Name));
     }
 

@@ -44,6 +44,9 @@ public sealed class LateLoggerTests : IDisposable
         Assert.Equal((true, _keys, begin), (result.IsEqual, result.Keys, result.First.Value));
         var backup = new BackupOptions { Sources = [log0.TransferEndpoint], Directory = Folder("backup") };
         Assert.True(new BackupRun(backup, default).Run(context).IsEqual);
+        ChorusException early =
+            Assert.Throws<ChorusException>(() => StateReplay.Run(Folder("backup"), new(1), false, default));
+        Assert.Equal("not_there", early.Code);
     }
 
     [Fact]
@@ -60,6 +63,10 @@ public sealed class LateLoggerTests : IDisposable
             Waiting.Until(() => stuck.View.Statuses is [{ State: "gap" }], "the gap is found");
             Assert.Contains("-newrecord", stuck.View.Statuses[0].Following!.Cure);
             AssertNotRecording(stuck, "log0", "are lost");
+
+            // A new logger gets the old records from it, and must not stop at the same gap.
+            using var other = new RunningLogger(RunningLogger.Cluster("log1", Folder("log1"), cluster.JoinEndpoint));
+            await CatchUpAsync(cluster, other, "log1");
         }
 
         using (var logger = new RunningLogger(new LoggerHostOptions { Clusters = [log0], BeginsAnewAtGap = true }))
