@@ -63,7 +63,8 @@ public sealed class DamagedDiskTests
         _leader.Start();
 
         Await(() => Core(_follower).Commit > written && Core(_deaf).Commit > written);
-        Assert.False(Core(_follower).HasLostEntries);
+        // It votes again only when those entries are durable, too.
+        Await(() => !Core(_follower).HasLostEntries);
     }
 
     [Fact]

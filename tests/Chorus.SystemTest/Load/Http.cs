@@ -77,6 +77,8 @@ internal sealed class Http(Cluster cluster, Random random) : IProtocol
     {
         HttpStatusCode.OK => true,
         0 or HttpStatusCode.ServiceUnavailable or HttpStatusCode.GatewayTimeout => false,
+        // A follower with a full disk is out of date, and says so.
+        HttpStatusCode.InsufficientStorage => false,
         _ => throw new ViolationException($"HTTP answers a read with {status}: {body}"),
     };
 }

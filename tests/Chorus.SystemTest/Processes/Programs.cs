@@ -12,8 +12,8 @@ internal sealed class Programs(Run run) : IDisposable
 {
     private readonly List<Process> _started = [];
 
-    // Below the ports that Linux gives to outgoing connections.
-    private int _port = 20_000 + (Environment.ProcessId % 100 * 100);
+    // Below the ports of the other checks, which run at the same time.
+    private int _port = 3_000 + (Environment.ProcessId % 70 * 100);
 
     public string KeyFolder => Path.Combine(run.Folder, "keys");
 
