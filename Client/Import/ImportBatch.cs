@@ -57,7 +57,7 @@ internal sealed class ImportBatch(ClusterAccess cluster)
         {
             throw new ChorusException(
                 error.ExitCode, error.Code,
-                $"line {at}: {error.Message.TrimEnd('.')}. Before that, {Done} keys were set and {failed} failed, up to line "
+                $"line {at}: {error.Message.TrimEnd('.')}; {Done} keys were set and {failed} failed, up to line "
                     + $"{lastLine}",
                 error.Cure);
         }

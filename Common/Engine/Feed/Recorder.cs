@@ -336,8 +336,9 @@ public sealed class Recorder : ILogSink
             (_isNew, _emptyAtMicros) = (true, now);
         bool worked = _follower.DoWork();
         JudgeMembership(now);
-        if (_follower.State == FollowerState.Live
-            && (_follower.HearsAll || now - _emptyAtMicros >= SilentSourceMicros))
+        // It is live at the end of that logger's record, too, and may not have heard the replicas by then.
+        if (_isNew && _follower.State == FollowerState.Live && now - _emptyAtMicros >= SilentSourceMicros
+            && _follower.Heard.All(source => source.FirstKept <= _log.LastIndex.Next))
             _isNew = false;
         if (_follower.State != FollowerState.Gap)
             _gapSinceMicros = now;
