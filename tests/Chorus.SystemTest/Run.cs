@@ -73,7 +73,7 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
         {
             if (Now > end)
                 throw new ViolationException($"waited {Deadline.TotalSeconds} s until {what}: {reason}");
-            await PauseAsync(100);
+            await PauseAsync(150);
         }
     }
 

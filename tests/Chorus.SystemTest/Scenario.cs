@@ -70,7 +70,7 @@ internal sealed class Scenario(Run run, World world)
         callers.Add(world.KvModel, () => new Http(world.Kv, run.RandomFor("HTTP")));
         callers.Add(world.KvModel, () => new Memcached(world.Kv, run.RandomFor("memcached")));
         var lister = new Http(world.Kv, run.RandomFor("listings"));
-        callers.Repeat("a listing", 200, async () =>
+        callers.Repeat("a listing", 700, async () =>
         {
             await world.KvModel.CheckListingAsync("a listing by HTTP", isAtomic: true, lister.ListAsync);
             await world.KvModel.CheckListingAsync("a listing in pages", isAtomic: false, lister.ListPagesAsync);

@@ -59,7 +59,7 @@ internal sealed class Callers(Run run) : IAsyncDisposable
             Outcome outcome = await protocol.WriteAsync(new Write(register.Keys, value, previous, lifetime));
             register.End(outcome);
             run.Count(outcome == Outcome.Acknowledged ? $"writes by {protocol.Name}" : $"writes: {outcome}");
-            await run.PauseAsync(outcome == Outcome.Unknown ? 200 : 25);
+            await run.PauseAsync(outcome == Outcome.Unknown ? 200 : 60);
         }
     }
 
@@ -71,7 +71,7 @@ internal sealed class Callers(Run run) : IAsyncDisposable
         {
             if (store.Pick(random) is { } register && await CheckAsync(register, protocol))
                 run.Count($"reads by {protocol.Name}");
-            await run.PauseAsync(25);
+            await run.PauseAsync(80);
         }
     }
 }

@@ -51,7 +51,7 @@ internal sealed class Http(Cluster cluster, Random random) : IProtocol
     public async Task<List<(string Key, string Value)>?> ListPagesAsync()
     {
         List<(string Key, string Value)> all = [];
-        while (await PageAsync(25, all.Count == 0 ? "" : $"&after={all[^1].Key}") is { } page)
+        while (await PageAsync(40, all.Count == 0 ? "" : $"&after={all[^1].Key}") is { } page)
         {
             if (page.Count == 0)
                 return all;

@@ -22,8 +22,9 @@ internal sealed class Node
         ];
         _flags =
         [
-            .. Identity, "-hjoin", Join, "-http", Http, "-chaos", "-election", "500", "-snapshot", "1M", "-keep", "1M",
-            "-keepfor", "0", .. flags, .. program == "Kvstore" ? ["-memcached", Memcached] : Array.Empty<string>(),
+            .. Identity, "-hjoin", Join, "-http", Http, "-chaos", "-election", "500", "-heartbeat", "100",
+            "-snapshot", "1M", "-keep", "1M", "-keepfor", "0", .. flags,
+            .. program == "Kvstore" ? ["-memcached", Memcached] : Array.Empty<string>(),
         ];
     }
 
