@@ -8,6 +8,8 @@ namespace Chorus.SystemTest;
 /// </summary>
 internal sealed class Faults(Run run, World world)
 {
+    private const int CountInAMinute = 3;
+
     private readonly Random _random = run.RandomFor("faults");
 
     public Dictionary<string, Func<Task>> All => new()
@@ -23,14 +25,19 @@ internal sealed class Faults(Run run, World world)
         ["full-disk"] = FullDiskAsync,
     };
 
-    /// <summary>The faults in a new order.</summary>
-    public string[] NextRound()
+    /// <summary>The faults of the run: rounds of all that are allowed, each round in a new order.</summary>
+    public IEnumerable<string> Schedule()
     {
-        string[] names = run.OnlyFaults.Length > 0 ? [.. run.OnlyFaults] : [.. All.Keys];
+        string[] names = run.OnlyFaults is [] or ["all"] ? [.. All.Keys] : [.. run.OnlyFaults];
         foreach (string name in names)
             Run.Expect(All.ContainsKey(name), $"unknown fault {name}; known: {string.Join(", ", All.Keys)}");
-        _random.Shuffle(names);
-        return names;
+        int count = run.OnlyFaults is [] ? CountInAMinute : names.Length;
+        for (int i = 0; i < count || run.Now < run.Time; i++)
+        {
+            if (i % names.Length == 0)
+                _random.Shuffle(names);
+            yield return names[i % names.Length];
+        }
     }
 
     private Task OnBothAsync(Func<Cluster, Func<Task<Node>>, Task> fault) => Task.WhenAll(world.Clusters.Select(

@@ -23,10 +23,10 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
 
     public int Seed => seed;
 
-    /// <summary>Rounds of faults begin until this time has passed. There is always one.</summary>
+    /// <summary>Further faults begin until this time has passed.</summary>
     public TimeSpan Time => time;
 
-    /// <summary>Names of the faults to use; empty for all.</summary>
+    /// <summary>Faults that must all occur, or <c>all</c>. Empty: the seed chooses a few.</summary>
     public string[] OnlyFaults => onlyFaults;
 
     /// <summary>A Python that has pyzmq; empty if there is none.</summary>

@@ -38,16 +38,12 @@ internal sealed class Scenario(Run run, World world)
             run.Say("both logs are cut; the Logger starts");
             world.Logger.Start();
             var faults = new Faults(run, world);
-            do
+            foreach (string fault in faults.Schedule())
             {
-                foreach (string fault in faults.NextRound())
-                {
-                    run.Say(fault);
-                    await faults.All[fault]();
-                    await run.AllAsync(world.Clusters.Select(cluster => cluster.HealthyAsync()));
-                }
+                run.Say(fault);
+                await faults.All[fault]();
+                await run.AllAsync(world.Clusters.Select(cluster => cluster.HealthyAsync()));
             }
-            while (run.Now < run.Time);
         }
         run.Say("verifying");
         await run.AllAsync(VerifyAsync(watchers), world.Logger.VerifyAsync());
