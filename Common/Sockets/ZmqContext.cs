@@ -23,6 +23,9 @@ public sealed class ZmqContext : IDisposable
     private Keyring? _keys;
     private bool _knowsKeys;
 
+    /// <summary>Whether its sockets are those of libzmq.</summary>
+    internal bool IsNative => _library == ZmqLibrary.Native;
+
     /// <summary>Starts a context over <see cref="ZeroMq.Library"/>.</summary>
     /// <param name="ioThreads">
     /// Threads that move bytes; one carries about a gigabyte a second. NetMQ has one for the whole process.
