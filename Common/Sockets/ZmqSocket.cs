@@ -360,20 +360,10 @@ public sealed class RouterSocket(ZmqContext context) : ZmqSocket(context, Socket
 }
 
 /// <summary>Receives frames whose first bytes are a topic that it subscribed to.</summary>
+/// <param name="context">Outlives the socket.</param>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SubscriberSocket : ZmqSocket
+public sealed class SubscriberSocket(ZmqContext context) : ZmqSocket(context, SocketType.Subscriber)
 {
-    /// <summary>Makes one that is not connected.</summary>
-    /// <param name="context">Outlives the socket.</param>
-    public SubscriberSocket(ZmqContext context)
-        : base(context, SocketType.Subscriber)
-    {
-        // libzmq aborts the process if a full receive queue outlives its connection and is read after the reconnect
-        // (zeromq/libzmq#3937). With this option each connection has a queue of its own.
-        if (context.IsNative)
-            Options.Immediate = true;
-    }
-
     /// <summary>Asks for frames that begin with the topic; the empty topic is everything.</summary>
     public void Subscribe(ReadOnlySpan<byte> topic) => Options.Set(SocketOption.Subscribe, topic);
 

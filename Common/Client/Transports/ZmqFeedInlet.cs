@@ -21,6 +21,9 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
     public const long FrameSizeBytesMax = 8 << 20;
 
     private const int ReceiveQueueFrames = 512;
+
+    // libzmq may abort if a connection ends while its queue is full (docs/design/sockets.md).
+    private const int NativeReceiveQueueFrames = 8_192;
     private const int GarbagePerCallMax = 64;
     private const int HeartbeatIntervalMs = 1_000;
     private const int HeartbeatTimeoutMs = 3_000;
@@ -144,7 +147,7 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
         var socket = new SubscriberSocket(context);
         try
         {
-            socket.Options.ReceiveHighWatermark = ReceiveQueueFrames;
+            socket.Options.ReceiveHighWatermark = context.IsNative ? NativeReceiveQueueFrames : ReceiveQueueFrames;
             socket.Options.MaxMessageSizeBytes = FrameSizeBytesMax;
             socket.Options.HeartbeatIntervalMs = HeartbeatIntervalMs;
             socket.Options.HeartbeatTimeoutMs = HeartbeatTimeoutMs;

@@ -54,7 +54,10 @@ public sealed class ZmqPeerTransport : IPeerTransport, IDisposable
             // A header, and records beside it.
             MessageBytesMax = (2 * _options.FrameSizeBytesMax) + ConnectionLimits.MessageOverheadBytes,
         };
-        _socket = ListenerWatch.OpenRouter(context, endpoint, flag, _options, limits, _logger, out _watch);
+        // libzmq may abort if a connection ends while its queue is full, as during a long start
+        // (docs/design/sockets.md). The leader's window limits the bytes.
+        ZmqTransportOptions queues = context.IsNative ? _options with { ReceiveQueueFrames = 65_536 } : _options;
+        _socket = ListenerWatch.OpenRouter(context, endpoint, flag, queues, limits, _logger, out _watch);
     }
 
     /// <summary>Where it listens, with the port that the system chose when 0 was asked for.</summary>

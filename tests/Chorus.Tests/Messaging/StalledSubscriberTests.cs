@@ -1,4 +1,4 @@
-using System.Text;
+using Chorus.Common.Feed;
 using Chorus.Common.Messaging;
 
 namespace Chorus.Tests.Messaging;
@@ -8,35 +8,39 @@ public sealed class StalledSubscriberTests
     // If this goes wrong, libzmq aborts the whole test process.
     [Fact]
     [Trait("Needs", "libzmq")]
-    public void A_subscriber_whose_full_queue_ended_its_connection_receives_again()
+    public void A_feed_that_is_not_read_for_longer_than_its_heartbeat_timeout_delivers_again()
     {
         using var context = new ZmqContext(ZmqLibrary.Native);
-        using var publisher = new XPublisherSocket(context);
-        using var subscriber = new SubscriberSocket(context);
-        using var message = new ZmqMessage();
-        Endpoint endpoint = publisher.Bind(new Endpoint(Endpoint.Loopback, 0));
-        subscriber.Options.ReceiveHighWatermark = 2;
-        subscriber.Options.HeartbeatIntervalMs = 100;
-        subscriber.Options.HeartbeatTimeoutMs = 500;
-        using var monitor = new SocketMonitor(subscriber);
-        subscriber.Connect(endpoint);
-        subscriber.Subscribe([]);
+        using var publisher = new PublisherSocket(context);
+        publisher.Options.SendHighWatermark = 0;
+        using var inlet = new ZmqFeedInlet(context);
+        inlet.Follow(publisher.Bind(new Endpoint(Endpoint.Loopback, 0)).ToString(), FeedInterest.Heartbeats);
+        Waiting.Until(() => Delivers(1), "a first message");
 
-        // The full queue keeps the pongs out, so the connection times out and is made again.
-        int handshakes = 0;
-        Waiting.Until(
-            () =>
+        using var monitor = new SocketMonitor(publisher);
+        for (int i = 0; i < 2_000; i++)
+            Publish(2);
+        // A full queue keeps the pongs out, so the subscriber would time out and reconnect in this time.
+        SpinWait.SpinUntil(
+            () => monitor.TryReceive(out SocketEvent happened) && happened.Kind == SocketEventKind.HandshakeSucceeded,
+            TimeSpan.FromSeconds(5));
+        Waiting.Until(() => Delivers(3), "a new message");
+
+        void Publish(byte header)
+        {
+            publisher.TrySendFrame(FeedTopics.Heartbeat, more: true);
+            publisher.TrySendFrame([header]);
+        }
+
+        bool Delivers(byte header)
+        {
+            Publish(header);
+            while (inlet.TryReceive(out FeedMessage message))
             {
-                publisher.TrySendFrame("old"u8);
-                if (monitor.TryReceive(out SocketEvent happened) && happened.Kind == SocketEventKind.HandshakeSucceeded)
-                    handshakes++;
-                return handshakes == 2;
-            },
-            "a second connection");
-
-        Waiting.Until(
-            () => publisher.TrySendFrame("new"u8) && subscriber.TryReceiveFrame(message)
-                && Encoding.ASCII.GetString(message.Span) == "new",
-            "a new message");
+                if (message.Header[0] == header)
+                    return true;
+            }
+            return false;
+        }
     }
 }
