@@ -75,8 +75,7 @@ internal sealed class Register(Run run, string[] keys)
             if (outcome == Outcome.Unknown)
                 return;
             _reached = Math.Max(_reached, position);
-            if (_lifetime is { } time)
-                _expiredBy = run.Now + (time * 1.35) + ExpiryLateMax;
+            NoteWritten();
         }
     }
 
@@ -97,6 +96,9 @@ internal sealed class Register(Run run, string[] keys)
             }
             bool hasExpired = _lifetime is not null && position == _states.Count - 1;
             Run.Expect(!hasExpired || run.Now >= _expiresFrom, $"{reader} shows {keys[0]} expired before its time");
+            // The only proof that a write with an unknown outcome took place.
+            if (position >= _states.Count - 2 && position > 0)
+                NoteWritten();
             // A value may be reported as expired a moment before every other replica agrees.
             _reached = Math.Max(_reached, hasExpired ? position - 1 : position);
             return position;
@@ -111,5 +113,11 @@ internal sealed class Register(Run run, string[] keys)
             lock (_states)
                 return _lifetime is not null && _expiredBy != TimeSpan.MaxValue && run.Now <= _expiredBy;
         }
+    }
+
+    private void NoteWritten()
+    {
+        if (_lifetime is { } time && _expiredBy == TimeSpan.MaxValue)
+            _expiredBy = run.Now + (time * 1.35) + ExpiryLateMax;
     }
 }
