@@ -20,6 +20,8 @@ internal sealed record DiskStorageOptions
     public void Validate()
     {
         Process.Validate();
+        if (Process is { Tls: not null, Http: null })
+            throw TlsFiles.Unused("-http");
         if (Geometry.SlotBytes % SlotGeometry.SlotBytesUnit != 0)
         {
             throw ChorusException.Usage(

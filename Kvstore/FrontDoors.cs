@@ -32,7 +32,10 @@ internal sealed class FrontDoors : IDisposable
             if (ReplicaWeb.Start(replica, routes => KeyRoutes.Map(routes, store, replica)) is { } web)
                 doors._open.Add(web);
             if (options.Memcached is { } memcached)
-                doors._open.Add(Memcached.Start(memcached with { CountKeys = countKeys }, store, replica.Loggers));
+            {
+                doors._open.Add(Memcached.Start(
+                    memcached with { CountKeys = countKeys, Tls = replica.Tls }, store, replica.Loggers));
+            }
             if (options.Cs733 is { } classroom)
             {
                 doors._open.Add(Cs733.Start(

@@ -33,7 +33,10 @@ internal sealed record KvstoreOptions
     public void Validate()
     {
         Process.Validate();
-        ValidateDoor("-memcached", Memcached?.Endpoint);
+        if (Process is { Tls: not null, Http: null } && Memcached is null)
+            throw TlsFiles.Unused("-http or -memcached");
+        if (Process.Tls?.ClientCa is null)
+            ValidateDoor("-memcached", Memcached?.Endpoint);
         ValidateDoor("-cs733", Cs733);
         if (Discards && Preload.Count > 0)
             throw ChorusException.Usage("-discard and -preload cannot be used together", "Use only one of them");

@@ -45,6 +45,7 @@ internal sealed class LoggerCommand
         Background.NiceMax);
     private readonly FlagOption<HostEndpoint?> _http = Flag.Endpoint(
         "http", "serve health, status and metrics over HTTP at this address (default: off)");
+    private readonly TlsFlags _tls = new();
     private readonly FlagOption<bool> _chaos = Flag.Switch(
         "chaos", "for testing: let 'Client chaos' inject network faults");
     private readonly FlagOption<string?> _cpuProfile = Flag.Text(
@@ -75,7 +76,7 @@ internal sealed class LoggerCommand
     private IEnumerable<Option> Options =>
     [
         _id, _raft, _join, _hrecov, _feed, _logFolder, _format, _keep, _newRecord, _upstream, _advertise, _insecure,
-        _nice, _chaos, _http, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet,
+        _nice, _chaos, _http, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet, .. _tls.Options,
     ];
 
     private LoggerOptions Read(ParseResult parsed) => new()
@@ -89,6 +90,7 @@ internal sealed class LoggerCommand
         Nice = parsed.GetValue(_nice),
         Chaos = parsed.GetValue(_chaos),
         Http = parsed.GetValue(_http),
+        Tls = _tls.Read(parsed),
         CpuProfile = parsed.GetValue(_cpuProfile),
         MemoryProfile = parsed.GetValue(_memoryProfile),
         LogForm = parsed.GetValue(_logFormat),

@@ -44,6 +44,9 @@ internal sealed record LoggerOptions
     /// <summary>Where health, figures and status are served by HTTP; null: nowhere.</summary>
     public HostEndpoint? Http { get; init; }
 
+    /// <summary>The TLS files of the HTTP port; null: it speaks plain text.</summary>
+    public TlsFiles? Tls { get; init; }
+
     /// <summary>File of the CPU trace; null: none.</summary>
     public string? CpuProfile { get; init; }
 
@@ -127,6 +130,8 @@ internal sealed record LoggerOptions
         Require(
             listeners.All(listener => listener.Endpoint.Port != Http?.Port),
             $"-http: another flag uses port {Http?.Port}", "Choose a different port");
+        if (Tls is not null && Http is null)
+            throw TlsFiles.Unused("-http");
     }
 
     private void ValidateAdvertisedHost()

@@ -24,7 +24,8 @@ internal static class LoggerProcess
             using var scribe = new Scribe(
                 options.Format == LoggerFormat.Text, logging.Factory.CreateLogger("scribe"), options.KeepBytes);
             var view = new LoggerView();
-            using IDisposable? web = LoggerWeb.Start(name, options.Http, view, logging.Factory, stop);
+            using ServerTls? tls = ServerTls.Open(options.Tls, logging.Factory);
+            using IDisposable? web = LoggerWeb.Start(name, options.Http, tls, view, logging.Factory, stop);
             using var manager = new ServiceManager(stop);
             // It records whatever clusters it finds, now or later.
             manager.Ready();

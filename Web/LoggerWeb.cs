@@ -18,7 +18,13 @@ public static class LoggerWeb
     /// <returns>Ends with the process; null without an endpoint.</returns>
     /// <exception cref="ChorusException">The port is in use, or the host is not one of this machine.</exception>
     public static IDisposable? Start(
-        string name, HostEndpoint? endpoint, LoggerView view, ILoggerFactory loggers, CancellationToken stop)
+        string name, HostEndpoint? endpoint, LoggerView view, ILoggerFactory loggers, CancellationToken stop) =>
+        Start(name, endpoint, null, view, loggers, stop);
+
+    /// <summary>The same, with TLS unless <paramref name="tls"/> is null.</summary>
+    internal static IDisposable? Start(
+        string name, HostEndpoint? endpoint, ServerTls? tls, LoggerView view, ILoggerFactory loggers,
+        CancellationToken stop)
     {
         if (endpoint is not { } at)
             return null;
@@ -29,6 +35,7 @@ public static class LoggerWeb
             set.Add("chorus_ready", health.Ready().All(check => check.Trouble is null));
             LoggerMetrics.AddTo(set, view);
             ProcessMetrics.AddTo(set, view.Records.Count > 0 ? view.Records[0].Folder : ".");
+            Https.AddMetrics(set, tls);
             return set;
         }
 
@@ -41,7 +48,7 @@ public static class LoggerWeb
             name, async () => await probe.AskAsync().ConfigureAwait(false), loggers.CreateLogger("web"));
         var meter = new ChorusMeter(Collect, [new("id", name)]);
         return OwnedWebServer.Start(
-            at, loggers,
+            at, tls, loggers,
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
                 routes => routes.MapGetAndHead("/status", context => Json.AnswerAsync(context, Status(view))),

@@ -27,6 +27,7 @@ public static class ReplicaWeb
             if (replica.View.Newest is { } figures)
                 ReplicaMetrics.AddTo(set, figures);
             ProcessMetrics.AddTo(set, replica.Options.Host.InMemory ? "." : replica.Options.Host.DataDirectory);
+            Https.AddMetrics(set, replica.Tls);
             return set;
         }
 
@@ -35,7 +36,7 @@ public static class ReplicaWeb
             replica.Options.Host.Id, async () => With(await probe.AskAsync().ConfigureAwait(false), Own(replica)),
             replica.Loggers.CreateLogger("web"));
         var meter = new ChorusMeter(Collect, [new("id", replica.Options.Host.Id)]);
-        return OwnedWebServer.Start(endpoint, replica.Loggers,
+        return OwnedWebServer.Start(endpoint, replica.Tls, replica.Loggers,
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
                 routes => routes.MapGetAndHead("/status", context => AnswerStatusAsync(context, replica)),

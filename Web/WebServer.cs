@@ -51,10 +51,15 @@ public sealed class WebServer : IDisposable
     /// <param name="doors">Each adds its routes.</param>
     /// <exception cref="ChorusException">The port is in use, or the host is not one of this machine.</exception>
     public static WebServer Start(
-        HostEndpoint endpoint, ILoggerFactory loggers, params IEnumerable<Action<IEndpointRouteBuilder>> doors)
+        HostEndpoint endpoint, ILoggerFactory loggers, params IEnumerable<Action<IEndpointRouteBuilder>> doors) =>
+        Start(endpoint, null, loggers, doors);
+
+    /// <summary>The same, with TLS unless <paramref name="tls"/> is null.</summary>
+    internal static WebServer Start(
+        HostEndpoint endpoint, ServerTls? tls, ILoggerFactory loggers, IEnumerable<Action<IEndpointRouteBuilder>> doors)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
-        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel => Configure(kestrel, endpoint));
+        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel => Configure(kestrel, endpoint, tls));
         builder.WebHost.UseSockets(sockets => sockets.MaxWriteBufferSize = WriteBufferBytes);
         // By default each connection may buffer 1 MiB that no route has asked for, outside the memory budget.
         builder.WebHost.UseSockets(sockets => sockets.MaxReadBufferSize = 128 << 10);
@@ -65,6 +70,8 @@ public sealed class WebServer : IDisposable
         WebApplication application = builder.Build();
         ILogger logger = loggers.CreateLogger("web");
         application.Use(next => context => AnswerAsync(next, context, logger));
+        if (tls is { RequiresClientCertificate: true })
+            application.Use(next => context => Https.RequireCertificateAsync(context, next, tls));
         application.UseRouting();
         foreach (Action<IEndpointRouteBuilder> door in doors)
             door(application);
@@ -77,7 +84,7 @@ public sealed class WebServer : IDisposable
             ((IDisposable)application).Dispose();
             throw Explain(endpoint, error);
         }
-        logger.Serving(endpoint.ToString());
+        logger.Serving(tls is null ? endpoint.ToString() : $"{endpoint} (TLS)");
         return new WebServer(application);
     }
 
@@ -96,8 +103,10 @@ public sealed class WebServer : IDisposable
         ((IDisposable)_application).Dispose();
     }
 
-    private static void Configure(KestrelServerOptions kestrel, HostEndpoint endpoint)
+    private static void Configure(KestrelServerOptions kestrel, HostEndpoint endpoint, ServerTls? tls)
     {
+        if (tls is not null)
+            kestrel.ConfigureEndpointDefaults(listener => Https.Use(listener, tls));
         kestrel.AddServerHeader = false;
         kestrel.Limits.MaxConcurrentConnections = ConnectionsMax;
         kestrel.Limits.MaxRequestLineSize = RequestLineBytesMax;

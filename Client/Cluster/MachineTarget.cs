@@ -162,7 +162,8 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
                 one.Process.IsLogger ? "logger"
                     : one.Status?.Role.ToLowerInvariant() ?? (one.State == ProcessState.Stopped ? "-" : "no answer"),
                 $"{one.Status?.AppliedIndex as object ?? "-"}")),
-            $"live page: http://{plan.EndpointOf(first, plan.PortsOf(first).Http ?? 0)}/",
+            $"live page: {ServerFlags.HttpScheme(plan.Flags)}://"
+                + $"{plan.EndpointOf(first, plan.PortsOf(first).Http ?? 0)}/",
             .. KeyringOf(plan) is { } keys ? [$"clients need: export {Keyring.FolderVariable}={keys}"] : (string[])[],
         ];
         return Task.FromResult(string.Join('\n', lines));

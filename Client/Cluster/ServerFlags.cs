@@ -9,7 +9,8 @@ internal static class ServerFlags
     public static readonly string[] Reserved = ["id", "data", "port", "raft", "hjoin", "join", "http"];
 
     private static readonly string[] LoggerSwitches = ["insecure", "chaos"];
-    private static readonly string[] LoggerValues = ["keyring", "zmq", "logformat"];
+    private static readonly string[] LoggerValues =
+        ["keyring", "zmq", "logformat", "tls-cert", "tls-key", "tls-client-ca"];
 
     /// <summary>One line for the first start, a restart and an additional node.</summary>
     /// <param name="plan">The cluster.</param>
@@ -58,6 +59,9 @@ internal static class ServerFlags
         .. LoggerSwitches.Where(name => IsOn(flags, name)).Select(name => $"-{name}"),
         .. from name in LoggerValues let value = ValueOf(flags, name) where value is not null select $"-{name}={value}",
     ];
+
+    /// <summary>The scheme of the servers' HTTP ports.</summary>
+    public static string HttpScheme(IReadOnlyList<string> flags) => Has(flags, "tls-cert") ? "https" : "http";
 
     public static bool Has(IReadOnlyList<string> flags, string name) => Find(flags, name) is not null;
 

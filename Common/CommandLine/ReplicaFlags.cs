@@ -69,6 +69,7 @@ public sealed class ReplicaFlags
         "insecure", "allow listening beyond this machine without a keyring: nothing is encrypted or authenticated");
     private readonly FlagOption<HostEndpoint?> _http = Flag.Endpoint(
         "http", "serve health, status and metrics over HTTP at this address (default: off)");
+    private readonly TlsFlags _tls = new();
     private readonly FlagOption<bool> _chaos = Flag.Switch(
         "chaos", "for testing: let 'Client chaos' inject network faults between this replica and the others");
     private readonly FlagOption<string?> _cpuProfile = Flag.Text(
@@ -100,6 +101,8 @@ public sealed class ReplicaFlags
         {
             root.Add(option);
         }
+        foreach (Option option in _tls.Options)
+            root.Add(option);
         return root.WithExamples(
             new($"{name} -id node0 -hjoin :13000", "start a new cluster that others can join at port 13000"),
             new($"{name} -id node1 -port :11001 -raft :12001 -join :13000", "join it from the same machine"),
@@ -174,6 +177,7 @@ public sealed class ReplicaFlags
             Host = complete(host),
             LogFolder = logFolder,
             Http = parsed.GetValue(_http),
+            Tls = _tls.Read(parsed),
             CpuProfile = parsed.GetValue(_cpuProfile),
             MemoryProfile = parsed.GetValue(_memoryProfile),
             LogForm = parsed.GetValue(_logFormat),

@@ -29,12 +29,14 @@ public static class ReplicaProcess
         {
             var view = new ReplicaView();
             using var manager = new ServiceManager(stop);
+            using ServerTls? tls = ServerTls.Open(options.Tls, logging.Factory);
             using IDisposable? beside = options.Beside?.Invoke(new ReplicaSurroundings
             {
                 Options = options,
                 View = view,
                 Loggers = logging.Factory,
                 Stop = stop,
+                Tls = tls,
             });
             return new ReplicaHost(host, openLogged, logging.Factory)
             {
@@ -92,6 +94,9 @@ public sealed record ReplicaProcessOptions
     /// <summary>Where health, figures and status are served by HTTP; null: nowhere.</summary>
     public HostEndpoint? Http { get; init; }
 
+    /// <summary>The TLS files of the HTTP and memcached ports; null: they speak plain text.</summary>
+    internal TlsFiles? Tls { get; init; }
+
     /// <summary>
     /// Starts what runs beside the loop, such as a web server, before the loop begins; it is disposed behind its end.
     /// Null from this function, or in its place: nothing does.
@@ -129,4 +134,7 @@ public sealed record ReplicaSurroundings
 
     /// <summary>Cancelled when the node is asked to stop; the loop goes on for a moment then.</summary>
     public required CancellationToken Stop { get; init; }
+
+    /// <summary>TLS for the HTTP and memcached ports; null: they speak plain text.</summary>
+    internal ServerTls? Tls { get; init; }
 }

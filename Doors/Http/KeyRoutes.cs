@@ -87,7 +87,7 @@ public sealed class KeyRoutes
     private Problem? Objection(HttpRequest request)
     {
         HostEndpoint endpoint = _options.Http!.Value;
-        if (!endpoint.IsLoopback && !_options.Host.Insecure)
+        if (!endpoint.IsLoopback && !_options.Host.Insecure && _options.Tls?.ClientCa is null)
         {
             return Forbidden(
                 $"-http listens at {endpoint}, which other machines can reach, and has no authentication",
@@ -99,7 +99,8 @@ public sealed class KeyRoutes
         bool isKnown = host.Length == 0 || IPAddress.TryParse(host, out _) || host == endpoint.Host
             || host == _options.Host.AdvertisedHost
             || string.Equals(host, "localhost", StringComparison.OrdinalIgnoreCase);
-        return isKnown || !endpoint.IsLoopback
+        // With TLS the browser has checked the name against the certificate.
+        return isKnown || !endpoint.IsLoopback || request.IsHttps
             ? null
             : Forbidden($"the request was sent to '{host}', which is not a name of this server",
                 "Use localhost, or have your proxy set the Host header");

@@ -23,7 +23,7 @@ public static class Memcached
             DoorCounters counters = await started.Task.ConfigureAwait(false);
             await new MemcachedSession(connection, door.Store, options, counters, reads, logger).RunAsync()
                 .ConfigureAwait(false);
-        });
+        }, options.Tls);
         started.SetResult(server.Counters);
         return server;
     }

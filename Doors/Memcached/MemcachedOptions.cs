@@ -15,4 +15,7 @@ public sealed record MemcachedOptions
 
     /// <summary>Tells any thread how many keys the replica has, for <c>stats</c>; null: that is left out.</summary>
     public Func<int>? CountKeys { get; init; }
+
+    /// <summary>TLS for every connection; null: plain text.</summary>
+    internal ServerTls? Tls { get; init; }
 }

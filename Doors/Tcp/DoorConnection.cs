@@ -1,5 +1,6 @@
 using System.Buffers;
-using System.Net.Sockets;
+using System.Net;
+using System.Net.Security;
 using System.Text;
 using Chorus.Common.Storage;
 
@@ -13,7 +14,7 @@ namespace Chorus.Doors;
 /// Who is idle may stay. Who has begun a request must go on with it, and who is answered must read, within <see
 /// cref="Patience"/>; otherwise the connection ends.
 /// </remarks>
-internal sealed class DoorConnection(Socket socket, DoorCounters counters, MemoryBudget budget, CancellationToken stop)
+internal sealed class DoorConnection(Stream stream, DoorCounters counters, MemoryBudget budget, CancellationToken stop)
     : IDisposable
 {
     /// <summary>How long a client may be silent within a request, or not read.</summary>
@@ -33,6 +34,12 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Memor
     private long _blockBytes;
     private ArrayBufferWriter<byte> _answers = new();
     private CancellationTokenSource? _patience;
+
+    /// <summary>The client's address.</summary>
+    public EndPoint? Peer { get; init; }
+
+    /// <summary>Whether the connection uses TLS.</summary>
+    public bool IsEncrypted => stream is SslStream;
 
     /// <summary>Whether half of the budget is taken: then values are fetched one at a time.</summary>
     public bool IsCrowded => budget.UsedBytes > budget.BytesMax / 2;
@@ -146,7 +153,8 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Memor
         {
             // In parts: who reads slowly, but reads, has time.
             ReadOnlyMemory<byte> part = left[..Math.Min(left.Length, SentBytes)];
-            left = left[await socket.SendAsync(part, SocketFlags.None, Wait()).ConfigureAwait(false)..];
+            await stream.WriteAsync(part, Wait()).ConfigureAwait(false);
+            left = left[part.Length..];
         }
         Interlocked.Add(ref counters.WrittenBytes, _answers.WrittenCount);
         if (capacity > KeptBytes)
@@ -191,7 +199,7 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Memor
             return some;
         }
         await FlushAsync().ConfigureAwait(false);
-        some = await socket.ReceiveAsync(into, SocketFlags.None, Wait()).ConfigureAwait(false);
+        some = await stream.ReadAsync(into, Wait()).ConfigureAwait(false);
         Interlocked.Add(ref counters.ReadBytes, some);
         return some > 0 ? some : throw new IOException("the client has gone");
     }
@@ -211,8 +219,7 @@ internal sealed class DoorConnection(Socket socket, DoorCounters counters, Memor
             Resize(4 * _buffer.Length);
         else if (_end == 0 && _buffer.Length > SmallBytes)
             Resize(FirstBytes);
-        int some = await socket.ReceiveAsync(_buffer.AsMemory(_end), SocketFlags.None, mayIdle ? stop : Wait())
-            .ConfigureAwait(false);
+        int some = await stream.ReadAsync(_buffer.AsMemory(_end), mayIdle ? stop : Wait()).ConfigureAwait(false);
         Interlocked.Add(ref counters.ReadBytes, some);
         _end += some;
         return some > 0;

@@ -1,5 +1,7 @@
 using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
+using System.Security.Authentication;
 using Chorus.Common.Hosting;
 using Chorus.Common.Storage;
 using Microsoft.Extensions.Logging;
@@ -20,12 +22,14 @@ internal sealed class DoorServer : IDisposable
     private readonly string _protocol;
     private readonly ILogger _logger;
     private readonly Func<DoorConnection, Task> _serve;
+    private readonly ServerTls? _tls;
     private readonly CancellationTokenSource _stop = new();
     private readonly Socket[] _listeners;
 
-    private DoorServer(string protocol, ILogger logger, Func<DoorConnection, Task> serve, Socket[] listeners)
+    private DoorServer(
+        string protocol, ILogger logger, Func<DoorConnection, Task> serve, ServerTls? tls, Socket[] listeners)
     {
-        (_protocol, _logger, _serve, _listeners) = (protocol, logger, serve, listeners);
+        (_protocol, _logger, _serve, _tls, _listeners) = (protocol, logger, serve, tls, listeners);
         foreach (Socket listener in listeners)
             _ = AcceptAsync(listener);
     }
@@ -38,9 +42,10 @@ internal sealed class DoorServer : IDisposable
     /// <param name="endpoint">Where.</param>
     /// <param name="logger">Where lines go.</param>
     /// <param name="serve">Serves a connection to its end.</param>
+    /// <param name="tls">TLS for every connection; null: plain text.</param>
     /// <exception cref="ChorusException">The port is in use, or the host is not one of this machine.</exception>
     public static DoorServer Start(
-        string flag, HostEndpoint endpoint, ILogger logger, Func<DoorConnection, Task> serve)
+        string flag, HostEndpoint endpoint, ILogger logger, Func<DoorConnection, Task> serve, ServerTls? tls = null)
     {
         List<Socket> listeners = [];
         try
@@ -65,8 +70,8 @@ internal sealed class DoorServer : IDisposable
                     "cannot_listen", $"{flag} cannot listen on {endpoint}: {error.Message}",
                     $"Use an address of this machine, or :{endpoint.Port} for this machine only");
         }
-        logger.Opened(flag, endpoint.ToString());
-        return new DoorServer(flag, logger, serve, [.. listeners]);
+        logger.Opened(flag, tls is null ? endpoint.ToString() : $"{endpoint} (TLS)");
+        return new DoorServer(flag, logger, serve, tls, [.. listeners]);
     }
 
     /// <summary>Stops to listen, and ends all connections.</summary>
@@ -117,11 +122,22 @@ internal sealed class DoorServer : IDisposable
             if (Interlocked.Increment(ref Counters.Connections) > ConnectionsMax)
                 return;
             socket.NoDelay = true;
-            using var connection = new DoorConnection(socket, Counters, MemoryBudget.Process, _stop.Token);
+            using Stream? stream = _tls is null
+                ? new NetworkStream(socket)
+                : await DoorTls.AcceptAsync(socket, _protocol, _tls, _stop.Token).ConfigureAwait(false);
+            if (stream is null)
+                return;
+            using var connection = new DoorConnection(stream, Counters, MemoryBudget.Process, _stop.Token)
+            {
+                Peer = socket.RemoteEndPoint,
+            };
             await _serve(connection).ConfigureAwait(false);
+            // OpenSSL reports an error for a connection that ends without this alert.
+            if (stream is SslStream encrypted)
+                await encrypted.ShutdownAsync().WaitAsync(DoorConnection.Patience, _stop.Token).ConfigureAwait(false);
         }
         catch (Exception error) when (error is OperationCanceledException or SocketException or IOException
-            or ObjectDisposedException)
+            or ObjectDisposedException or TimeoutException or AuthenticationException)
         {
             // The client has gone, or is too slow; or the server ends.
         }

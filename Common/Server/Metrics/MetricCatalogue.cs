@@ -53,6 +53,8 @@ public static class MetricCatalogue
         new("chorus_buffer_bytes", MetricKind.Gauge, "", "Memory used by request bodies, responses and watch events."),
         new("chorus_buffer_budget_bytes", MetricKind.Gauge, "", "Limit of chorus_buffer_bytes."),
         new("chorus_buffer_refusals_total", MetricKind.Counter, "", "Buffers that were refused at that limit."),
+        new("chorus_tls_certificate_expiry_time_seconds", MetricKind.Gauge, "",
+            "When the certificate of -tls-cert expires, in seconds since 1970."),
         new("chorus_memory_quota_refusals_total", MetricKind.Counter, "", "Writes refused at the memory quota."),
         new("chorus_disk_full_transfers_total", MetricKind.Counter, "", "Leadership transfers caused by a full disk."),
         new("chorus_log_cuts_for_room_total", MetricKind.Counter, "",

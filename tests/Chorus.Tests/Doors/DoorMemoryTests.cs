@@ -20,7 +20,7 @@ public sealed class DoorMemoryTests
         using Socket socket = await listener.AcceptSocketAsync();
         var budget = new MemoryBudget(1 << 20);
         Assert.True(budget.TryTake(1 << 20));
-        using (var connection = new DoorConnection(socket, new DoorCounters(), budget, default))
+        using (var connection = new DoorConnection(new NetworkStream(socket), new DoorCounters(), budget, default))
         {
             client.Send($"get a\r\n{new string('v', 5_000)}\r\nget {new string('k', 9_000)}\r\n");
             Assert.Equal(5, (await connection.ReadLineAsync(_ => 1 << 20))?.Length);

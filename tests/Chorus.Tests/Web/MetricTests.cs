@@ -35,6 +35,8 @@ public sealed partial class MetricTests
     {
         MetricSet set = OfReplica();
         LoggerMetrics.AddTo(set, Logger());
+        // The web server adds this one.
+        set.Add("chorus_tls_certificate_expiry_time_seconds", 0);
         Repository.Expect(
             "Add the metric to MetricCatalogue and docs/metrics.md, or remove it there.",
             set.Families.Select(metric => metric.Family.Name).Except(Names).Select(name => $"not listed: {name}")

@@ -1,0 +1,101 @@
+using Chorus.Common.Hosting;
+using Chorus.Tests.Hosting;
+using Chorus.Tests.Log;
+
+namespace Chorus.Tests.Web;
+
+/// <summary>How a server loads its TLS files, and loads them again.</summary>
+public sealed class TlsFileTests : IDisposable
+{
+    private static readonly TestCertificate Root = TestCertificate.Root("root");
+    private static readonly TestCertificate Issuer = Root.Issue("issuer", isCa: true);
+    private static readonly TestCertificate First = Issuer.Issue("first");
+    private static readonly TestCertificate Second = Issuer.Issue("second");
+
+    private readonly TemporaryDirectory _folder = new();
+    private readonly Heard _log = new();
+
+    public TlsFileTests() => First.WriteTo(_folder.Path);
+
+    private TlsFiles Files => new(In("tls.crt"), In("tls.key"), null);
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public void Unusable_files_are_named_with_their_fault()
+    {
+        string Write(string text)
+        {
+            File.WriteAllText(In("other"), text);
+            return In("other");
+        }
+        void Expect(string fault, TlsFiles files) => Assert.Matches(
+            fault, Assert.Throws<ChorusException>(() => new ServerTls(files, _log)).Message);
+        Expect("^-tls-cert: .*none does not exist", Files with { Certificate = In("none") });
+        Expect("^-tls-key: cannot read", Files with { Key = _folder.Path });
+        Expect("^-tls-cert: .*tls.key has no certificate", Files with { Certificate = In("tls.key") });
+        Expect("^-tls-key: .*tls.crt has no private key", Files with { Key = In("tls.crt") });
+        Expect("incomplete certificate", Files with { Certificate = Write(First.ChainPem[..^100]) });
+        Expect("at most 1 MiB", Files with { Certificate = Write(new string('x', 2 << 20)) });
+        Expect("is not the RSA or ECDSA key", Files with { Key = Write(Second.KeyPem) });
+        Expect("password", Files with { Key = Write(First.KeyPem.Replace("PRIVATE", "ENCRYPTED PRIVATE")) });
+        Expect("^-tls-client-ca: .* no root certificate", Files with { ClientCa = Write(Issuer.ChainPem) });
+    }
+
+    [Fact]
+    public void One_file_may_hold_certificate_and_key()
+    {
+        File.WriteAllText(In("both"), $"{First.KeyPem}\n{First.ChainPem}");
+        using ServerTls tls = Unwatched(new TlsFiles(In("both"), In("both"), null));
+        Assert.Equal("CN=first", SubjectOf(tls));
+    }
+
+    [Fact]
+    public void A_half_replaced_pair_leaves_the_old_one_in_use_and_warns_once_if_it_stays()
+    {
+        using ServerTls tls = Unwatched(Files);
+        File.WriteAllText(In("tls.crt"), Second.ChainPem);
+        tls.Reload();
+        Assert.Equal(("CN=first", 0), (SubjectOf(tls), _log.Warnings.Count));
+        for (int i = 0; i < 8; i++)
+            tls.Reload();
+        Assert.Contains("is not the RSA or ECDSA key", Assert.Single(_log.Warnings), StringComparison.Ordinal);
+        File.Delete(In("tls.key"));
+        tls.Reload();
+        Assert.Equal("CN=first", SubjectOf(tls));
+        File.WriteAllText(In("tls.key"), Second.KeyPem);
+        tls.Reload();
+        Assert.Equal("CN=second", SubjectOf(tls));
+    }
+
+    [LinuxFact]
+    public void A_swapped_symbolic_link_is_followed_as_in_a_volume_of_Kubernetes()
+    {
+        First.WriteTo(In("..1"));
+        Second.WriteTo(In("..2"));
+        File.CreateSymbolicLink(In("..data"), "..1");
+        File.CreateSymbolicLink(In("crt"), "..data/tls.crt");
+        File.CreateSymbolicLink(In("key"), "..data/tls.key");
+        using ServerTls tls = Unwatched(new TlsFiles(In("crt"), In("key"), null));
+        File.Delete(In("..data"));
+        File.CreateSymbolicLink(In("..data"), "..2");
+        tls.Reload();
+        Assert.Equal("CN=second", SubjectOf(tls));
+    }
+
+    [Fact]
+    public void An_expired_certificate_is_a_warning_and_does_not_stop_the_server()
+    {
+        Issuer.Issue("old", days: -1).WriteTo(_folder.Path);
+        using ServerTls tls = Unwatched(Files);
+        tls.Reload();
+        Assert.Contains("is valid only from", Assert.Single(_log.Warnings), StringComparison.Ordinal);
+    }
+
+    private static string SubjectOf(ServerTls tls) =>
+        tls.OptionsFor(null).ServerCertificateContext!.TargetCertificate.Subject;
+
+    private ServerTls Unwatched(TlsFiles files) => new(files, _log, Timeout.InfiniteTimeSpan);
+
+    private string In(string name) => Path.Combine(_folder.Path, name);
+}
