@@ -40,7 +40,8 @@ internal static class ClientProgram
             WaitCommand.Create(context),
             DoctorCommand.Create(context),
             MemberCommands.Create(context),
-            KeyCommands.WithListing(context, KeyringCommands.Create(context)),
+            KeyringCommands.Create(context),
+            KeyCommands.WithListing(context, KeyringCommands.CreateAlias(context)),
             BackupCommand.Create(context),
             .. RestoreCommands.All(context),
             WatchCommand.Create(context),
@@ -62,7 +63,7 @@ internal static class ClientProgram
             root,
             new("data", "get", "set", "delete", "cas", "incr", "ls", "txn", "watch", "export", "import", "repl"),
             new("monitoring", "status", "top", "wait", "doctor"),
-            new("administration", "cluster", "members", "transfer-leader", "keys", "backup", "restore",
+            new("administration", "cluster", "members", "transfer-leader", "access", "keys", "backup", "restore",
                 "force-recovery"),
             new("loads and tests", "load", "verify", "bench", "history", "check-history", "chaos"),
             new("setup", "init", "completion"));

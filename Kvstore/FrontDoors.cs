@@ -34,7 +34,8 @@ internal sealed class FrontDoors : IDisposable
             if (options.Memcached is { } memcached)
             {
                 doors._open.Add(Memcached.Start(
-                    memcached with { CountKeys = countKeys, Tls = replica.Tls }, store, replica.Loggers));
+                    memcached with { CountKeys = countKeys, Tls = replica.Tls, Tokens = replica.Tokens }, store,
+                    replica.Loggers));
             }
             if (options.Cs733 is { } classroom)
             {

@@ -35,9 +35,7 @@ internal sealed record KvstoreOptions
         Process.Validate();
         if (Process is { Tls: not null, Http: null } && Memcached is null)
             throw TlsFiles.Unused("-http or -memcached");
-        if (Process.Tls?.ClientCa is null)
-            ValidateDoor("-memcached", Memcached?.Endpoint);
-        ValidateDoor("-cs733", Cs733);
+        ValidateAccess();
         if (Discards && Preload.Count > 0)
             throw ChorusException.Usage("-discard and -preload cannot be used together", "Use only one of them");
         if (Preload.ValueBytes > Limits.ValueBytesMax)
@@ -48,12 +46,55 @@ internal sealed record KvstoreOptions
         }
     }
 
+    /// <summary>A sentence for each port that offers a way around the keyring; none without a keyring.</summary>
+    public IEnumerable<string> OpenPorts()
+    {
+        if (!Host.UsesKeys)
+            yield break;
+        (string, HostEndpoint?)[] ports = [("-http", Process.Http), ("-memcached", Memcached?.Endpoint)];
+        foreach ((string flag, HostEndpoint? port) in ports)
+        {
+            if (port is not { } at || Process.Tls?.ClientCa is not null)
+                continue;
+            bool isExposed = !at.IsLoopback && Host.Insecure;
+            string callers = isExposed ? "anyone who reaches it" : "every user of its machine";
+            if (!Process.RequiresTokens)
+                yield return $"{flag} at {at} lets {callers} read and write without a token";
+            else if (isExposed && Process.Tls is null)
+                yield return $"{flag} at {at} carries tokens and data between machines without TLS";
+        }
+        if (Cs733 is { } classroom)
+            yield return $"-cs733 at {classroom} lets anyone who reaches it read and write";
+    }
+
+    private void ValidateAccess()
+    {
+        if (!Process.RequiresTokens)
+        {
+            if (Process.Tls?.ClientCa is null)
+                ValidateDoor("-memcached", Memcached?.Endpoint);
+            ValidateDoor("-cs733", Cs733);
+        }
+        else if (Cs733 is not null)
+        {
+            throw ChorusException.Usage(
+                "-cs733 cannot be used with -auth: its protocol has no authentication", "Leave one of them out");
+        }
+        else if (Memcached is { Endpoint: { IsLoopback: false } at } && Process.Tls is null && !Host.Insecure)
+        {
+            throw ChorusException.Usage(
+                $"-memcached: {at} can be reached from other machines, whose tokens would not be encrypted",
+                "Add -tls-cert and -tls-key, or -insecure if the network is trusted");
+        }
+    }
+
     private void ValidateDoor(string flag, HostEndpoint? endpoint)
     {
         if (endpoint is not { } at || at.IsLoopback || Host.Insecure)
             return;
         throw ChorusException.Usage(
-            $"{flag}: {at} can be reached from other machines, and this protocol has no authentication",
-            $"Add -insecure if the network is trusted, or listen on this machine only, as in {flag} :{at.Port}");
+            $"{flag}: {at} can be reached from other machines, and has no authentication",
+            (flag == "-memcached" ? "Use -auth with TLS, add" : "Add")
+                + $" -insecure if the network is trusted, or listen on this machine only, as in {flag} :{at.Port}");
     }
 }

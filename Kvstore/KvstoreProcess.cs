@@ -14,7 +14,11 @@ internal static class KvstoreProcess
         var present = new WeakReference(null);
         int CountKeys() => (present.Target as KvStateMachine)?.Count ?? 0;
         return ReplicaProcess.Run(
-            options.Process with { Beside = replica => FrontDoors.Open(options, replica, CountKeys) },
+            options.Process with
+            {
+                Host = options.Host with { OpenPorts = [.. options.OpenPorts()] },
+                Beside = replica => FrontDoors.Open(options, replica, CountKeys),
+            },
             setting =>
             {
                 HostedState state = Open(options, setting);

@@ -46,6 +46,7 @@ internal sealed class LoggerCommand
     private readonly FlagOption<HostEndpoint?> _http = Flag.Endpoint(
         "http", "serve health, status and metrics over HTTP at this address (default: off)");
     private readonly TlsFlags _tls = new();
+    private readonly FlagOption<bool> _auth = TrustedTokens.NewFlag();
     private readonly FlagOption<bool> _chaos = Flag.Switch(
         "chaos", "for testing: let 'Client chaos' inject network faults");
     private readonly FlagOption<string?> _cpuProfile = Flag.Text(
@@ -76,7 +77,7 @@ internal sealed class LoggerCommand
     private IEnumerable<Option> Options =>
     [
         _id, _raft, _join, _hrecov, _feed, _logFolder, _format, _keep, _newRecord, _upstream, _advertise, _insecure,
-        _nice, _chaos, _http, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet, .. _tls.Options,
+        _nice, _chaos, _http, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet, .. _tls.Options, _auth,
     ];
 
     private LoggerOptions Read(ParseResult parsed) => new()
@@ -91,6 +92,7 @@ internal sealed class LoggerCommand
         Chaos = parsed.GetValue(_chaos),
         Http = parsed.GetValue(_http),
         Tls = _tls.Read(parsed),
+        RequiresTokens = TrustedTokens.IsRequired(parsed, _auth),
         CpuProfile = parsed.GetValue(_cpuProfile),
         MemoryProfile = parsed.GetValue(_memoryProfile),
         LogForm = parsed.GetValue(_logFormat),

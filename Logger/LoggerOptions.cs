@@ -47,6 +47,9 @@ internal sealed record LoggerOptions
     /// <summary>The TLS files of the HTTP port; null: it speaks plain text.</summary>
     public TlsFiles? Tls { get; init; }
 
+    /// <summary>Whether the HTTP port requires a token.</summary>
+    public bool RequiresTokens { get; init; }
+
     /// <summary>File of the CPU trace; null: none.</summary>
     public string? CpuProfile { get; init; }
 

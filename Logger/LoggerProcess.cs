@@ -25,7 +25,8 @@ internal static class LoggerProcess
                 options.Format == LoggerFormat.Text, logging.Factory.CreateLogger("scribe"), options.KeepBytes);
             var view = new LoggerView();
             using ServerTls? tls = ServerTls.Open(options.Tls, logging.Factory);
-            using IDisposable? web = LoggerWeb.Start(name, options.Http, tls, view, logging.Factory, stop);
+            using var tokens = TrustedTokens.Open(options.RequiresTokens, options.Insecure, logging.Factory);
+            using IDisposable? web = LoggerWeb.Start(name, options.Http, tls, tokens, view, logging.Factory, stop);
             using var manager = new ServiceManager(stop);
             // It records whatever clusters it finds, now or later.
             manager.Ready();

@@ -19,12 +19,12 @@ public static class LoggerWeb
     /// <exception cref="ChorusException">The port is in use, or the host is not one of this machine.</exception>
     public static IDisposable? Start(
         string name, HostEndpoint? endpoint, LoggerView view, ILoggerFactory loggers, CancellationToken stop) =>
-        Start(name, endpoint, null, view, loggers, stop);
+        Start(name, endpoint, null, null, view, loggers, stop);
 
-    /// <summary>The same, with TLS unless <paramref name="tls"/> is null.</summary>
+    /// <summary>The same, with TLS and tokens unless they are null.</summary>
     internal static IDisposable? Start(
-        string name, HostEndpoint? endpoint, ServerTls? tls, LoggerView view, ILoggerFactory loggers,
-        CancellationToken stop)
+        string name, HostEndpoint? endpoint, ServerTls? tls, TrustedTokens? tokens, LoggerView view,
+        ILoggerFactory loggers, CancellationToken stop)
     {
         if (endpoint is not { } at)
             return null;
@@ -48,7 +48,7 @@ public static class LoggerWeb
             name, async () => await probe.AskAsync().ConfigureAwait(false), loggers.CreateLogger("web"));
         var meter = new ChorusMeter(Collect, [new("id", name)]);
         return OwnedWebServer.Start(
-            at, tls, loggers,
+            at, tls, tokens, loggers,
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
                 routes => routes.MapGetAndHead("/status", context => Json.AnswerAsync(context, Status(view))),

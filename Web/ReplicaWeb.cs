@@ -36,7 +36,7 @@ public static class ReplicaWeb
             replica.Options.Host.Id, async () => With(await probe.AskAsync().ConfigureAwait(false), Own(replica)),
             replica.Loggers.CreateLogger("web"));
         var meter = new ChorusMeter(Collect, [new("id", replica.Options.Host.Id)]);
-        return OwnedWebServer.Start(endpoint, replica.Tls, replica.Loggers,
+        return OwnedWebServer.Start(endpoint, replica.Tls, replica.Tokens, replica.Loggers,
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
                 routes => routes.MapGetAndHead("/status", context => AnswerStatusAsync(context, replica)),

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Web;
 
-/// <summary>Lines of the HTTP server. Event ids 500 to 509.</summary>
+/// <summary>Lines of the HTTP server. Event ids 500 to 509, and 4004.</summary>
 internal static partial class WebLog
 {
     [LoggerMessage(500, LogLevel.Information, "HTTP at {Address}")]
@@ -13,4 +13,9 @@ internal static partial class WebLog
 
     [LoggerMessage(502, LogLevel.Warning, "the live page cannot query the cluster; retrying")]
     public static partial void WatchFailed(this ILogger logger, Exception error);
+
+    [LoggerMessage(4004, LogLevel.Warning,
+        "-http at {Address} serves only /livez and /readyz to other machines, because tokens need TLS there. Add "
+            + "-tls-cert and -tls-key, or -insecure if the network is trusted")]
+    public static partial void OnlyProbes(this ILogger logger, string address);
 }

@@ -26,7 +26,8 @@ namespace Chorus.Web;
 /// Its handlers run on the thread pool. They reach the cluster through a client, as everybody does. What a route
 /// answers is up to it; an exception that leaves it is logged once and answered with 500. Routes that show keys or
 /// values check <see cref="ReplicaSurroundings.Options"/> first: the address of <c>-http</c> may be open to other
-/// machines, for probes and Prometheus, when nothing else is.
+/// machines, for probes and Prometheus, when nothing else is. With <c>-auth</c>, a route that <c>Permissions</c> does
+/// not list is refused.
 /// </remarks>
 public sealed class WebServer : IDisposable
 {
@@ -52,11 +53,12 @@ public sealed class WebServer : IDisposable
     /// <exception cref="ChorusException">The port is in use, or the host is not one of this machine.</exception>
     public static WebServer Start(
         HostEndpoint endpoint, ILoggerFactory loggers, params IEnumerable<Action<IEndpointRouteBuilder>> doors) =>
-        Start(endpoint, null, loggers, doors);
+        Start(endpoint, null, null, loggers, doors);
 
-    /// <summary>The same, with TLS unless <paramref name="tls"/> is null.</summary>
+    /// <summary>The same, with TLS and tokens unless they are null.</summary>
     internal static WebServer Start(
-        HostEndpoint endpoint, ServerTls? tls, ILoggerFactory loggers, IEnumerable<Action<IEndpointRouteBuilder>> doors)
+        HostEndpoint endpoint, ServerTls? tls, TrustedTokens? tokens, ILoggerFactory loggers,
+        IEnumerable<Action<IEndpointRouteBuilder>> doors)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel => Configure(kestrel, endpoint, tls));
@@ -73,6 +75,8 @@ public sealed class WebServer : IDisposable
         if (tls is { RequiresClientCertificate: true })
             application.Use(next => context => Https.RequireCertificateAsync(context, next, tls));
         application.UseRouting();
+        if (tokens is not null)
+            application.Use(next => context => TokenGate.RunAsync(context, next, tokens));
         foreach (Action<IEndpointRouteBuilder> door in doors)
             door(application);
         try
@@ -85,6 +89,8 @@ public sealed class WebServer : IDisposable
             throw Explain(endpoint, error);
         }
         logger.Serving(tls is null ? endpoint.ToString() : $"{endpoint} (TLS)");
+        if (!endpoint.IsLoopback && tokens?.IsSafe(null, isEncrypted: tls is not null) == false)
+            logger.OnlyProbes(endpoint.ToString());
         return new WebServer(application);
     }
 

@@ -8,7 +8,7 @@ internal static class ServerFlags
     /// <summary>Flags that have another value on every node, so the tool sets them.</summary>
     public static readonly string[] Reserved = ["id", "data", "port", "raft", "hjoin", "join", "http"];
 
-    private static readonly string[] LoggerSwitches = ["insecure", "chaos"];
+    private static readonly string[] LoggerSwitches = ["insecure", "chaos", "auth"];
     private static readonly string[] LoggerValues =
         ["keyring", "zmq", "logformat", "tls-cert", "tls-key", "tls-client-ca"];
 

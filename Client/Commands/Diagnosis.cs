@@ -81,6 +81,10 @@ internal static class Diagnosis
 
     private static IEnumerable<Finding> OfNode(Status node)
     {
+        foreach (string port in node.OpenPorts)
+            yield return new(
+                node.Id, $"its ZeroMQ ports are encrypted, but {port}",
+                "Start it with -auth, and with -tls-cert and -tls-key beyond its machine; or close the port");
         if (!node.Durable)
             yield return new(
                 node.Id, "its log is in memory: a restart loses the writes that it acknowledged",
@@ -157,6 +161,11 @@ internal static class Diagnosis
                select new Finding(
                    "keys", $"{file} is still trusted, although its CURVE key has been replaced",
                    "Remove it here and on all servers, once every process has the new CURVE key"),
+            .. from file in KeyringFolder.Files(folders[1], KeyFile.PublicEnd)
+               where KeyringFolder.ReadIfValid(file) is { Role: null }
+               select new Finding(
+                   "keys", $"{file} names no role, so its owner may write and change the members",
+                   "Choose one: Client access trust FILE -role ROLE"),
         ];
     }
 

@@ -6,29 +6,39 @@ using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Commands;
 
-/// <summary><c>keys</c>: makes keys, trusts them, lists them, and replaces them.</summary>
+/// <summary><c>access</c>, and its alias <c>keys</c>: creates, trusts, lists and replaces CURVE keys.</summary>
 internal sealed class KeyringCommands
 {
-    private const string DefaultFolder = "keys";
     private const string OldMark = ".old";
     private const int LettersShown = 8;
 
     private readonly CommandContext _context;
-    private readonly FlagOption<KeyRole?> _role = Flag.Value<KeyRole?>(
-        "role", "member|observer|client|reader", "trust the CURVE key in this keyring, as a node (member), logger, "
-            + "client or read-only client",
-        ParseRole, null, null);
+    private readonly KeyringFolder _keyring;
+    private readonly GrantFlags _grant = new(
+        "trust the CURVE key in this keyring as member (a node), observer (a logger), client (data and "
+            + "administration), writer, reader, or monitor (status only)");
 
-    private KeyringCommands(CommandContext context) => _context = context;
+    private KeyringCommands(CommandContext context) => (_context, _keyring) = (context, new(context.Terminal));
 
-    /// <summary>Declares the commands.</summary>
-    public static Command Create(CommandContext context)
+    /// <summary>Declares <c>access</c>.</summary>
+    public static Command Create(CommandContext context) => Create(
+        context, "access", "Manages who may use a cluster: CURVE keys for nodes and ZeroMQ clients, tokens for HTTP "
+            + $"and memcached. All commands work on the keyring that -keyring names, or '{KeyringFolder.Default}'.");
+
+    /// <summary>Declares <c>keys</c>.</summary>
+    public static Command CreateAlias(CommandContext context) => Create(context, "keys", "The same as 'access'.");
+
+    /// <summary>The prefixes of a grant as JSON.</summary>
+    public static JsonArray PrefixesOf(Grant? grant) =>
+        new([.. (grant?.Prefixes ?? []).Select(prefix => (JsonNode)prefix)]);
+
+    private static Command Create(CommandContext context, string name, string description)
     {
         var commands = new KeyringCommands(context);
-        return new Command("keys", "Manages the CURVE keys with which nodes and clients encrypt and authenticate their "
-            + $"connections. All commands work on the keyring that -keyring names, or '{DefaultFolder}'.")
+        return new Command(name, description)
         {
             commands.New(), commands.Trust(), commands.List(), commands.Rotate(),
+            TokenCommand.Create(context, commands._keyring), RevokeCommand.Create(context, commands._keyring),
         };
     }
 
@@ -44,27 +54,27 @@ internal sealed class KeyringCommands
         {
             names,
         }
-            .WithFlags(_role, _context.Output)
+            .WithFlags([.. _grant.Options, _context.Output])
             .WithExamples(
-                new("Client keys new server", "the CURVE key of a new cluster"),
-                new("Client keys new node0,node1,node2 -role member",
+                new("Client access new server", "the CURVE key of a new cluster"),
+                new("Client access new node0,node1,node2 -role member",
                     "CURVE keys for three nodes, trusted immediately"),
-                new("Client keys new client -role client", "the CURVE key that Client and ChorusClient use"))
+                new("Client access new client -role client", "the CURVE key that Client and ChorusClient use"))
             .Does((parsed, _) =>
             {
-                KeyRole? role = parsed.GetValue(_role);
+                Grant? grant = _grant.Read(parsed);
                 string[] owners =
                     [.. parsed.GetRequiredValue(names).Split(',', StringSplitOptions.TrimEntries).Distinct()];
                 foreach (string owner in owners)
-                    CheckNew(owner, isTrusted: role is not null);
+                    CheckNew(owner, isTrusted: grant is not null);
                 KeyFile[] made = [.. owners.Select(KeyFile.Make)];
                 foreach (KeyFile key in made)
                 {
                     Store(key.Name, key);
-                    if (role is not null)
-                        key.WritePublic(TrustedPath(key.Name), role);
+                    if (grant is not null)
+                        key.Trust(TrustedPath(key.Name), grant);
                 }
-                return Tell(parsed, role is { } said ? $"created and trusted as {Text(said)}" : "made", made);
+                return Tell(parsed, grant is null ? "made" : $"created and trusted as {grant}", made);
             });
     }
 
@@ -72,56 +82,72 @@ internal sealed class KeyringCommands
     {
         var file = new Argument<string>("FILE") { Description = "the public key, NAME.key" };
         return new Command(
-            "trust", "Lets the owner of a public CURVE key connect. Servers apply the change within two seconds. To "
-                + $"revoke it, remove its file from the folder '{Keyring.TrustFolder}'.")
+            "trust", "Lets the owner of a public CURVE key connect. Servers apply the change within two seconds.")
         {
             file,
         }
-            .WithFlags(_role, _context.Output)
+            .WithFlags([.. _grant.Options, _context.Output])
             .WithExamples(
-                new("Client keys trust alice.key", "alice may read and write"),
-                new("Client keys trust log0.key -role observer", "log0 may record the log, without a vote"))
+                new("Client access trust alice.key", "alice may read, write and administer"),
+                new("Client access trust log0.key -role observer", "log0 may record the log, without a vote"))
             .Does((parsed, _) =>
             {
                 KeyFile key = KeyFile.Read(Path.Combine(_context.Terminal.Folder, parsed.GetRequiredValue(file)));
                 CheckName(key.Name);
-                KeyFile? before = ReadIfValid(TrustedPath(key.Name));
+                KeyFile? before = KeyringFolder.ReadIfValid(TrustedPath(key.Name));
                 bool isSame = before?.PublicKey == key.PublicKey;
-                KeyRole role = parsed.GetValue(_role) ?? (isSame ? before!.Role : null) ?? key.Role ?? KeyRole.Client;
-                key.WritePublic(TrustedPath(key.Name), role);
+                Grant grant = _grant.Read(parsed) ?? (isSame ? before!.Grant : null) ?? key.Grant ?? Grant.Default;
+                key.Trust(TrustedPath(key.Name), grant);
                 if (before is not null && !isSame)
                 {
                     _context.Terminal.Error.WriteLine(
                         $"note: the previous CURVE key of {key.Name} ({before.PublicKey}) is no longer trusted");
                 }
-                return Tell(parsed, $"trusted as {Text(role)}", key);
+                return Tell(parsed, $"trusted as {grant}", key);
             });
     }
 
-    private Command List() => new Command("list", "Lists the CURVE keys in the keyring and their trusted roles.")
+    private Command List() => new Command("list", "Lists the CURVE keys and tokens in the keyring, with roles.")
         .WithFlags(_context.Output)
-        .WithExamples(new CommandExample("Client keys list -keyring /etc/chorus/keys", "the keyring of a server"))
+        .WithExamples(new CommandExample("Client access list -keyring /etc/chorus/keys", "the keyring of a server"))
         .Does((parsed, _) =>
         {
             string folder = Folder();
             var table = new TextTable("NAME", "FILE", "KEY", "TRUSTED AS");
             JsonArray all = [];
-            foreach (string path in Files(folder).Concat(Files(Path.Combine(folder, Keyring.TrustFolder))))
+            foreach (string path in KeyringFolder.Files(folder, KeyFile.PublicEnd).Concat(_keyring.TrustedKeys))
             {
                 string file = Path.GetRelativePath(folder, path);
                 KeyFile key = KeyFile.Read(path);
                 bool isTrusted = Path.GetDirectoryName(file) == Keyring.TrustFolder;
-                string role = isTrusted ? Text(key.Role ?? KeyRole.Client) : "-";
-                table.Add(key.Name, file, key.PublicKey[..LettersShown] + "...", role);
+                Grant? grant = isTrusted ? key.Grant ?? Grant.Default : null;
+                table.Add(key.Name, file, key.PublicKey[..LettersShown] + "...", grant?.ToString() ?? "-");
                 all.Add(new JsonObject
                 {
                     ["name"] = key.Name,
                     ["file"] = file,
                     ["public_key"] = key.PublicKey,
-                    ["trusted_as"] = isTrusted ? role : null,
+                    ["trusted_as"] = grant?.RoleName,
+                    ["prefixes"] = PrefixesOf(grant),
                 });
             }
-            _context.AnswerFor(parsed).Tell(table.ToString(), () => new JsonObject { ["keys"] = all });
+            JsonArray tokens = [];
+            foreach (string path in _keyring.Tokens)
+            {
+                string file = Path.GetRelativePath(folder, path);
+                TokenFile? token = KeyringFolder.ReadToken(path);
+                string owner = token?.Name ?? Path.GetFileNameWithoutExtension(path);
+                table.Add(owner, file, "token", token?.Grant.ToString() ?? "- (invalid file)");
+                tokens.Add(new JsonObject
+                {
+                    ["name"] = owner,
+                    ["file"] = file,
+                    ["trusted_as"] = token?.Grant.RoleName,
+                    ["prefixes"] = PrefixesOf(token?.Grant),
+                });
+            }
+            _context.AnswerFor(parsed).Tell(
+                table.ToString(), () => new JsonObject { ["keys"] = all, ["tokens"] = tokens });
             return Task.FromResult(ExitCodes.Ok);
         });
 
@@ -136,9 +162,9 @@ internal sealed class KeyringCommands
         }
             .WithFlags(_context.Output)
             .WithExamples(
-                new("Client keys rotate node0",
+                new("Client access rotate node0",
                     "both CURVE keys of node0 are trusted; its new connections use the new one"),
-                new("Client keys rotate server", "then restart the servers one at a time"))
+                new("Client access rotate server", "then restart the servers one at a time"))
             .Does((parsed, _) =>
             {
                 string owner = parsed.GetRequiredValue(name);
@@ -152,7 +178,7 @@ internal sealed class KeyringCommands
                 {
                     KeyFile before = KeyFile.Read(trusted);
                     before.WritePublic(TrustedPath(owner + OldMark));
-                    key.WritePublic(trusted, before.Role ?? KeyRole.Client);
+                    key.Trust(trusted, before.Grant ?? Grant.Default);
                 }
                 if (owner == Keyring.ServerName)
                     old.WritePublic(Path.Combine(Folder(), owner + OldMark + KeyFile.PublicEnd));
@@ -192,18 +218,6 @@ internal sealed class KeyringCommands
         }
     }
 
-    private static KeyFile? ReadIfValid(string path)
-    {
-        try
-        {
-            return KeyFile.Read(path);
-        }
-        catch (KeyringException)
-        {
-            return null;
-        }
-    }
-
     private void Store(string owner, KeyFile key)
     {
         string path = Path.Combine(Folder(), owner);
@@ -226,31 +240,15 @@ internal sealed class KeyringCommands
 
     private string TrustedPath(string owner)
     {
-        string folder = Path.Combine(Folder(), Keyring.TrustFolder);
-        Directory.CreateDirectory(folder);
-        return Path.Combine(folder, owner + KeyFile.PublicEnd);
+        Directory.CreateDirectory(_keyring.Trusted);
+        return Path.Combine(_keyring.Trusted, owner + KeyFile.PublicEnd);
     }
 
     private string Folder()
     {
-        string folder = Path.Combine(_context.Terminal.Folder, Keyring.ChosenFolder ?? DefaultFolder);
-        Directory.CreateDirectory(folder);
-        return folder;
+        Directory.CreateDirectory(_keyring.Root);
+        return _keyring.Root;
     }
 
-    private static IEnumerable<string> Files(string folder) => Directory.Exists(folder)
-        ? Directory.EnumerateFiles(folder, "*" + KeyFile.PublicEnd).Order(StringComparer.Ordinal)
-        : [];
-
-    private static string Text(KeyRole role) => role.ToString().ToLowerInvariant();
-
-    private static KeyRole? ParseRole(string text) => KeyFile.TryParseRole(text, out KeyRole role)
-        ? role
-        : throw ChorusException.Usage($"-role: unknown role '{text}'", "Use member, observer, client or reader");
-
-    private static void CheckName(string text)
-    {
-        if (!Chorus.Raft.NodeId.IsValidForNew(text))
-            throw ChorusException.Usage($"'{text}' is not a valid name for a CURVE key", ReplicaHostOptions.NameRule);
-    }
+    private static void CheckName(string text) => KeyringFolder.CheckName(text, "a CURVE key");
 }

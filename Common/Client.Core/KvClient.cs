@@ -154,7 +154,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
         ClientResult result = await Client.ReadAsync(query, cancellation).ConfigureAwait(false);
         if (!needsVersion || !result.IsOk || KeyEntry.Of(result) is not { Version: 0 })
             return result;
-        ClientResult begun = await BeginVersionsAsync(cancellation).ConfigureAwait(false);
+        ClientResult begun = await EditAsync(new KeyEdit(key, KvEdit.Check), cancellation).ConfigureAwait(false);
         return begun.IsOk ? await Client.ReadAsync(query, cancellation).ConfigureAwait(false) : begun;
     }
 

@@ -70,6 +70,7 @@ public sealed class ReplicaFlags
     private readonly FlagOption<HostEndpoint?> _http = Flag.Endpoint(
         "http", "serve health, status and metrics over HTTP at this address (default: off)");
     private readonly TlsFlags _tls = new();
+    private readonly FlagOption<bool> _auth = TrustedTokens.NewFlag();
     private readonly FlagOption<bool> _chaos = Flag.Switch(
         "chaos", "for testing: let 'Client chaos' inject network faults between this replica and the others");
     private readonly FlagOption<string?> _cpuProfile = Flag.Text(
@@ -103,6 +104,7 @@ public sealed class ReplicaFlags
         }
         foreach (Option option in _tls.Options)
             root.Add(option);
+        root.Add(_auth);
         return root.WithExamples(
             new($"{name} -id node0 -hjoin :13000", "start a new cluster that others can join at port 13000"),
             new($"{name} -id node1 -port :11001 -raft :12001 -join :13000", "join it from the same machine"),
@@ -178,6 +180,7 @@ public sealed class ReplicaFlags
             LogFolder = logFolder,
             Http = parsed.GetValue(_http),
             Tls = _tls.Read(parsed),
+            RequiresTokens = TrustedTokens.IsRequired(parsed, _auth),
             CpuProfile = parsed.GetValue(_cpuProfile),
             MemoryProfile = parsed.GetValue(_memoryProfile),
             LogForm = parsed.GetValue(_logFormat),

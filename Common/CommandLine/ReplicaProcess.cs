@@ -30,6 +30,7 @@ public static class ReplicaProcess
             var view = new ReplicaView();
             using var manager = new ServiceManager(stop);
             using ServerTls? tls = ServerTls.Open(options.Tls, logging.Factory);
+            using var tokens = TrustedTokens.Open(options.RequiresTokens, host.Insecure, logging.Factory);
             using IDisposable? beside = options.Beside?.Invoke(new ReplicaSurroundings
             {
                 Options = options,
@@ -37,6 +38,7 @@ public static class ReplicaProcess
                 Loggers = logging.Factory,
                 Stop = stop,
                 Tls = tls,
+                Tokens = tokens,
             });
             return new ReplicaHost(host, openLogged, logging.Factory)
             {
@@ -97,6 +99,9 @@ public sealed record ReplicaProcessOptions
     /// <summary>The TLS files of the HTTP and memcached ports; null: they speak plain text.</summary>
     internal TlsFiles? Tls { get; init; }
 
+    /// <summary>Whether the HTTP and memcached ports require a token.</summary>
+    internal bool RequiresTokens { get; init; }
+
     /// <summary>
     /// Starts what runs beside the loop, such as a web server, before the loop begins; it is disposed behind its end.
     /// Null from this function, or in its place: nothing does.
@@ -137,4 +142,7 @@ public sealed record ReplicaSurroundings
 
     /// <summary>TLS for the HTTP and memcached ports; null: they speak plain text.</summary>
     internal ServerTls? Tls { get; init; }
+
+    /// <summary>The tokens that those ports accept; null: they require none.</summary>
+    internal TrustedTokens? Tokens { get; init; }
 }

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Net;
 using System.Runtime.InteropServices;
 
 namespace Chorus.Common.Messaging;
@@ -59,6 +60,24 @@ internal static unsafe partial class TcpConnection
         return isKnown;
     }
 
+    /// <summary>The other side's <c>host:port</c>; null if the connection has ended.</summary>
+    internal static string? PeerOf(int descriptor)
+    {
+        const ushort InternetFamily = 2, Internet6Family = 10;
+        byte* address = stackalloc byte[AddressBytesMax];
+        int length = AddressBytesMax;
+        if (!OperatingSystem.IsLinux() || PeerAddress(descriptor, address, &length) != 0)
+            return null;
+        var bytes = new ReadOnlySpan<byte>(address, AddressBytesMax);
+        int port = BinaryPrimitives.ReadUInt16BigEndian(bytes[2..]);
+        return *(ushort*)address switch
+        {
+            InternetFamily => PeerAddresses.TextOf(new IPAddress(bytes.Slice(4, 4)), port),
+            Internet6Family => PeerAddresses.TextOf(new IPAddress(bytes.Slice(8, 16)), port),
+            _ => null,
+        };
+    }
+
     /// <summary>Bytes that have come in and that libzmq has not read yet.</summary>
     internal static long Unread(int descriptor)
     {
@@ -76,6 +95,9 @@ internal static unsafe partial class TcpConnection
 
     [LibraryImport("libc", EntryPoint = "getsockname")]
     private static partial int LocalAddress(int descriptor, void* address, int* length);
+
+    [LibraryImport("libc", EntryPoint = "getpeername")]
+    private static partial int PeerAddress(int descriptor, void* address, int* length);
 
     [LibraryImport("libc", EntryPoint = "getsockopt")]
     private static partial int GetOption(int descriptor, int level, int option, void* value, int* length);

@@ -30,7 +30,7 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
         bool withDetails = KeyRequest.IsOn(context, "details");
         var listing = new KeyListing
         {
-            Prefix = KeyRequest.BytesOf(context, "prefix"),
+            Prefix = KeyRequest.PrefixOf(context),
             After = KeyRequest.BytesOf(context, "after"),
             Limit = LimitOf(context),
             KeysOnly = keysOnly,
@@ -74,6 +74,8 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
                 $"the request must name 1 to {KvListing.EntriesMax} keys",
                 "Write /keys?key=a&key=b; GET /key?keys lists those that exist"));
         }
+        foreach (ReadOnlyMemory<byte> key in keys)
+            KeyRequest.Permit(context, key.Span);
         KeyQueries queries = await QueriesAsync(context, withDetails).ConfigureAwait(false);
         KeyReads reads = await ReadAsync(context, queries, keys).ConfigureAwait(false);
         (ReadOnlyMemory<byte> Key, KeyEntry? Entry)[] pairs = withDetails

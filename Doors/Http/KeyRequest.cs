@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using System.Web;
 using Chorus.Common.Protocol;
+using Chorus.Web;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.WebUtilities;
@@ -23,7 +24,7 @@ internal static class KeyRequest
     public static byte[] KeyOf(HttpContext context)
     {
         if (BytesOf(context, "key") is { Length: > 0 } named)
-            return named;
+            return Permitted(context, named);
         string target = context.Features.Get<IHttpRequestFeature>()!.RawTarget;
         int end = target.IndexOf('?', StringComparison.Ordinal);
         if (end >= 0)
@@ -31,10 +32,23 @@ internal static class KeyRequest
         int at = target.IndexOf(Path, StringComparison.Ordinal);
         byte[]? key = at < 0 ? null : Decode(target[(at + Path.Length)..]);
         return key is { Length: > 0 }
-            ? key
+            ? Permitted(context, key)
             : throw new ProblemException(Problem.BadRequest(
                 "the path names no key, or has a % that is not followed by two hexadecimal digits",
                 "Write /key/KEY or /key?key=KEY"));
+    }
+
+    /// <summary>The parameter <c>prefix</c>, if the caller may use all keys that begin with it.</summary>
+    public static byte[] PrefixOf(HttpContext context) => Permitted(context, BytesOf(context, "prefix"));
+
+    /// <summary>Refuses the request if its token is limited to other keys.</summary>
+    public static void Permit(HttpContext context, ReadOnlySpan<byte> key)
+    {
+        if (context.Features.Get<TokenCaller>() is not { } token || token.Caller.Covers(key))
+            return;
+        Denial denial = token.Caller.OutsidePrefixes;
+        TokenGate.Log(context, token.Tokens, token.Caller, denial);
+        throw new ProblemException(Problem.Forbidden(denial.Message, denial.Cure));
     }
 
     /// <summary>The bytes of a parameter, which need not be text; none where it is not given.</summary>
@@ -107,6 +121,12 @@ internal static class KeyRequest
             ? TimeSpan.FromSeconds(seconds)
             : throw new ProblemException(Problem.BadRequest(
                 $"ttl={text} is not a valid number of seconds", "Write ?ttl=60, or ?ttl=0.5"));
+    }
+
+    private static byte[] Permitted(HttpContext context, byte[] key)
+    {
+        Permit(context, key);
+        return key;
     }
 
     // Stored as it comes, such a body would replace a value by a part of it, or by its compressed form.

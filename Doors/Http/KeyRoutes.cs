@@ -5,7 +5,9 @@ using System.Text.Json;
 using System.Text.Unicode;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 using Chorus.Common.Storage;
 using Chorus.Web;
 using Microsoft.AspNetCore.Builder;
@@ -26,6 +28,7 @@ public sealed class KeyRoutes
     private readonly ReplicaProcessOptions _options;
     private readonly KeyListRoutes _lists;
     private readonly KeyWatchRoute _watch;
+    private readonly AccessLog _access;
     private readonly BodyBudget _budget = new(MemoryBudget.Process);
 
     private KeyRoutes(KeyDoor door, ReplicaSurroundings replica)
@@ -33,6 +36,7 @@ public sealed class KeyRoutes
         (_door, _store, _options) = (door, door.Store, replica.Options);
         _lists = new KeyListRoutes(door, _budget);
         _watch = new KeyWatchRoute(door.Store, replica);
+        _access = new AccessLog(replica.Loggers.CreateLogger("access"), new SystemClock());
     }
 
     /// <summary>Adds the routes to the web server of a replica.</summary>
@@ -87,22 +91,30 @@ public sealed class KeyRoutes
     private Problem? Objection(HttpRequest request)
     {
         HostEndpoint endpoint = _options.Http!.Value;
-        if (!endpoint.IsLoopback && !_options.Host.Insecure && _options.Tls?.ClientCa is null)
-        {
-            return Forbidden(
-                $"-http listens at {endpoint}, which other machines can reach, and has no authentication",
-                "Start the replica with -insecure if the network is trusted, or let -http listen on this machine only");
-        }
+        // Also with a token: a browser adds Basic credentials to the requests of any page.
         if (IsOfOtherSite(request))
-            return Forbidden("this is a cross-origin request from a browser", "Send it from that site's server");
+        {
+            return Problem.Forbidden(
+                "this is a cross-origin request from a browser", "Send it from that site's server");
+        }
+        if (_options.RequiresTokens || _options.Tls?.ClientCa is not null
+            || (_options.Host.Insecure && !endpoint.IsLoopback))
+            return null;
+        if (!endpoint.IsLoopback
+            && !(request.HttpContext.Connection.RemoteIpAddress is { } peer && PeerAddresses.IsLoopback(peer)))
+        {
+            return Problem.Forbidden(
+                $"-http at {endpoint} has no authentication, so it serves keys only to its own machine",
+                "Start the replica with -auth and TLS, or with -insecure if the network is trusted");
+        }
         string host = request.Host.Host.Trim('[', ']');
         bool isKnown = host.Length == 0 || IPAddress.TryParse(host, out _) || host == endpoint.Host
             || host == _options.Host.AdvertisedHost
             || string.Equals(host, "localhost", StringComparison.OrdinalIgnoreCase);
         // With TLS the browser has checked the name against the certificate.
-        return isKnown || !endpoint.IsLoopback || request.IsHttps
+        return isKnown || request.IsHttps
             ? null
-            : Forbidden($"the request was sent to '{host}', which is not a name of this server",
+            : Problem.Forbidden($"the request was sent to '{host}', which is not a name of this server",
                 "Use localhost, or have your proxy set the Host header");
     }
 
@@ -121,9 +133,6 @@ public sealed class KeyRoutes
 
     private static ProblemException ConditionFailed() =>
         new(Problem.Of(new ClientResult(Code.ConditionFailed, default, 0, "", "")));
-
-    private static Problem Forbidden(string detail, string cure) =>
-        new(StatusCodes.Status403Forbidden, "forbidden", "Request not allowed", detail, cure);
 
     // GET /key/KEY, or GET /key?prefix=...
     private async Task GetAsync(HttpContext context)
@@ -211,6 +220,8 @@ public sealed class KeyRoutes
             throw new ProblemException(Problem.BadRequest(
                 $"the object names {edits.Count} keys, and must name 1 to 128", "Send several requests"));
         }
+        foreach (KeyEdit edit in edits)
+            KeyRequest.Permit(context, edit.Key.Span);
         ClientResult result = edits is [{ Edit: KvEdit.Put, Lifetime: null } single]
             ? await _store.SetAsync(single.Key, single.Value).ConfigureAwait(false)
             : await _store.EditAsync(edits).ConfigureAwait(false);
@@ -227,10 +238,11 @@ public sealed class KeyRoutes
             throw new ProblemException(Problem.BadRequest(
                 "id or addr is missing", """Send {"id": "node3", "addr": "HOST:PORT of its -raft"}"""));
         }
-        ClientResult result = await _store.Client.ChangeMembersAsync(
-        [
-            new MemberChange { Action = MemberChange.Types.Action.Add, Id = id, PeerAddress = address },
-        ]).ConfigureAwait(false);
+        var change = new MemberChange { Action = MemberChange.Types.Action.Add, Id = id, PeerAddress = address };
+        _access.Administers(
+            context.Features.Get<TokenCaller>()?.Caller.Description, TokenGate.AddressOf(context),
+            $"POST /join {change}");
+        ClientResult result = await _store.Client.ChangeMembersAsync([change]).ConfigureAwait(false);
         if (!result.IsSuccess)
             throw new ProblemException(Problem.Of(result));
     }

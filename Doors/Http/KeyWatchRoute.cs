@@ -23,7 +23,7 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
 
     public async Task AnswerAsync(HttpContext context)
     {
-        byte[] prefix = KeyRequest.BytesOf(context, "prefix");
+        byte[] prefix = KeyRequest.PrefixOf(context);
         FeedCursor? from = PositionOf(context.Request.Headers["Last-Event-ID"].FirstOrDefault())
             ?? PositionOf(context.Request.Query["from"].FirstOrDefault());
         try

@@ -21,6 +21,10 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
     public static Problem BadRequest(string detail, string cure = "") =>
         new(StatusCodes.Status400BadRequest, "bad_request", "Invalid request", detail, cure);
 
+    /// <summary>A request that this caller may not make.</summary>
+    public static Problem Forbidden(string detail, string cure) =>
+        new(StatusCodes.Status403Forbidden, "forbidden", "Request not allowed", detail, cure);
+
     /// <summary>What an answer of the store that is no success means.</summary>
     public static Problem Of(in ClientResult result)
     {

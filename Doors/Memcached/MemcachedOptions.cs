@@ -18,4 +18,7 @@ public sealed record MemcachedOptions
 
     /// <summary>TLS for every connection; null: plain text.</summary>
     internal ServerTls? Tls { get; init; }
+
+    /// <summary>The tokens that a connection must send one of; null: it needs none.</summary>
+    internal TrustedTokens? Tokens { get; init; }
 }

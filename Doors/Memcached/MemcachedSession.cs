@@ -1,5 +1,6 @@
 using System.Text;
 using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Microsoft.Extensions.Logging;
 
@@ -26,6 +27,36 @@ internal sealed class MemcachedSession
     private const long BinaryWarningPauseMs = 60_000;
     private const string BadFormat = "CLIENT_ERROR bad command line format\r\n";
 
+    /// <summary>All commands, by name.</summary>
+    public static readonly Dictionary<string, Func<MemcachedSession, Words, ValueTask>> Commands = new()
+    {
+        ["get"] = (own, words) => own._storage.GetAsync(words, withVersion: false),
+        ["gets"] = (own, words) => own._storage.GetAsync(words, withVersion: true),
+        ["gat"] = (own, words) => own._storage.GetAndTouchAsync(words, withVersion: false),
+        ["gats"] = (own, words) => own._storage.GetAndTouchAsync(words, withVersion: true),
+        ["set"] = (own, words) => own._storage.StoreAsync("set", words),
+        ["add"] = (own, words) => own._storage.StoreAsync("add", words),
+        ["replace"] = (own, words) => own._storage.StoreAsync("replace", words),
+        ["append"] = (own, words) => own._storage.StoreAsync("append", words),
+        ["prepend"] = (own, words) => own._storage.StoreAsync("prepend", words),
+        ["cas"] = (own, words) => own._storage.StoreAsync("cas", words),
+        ["delete"] = (own, words) => own._storage.DeleteAsync(words),
+        ["incr"] = (own, words) => own._storage.CountAsync(words, KvEdit.Add),
+        ["decr"] = (own, words) => own._storage.CountAsync(words, KvEdit.Subtract),
+        ["touch"] = (own, words) => own._storage.TouchAsync(words),
+        ["mg"] = (own, words) => own._meta.GetAsync(words),
+        ["ms"] = (own, words) => own._meta.SetAsync(words),
+        ["md"] = (own, words) => own._meta.DeleteAsync(words),
+        ["ma"] = (own, words) => own._meta.CountAsync(words),
+        ["me"] = (own, words) => own._meta.DescribeAsync(words),
+        ["mn"] = (own, _) => own._meta.NoOp(),
+        ["version"] = (own, words) => own._server.DoAsync("version", words),
+        ["quit"] = (own, words) => own._server.DoAsync("quit", words),
+        ["verbosity"] = (own, words) => own._server.DoAsync("verbosity", words),
+        ["stats"] = (own, words) => own._server.DoAsync("stats", words),
+        ["flush_all"] = (own, words) => own._server.DoAsync("flush_all", words),
+    };
+
     private readonly DoorConnection _connection;
     private readonly KvClient _store;
     private readonly DoorCounters _counters;
@@ -33,6 +64,8 @@ internal sealed class MemcachedSession
     private readonly StorageCommands _storage;
     private readonly MetaCommands _meta;
     private readonly ServerCommands _server;
+    private readonly TrustedTokens? _tokens;
+    private MemcachedGuard? _guard;
     private bool _hasSpokenText;
 
     public MemcachedSession(
@@ -43,6 +76,7 @@ internal sealed class MemcachedSession
         _storage = new StorageCommands(this);
         _meta = new MetaCommands(this);
         _server = new ServerCommands(this, options);
+        _tokens = options.Tokens;
     }
 
     /// <summary>The connection.</summary>
@@ -63,6 +97,7 @@ internal sealed class MemcachedSession
     /// <summary>Serves it to its end.</summary>
     public async Task RunAsync()
     {
+        using MemcachedGuard? guard = _guard = _tokens is null ? null : new MemcachedGuard(this, _tokens);
         Func<ReadOnlyMemory<byte>, int> lengthMax = LengthMaxOf;
         while (!IsOver && await _connection.ReadLineAsync(lengthMax).ConfigureAwait(false) is { } line)
         {
@@ -106,7 +141,8 @@ internal sealed class MemcachedSession
             _connection.Write($"{line}\r\n");
     }
 
-    private static string OneLine(string text) =>
+    /// <summary>Text as a part of a response line.</summary>
+    public static string OneLine(string text) =>
         string.Concat(text.Select(letter => letter is >= ' ' and <= '~' ? letter : '?')).Trim();
 
     // As in memcached, the first byte of a connection decides its protocol.
@@ -125,33 +161,26 @@ internal sealed class MemcachedSession
     // A client of the binary protocol never ends its line: it fails at once, not by a time-out.
     private int LengthMaxOf(ReadOnlyMemory<byte> line) =>
         RefusesBinary(line.Span[0]) ? 0
+        : _guard is { IsAuthenticated: false } ? LineBytesMax
         : line.Span.StartsWith("get "u8) || line.Span.StartsWith("gets "u8) || line.Span.StartsWith("gat"u8)
             ? GetLineBytesMax
             : LineBytesMax;
 
-    private ValueTask DoAsync(Words words)
+    private async ValueTask DoAsync(Words words)
     {
         if (words.Count == 0)
         {
             AnswerBadFormat();
-            return ValueTask.CompletedTask;
+            return;
         }
         string command = words[0].Length <= 16 ? Encoding.ASCII.GetString(words[0]) : "";
-        return command switch
-        {
-            "get" or "gets" => _storage.GetAsync(words, withVersion: command == "gets"),
-            "gat" or "gats" => _storage.GetAndTouchAsync(words, withVersion: command == "gats"),
-            "set" or "add" or "replace" or "append" or "prepend" or "cas" => _storage.StoreAsync(command, words),
-            "delete" => _storage.DeleteAsync(words),
-            "incr" or "decr" => _storage.CountAsync(words, command == "incr" ? KvEdit.Add : KvEdit.Subtract),
-            "touch" => _storage.TouchAsync(words),
-            "mg" => _meta.GetAsync(words),
-            "ms" => _meta.SetAsync(words),
-            "md" => _meta.DeleteAsync(words),
-            "ma" => _meta.CountAsync(words),
-            "me" => _meta.DescribeAsync(words),
-            "mn" => _meta.NoOp(),
-            _ => _server.DoAsync(command, words),
-        };
+        if (_guard is not null && !await _guard.AdmitsAsync(command, words).ConfigureAwait(false))
+            return;
+        if (Commands.TryGetValue(command, out Func<MemcachedSession, Words, ValueTask>? run))
+            await run(this, words).ConfigureAwait(false);
+        else if (words.IsHttp)
+            IsOver = true;
+        else
+            _connection.Write("ERROR\r\n"u8);
     }
 }

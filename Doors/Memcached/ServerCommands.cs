@@ -15,7 +15,7 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
 
     private DoorConnection Connection => session.Connection;
 
-    /// <summary>Does one of them; says <c>ERROR</c> to anything else.</summary>
+    /// <summary>Does one of them.</summary>
     public async ValueTask DoAsync(string command, Words words)
     {
         switch (command)
@@ -34,12 +34,6 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
                 break;
             case "flush_all":
                 await FlushAsync(words).ConfigureAwait(false);
-                break;
-            case var _ when words.IsHttp:
-                session.IsOver = true;
-                break;
-            default:
-                Connection.Write("ERROR\r\n"u8);
                 break;
         }
     }

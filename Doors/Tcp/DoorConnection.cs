@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Net;
-using System.Net.Security;
 using System.Text;
 using Chorus.Common.Storage;
 
@@ -38,8 +37,8 @@ internal sealed class DoorConnection(Stream stream, DoorCounters counters, Memor
     /// <summary>The client's address.</summary>
     public EndPoint? Peer { get; init; }
 
-    /// <summary>Whether the connection uses TLS.</summary>
-    public bool IsEncrypted => stream is SslStream;
+    /// <summary>Closes the connection at once, from any thread.</summary>
+    public Action Abort { get; init; } = stream.Dispose;
 
     /// <summary>Whether half of the budget is taken: then values are fetched one at a time.</summary>
     public bool IsCrowded => budget.UsedBytes > budget.BytesMax / 2;

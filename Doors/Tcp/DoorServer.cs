@@ -130,6 +130,7 @@ internal sealed class DoorServer : IDisposable
             using var connection = new DoorConnection(stream, Counters, MemoryBudget.Process, _stop.Token)
             {
                 Peer = socket.RemoteEndPoint,
+                Abort = socket.Dispose,
             };
             await _serve(connection).ConfigureAwait(false);
             // OpenSSL reports an error for a connection that ends without this alert.

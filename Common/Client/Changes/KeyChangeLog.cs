@@ -34,6 +34,9 @@ public sealed class KeyChangeLog
     /// </summary>
     public const string MeterName = "Chorus.Client";
 
+    private const string LogRefusalCure = "Use a CURVE key that may follow the log. With a prefix limit, use Client "
+        + "watch without -from and -cursor, or /watch with a token";
+
     private const int SilentSecondsMax = 1;
     private const int AskAgainMs = 100;
 
@@ -209,6 +212,8 @@ public sealed class KeyChangeLog
                 .. answers.Where(answer => answer.IsOk).Select(answer => Status.Parser.ParseFrom(answer.Payload.Span))
                     .Where(status => status.ClusterId.Length == 16),
             ];
+            if (Array.Find(found, status => status.LogRefusal.Length > 0) is { } refused)
+                throw new ChangesUnavailableException(refused.LogRefusal, LogRefusalCure);
             if (found.Length > 0)
             {
                 var id = new Guid(found[0].ClusterId.Span);

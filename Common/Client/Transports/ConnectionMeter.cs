@@ -84,6 +84,13 @@ internal sealed class ConnectionMeter(IConnectionGauge gauge, ConnectionLimits l
         }
     }
 
+    /// <summary>Ends the connections whose CURVE key is no longer trusted.</summary>
+    internal void EndRevoked()
+    {
+        foreach (Line line in _lines.FindAll(static line => line.Traffic.Key is TrustedKey { IsTrusted: false }))
+            End(line, $"used the revoked CURVE key of {((TrustedKey)line.Traffic.Key!).Name}");
+    }
+
     /// <summary>Looks at the connections.</summary>
     /// <param name="nowMs">Milliseconds of a clock that never falls.</param>
     /// <param name="isSettled">Whether every message that was whole at the look before has been taken.</param>
@@ -187,7 +194,8 @@ internal sealed class ConnectionMeter(IConnectionGauge gauge, ConnectionLimits l
 
         internal ulong Cookie => cookie;
 
-        internal ConnectionTraffic Traffic { get; } = new() { IsKnown = true };
+        internal ConnectionTraffic Traffic { get; } =
+            new() { IsKnown = true, Address = TcpConnection.PeerOf(descriptor) };
 
         internal int Place { get; set; }
 

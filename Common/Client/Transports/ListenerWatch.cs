@@ -32,6 +32,7 @@ internal sealed class ListenerWatch : IDisposable
     private readonly LogThrottle _told = new();
     private long _lookAtMs;
     private int _messages;
+    private int _removals;
 
     /// <summary>Begins to look.</summary>
     internal ListenerWatch(ZmqSocket socket, Endpoint endpoint, ConnectionLimits limits, ILogger logger)
@@ -116,6 +117,11 @@ internal sealed class ListenerWatch : IDisposable
         _lookAtMs = nowMs + LookIntervalMs;
         while (_monitor.TryReceive(out SocketEvent happened))
             Note(happened, nowMs);
+        if (_socket.Context.Gate is { } gate && gate.Removals is var removals && removals != _removals)
+        {
+            _removals = removals;
+            _meter.EndRevoked();
+        }
         // A socket is taken for empty until its poller hears of news: here it is asked.
         _meter.Look(nowMs, isSettled: hadTurns || !_socket.HasMessage());
     }
@@ -134,7 +140,12 @@ internal sealed class ListenerWatch : IDisposable
             return true;
         holder = gate.HolderOf(frame);
         if (holder is not null)
+        {
+            // Another key than before means a new connection that has the descriptor of an old one.
+            if (_meter.Find(frame.Descriptor, exactly: false).Key != holder)
+                _meter.Find(frame.Descriptor, exactly: true).Key = holder;
             return true;
+        }
         if (TcpConnection.Identify(frame.Descriptor, _endpoint.Port) != 0)
             TcpConnection.End(frame.Descriptor);
         return false;
@@ -180,7 +191,12 @@ internal sealed class ListenerWatch : IDisposable
         if (happened.Kind == SocketEventKind.Disconnected)
             _meter.Remove(happened.Value);
         // Health checks connect and go, every few seconds and for ever.
-        if (happened.IsTrouble && happened.Kind != SocketEventKind.HandshakeFailed)
+        if (happened.Kind == SocketEventKind.HandshakeFailedProtocol)
+        {
+            if (_told.Tell((int)happened.Kind, nowMs, happened.Sentence(_endpoint)) is { } told)
+                LogWithCaller(told, _socket.Direct?.RefusedPeer);
+        }
+        else if (happened.IsTrouble && happened.Kind != SocketEventKind.HandshakeFailed)
         {
             if (_told.Tell((int)happened.Kind, nowMs, happened.Sentence(_endpoint)) is { } told)
                 MessagingLog.ConnectionTrouble(_logger, told);
@@ -190,6 +206,13 @@ internal sealed class ListenerWatch : IDisposable
             MessagingLog.ConnectionNews(_logger, LogLevel.Debug, happened.Sentence(_endpoint));
         }
     }
+
+    // Not on the socket's thread: the system's table of connections may be long.
+    private void LogWithCaller(string sentence, string? peer) => ThreadPool.QueueUserWorkItem(_ =>
+    {
+        string callers = peer ?? string.Join(" or ", PeerAddresses.RecentlyClosed(_endpoint.Port));
+        MessagingLog.ConnectionTrouble(_logger, callers.Length > 0 ? $"refused {callers}: {sentence}" : sentence);
+    });
 
     private void NoteCut(string why)
     {

@@ -1,6 +1,8 @@
 using System.ComponentModel;
+using Chorus.Common.Hosting;
 using Chorus.Common.Replica;
 using Chorus.Common.Storage;
+using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -24,6 +26,7 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
     private readonly Envelope _envelope = new();
     private readonly RouterClients _clients;
     private readonly bool _takesJoins;
+    private readonly AccessLog _access;
 
     /// <summary>Listens.</summary>
     /// <param name="context">Outlives the transport.</param>
@@ -52,6 +55,7 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
         };
         _socket = ListenerWatch.OpenRouter(context, endpoint, flag, options, limits, logger, out _watch);
         _clients = new RouterClients(options.ConnectionsMax, _watch, logger);
+        _access = new AccessLog(logger, new SystemClock());
     }
 
     /// <summary>Where it listens, with the port that the system chose when 0 was asked for.</summary>
@@ -107,13 +111,14 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
 
             if (_takesJoins && holder?.RefuseJoin(_frame.Span) is { } refusal)
             {
-                _socket.TryAnswer(_identity.Span, [refusal], _envelope.ToArray());
+                _access.Refused(holder.Principal().Description, traffic.Address, "a join", "not allowed for this key");
+                _socket.TryAnswer(_identity.Span, [refusal.ToByteArray()], _envelope.ToArray());
                 continue;
             }
 
             if (!_clients.TryAdmit(_identity.Span, traffic, out ClientConnection? known))
                 continue;
-            known.ReadOnlyName = holder?.ReadOnlyName();
+            known.Caller = holder?.Principal();
             connection = _envelope.IsEmpty ? known : Question(known);
             frame = _frame.Span;
             return true;
@@ -155,6 +160,6 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
     {
         Envelope = _envelope.ToArray(),
         Traffic = client.Traffic,
-        ReadOnlyName = client.ReadOnlyName,
+        Caller = client.Caller,
     };
 }

@@ -44,6 +44,7 @@ public sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
     private int _topics;
     private int _topicBytes;
     private readonly HashSet<TrustedKey> _subscribers = [];
+    private readonly HashSet<byte[]>? _subscribed;
     private int _removals;
 
     /// <summary>Listens.</summary>
@@ -68,6 +69,12 @@ public sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
             _socket.Options.TcpKeepAlive = true;
             _socket.Options.RefuseOldVersions = true;
             _socket.Options.Door = ZapDomain.Log;
+            if (context.Keys is not null)
+            {
+                // Otherwise the key of a topic's second subscriber stays unknown, and its revocation has no effect.
+                _socket.Options.XPublisherVerbose = true;
+                _subscribed = new HashSet<byte[]>(new BytesComparer());
+            }
             LocalEndpoint = _socket.Bind(endpoint, flag);
             _address = _socket.Options.LastEndpoint;
             // Behind the bind: a monitored bind that fails leaves another error number behind.
@@ -113,7 +120,11 @@ public sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
 
             isAdded = _message.Span[0] == 1;
             topic = _message.Span[1..];
-            if (isAdded)
+            if (!isAdded)
+                _subscribed?.Remove(topic.ToArray());
+            else if (_subscribed?.Add(topic.ToArray()) == false)
+                continue;
+            else
                 Count(topic.Length);
             return true;
         }

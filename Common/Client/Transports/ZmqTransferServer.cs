@@ -1,4 +1,7 @@
 using System.ComponentModel;
+using System.Text;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 using Microsoft.Extensions.Logging;
@@ -25,6 +28,7 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
     private readonly ZmqMessage _header = new();
     private readonly ZmqMessage _body = new();
     private readonly RouterClients _receivers;
+    private readonly AccessLog _access;
 
     /// <summary>Listens.</summary>
     /// <param name="context">Outlives the transport.</param>
@@ -50,7 +54,7 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
             MessageBytesMax = (2 * options.FrameSizeBytesMax) + ConnectionLimits.MessageOverheadBytes,
         };
         _socket = ListenerWatch.OpenRouter(
-            context, endpoint, flag, options with { Door = ZapDomain.Log }, limits, logger, out _watch,
+            context, endpoint, flag, options with { Door = ZapDomain.Transfer }, limits, logger, out _watch,
             configure: static socket =>
             {
                 // A receiver that is stopped is cut off, and what waited for it is let go.
@@ -58,6 +62,7 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
                 socket.HeartbeatTimeoutMs = HeartbeatTimeoutMs;
             });
         _receivers = new RouterClients(options.ConnectionsMax, _watch, logger);
+        _access = new AccessLog(logger, new SystemClock());
     }
 
     /// <summary>
@@ -110,7 +115,7 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
                 continue;
             }
 
-            if (!_watch.Admits(_header, out _))
+            if (!_watch.Admits(_header, out TrustedKey? holder))
                 continue;
             if (Signpost?.Redirect(_header.Span) is { } answer)
             {
@@ -119,6 +124,8 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
                 continue;
             }
 
+            if (holder is not null && !Allows(holder.Principal(), traffic))
+                continue;
             if (!_receivers.TryAdmit(_identity.Span, traffic, out ClientConnection? known))
                 continue;
             connection = known;
@@ -145,6 +152,25 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
         _identity.Dispose();
         _header.Dispose();
         _body.Dispose();
+    }
+
+    // The server does nothing but count and refuse for a header that it cannot read.
+    private bool Allows(Principal caller, ConnectionTraffic traffic)
+    {
+        if (!TransferHeader.TryDecode(_header.Span, out TransferHeader request)
+            || caller.Check(Permissions.OfTransfer(request.Type.ToString())) is not { } denial)
+            return true;
+        _access.Refused(caller.Description, traffic.Address, "state transfer", denial.Message);
+        byte[] header = new byte[TransferHeader.SizeBytes];
+        new TransferHeader
+        {
+            Type = TransferMessageType.Refused,
+            Refusal = TransferRefusal.NotServed,
+            ClusterId = request.ClusterId,
+            Stream = request.Stream,
+        }.Encode(header);
+        _socket.TryAnswer(_identity.Span, [header, Encoding.UTF8.GetBytes($"{denial.Message}. {denial.Cure}.")]);
+        return false;
     }
 
     // What follows the routing id: a header, and perhaps a body; nothing else.

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.ComponentModel;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.State;
 using Chorus.Raft;
 
 namespace Chorus.Common.KeyValue;
@@ -13,7 +14,7 @@ namespace Chorus.Common.KeyValue;
 /// It has no snapshots, so the log is kept whole, and no digest, so states are not compared.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class DiscardingStateMachine : IStateMachine
+public sealed class DiscardingStateMachine : IStateMachine, IKeyValueState
 {
     /// <summary>What it begins with, in words: replicas that keep something do not join its cluster.</summary>
     public const string Base = "discard";

@@ -13,7 +13,7 @@ namespace Chorus.Common.KeyValue;
 /// Keys and values in memory. A command is a serialized <see cref="KvCommand"/>; a set of a value that fits
 /// where the old one stood allocates nothing.
 /// </summary>
-public sealed class KvStateMachine : IStateMachine, IMeasuredState
+public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueState
 {
     // One turn of the leader: so many commands, each with its keys.
     private const int DueCommandsMax = 64;

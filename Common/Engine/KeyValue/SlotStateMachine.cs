@@ -5,6 +5,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
+using Chorus.Common.State;
 using Chorus.Common.Storage;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
@@ -22,7 +23,7 @@ namespace Chorus.Common.KeyValue;
 /// and what is applied from there on meets what it met the first time, whatever a crash did.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SlotStateMachine : IStateMachine, IImageSource, IDisposable
+public sealed class SlotStateMachine : IStateMachine, IImageSource, IKeyValueState, IDisposable
 {
 
     private readonly SlotFile _file;

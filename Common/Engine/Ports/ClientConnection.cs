@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.ComponentModel;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Replica;
 
@@ -20,8 +21,8 @@ public sealed class ClientConnection(byte[] identity, bool delimited)
     /// </summary>
     internal IReadOnlyList<byte[]> Envelope { get; init; } = [];
 
-    /// <summary>Whose key it has, if that lets it only read; null: it may write.</summary>
-    internal string? ReadOnlyName { get; set; }
+    /// <summary>The owner of its CURVE key; null: the server has no keyring, and everything is allowed.</summary>
+    internal Principal? Caller { get; set; }
 
     /// <summary>The connection on which it was last heard; null where the transport does not count.</summary>
     internal ConnectionTraffic? Traffic { get; set; }
@@ -38,6 +39,12 @@ internal sealed class ConnectionTraffic
 {
     /// <summary>Whether it is known which connection this is; where it is not, all are counted together.</summary>
     public bool IsKnown { get; init; }
+
+    /// <summary>The peer's <c>host:port</c>; null if it is not known.</summary>
+    public string? Address { get; init; }
+
+    /// <summary>The owner of its CURVE key, from its first message on.</summary>
+    public object? Key { get; set; }
 
     /// <summary>Whole messages taken from it.</summary>
     public long MessagesTaken { get; set; }

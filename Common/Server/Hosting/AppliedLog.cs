@@ -20,7 +20,7 @@ namespace Chorus.Common.Hosting;
 /// holds is not written twice, what the state held before is not written at all.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class AppliedLog : IStateMachine, IMeasuredState, IDisposable
+public sealed class AppliedLog : IStateMachine, IMeasuredState, IKeyValueState, IDisposable
 {
     private const string Extension = ".log";
 
@@ -46,6 +46,8 @@ public sealed class AppliedLog : IStateMachine, IMeasuredState, IDisposable
 
     /// <inheritdoc/>
     IStateSize? IMeasuredState.Size => (_inner as IMeasuredState)?.Size;
+
+    bool IKeyValueState.IsKeyValue => _inner is IKeyValueState { IsKeyValue: true };
 
     /// <summary>Opens the log of a node.</summary>
     /// <param name="inner">What applies the commands.</param>

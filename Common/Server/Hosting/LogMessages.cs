@@ -32,6 +32,10 @@ internal static partial class LogMessages
             + "write")]
     public static partial void Insecure(this ILogger logger, string address);
 
+    [LoggerMessage(4005, LogLevel.Warning,
+        "the ZeroMQ ports are encrypted, but {Sentence}. Use -auth, with TLS beyond this machine, or close the port")]
+    public static partial void OpenPort(this ILogger logger, string sentence);
+
     [LoggerMessage(106, LogLevel.Information, "stopped")]
     public static partial void Stopped(this ILogger logger);
 

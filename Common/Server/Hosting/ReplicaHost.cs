@@ -323,6 +323,7 @@ public sealed class ReplicaHost(
         Seed = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))),
         Version = ProgramVersion.Text,
         Zmq = ZeroMq.Description,
+        OpenPorts = options.OpenPorts,
     };
 
     private TransferSource SourceOf(
@@ -499,6 +500,8 @@ public sealed class ReplicaHost(
             options.InMemory ? "(memory)" : options.DataDirectory);
         if (options.InMemory)
             _logger.InMemory();
+        foreach (string sentence in options.OpenPorts)
+            _logger.OpenPort(sentence);
         if (options.Insecure && !options.UsesKeys && !options.ClientEndpoint.IsLoopback)
             _logger.Insecure(options.ClientEndpoint.ToString());
         if (ZeroMq.Library == ZmqLibrary.Managed && !options.ClientEndpoint.IsLoopback)

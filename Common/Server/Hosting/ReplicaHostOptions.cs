@@ -88,6 +88,9 @@ public sealed record ReplicaHostOptions
     /// <summary>Whether there are any.</summary>
     public bool UsesKeys => Keys is not null || Keyring.IsChosen;
 
+    /// <summary>As <see cref="Protocol.Status.OpenPorts"/>.</summary>
+    internal IReadOnlyList<string> OpenPorts { get; init; } = [];
+
     /// <summary>Whether listening beyond loopback without keys, where anybody may connect, is wanted.</summary>
     public bool Insecure { get; init; }
 

@@ -152,4 +152,7 @@ public sealed record ReplicaOptions
 
     /// <summary>Name and version of the ZeroMQ library, for status.</summary>
     public string Zmq { get; init; } = "";
+
+    /// <summary>As <see cref="Status.OpenPorts"/>.</summary>
+    internal IReadOnlyList<string> OpenPorts { get; init; } = [];
 }

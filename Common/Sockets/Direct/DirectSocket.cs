@@ -76,6 +76,9 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     // It is the poller's.
     public int Descriptor => -1;
 
+    /// <summary>The address of the last peer whose handshake failed.</summary>
+    internal string? RefusedPeer { get; set; }
+
     public bool HasMessage
     {
         get

@@ -439,7 +439,10 @@ internal sealed class ZmtpConnection : IWatched
     private void Refuse()
     {
         if (!Stands)
+        {
+            _socket.RefusedPeer = TcpConnection.PeerOf(_descriptor);
             _socket.Tell(SocketEventKind.HandshakeFailedProtocol, _descriptor);
+        }
         Drop(isProtocol: true);
     }
 

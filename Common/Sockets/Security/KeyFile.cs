@@ -19,13 +19,16 @@ public sealed class KeyFile
 
     private const int FileBytesMax = 64 << 10;
 
-    private KeyFile(string name, KeyRole? role, NetMQCertificate keys) => (Name, Role, Keys) = (name, role, keys);
+    private KeyFile(string name, Grant? grant, NetMQCertificate keys) => (Name, Grant, Keys) = (name, grant, keys);
 
     /// <summary>Whose key it is.</summary>
     public string Name { get; }
 
     /// <summary>What its owner may do, where that is said.</summary>
-    public KeyRole? Role { get; }
+    public KeyRole? Role => Grant?.Role;
+
+    /// <summary>The role with its prefix limit; null if the file names no role.</summary>
+    internal Grant? Grant { get; }
 
     /// <summary>The public key: 40 characters of Z85.</summary>
     public string PublicKey => Keys.PublicKeyZ85!;
@@ -67,19 +70,23 @@ public sealed class KeyFile
     /// <summary>Writes the public half, with what its owner may do.</summary>
     /// <exception cref="KeyringException">The file cannot be written.</exception>
     public void WritePublic(string path, KeyRole? role = null) =>
-        Write(path, Text(role ?? Role, secret: null));
+        Trust(path, role is { } other && other != Role ? new Grant(other, Grant?.Prefixes ?? []) : Grant);
+
+    /// <summary>Writes the public half with a role and its prefix limit.</summary>
+    /// <exception cref="KeyringException">The file cannot be written.</exception>
+    internal void Trust(string path, Grant? grant) => Write(path, Text(grant, secret: null));
 
     /// <summary>Writes both halves, into a file that only its owner may read.</summary>
     /// <exception cref="KeyringException">The file cannot be written.</exception>
     public void WriteSecret(string path) =>
-        Write(path, Text(Role, Keys.SecretKeyZ85));
+        Write(path, Text(Grant, Keys.SecretKeyZ85));
 
     /// <summary>Reads a role as files and flags name it.</summary>
     public static bool TryParseRole(string text, out KeyRole role) =>
-        Enum.TryParse(text, ignoreCase: true, out role) && Enum.IsDefined(role) && !char.IsAsciiDigit(text[0]);
+        Enum.TryParse(text, ignoreCase: true, out role) && Enum.IsDefined(role) && text.Trim().All(char.IsAsciiLetter);
 
-    /// <summary>Reads the text of a file; null: it holds no key.</summary>
-    internal static KeyFile? Parse(string text, string name)
+    /// <summary>The <c>name = "value"</c> lines of a file.</summary>
+    internal static Dictionary<string, string> ValuesOf(string text)
     {
         Dictionary<string, string> values = [];
         foreach (string line in text.Split('\n'))
@@ -89,16 +96,22 @@ public sealed class KeyFile
             if (equals > 0 && !line.TrimStart().StartsWith('#'))
                 values.TryAdd(line[..equals].Trim(), line[(equals + 1)..].Trim().Trim('"', '\''));
         }
+        return values;
+    }
+
+    /// <summary>Reads the text of a file; null: it holds no key.</summary>
+    internal static KeyFile? Parse(string text, string name)
+    {
+        Dictionary<string, string> values = ValuesOf(text);
         if (Decode(values.GetValueOrDefault("public-key")) is not { } open)
             return null;
-        KeyRole? role = values.TryGetValue("role", out string? said) && TryParseRole(said, out KeyRole known)
-            ? known : null;
-        if (role is null && said is not null)
+        Grant? grant = values.TryGetValue("role", out string? said) ? Grant.Parse(said) : null;
+        if (grant is null && said is not null)
             return null;
         string owner = values.GetValueOrDefault("name") is { Length: > 0 } named ? named : name;
         if (!values.TryGetValue("secret-key", out string? secret))
-            return new KeyFile(owner, role, NetMQCertificate.FromPublicKey(open));
-        return Decode(secret) is { } closed ? new KeyFile(owner, role, new NetMQCertificate(closed, open)) : null;
+            return new KeyFile(owner, grant, NetMQCertificate.FromPublicKey(open));
+        return Decode(secret) is { } closed ? new KeyFile(owner, grant, new NetMQCertificate(closed, open)) : null;
     }
 
     private static byte[]? Decode(string? text)
@@ -115,26 +128,26 @@ public sealed class KeyFile
         }
     }
 
-    private string Text(KeyRole? role, string? secret)
+    private string Text(Grant? grant, string? secret)
     {
         var text = new StringBuilder("metadata\n");
         text.Append($"    name = \"{Name}\"\n");
-        if (role is { } known)
-            text.Append($"    role = \"{known.ToString().ToLowerInvariant()}\"\n");
+        if (grant is not null)
+            text.Append($"    role = \"{grant}\"\n");
         text.Append($"curve\n    public-key = \"{PublicKey}\"\n");
         if (secret is not null)
             text.Append($"    secret-key = \"{secret}\"\n");
         return text.ToString();
     }
 
-    // Whole or not at all: others read the folder at any time.
-    private static void Write(string path, string text)
+    /// <summary>Writes a file whole or not at all: servers read the folder at any time.</summary>
+    internal static void Write(string path, string text, bool isPrivate = true)
     {
         string made = path + ".tmp";
         try
         {
             File.Delete(made);
-            using (FileStream file = PrivateFile.Create(made))
+            using (FileStream file = isPrivate ? PrivateFile.Create(made) : File.Create(made))
             {
                 file.Write(Encoding.UTF8.GetBytes(text));
                 file.Flush(flushToDisk: true);

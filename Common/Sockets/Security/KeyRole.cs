@@ -3,7 +3,7 @@ namespace Chorus.Common.Messaging;
 /// <summary>What the owner of a key may do in a cluster.</summary>
 public enum KeyRole
 {
-    /// <summary>Reads and writes; follows the log.</summary>
+    /// <summary>Reads and writes; follows the log; administers the cluster.</summary>
     Client = 0,
 
     /// <summary>Reads, and follows the log.</summary>
@@ -14,6 +14,12 @@ public enum KeyRole
 
     /// <summary>Is the node whose name the key has, and may do whatever others may.</summary>
     Member,
+
+    /// <summary>Reads and writes, and follows the log; does not administer the cluster.</summary>
+    Writer,
+
+    /// <summary>Sees status and metrics, but no keys or values.</summary>
+    Monitor,
 }
 
 /// <summary>A port that is guarded by keys, as the domain in which it is asked for.</summary>
@@ -28,19 +34,30 @@ internal enum ZapDomain
     /// <summary>Where nodes join.</summary>
     Joins,
 
-    /// <summary>Feed and transfer: what has been committed.</summary>
+    /// <summary>The feed: what has been committed.</summary>
     Log,
+
+    /// <summary>State transfer, and descriptions of the log.</summary>
+    Transfer,
 }
 
 /// <summary>Who may pass which door, and how both are called.</summary>
 internal static class KeyRules
 {
-    /// <summary>Whether a role may connect there. What it may ask then, the port itself decides.</summary>
-    internal static bool Opens(this KeyRole role, ZapDomain door) => door switch
+    /// <summary>A role as files and flags name it.</summary>
+    internal static string Name(this KeyRole role) => role.ToString().ToLowerInvariant();
+
+    /// <summary>
+    /// Whether a key may connect there. The client and transfer ports check each request. The feed cannot: libzmq
+    /// serves a subscription before its owner sees it.
+    /// </summary>
+    internal static bool Opens(this Grant grant, ZapDomain door) => door switch
     {
-        ZapDomain.Peers => role == KeyRole.Member,
-        ZapDomain.Joins => role is KeyRole.Member or KeyRole.Observer,
-        _ => true,
+        ZapDomain.Peers => grant.Role == KeyRole.Member,
+        ZapDomain.Joins => grant.Role is KeyRole.Member or KeyRole.Observer,
+        ZapDomain.Log => grant is { Role: not KeyRole.Monitor, Prefixes.Count: 0 },
+        ZapDomain.Clients or ZapDomain.Transfer => true,
+        _ => false,
     };
 
     /// <summary>The domain of a door, as ZAP names it.</summary>
@@ -49,6 +66,7 @@ internal static class KeyRules
         ZapDomain.Clients => "clients",
         ZapDomain.Peers => "replicas",
         ZapDomain.Joins => "nodes that join",
+        ZapDomain.Transfer => "state transfer",
         _ => "the log",
     };
 

@@ -3,8 +3,8 @@ namespace Chorus.Common.Messaging;
 /// <summary>Somebody whose key is trusted.</summary>
 /// <param name="number">Stands for the key on its connections; never given twice in a process.</param>
 /// <param name="name">The owner.</param>
-/// <param name="role">What the owner may do.</param>
-internal sealed class TrustedKey(int number, string name, KeyRole role)
+/// <param name="grant">What the owner may do.</param>
+internal sealed class TrustedKey(int number, string name, Grant grant)
 {
     private volatile bool _isTrusted = true;
 
@@ -12,7 +12,9 @@ internal sealed class TrustedKey(int number, string name, KeyRole role)
 
     internal string Name => name;
 
-    internal KeyRole Role => role;
+    internal Grant Grant => grant;
+
+    internal KeyRole Role => grant.Role;
 
     /// <summary>False as soon as the key is taken out of the folder.</summary>
     internal bool IsTrusted
@@ -57,11 +59,10 @@ internal sealed class TrustedKeys(string folder)
     internal IReadOnlyList<string> Read()
     {
         List<string> troubles = [];
-        Dictionary<string, string> found = [];
+        Dictionary<string, string?> found;
         try
         {
-            foreach (string path in Directory.EnumerateFiles(folder, "*" + KeyFile.PublicEnd))
-                found[Path.GetFileName(path)] = File.ReadAllText(path);
+            found = TrustedFiles.Read(folder, KeyFile.PublicEnd, troubles);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
@@ -71,15 +72,24 @@ internal sealed class TrustedKeys(string folder)
             return [$"{folder} holds no CURVE key, so the previously trusted ones remain trusted"];
         foreach (string name in _files.Keys.Except(found.Keys).ToArray())
             Remove(name);
-        foreach ((string name, string text) in found)
+        foreach ((string name, string? text) in found)
         {
-            if (_files.TryGetValue(name, out var known) && known.Text == text)
+            if (text is null || (_files.TryGetValue(name, out var known) && known.Text == text))
                 continue;
             if (KeyFile.Parse(text, Path.GetFileNameWithoutExtension(name)) is { } key)
+            {
                 Add(name, text, key);
+                if (key.Grant is null)
+                {
+                    troubles.Add($"{Path.Combine(folder, name)} names no role, so its owner may write and change the "
+                        + "members. Choose one: Client access trust FILE -role ROLE");
+                }
+            }
             else
+            {
                 troubles.Add($"{Path.Combine(folder, name)} holds no CURVE key" + (_files.ContainsKey(name)
                     ? ", so the one that it held before is still trusted" : " and is skipped"));
+            }
         }
         _byKey = _files.Values.GroupBy(file => file.PublicKey)
             .ToDictionary(file => file.Key, file => file.First().Key);
@@ -88,15 +98,15 @@ internal sealed class TrustedKeys(string folder)
 
     private void Add(string file, string text, KeyFile key)
     {
-        KeyRole role = key.Role ?? KeyRole.Client;
+        Grant grant = key.Grant ?? Grant.Default;
         if (_files.TryGetValue(file, out var before)
-            && (before.PublicKey, before.Key.Name, before.Key.Role) == (key.PublicKey, key.Name, role))
+            && (before.PublicKey, before.Key.Name, $"{before.Key.Grant}") == (key.PublicKey, key.Name, $"{grant}"))
         {
             _files[file] = before with { Text = text };
             return;
         }
         Remove(file);
-        var added = new TrustedKey(_byNumber.Length, key.Name, role);
+        var added = new TrustedKey(_byNumber.Length, key.Name, grant);
         _byNumber = [.. _byNumber, added];
         _files[file] = (text, key.PublicKey, added);
     }

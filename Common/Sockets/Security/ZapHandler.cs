@@ -8,12 +8,11 @@ namespace Chorus.Common.Messaging;
 /// <summary>
 /// Lets those in whose keys are trusted: the handler that libzmq asks at every greeting (ZAP, rfc.zeromq.org/spec/27).
 /// On a thread of its own, because nobody can connect while it does not answer. It also reads the folder of trusted
-/// keys again, every second.
+/// keys again, twice a second.
 /// </summary>
 internal sealed class ZapHandler : IDisposable
 {
     private const string Address = "inproc://zeromq.zap.01";
-    private const int ReadAgainMs = 1_000;
     private const int LookMs = 200;
     private const int Causes = 64;
     private const int FramesOfRequest = 7;
@@ -73,7 +72,7 @@ internal sealed class ZapHandler : IDisposable
 
     private void Run()
     {
-        long readAtMs = Environment.TickCount64 + ReadAgainMs;
+        long readAtMs = Environment.TickCount64 + TrustedFiles.ReadAgainMs;
         try
         {
             while (!_isStopping)
@@ -83,7 +82,7 @@ internal sealed class ZapHandler : IDisposable
                 if (Environment.TickCount64 < readAtMs)
                     continue;
                 Tell(_trusted.Read());
-                readAtMs = Environment.TickCount64 + ReadAgainMs;
+                readAtMs = Environment.TickCount64 + TrustedFiles.ReadAgainMs;
             }
         }
         catch (ZmqException) when (_isStopping)
@@ -118,12 +117,12 @@ internal sealed class ZapHandler : IDisposable
             return null;
         string key = NetMQCertificate.FromPublicKey(request[6]).PublicKeyZ85!;
         TrustedKey? holder = _trusted.Find(key);
-        if (holder is not null && holder.Role.Opens(door))
+        if (holder is not null && holder.Grant.Opens(door))
             return holder;
         // Seen at once by somebody who looks for a key that was copied wrongly.
         string which = holder is null
             ? $"its CURVE key {key[..KeyLettersShown]}... is not in {_trusted.Folder}"
-            : $"the CURVE key of {holder.Name} has the role {holder.Role.ToString().ToLowerInvariant()}";
+            : $"the CURVE key of {holder.Name} has the role {holder.Grant}";
         string cure = holder is null ? "Trust it with Client keys trust FILE" : "Trust it in another role";
         int cause = (int)((uint)string.GetHashCode(key, StringComparison.Ordinal) % Causes);
         if (_told.Tell(cause, Environment.TickCount64,

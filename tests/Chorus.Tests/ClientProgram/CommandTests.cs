@@ -158,7 +158,7 @@ public sealed class CommandTests : IDisposable
         foreach ((string name, Command command) in Leaves("", root))
         {
             Assert.Equal(0, _program.Run([.. name.Split(' '), "-help"]));
-            Assert.Contains($"## {name}\n", manual, StringComparison.Ordinal);
+            Assert.Contains($"## {name.Replace("keys ", "access ")}\n", manual, StringComparison.Ordinal);
             Assert.Contains("examples:", _program.Out, StringComparison.Ordinal);
             Assert.All(command.Options, flag =>
             {

@@ -35,6 +35,7 @@ internal sealed class ClientRequestHandler(
     private readonly List<(ReplyTarget Target, int Field, byte[] Body)> _operations = [];
     private readonly HeldWrites _held = new(options.QueryBytesMax);
     private readonly ArrayBufferWriter<byte> _command = new();
+    private readonly RequestGuard _guard = new(stateMachine, new AccessLog(logger, clock));
     private byte[]? _status;
     private bool _saidMalformed;
 
@@ -111,8 +112,8 @@ internal sealed class ClientRequestHandler(
             return;
         if (kind == TextCommandKind.Invalid)
             responder.Fail(target, Code.BadRequest, message, cure);
-        else if (kind == TextCommandKind.Write && connection.ReadOnlyName is not null)
-            FailReadOnly(target);
+        else if (!Admits(target, kind == TextCommandKind.Write ? WriteField : ReadField, _command.WrittenSpan))
+            return;
         else if (kind == TextCommandKind.Write)
             Write(target, default, _command.WrittenSpan);
         else
@@ -192,14 +193,14 @@ internal sealed class ClientRequestHandler(
             return;
         if (reader.IsMalformed)
             responder.Fail(target, Code.BadRequest, "the request is malformed", "See docs/wire-protocol.md");
-        else if (connection.ReadOnlyName is not null && IsBody(field) && field is not (ReadField or StatusField))
-            FailReadOnly(target);
+        else if (field != 0 && !Admits(target, field, body))
+            return;
         else if (field == WriteField)
             Write(target, envelope, body);
         else if (field == ReadField)
             Read(target, body, reads == 0 ? options.Reads : (ReadMode)Math.Min(reads, int.MaxValue));
         else if (field == StatusField)
-            responder.Reply(target, Code.Ok, _status ??= report.Make(), 0);
+            responder.Reply(target, Code.Ok, RequestGuard.StatusFor(connection.Caller, _status ??= report.Make()), 0);
         else if (field is RemoveMemberField or ChangeField or TransferLeadershipField or ChangeFaultsField)
             _operations.Add((target, field, body.ToArray()));
         else if (field == ChangeSessionField)
@@ -209,9 +210,14 @@ internal sealed class ClientRequestHandler(
                 "See docs/wire-protocol.md");
     }
 
-    private void FailReadOnly(in ReplyTarget target) => responder.Fail(
-        target, Code.BadRequest, $"the CURVE key of {target.Connection.ReadOnlyName} may only read",
-        "Trust it as a client on all servers: Client keys trust FILE -role client");
+    private bool Admits(in ReplyTarget target, int field, ReadOnlySpan<byte> body)
+    {
+        if (_guard.Check(target.Connection, field, body) is not { } denial)
+            return true;
+        // Released clients know this code for a request that their role does not allow.
+        responder.Fail(target, Code.BadRequest, denial.Message, denial.Cure);
+        return false;
+    }
 
     private static bool IsBody(int field) =>
         field is WriteField or ReadField or StatusField or RemoveMemberField or ChangeField

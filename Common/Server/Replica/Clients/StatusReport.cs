@@ -62,6 +62,7 @@ internal sealed class StatusReport(
             Repair = node.HasLostEntries ? LossText : removal?.Removal ?? "",
             ClockAheadMs = time.WallAheadMicros / 1_000,
         };
+        status.OpenPorts.AddRange(options.OpenPorts);
         status.Marks.AddRange(survey.Marks());
         if (survey.Resources is { } resources)
         {

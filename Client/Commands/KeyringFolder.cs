@@ -1,0 +1,52 @@
+using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
+
+namespace Chorus.Client.Commands;
+
+/// <summary>The keyring that the commands of <c>access</c> work on.</summary>
+internal sealed class KeyringFolder(Terminal terminal)
+{
+    /// <summary>The folder, unless <c>-keyring</c> names another.</summary>
+    public const string Default = "keys";
+
+    /// <summary>The folder.</summary>
+    public string Root => Path.Combine(terminal.Folder, Keyring.ChosenFolder ?? Default);
+
+    /// <summary>The folder of trusted keys and tokens.</summary>
+    public string Trusted => Path.Combine(Root, Keyring.TrustFolder);
+
+    /// <summary>The trusted public CURVE keys.</summary>
+    public IEnumerable<string> TrustedKeys => Files(Trusted, KeyFile.PublicEnd);
+
+    /// <summary>The files of the tokens.</summary>
+    public IEnumerable<string> Tokens => Files(Trusted, TokenFile.End);
+
+    /// <summary>The files of one kind in a folder, sorted.</summary>
+    public static IEnumerable<string> Files(string folder, string end) => Directory.Exists(folder)
+        ? Directory.EnumerateFiles(folder, "*" + end).Order(StringComparer.Ordinal)
+        : [];
+
+    /// <summary>Reads a CURVE key; null if the file is missing or holds none.</summary>
+    public static KeyFile? ReadIfValid(string path)
+    {
+        try
+        {
+            return KeyFile.Read(path);
+        }
+        catch (KeyringException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Reads the file of a token; null if it is not valid.</summary>
+    public static TokenFile? ReadToken(string path) =>
+        TokenFile.Parse(File.ReadAllText(path), Path.GetFileNameWithoutExtension(path));
+
+    /// <summary>Refuses a name that cannot be part of a file name.</summary>
+    public static void CheckName(string text, string what)
+    {
+        if (!Chorus.Raft.NodeId.IsValidForNew(text))
+            throw ChorusException.Usage($"'{text}' is not a valid name for {what}", ReplicaHostOptions.NameRule);
+    }
+}

@@ -1,0 +1,163 @@
+using System.CommandLine;
+using System.Net;
+using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>
+/// The tokens that a server with <c>-auth</c> accepts: the files <c>trusted/*.token</c> of its keyring, read twice a
+/// second. Unlike CURVE keys, all of them may be removed. Thread-safe.
+/// </summary>
+internal sealed partial class TrustedTokens : IDisposable
+{
+    private readonly string _folder;
+    private readonly bool _isInsecure;
+    private readonly ILogger _logger;
+    private readonly Timer _timer;
+    private readonly Lock _reading = new();
+    private readonly Dictionary<string, (string Text, TrustedToken? Token)> _files = [];
+    private volatile Dictionary<string, TrustedToken> _byHash = [];
+    private List<string> _troubles = [];
+
+    /// <summary>Reads the tokens of a keyring.</summary>
+    /// <param name="keyring">Its folder.</param>
+    /// <param name="isInsecure">Whether other machines may send tokens without TLS.</param>
+    /// <param name="logger">Gets refusals, administration, and problems with the files.</param>
+    public TrustedTokens(string keyring, bool isInsecure, ILogger logger)
+    {
+        (_folder, _isInsecure, _logger) = (Path.Combine(keyring, Keyring.TrustFolder), isInsecure, logger);
+        Log = new AccessLog(logger, new SystemClock());
+        Read();
+        _timer = new Timer(_ => Read(), null, TrustedFiles.ReadAgainMs, TrustedFiles.ReadAgainMs);
+    }
+
+    /// <summary>Where the ports report refusals and administration.</summary>
+    public AccessLog Log { get; }
+
+    /// <summary>The flag <c>-auth</c>.</summary>
+    public static FlagOption<bool> NewFlag() => Flag.Switch(
+        "auth", "require a token from the keyring at the HTTP and memcached ports, except for /livez and /readyz");
+
+    /// <summary>Reads <c>-auth</c>.</summary>
+    /// <exception cref="ChorusException">It is set without a keyring.</exception>
+    public static bool IsRequired(ParseResult parsed, FlagOption<bool> flag) => parsed.GetValue(flag)
+        && (Keyring.IsChosen ? true : throw ChorusException.Usage(
+            "-auth needs -keyring: it holds the tokens, and without it the ZeroMQ ports stay open",
+            "Create a keyring as docs/keys.md describes, and a token: Client access token NAME -role ROLE"));
+
+    /// <summary>The tokens of this process's keyring; null without <c>-auth</c>.</summary>
+    public static TrustedTokens? Open(bool isRequired, bool isInsecure, ILoggerFactory loggers) =>
+        isRequired ? new TrustedTokens(Keyring.ChosenFolder!, isInsecure, loggers.CreateLogger("access")) : null;
+
+    /// <summary>Whether a caller may send a token on this connection.</summary>
+    public bool IsSafe(IPAddress? peer, bool isEncrypted) =>
+        isEncrypted || _isInsecure || (peer is not null && PeerAddresses.IsLoopback(peer));
+
+    /// <summary>Looks a token up; null if it is not trusted.</summary>
+    /// <remarks>Only hashes are compared, so the time that this takes reveals nothing of a token.</remarks>
+    public TrustedToken? Find(ReadOnlySpan<byte> token) => _byHash.GetValueOrDefault(TokenFile.HashOf(token));
+
+    /// <inheritdoc/>
+    public void Dispose() => _timer.Dispose();
+
+    /// <summary>Applies what has changed in the folder, and logs new problems.</summary>
+    internal void Read()
+    {
+        if (!_reading.TryEnter())
+            return;
+        try
+        {
+            List<string> troubles = [];
+            if (List(troubles) is { } found)
+                Apply(found, troubles);
+            foreach (string trouble in troubles.Except(_troubles))
+                LogTrouble(_logger, trouble);
+            _troubles = troubles;
+        }
+        finally
+        {
+            _reading.Exit();
+        }
+    }
+
+    private Dictionary<string, string?>? List(List<string> troubles)
+    {
+        try
+        {
+            return TrustedFiles.Read(_folder, TokenFile.End, troubles);
+        }
+        catch (DirectoryNotFoundException)
+        {
+            return [];
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            troubles.Add($"{_folder} cannot be read, so the trusted tokens stay as they are: {error.Message}");
+            return null;
+        }
+    }
+
+    private void Apply(Dictionary<string, string?> found, List<string> troubles)
+    {
+        List<TrustedToken> revoked = [];
+        foreach ((string name, (string text, TrustedToken? token)) in _files.ToArray())
+        {
+            if (found.TryGetValue(name, out string? now) && (now ?? text) == text)
+                continue;
+            _files.Remove(name);
+            if (token is not null)
+                revoked.Add(token);
+        }
+        foreach ((string name, string? text) in found)
+        {
+            if (text is not null && !_files.ContainsKey(name))
+            {
+                TokenFile? file = TokenFile.Parse(text, Path.GetFileNameWithoutExtension(name));
+                _files[name] = (text, file is null ? null : new TrustedToken(file));
+            }
+        }
+        troubles.AddRange(
+            from file in _files
+            where file.Value.Token is null
+            select $"{Path.Combine(_folder, file.Key)} has no valid hash and role, so its token is refused");
+        _byHash = _files.Values.Select(file => file.Token).OfType<TrustedToken>().DistinctBy(token => token.Hash)
+            .ToDictionary(token => token.Hash);
+        if (_byHash.Count == 0)
+        {
+            troubles.Add($"{_folder} holds no token, so all requests that need one are refused. Create one: "
+                + "Client access token NAME -role ROLE");
+        }
+        foreach (TrustedToken token in revoked)
+        {
+            LogRevoked(_logger, token.Caller.Description);
+            token.Revoke();
+        }
+    }
+
+    [LoggerMessage(4002, LogLevel.Warning, "{Sentence}")]
+    private static partial void LogTrouble(ILogger logger, string sentence);
+
+    [LoggerMessage(4003, LogLevel.Information, "{Caller} was revoked or changed; its connections are closed")]
+    private static partial void LogRevoked(ILogger logger, string caller);
+}
+
+/// <summary>A token that is trusted, or was.</summary>
+internal sealed class TrustedToken(TokenFile file)
+{
+    private readonly CancellationTokenSource _revoked = new();
+
+    /// <summary>Its hash.</summary>
+    public string Hash => file.Hash;
+
+    /// <summary>Its owner and rights.</summary>
+    public Principal Caller { get; } = new(file.Name, file.Grant.RoleName, file.Grant.Prefixes, hasToken: true);
+
+    /// <summary>Cancelled when its file is removed or changed.</summary>
+    public CancellationToken Revoked => _revoked.Token;
+
+    /// <summary>Ends the connections that use it.</summary>
+    public void Revoke() => _ = _revoked.CancelAsync();
+}

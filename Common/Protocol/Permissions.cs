@@ -1,0 +1,144 @@
+using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>What a caller may do, and what an operation needs.</summary>
+[Flags]
+internal enum Rights
+{
+    /// <summary>Open to everyone.</summary>
+    None = 0,
+
+    /// <summary>Status, metrics and the live page: no keys or values.</summary>
+    Status = 1,
+
+    /// <summary>Reads the keys that the caller's prefixes cover.</summary>
+    Read = 2,
+
+    /// <summary>Writes the keys that the caller's prefixes cover.</summary>
+    Write = 4,
+
+    /// <summary>Is not limited to prefixes.</summary>
+    AllKeys = 8,
+
+    /// <summary>Changes the cluster: members, leader, faults.</summary>
+    Administer = 16,
+
+    /// <summary>Is a node of the cluster.</summary>
+    Member = 32,
+
+    /// <summary>Feed and state transfer, which hold every key.</summary>
+    Log = Read | AllKeys,
+
+    /// <summary>An operation that <see cref="Permissions"/> does not list. Only members have all this.</summary>
+    Unlisted = Status | Read | Write | AllKeys | Administer | Member,
+}
+
+/// <summary>
+/// The rights that each operation needs, on every port. An operation that is not listed here is refused to every caller
+/// but a member. A new operation needs a line here, and a row in <c>AccessTableTests</c>.
+/// </summary>
+/// <remarks>
+/// An operation on data either names its keys, which are then compared with the caller's prefixes, or needs
+/// <see cref="Rights.AllKeys"/>.
+/// </remarks>
+internal static class Permissions
+{
+    /// <summary>A request at the client port, by its field in <see cref="Request"/>.</summary>
+    public static Rights OfRequest(int field) => field switch
+    {
+        Request.StatusFieldNumber => Rights.Status,
+        Request.ReadFieldNumber => Rights.Read,
+        Request.WriteFieldNumber or Request.ChangeSessionFieldNumber => Rights.Write,
+        Request.RemoveMemberFieldNumber or Request.ChangeMembersFieldNumber or Request.TransferLeadershipFieldNumber
+            or Request.ChangeFaultsFieldNumber => Rights.Administer,
+        _ => Rights.Unlisted,
+    };
+
+    /// <summary>A command of the key-value stores, in addition to the request that carries it.</summary>
+    public static Rights OfCommand(Operation operation) => operation switch
+    {
+        Operation.Get or Operation.Read or Operation.Scan or Operation.List or Operation.ReadMany => Rights.Read,
+        Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment or Operation.Edit =>
+            Rights.Write,
+        _ => Rights.Unlisted,
+    };
+
+    /// <summary>A step of an EDIT.</summary>
+    public static Rights OfEdit(KvEdit edit) => edit switch
+    {
+        KvEdit.Put or KvEdit.Delete or KvEdit.Check or KvEdit.Append or KvEdit.Prepend or KvEdit.Add
+            or KvEdit.Subtract or KvEdit.Touch or KvEdit.Expire => Rights.Write,
+        _ => Rights.Unlisted,
+    };
+
+    /// <summary>A message at the transfer port, by the name of its type.</summary>
+    public static Rights OfTransfer(string type) => type switch
+    {
+        "Describe" => Rights.Status,
+        "Open" or "Credit" or "Close" or "Report" => Rights.Log,
+        _ => Rights.Unlisted,
+    };
+
+    /// <summary>An HTTP route. The handlers of routes for data check the keys.</summary>
+    public static Rights OfRoute(string method, string pattern) => (method, pattern) switch
+    {
+        ("GET" or "HEAD", "/livez" or "/readyz") => Rights.None,
+        ("GET" or "HEAD", "/" or "/events" or "/status" or "/metrics" or "/openapi.json") => Rights.Status,
+        ("GET" or "HEAD", "/key/{**key}" or "/keys" or "/watch") or ("POST", "/keys") => Rights.Read,
+        ("PUT" or "DELETE" or "POST" or "PATCH", "/key/{**key}") or ("POST", "/key") => Rights.Write,
+        ("POST", "/join") => Rights.Administer,
+        _ => Rights.Unlisted,
+    };
+
+    /// <summary>A memcached command. <c>mg T</c> and <c>stats reset</c> count as commands of their own.</summary>
+    public static Rights OfMemcached(string command) => command switch
+    {
+        "quit" => Rights.None,
+        "version" or "verbosity" or "stats" or "mn" => Rights.Status,
+        "get" or "gets" or "mg" or "me" => Rights.Read,
+        "set" or "add" or "replace" or "append" or "prepend" or "cas" or "delete" or "incr" or "decr" or "touch"
+            or "gat" or "gats" or "mg T" or "ms" or "md" or "ma" => Rights.Write,
+        "flush_all" or "stats reset" => Rights.Administer,
+        _ => Rights.Unlisted,
+    };
+
+    /// <summary>Checks a request at the client port.</summary>
+    /// <param name="caller">Who sent it.</param>
+    /// <param name="field">Its field in <see cref="Request"/>.</param>
+    /// <param name="body">The content of that field, unchecked.</param>
+    /// <param name="isKeyValue">Whether writes and reads are <see cref="KvCommand"/>s. Others name no keys.</param>
+    /// <param name="needed">The rights that the request needs.</param>
+    /// <returns>Null if it is allowed.</returns>
+    public static Denial? Check(
+        Principal caller, int field, ReadOnlySpan<byte> body, bool isKeyValue, out Rights needed)
+    {
+        needed = OfRequest(field);
+        if (field is not (Request.WriteFieldNumber or Request.ReadFieldNumber) || caller.Has(Rights.Unlisted))
+            return caller.Check(needed);
+        if (!isKeyValue)
+            return caller.Check(needed |= Rights.AllKeys);
+        // A newer leader may understand it, so it must not be passed on.
+        if (!KvCommandView.TryRead(body, out KvCommandView command))
+            return caller.Check(needed) ?? new Denial(KvCommandView.Objection(body), "");
+        needed |= OfCommand(command.Operation);
+        bool isCovered = caller.Covers(command.Key);
+        if (command.Operation == Operation.Edit)
+        {
+            for (var steps = new KvEditReader(body); steps.Read();)
+            {
+                needed |= OfEdit(steps.Step.Edit);
+                isCovered &= caller.Covers(steps.Step.Key);
+            }
+        }
+        else if (!caller.Has(Rights.AllKeys))
+        {
+            for (var fields = new WireReader(body); fields.Read();)
+            {
+                if (fields is { Field: KvCommand.MoreKeysFieldNumber, IsDelimited: true })
+                    isCovered &= caller.Covers(fields.Bytes);
+            }
+        }
+        return caller.Check(needed) ?? (isCovered ? null : caller.OutsidePrefixes);
+    }
+}

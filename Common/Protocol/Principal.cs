@@ -1,0 +1,87 @@
+using System.Text;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>An authenticated caller: the owner of a CURVE key or of a token. Immutable.</summary>
+internal sealed class Principal
+{
+    private readonly Rights _rights;
+    private readonly byte[][] _prefixes;
+    private readonly string _role;
+    private readonly string _limit;
+    private readonly bool _hasToken;
+
+    /// <summary>Creates one.</summary>
+    /// <param name="name">The owner.</param>
+    /// <param name="role">The name of its role.</param>
+    /// <param name="prefixes">The keys that it may use; none: all. A limit excludes the log and administration.</param>
+    /// <param name="hasToken">Whether it came with a token and not with a CURVE key.</param>
+    public Principal(string name, string role, IReadOnlyList<string> prefixes, bool hasToken)
+    {
+        (_role, _hasToken) = (role, hasToken);
+        Description = $"the {(hasToken ? "token" : "CURVE key")} of {name}";
+        _prefixes = [.. prefixes.Select(Encoding.UTF8.GetBytes)];
+        _limit = string.Join(" or ", prefixes.Select(prefix => $"'{prefix}'"));
+        _rights = prefixes.Count == 0 ? RightsOf(role) : RightsOf(role) & (Rights.Status | Rights.Read | Rights.Write);
+    }
+
+    /// <summary>For messages: "the token of alice".</summary>
+    public string Description { get; }
+
+    /// <summary>The refusal of a key, or of a listing or watch, that the prefixes do not cover.</summary>
+    public Denial OutsidePrefixes => new(
+        $"{Description} is limited to keys that begin with {_limit}",
+        "Use such keys only; a listing or a watch must name such a prefix");
+
+    /// <summary>Whether it has all of these rights.</summary>
+    public bool Has(Rights needed) => (_rights & needed) == needed;
+
+    /// <summary>Whether it may use a key, and every key that begins with it.</summary>
+    public bool Covers(ReadOnlySpan<byte> key)
+    {
+        foreach (byte[] prefix in _prefixes)
+        {
+            if (key.StartsWith(prefix))
+                return true;
+        }
+        return _prefixes.Length == 0;
+    }
+
+    /// <summary>Why it may not do what needs these rights; null if it may.</summary>
+    public Denial? Check(Rights needed)
+    {
+        if (Has(needed))
+            return null;
+        Rights missing = needed & ~RightsOf(_role);
+        if (missing == Rights.None)
+        {
+            return new Denial(
+                $"{Description} is limited to keys that begin with {_limit}, which excludes the log and administration",
+                $"Use a {(_hasToken ? "token" : "CURVE key")} without a prefix limit");
+        }
+        if (missing.HasFlag(Rights.Member))
+            return new Denial("only the members of the cluster may send this request", "");
+        string role = missing.HasFlag(Rights.Administer) ? "client"
+            : missing.HasFlag(Rights.Write) ? "writer" : "reader";
+        return new Denial(
+            Has(Rights.Write) ? $"{Description} may read and write, but not administer the cluster"
+                : Has(Rights.Read) ? $"{Description} may only read"
+                : $"{Description} may only see status and metrics",
+            _hasToken
+                ? $"Use a token with the role {role}: Client access token NAME -role {role}"
+                : $"Trust it as a {role} on all servers: Client access trust FILE -role {role}");
+    }
+
+    private static Rights RightsOf(string role) => role switch
+    {
+        "member" => Rights.Unlisted,
+        "client" => Rights.Status | Rights.Log | Rights.Write | Rights.Administer,
+        "writer" => Rights.Status | Rights.Log | Rights.Write,
+        "reader" or "observer" => Rights.Status | Rights.Log,
+        "monitor" => Rights.Status,
+        _ => Rights.None,
+    };
+}
+
+/// <summary>Why a caller may not do something, and what to do about it.</summary>
+internal sealed record Denial(string Message, string Cure);

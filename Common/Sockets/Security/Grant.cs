@@ -1,0 +1,40 @@
+namespace Chorus.Common.Messaging;
+
+/// <summary>What the owner of a CURVE key or a token may do: a role, and perhaps a limit to some keys.</summary>
+/// <param name="Role">The role.</param>
+/// <param name="Prefixes">The keys that the owner may use; none: all.</param>
+/// <remarks>
+/// A file holds both in one value, as in <c>writer prefix=app/</c>. Version 0.2.0 cannot read that value and so refuses
+/// the key, where it would ignore a line of its own and grant all keys.
+/// </remarks>
+internal sealed record Grant(KeyRole Role, IReadOnlyList<string> Prefixes)
+{
+    private const string PrefixMark = "prefix=";
+
+    /// <summary>What a CURVE key has whose file names no role.</summary>
+    public static Grant Default { get; } = new(KeyRole.Client, []);
+
+    /// <summary>The role as files and flags name it.</summary>
+    public string RoleName => Role.Name();
+
+    /// <summary>Whether the role can be limited to prefixes: nodes need the whole log, and a monitor sees no keys.
+    /// </summary>
+    public bool IsValid => Prefixes.Count == 0
+        || (Role is KeyRole.Client or KeyRole.Writer or KeyRole.Reader && Prefixes.All(prefix => prefix.Length > 0));
+
+    /// <summary>Reads the value of <c>role</c> in a file; null if any part of it is not understood.</summary>
+    public static Grant? Parse(string text)
+    {
+        string[] words = text.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        if (words.Length == 0 || !KeyFile.TryParseRole(words[0], out KeyRole role)
+            || !words.Skip(1).All(word => word.StartsWith(PrefixMark, StringComparison.Ordinal)))
+            return null;
+        var grant = new Grant(
+            role, [.. words.Skip(1).Select(word => Uri.UnescapeDataString(word[PrefixMark.Length..]))]);
+        return grant.IsValid ? grant : null;
+    }
+
+    /// <summary>The value of <c>role</c> in a file.</summary>
+    public override string ToString() => RoleName + string.Concat(Prefixes.Select(
+        prefix => $" {PrefixMark}{Uri.EscapeDataString(prefix).Replace("%2F", "/").Replace("%3A", ":")}"));
+}

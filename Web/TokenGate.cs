@@ -1,0 +1,112 @@
+using System.Text;
+using System.Text.Json.Nodes;
+using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
+
+namespace Chorus.Web;
+
+/// <summary>
+/// With <c>-auth</c>: authenticates each request, and checks its route against <see cref="Permissions"/>.
+/// </summary>
+internal static class TokenGate
+{
+    // Basic makes a browser ask for the token, and send it with the page's own requests.
+    private static readonly string[] Challenges = ["Basic realm=\"Chorus\"", "Bearer realm=\"Chorus\""];
+
+    /// <summary>The middleware; it must follow routing.</summary>
+    public static Task RunAsync(HttpContext context, RequestDelegate next, TrustedTokens tokens)
+    {
+        // Without a route the response is 404 or 405.
+        Rights needed = PatternOf(context) is { } pattern
+            ? Permissions.OfRoute(HttpMethods.GetCanonicalizedValue(context.Request.Method), pattern)
+            : Rights.Status;
+        if (needed == Rights.None)
+            return next(context);
+        if (!tokens.IsSafe(context.Connection.RemoteIpAddress, context.Request.IsHttps))
+        {
+            return RefuseAsync(context, tokens, null, StatusCodes.Status403Forbidden, "tls_required", new Denial(
+                "this port needs a token, and accepts tokens from other machines only over TLS",
+                "Start the server with -tls-cert and -tls-key, or with -insecure if the network is trusted"));
+        }
+        string header = context.Request.Headers.Authorization.ToString();
+        if (Find(header, tokens) is not { } token)
+        {
+            context.Response.Headers.WWWAuthenticate = Challenges;
+            return RefuseAsync(context, tokens, null, StatusCodes.Status401Unauthorized, "unauthorized", new Denial(
+                header.Length == 0 ? "the request has no token" : "the token is unknown or revoked",
+                "Send Authorization: Bearer TOKEN, or the token as the password of Basic authentication"));
+        }
+        return token.Caller.Check(needed) is { } denial
+            ? RefuseAsync(context, tokens, token.Caller, StatusCodes.Status403Forbidden, "forbidden", denial)
+            : ServeAsync(context, next, new TokenCaller(token.Caller, tokens), token.Revoked);
+    }
+
+    /// <summary>The caller's <c>host:port</c>.</summary>
+    public static string? AddressOf(HttpContext context) => context.Connection.RemoteIpAddress is { } address
+        ? PeerAddresses.TextOf(address, context.Connection.RemotePort)
+        : null;
+
+    /// <summary>Logs a refusal. The line has the route's pattern and not the URL, which may hold keys.</summary>
+    public static void Log(HttpContext context, TrustedTokens tokens, Principal? caller, Denial denial) =>
+        tokens.Log.Refused(
+            caller?.Description, AddressOf(context),
+            PatternOf(context) is { } pattern
+                ? $"{HttpMethods.GetCanonicalizedValue(context.Request.Method)} {pattern.Replace("{**key}", "KEY")}"
+                : "an HTTP request",
+            denial.Message);
+
+    private static string? PatternOf(HttpContext context) =>
+        (context.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText;
+
+    private static async Task ServeAsync(
+        HttpContext context, RequestDelegate next, TokenCaller caller, CancellationToken revoked)
+    {
+        context.Features.Set(caller);
+        using CancellationTokenRegistration end =
+            revoked.UnsafeRegister(static context => ((HttpContext)context!).Abort(), context);
+        await next(context).ConfigureAwait(false);
+    }
+
+    private static TrustedToken? Find(ReadOnlySpan<char> header, TrustedTokens tokens)
+    {
+        Span<byte> bytes = stackalloc byte[2 * TokenFile.TokenCharsMax];
+        if (header.StartsWith("Bearer ", StringComparison.OrdinalIgnoreCase))
+        {
+            return Encoding.UTF8.TryGetBytes(header["Bearer ".Length..].Trim(), bytes, out int written)
+                ? tokens.Find(bytes[..written])
+                : null;
+        }
+        if (!header.StartsWith("Basic ", StringComparison.OrdinalIgnoreCase)
+            || !Convert.TryFromBase64Chars(header["Basic ".Length..], bytes, out int length))
+            return null;
+        // USER:TOKEN with any user, or TOKEN: without a password.
+        ReadOnlySpan<byte> pair = bytes[..length].TrimEnd((byte)':');
+        return tokens.Find(pair[(pair.LastIndexOf((byte)':') + 1)..]);
+    }
+
+    private static Task RefuseAsync(
+        HttpContext context, TrustedTokens tokens, Principal? caller, int status, string code, Denial denial)
+    {
+        Log(context, tokens, caller, denial);
+        var problem = new JsonObject
+        {
+            ["type"] = $"urn:chorus:{code}",
+            ["title"] = status == StatusCodes.Status401Unauthorized ? "Authentication required" : "Request not allowed",
+            ["status"] = status,
+            ["detail"] = denial.Message,
+            ["code"] = code,
+        };
+        if (denial.Cure.Length > 0)
+            problem["cure"] = denial.Cure;
+        context.Response.StatusCode = status;
+        context.Response.ContentType = "application/problem+json";
+        context.Response.Headers.CacheControl = "no-store";
+        return context.Response.WriteAsync(problem.ToJsonString() + "\n");
+    }
+}
+
+/// <summary>The feature of a request that came with a valid token.</summary>
+internal sealed record TokenCaller(Principal Caller, TrustedTokens Tokens);
