@@ -135,14 +135,22 @@ internal sealed class WatchCommand
         WrongClusterException other => ChorusException.Failed(
             "other_log", other.Why, "Check -servers. After a restore, read the keys again and start a new watch"),
         UnknownCommandException unknown => ChorusException.Failed("unknown_command", unknown.Message),
+        ClientException refused => Answer.Explain(refused.Result),
+        ChangesUnavailableException outage => ChorusException.Failed("unavailable", outage.Why, outage.Cure),
         _ => error as ChorusException,
     };
 
     private static void Listen(
         Guid clusterId, List<NodeStatus> nodes, Request request, WatchOutput output, CancellationToken stop)
     {
-        string[] feeds = [.. nodes.Select(node => node.Status!.FeedAddress)];
-        using var watch = new KeyWatch(clusterId, feeds, request.Prefix) { UnavailableAfter = request.OutageAfter };
+        // Feeds refuse a CURVE key that may not read the whole log.
+        ClientPortWatch? limited =
+            nodes.Exists(node => node.Status!.LogRefusal.Length > 0) ? new(request.Prefix) : null;
+        string[] feeds = [.. nodes.Select(node => limited is null ? node.Status!.FeedAddress : node.Address)];
+        using var watch = new KeyWatch(clusterId, feeds, request.Prefix, null, limited)
+        {
+            UnavailableAfter = request.OutageAfter,
+        };
         long start = Stopwatch.GetTimestamp();
         long told = 0;
         ulong transaction = 0;

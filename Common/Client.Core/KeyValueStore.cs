@@ -157,9 +157,10 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
     /// <summary>The same; blocks for up to a fifth of a second.</summary>
     public void Dispose() => _owned?.Dispose();
 
-    /// <summary>The index of the log at which a read is answered now.</summary>
-    internal async ValueTask<ulong> ReadIndexAsync(CancellationToken cancellation) =>
-        (await _requests.ReadAsync("watch", Encode(KvOperation.Get, "\0"), cancellation).ConfigureAwait(false)).Index;
+    /// <summary>The index of the log at which a read within a prefix is answered now.</summary>
+    internal async ValueTask<ulong> ReadIndexAsync(string prefix, CancellationToken cancellation) =>
+        (await _requests.ReadAsync("watch", Encode(KvOperation.Get, prefix.Length > 0 ? prefix : "\0"), cancellation)
+            .ConfigureAwait(false)).Index;
 
     private static byte[] Encode(KvOperation operation, string key) =>
         KvClient.Encode(operation, ValueCodec.Key(key), default);

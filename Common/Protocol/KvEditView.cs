@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using Google.Protobuf;
 
 namespace Chorus.Common.Protocol;
 
@@ -61,6 +62,19 @@ internal readonly ref struct KvEditView
         return Math.Clamp((timeMicros / 1_000) + Math.Clamp(LifetimeMs, -(long)TimeMsMax, (long)TimeMsMax), 1,
             (long)TimeMsMax);
     }
+
+    /// <summary>This step as a command of its own, without its conditions.</summary>
+    public KvCommand ToCommand() => new()
+    {
+        Operation = KvCommand.Types.Operation.Edit,
+        Edit = Edit,
+        Key = ByteString.CopyFrom(Key),
+        Value = ByteString.CopyFrom(Value),
+        Flags = Flags,
+        Delta = (long)Delta,
+        LifetimeMs = LifetimeMs,
+        ExpiresMs = ExpiresMs,
+    };
 
     /// <summary>Whether a field makes the effect of an EDIT depend on the state, or more than to put a value.</summary>
     public static bool IsCondition(int field) => field is KvCommand.EditFieldNumber or KvCommand.PresenceFieldNumber

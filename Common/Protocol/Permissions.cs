@@ -48,7 +48,7 @@ internal static class Permissions
     public static Rights OfRequest(int field) => field switch
     {
         Request.StatusFieldNumber => Rights.Status,
-        Request.ReadFieldNumber => Rights.Read,
+        Request.ReadFieldNumber or Request.WatchFieldNumber => Rights.Read,
         Request.WriteFieldNumber or Request.ChangeSessionFieldNumber => Rights.Write,
         Request.RemoveMemberFieldNumber or Request.ChangeMembersFieldNumber or Request.TransferLeadershipFieldNumber
             or Request.ChangeFaultsFieldNumber => Rights.Administer,
@@ -114,10 +114,13 @@ internal static class Permissions
         Principal caller, int field, ReadOnlySpan<byte> body, bool isKeyValue, out Rights needed)
     {
         needed = OfRequest(field);
-        if (field is not (Request.WriteFieldNumber or Request.ReadFieldNumber) || caller.Has(Rights.Unlisted))
+        if (field is not (Request.WriteFieldNumber or Request.ReadFieldNumber or Request.WatchFieldNumber)
+            || caller.Has(Rights.Unlisted))
             return caller.Check(needed);
         if (!isKeyValue)
             return caller.Check(needed |= Rights.AllKeys);
+        if (field == Request.WatchFieldNumber)
+            return caller.Check(needed) ?? (caller.Covers(body) ? null : caller.OutsidePrefixes);
         // A newer leader may understand it, so it must not be passed on.
         if (!KvCommandView.TryRead(body, out KvCommandView command))
             return caller.Check(needed) ?? new Denial(KvCommandView.Objection(body), "");

@@ -37,7 +37,8 @@ public sealed class KeyValueWatcher(ChorusClientOptions client, ILoggerFactory? 
         {
             Serializer = Serializer,
         };
-        ulong start = options.After?.Index.Value ?? await store.ReadIndexAsync(cancellation).ConfigureAwait(false);
+        ulong start = options.After?.Index.Value
+            ?? await store.ReadIndexAsync(prefix, cancellation).ConfigureAwait(false);
         if (options is { After: null, SkipExisting: false })
         {
             await foreach ((string key, T value) in

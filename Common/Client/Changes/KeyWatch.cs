@@ -24,7 +24,8 @@ public sealed class KeyWatch : IDisposable
     private const int LookMs = 200;
 
     private readonly ZmqContext _context;
-    private readonly FeedSurvey _survey;
+    private readonly FeedSurvey? _survey;
+    private readonly ClientPortWatch? _clientPorts;
     private readonly ZmqMessage _topic = new();
     private readonly ZmqMessage _header = new();
     private readonly ZmqMessage _records = new();
@@ -32,10 +33,11 @@ public sealed class KeyWatch : IDisposable
     private readonly byte[] _prefix;
     private readonly byte[] _wanted;
     private readonly Guid _clusterId;
-    private SubscriberSocket _socket;
+    private ZmqSocket _socket;
     private SocketMonitor? _monitor;
     private int _at;
     private long _heardTimestamp = Stopwatch.GetTimestamp();
+    private long _anyTimestamp = Stopwatch.GetTimestamp();
     private long _movedTimestamp = Stopwatch.GetTimestamp();
     private readonly List<byte[]> _lastKeys = [];
     private ulong _lastIndex;
@@ -57,7 +59,16 @@ public sealed class KeyWatch : IDisposable
     /// <param name="keys">Null uses the keyring of the process, if any.</param>
     /// <exception cref="FormatException">An address is invalid; the message says why.</exception>
     public KeyWatch(Guid clusterId, IReadOnlyList<string> feeds, ReadOnlySpan<byte> prefix, Keyring? keys)
+        : this(clusterId, feeds, prefix, keys, null)
     {
+    }
+
+    /// <summary>Uses client ports instead of feeds, unless <paramref name="clientPorts"/> is null.</summary>
+    internal KeyWatch(
+        Guid clusterId, IReadOnlyList<string> feeds, ReadOnlySpan<byte> prefix, Keyring? keys,
+        ClientPortWatch? clientPorts)
+    {
+        _clientPorts = clientPorts;
         _context = SharedContext.Take(keys);
         (_clusterId, _feeds) = (clusterId, feeds);
         _prefix = prefix.ToArray();
@@ -66,7 +77,7 @@ public sealed class KeyWatch : IDisposable
         try
         {
             _socket = Open(feeds[0]);
-            _survey = new FeedSurvey(_context, clusterId, feeds);
+            _survey = clientPorts is null ? new FeedSurvey(_context, clusterId, feeds) : null;
         }
         catch
         {
@@ -99,12 +110,26 @@ public sealed class KeyWatch : IDisposable
     /// <summary>Whether the last change belongs to a command that asks for several.</summary>
     internal bool IsInTransaction { get; private set; }
 
+    /// <summary>
+    /// Watches through the client ports of replicas, for a CURVE key with a prefix limit, which feeds refuse. It
+    /// notices a replica that falls silent, but not one that has lost its leader. Changes carry no usable cursor.
+    /// </summary>
+    /// <param name="clusterId">The cluster; messages of others are dropped.</param>
+    /// <param name="servers">Client addresses, <c>host:port</c>, in order of preference; at least one.</param>
+    /// <param name="prefix">The key prefix.</param>
+    /// <param name="keys">Null uses the keyring of the process, if any.</param>
+    /// <exception cref="FormatException">An address is invalid; the message says why.</exception>
+    public static KeyWatch AtClientPorts(
+        Guid clusterId, IReadOnlyList<string> servers, ReadOnlySpan<byte> prefix, Keyring? keys) =>
+        new(clusterId, servers, prefix, keys, new ClientPortWatch(prefix.ToArray()));
+
     /// <summary>Waits for the next change.</summary>
     /// <param name="wait">The timeout, in whole milliseconds.</param>
     /// <param name="change">The change.</param>
     /// <returns>False on timeout; <see cref="Feed"/> may have changed meanwhile.</returns>
     /// <exception cref="WrongClusterException">The feeds now belong to another cluster.</exception>
     /// <exception cref="UnknownCommandException">A watched key was changed by a command of a newer version.</exception>
+    /// <exception cref="ClientException">At client ports: the CURVE key may not watch this prefix.</exception>
     public bool TryReceive(TimeSpan wait, out KeyChange? change)
     {
         change = null;
@@ -113,16 +138,17 @@ public sealed class KeyWatch : IDisposable
         {
             TimeSpan left = wait - Stopwatch.GetElapsedTime(start);
             _socket.Options.ReceiveTimeoutMs = (int)Math.Clamp(left.TotalMilliseconds, 0, LookMs);
-            _survey.Work();
-            Outage = _survey.Judge(UnavailableAfter);
+            _survey?.Work();
+            _clientPorts?.Renew(_socket);
+            Outage = _survey is null ? Silence() : _survey.Judge(UnavailableAfter);
             if (_socket.ReceiveFrame(_topic))
             {
-                change = Read();
+                change = _clientPorts is null ? ReadFeed() : ReadClientPort();
                 if (change is not null)
                     return true;
             }
             if (Stopwatch.GetElapsedTime(_heardTimestamp) > Patience
-                || (Stopwatch.GetElapsedTime(_movedTimestamp) > Patience && _survey.IsBehind(Feed)))
+                || (Stopwatch.GetElapsedTime(_movedTimestamp) > Patience && _survey?.IsBehind(Feed) == true))
                 Move();
             if (left <= TimeSpan.Zero)
                 return false;
@@ -132,7 +158,7 @@ public sealed class KeyWatch : IDisposable
     /// <inheritdoc/>
     public void Dispose()
     {
-        _survey.Dispose();
+        _survey?.Dispose();
         _monitor?.Dispose();
         _socket.Dispose();
         _topic.Dispose();
@@ -141,17 +167,32 @@ public sealed class KeyWatch : IDisposable
         SharedContext.Return(_context);
     }
 
-    private KeyChange? Read()
+    private ChangesUnavailableException? Silence() => Stopwatch.GetElapsedTime(_anyTimestamp) < UnavailableAfter
+        ? null
+        : Outage ?? new ChangesUnavailableException(
+            $"nothing is received from {string.Join(", ", _feeds)}",
+            "Check that the replicas are running, and that they trust this client's CURVE key");
+
+    private KeyChange? ReadFeed() => TryReceiveRest(out bool hasRecords)
+        ? Read(_topic.Span[Math.Min(_topic.Length, FeedTopics.Key.Length)..], _header.Span,
+            hasRecords ? _records.Span : default)
+        : Garbage();
+
+    private KeyChange? ReadClientPort() => ClientPortWatch.Read(_topic.Span) is { } change
+        && Read(change.Key.Span, change.Header.Span, change.Record.Span) is { } read
+            ? read with { Cursor = default }
+            : null;
+
+    private KeyChange? Read(ReadOnlySpan<byte> key, ReadOnlySpan<byte> headerBytes, ReadOnlySpan<byte> records)
     {
-        bool isWhole = TryReceiveRest(out bool hasRecords);
-        if (!isWhole || !FeedHeader.TryDecode(_header.Span, out FeedHeader header) || header.ClusterId != _clusterId)
+        if (!FeedHeader.TryDecode(headerBytes, out FeedHeader header) || header.ClusterId != _clusterId)
             return Garbage();
         IsHeard = true;
         Role = header.Role;
-        _heardTimestamp = Stopwatch.GetTimestamp();
+        _heardTimestamp = _anyTimestamp = Stopwatch.GetTimestamp();
         if (header.Kind != FeedMessageKind.Key)
             return null;
-        var reader = new RecordReader(hasRecords ? _records.Span : default, header.First, verify: true);
+        var reader = new RecordReader(records, header.First, verify: true);
         if (!reader.Read())
             return Garbage();
         if (reader.Header.CommandVersion > KvStateMachine.CommandVersionMax)
@@ -160,11 +201,12 @@ public sealed class KeyWatch : IDisposable
             || !KvCommandView.TryRead(payload, out KvCommandView command))
             return Garbage();
         // One command may have changed several keys, and comes for each of them.
-        ReadOnlySpan<byte> key = _topic.Span[FeedTopics.Key.Length..];
         if (!key.StartsWith(_prefix) || !IsNews(header.First.Value, key))
             return null;
         KeyChange[] changes = KeyChange.AllOf(_clusterId, reader.Header, payload, command, default);
-        IsInTransaction = changes.Length > 1;
+        // At a client port each record has one step, so more may always follow.
+        IsInTransaction = changes.Length > 1
+            || (_clientPorts is not null && command.Operation == KvCommand.Types.Operation.Edit);
         foreach (KeyChange change in changes)
         {
             if (change.Key.Span.SequenceEqual(key))
@@ -213,25 +255,28 @@ public sealed class KeyWatch : IDisposable
     private void Move()
     {
         int next = (_at + 1) % _feeds.Count;
-        (SubscriberSocket old, SocketMonitor? oldMonitor) = (_socket, _monitor);
-        SubscriberSocket socket = Open(_feeds[next]);
+        (ZmqSocket old, SocketMonitor? oldMonitor) = (_socket, _monitor);
+        ZmqSocket socket = Open(_feeds[next]);
         oldMonitor?.Dispose();
         old.Dispose();
         (_socket, _at, IsHeard) = (socket, next, false);
         _heardTimestamp = _movedTimestamp = Stopwatch.GetTimestamp();
     }
 
-    private SubscriberSocket Open(string feed)
+    private ZmqSocket Open(string feed)
     {
         Endpoint endpoint = Endpoint.Parse(feed);
-        var socket = new SubscriberSocket(_context);
+        ZmqSocket socket = _clientPorts is null ? new SubscriberSocket(_context) : new DealerSocket(_context);
         // Tells which of a name's addresses answers.
         _monitor = new SocketMonitor(socket, endpoint.IsName);
         socket.Options.MaxMessageSizeBytes = FrameSizeBytesMax;
         socket.Options.ReconnectIntervalMaxMs = ReconnectIntervalMaxMs;
-        // In this order: whoever hears a heartbeat is known to watch.
-        socket.Subscribe(_wanted);
-        socket.Subscribe(FeedTopics.Heartbeat);
+        if (socket is SubscriberSocket subscriber)
+        {
+            // In this order: whoever hears a heartbeat is known to watch.
+            subscriber.Subscribe(_wanted);
+            subscriber.Subscribe(FeedTopics.Heartbeat);
+        }
         socket.Connect(endpoint);
         return socket;
     }

@@ -181,6 +181,7 @@ internal sealed class ConnectionMeter(IConnectionGauge gauge, ConnectionLimits l
         _waiting -= line.Waiting;
         _unfinished -= line.Unfinished;
         _byDescriptor.Remove(line.Descriptor);
+        line.Traffic.IsEnded = true;
         Line last = _lines[^1];
         _lines[line.Place] = last;
         last.Place = line.Place;

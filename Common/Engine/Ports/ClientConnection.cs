@@ -46,6 +46,9 @@ internal sealed class ConnectionTraffic
     /// <summary>The owner of its CURVE key, from its first message on.</summary>
     public object? Key { get; set; }
 
+    /// <summary>Whether the connection has ended.</summary>
+    public bool IsEnded { get; set; }
+
     /// <summary>Whole messages taken from it.</summary>
     public long MessagesTaken { get; set; }
 

@@ -111,7 +111,8 @@ public sealed class Replica
         _outcomes = new OutcomeNotes(_node, log, proposals, clock, _time, state.RestoredIndex);
         _applier.Outcomes = _outcomes;
         _applier.Due = _due = new DueCommands(_node, log, proposals, stateMachine, clock, _time);
-        _feed = ports.Feed is null ? null : new FeedPublisher(ports.Feed, options.ClusterId, _outcomes.Recent);
+        ClientWatchers? watchers = ports.Feed is null ? null : new(ports.Feed, clients, _responder, clock);
+        _feed = watchers is null ? null : new FeedPublisher(watchers, options.ClusterId, _outcomes.Recent);
         if (ports.Snapshots is not null)
         {
             _snapshots = new SnapshotCoordinator(
@@ -144,7 +145,8 @@ public sealed class Replica
             _telemetry.Status = new StatusPublisher(shown, options.Id, _node, log, _applier, report, Counters, clock);
         _requests = new ClientRequestHandler(
             options, _node, proposals, Filter, stateMachine, clients, _responder, _applier, _operators, _survey, report,
-            _link, clock, _time, Counters, logger);
+            _link, clock, _time, Counters, logger)
+        { Watchers = watchers };
         _joins = new JoinRequestHandler(options, _node, ports.Joins, _forwarding, _membership, _link);
         _addresses = new AddressUpdater(options, _node, _membership, _forwarding, _link, logger);
         _intake = new PeerIntake(options, Processes, _link, _forwarding, Counters, logger);

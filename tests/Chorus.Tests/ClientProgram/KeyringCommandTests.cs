@@ -38,6 +38,43 @@ public sealed class KeyringCommandTests : IDisposable
     }
 
     [Fact]
+    public void A_token_is_printed_alone_and_stored_only_as_its_hash()
+    {
+        Assert.Equal(0, _program.Run("access", "token", "shop", "-role", "writer", "-prefix", "a/", "-prefix", "b/"));
+        Assert.Matches("^chorus_[A-Za-z0-9_-]{43}\n$", _program.Out);
+        string token = _program.Out.Trim();
+        string file = File.ReadAllText(Path.Combine(Keys, "trusted", "shop.token"));
+        Assert.Equal(TokenFile.HashOf(System.Text.Encoding.ASCII.GetBytes(token)), TokenFile.Parse(file, "")!.Hash);
+        Assert.DoesNotContain(token, file + _program.Error, StringComparison.Ordinal);
+        Assert.Equal(0, _program.Run("access", "list"));
+        Assert.Contains("writer prefix=a/ prefix=b/", _program.Out, StringComparison.Ordinal);
+
+        Assert.Equal(1, _program.Run("access", "token", "shop", "-role", "reader"));
+        Assert.Equal(2, _program.Run("access", "token", "other"));
+        Assert.Equal(2, _program.Run("access", "token", "other", "-role", "member"));
+        Assert.Equal(2, _program.Run("access", "token", "other", "-role", "monitor", "-prefix", "a/"));
+        Assert.Equal(2, _program.Run("access", "token", "other", "-role", "reader", "-prefix", ""));
+    }
+
+    [Fact]
+    public void A_prefix_limit_outlasts_a_rotation_and_revoke_removes_all_files_of_an_owner()
+    {
+        Assert.Equal(0, _program.Run("access", "new", "alice", "-role", "reader", "-prefix", "a/"));
+        Assert.Equal(0, _program.Run("access", "rotate", "alice"));
+        Assert.Equal(0, _program.Run("access", "trust", Path.Combine("keys", "alice.key")));
+        string trusted = Path.Combine(Keys, "trusted");
+        Assert.All(Directory.GetFiles(trusted), file => Assert.Equal(["a/"], KeyFile.Read(file).Grant!.Prefixes));
+        Assert.Equal(0, _program.Run("access", "token", "alice", "-role", "reader"));
+
+        Assert.Equal(1, _program.Run("access", "revoke", "alice"));
+        Assert.Contains("the last trusted CURVE key", _program.Error, StringComparison.Ordinal);
+        Assert.Equal(0, _program.Run("access", "new", "node0", "-role", "member"));
+        Assert.Equal(0, _program.Run("keys", "revoke", "alice"));
+        Assert.Equal(["node0.key"], Directory.GetFiles(trusted).Select(Path.GetFileName));
+        Assert.Equal(1, _program.Run("access", "revoke", "alice"));
+    }
+
+    [Fact]
     public void No_key_is_overwritten_and_nonsense_is_refused()
     {
         Assert.Equal(0, _program.Run("keys", "new", "alice"));

@@ -24,6 +24,12 @@ internal sealed class ReplicaProcess : IDisposable
 
     public string Join => At(1);
 
+    public string Peer => At(2);
+
+    public string Transfer => At(3);
+
+    public string Feed => At(4);
+
     /// <summary>Starts it, on the ports that it had before.</summary>
     public void Start(params string[] more) => Start(null, more);
 

@@ -16,6 +16,11 @@ internal sealed class RunningServer : IDisposable
     private Exception? _failure;
 
     public RunningServer(params string[] more)
+        : this(httpHost: "", more)
+    {
+    }
+
+    public RunningServer(string httpHost, IEnumerable<string> more)
     {
         int[] ports = RunningCluster.FreePorts(6);
         ClientAddress = $"127.0.0.1:{ports[0]}";
@@ -24,8 +29,8 @@ internal sealed class RunningServer : IDisposable
         string[] args =
         [
             "-id", "a", "-data", _folder.Path, "-quiet", "-port", $":{ports[0]}", "-raft", $":{ports[1]}",
-            "-hrecov", $":{ports[2]}", "-feed", $":{ports[3]}", "-hjoin", $":{ports[4]}", "-http", $":{ports[5]}",
-            .. more,
+            "-hrecov", $":{ports[2]}", "-feed", $":{ports[3]}", "-hjoin", $":{ports[4]}",
+            "-http", $"{httpHost}:{ports[5]}", .. more,
         ];
         _thread = new Thread(() => _failure = Record.Exception(() => Run(args)));
         _thread.Start();

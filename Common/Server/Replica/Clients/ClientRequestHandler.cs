@@ -39,6 +39,9 @@ internal sealed class ClientRequestHandler(
     private byte[]? _status;
     private bool _saidMalformed;
 
+    /// <summary>The watches at the client port; null if the replica publishes nothing.</summary>
+    public ClientWatchers? Watchers { private get; init; }
+
     /// <summary>Takes what has arrived on the client socket. Commands are appended to the log as they come.</summary>
     /// <returns>Whether more may be waiting.</returns>
     public bool Receive(ref bool worked)
@@ -205,6 +208,8 @@ internal sealed class ClientRequestHandler(
             _operations.Add((target, field, body.ToArray()));
         else if (field == ChangeSessionField)
             ChangeSession(target, body);
+        else if (field == Request.WatchFieldNumber && Watchers is not null)
+            Watchers.Take(target, body);
         else
             responder.Fail(target, Code.BadRequest, "this version does not support the request type",
                 "See docs/wire-protocol.md");
@@ -221,7 +226,7 @@ internal sealed class ClientRequestHandler(
 
     private static bool IsBody(int field) =>
         field is WriteField or ReadField or StatusField or RemoveMemberField or ChangeField
-            or TransferLeadershipField or ChangeSessionField or ChangeFaultsField;
+            or TransferLeadershipField or ChangeSessionField or ChangeFaultsField or Request.WatchFieldNumber;
 
     private bool TryTake(in ReplyTarget target)
     {

@@ -1,0 +1,184 @@
+using System.Net;
+using System.Net.Http.Headers;
+using System.Text;
+using Chorus.Common.Client;
+using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
+using Chorus.Common.Transfer;
+using Chorus.Tests.Doors;
+using Chorus.Tests.Keys;
+using Chorus.Tests.Log;
+using Google.Protobuf;
+
+namespace Chorus.Tests.Access;
+
+[Collection(GuardedServer.Collection)]
+[Trait("Needs", "libzmq")]
+public sealed class GuardedServerTests(GuardedServer server)
+{
+    [Theory]
+    [InlineData("anyone:TOKEN", HttpStatusCode.OK)]
+    [InlineData("TOKEN:", HttpStatusCode.OK)]
+    [InlineData("TOKEN:wrong", HttpStatusCode.Unauthorized)]
+    [InlineData("monitor:TOKENx", HttpStatusCode.Unauthorized)]
+    [InlineData(":", HttpStatusCode.Unauthorized)]
+    public async Task Basic_authentication_carries_the_token(string pair, HttpStatusCode status)
+    {
+        byte[] bytes = Encoding.UTF8.GetBytes(pair.Replace("TOKEN", server["monitor"].Token));
+        using HttpResponseMessage response =
+            await server.SendAsync(new AuthenticationHeaderValue("Basic", Convert.ToBase64String(bytes)), "GET", "/");
+        Assert.Equal(status, response.StatusCode);
+    }
+
+    [Fact]
+    public async Task Refusals_and_administration_are_logged_with_name_and_address_and_never_with_a_token()
+    {
+        string token = server["client"].Token;
+        using HttpResponseMessage inUrl = await server.SendAsync(null, "GET", $"/{token}?access_token={token}");
+        Assert.Equal(["Basic", "Bearer"], inUrl.Headers.WwwAuthenticate.Select(challenge => challenge.Scheme));
+        (await server["reader"].SendAsync("PUT", "/key/private-name", "1")).Dispose();
+        (await server["client"].SendAsync("POST", "/join", """{"id": "x\ny", "addr": "?"}""")).Dispose();
+        using TextLine line = server.Memcached();
+        line.Ask($"set {token} 0 0 {token.Length + 2}\r\n{token} x\r\n", "CLIENT_ERROR authentication failure\r\n");
+        line.Ask($"{token}\r\n", "CLIENT_ERROR unauthenticated\r\n");
+        server["writer"].Ask(new Request { RemoveMember = new() { Id = "x" } });
+        server["client"].Ask(new Request { RemoveMember = new() { Id = "gone" } });
+        string[] lines =
+        [
+            "refused an HTTP request by an anonymous caller from 127.0.0.1:",
+            "refused PUT /key/KEY by the token of reader from 127.0.0.1:",
+            "administration by the token of client from 127.0.0.1:",
+            "\"id\": \"x\\ny\"",
+            "refused memcached authentication by an anonymous caller from 127.0.0.1:",
+            "refused remove_member by the CURVE key of writer from 127.0.0.1:",
+            "administration by the CURVE key of client from 127.0.0.1:",
+            "remove_member { \"id\": \"gone\" }",
+        ];
+        foreach (string expected in lines)
+            Waiting.Until(() => server.Log.Contains(expected, StringComparison.Ordinal), expected);
+        Assert.DoesNotMatch("chorus_[A-Za-z0-9_-]{43}|private-name", server.Log);
+    }
+
+    [Fact]
+    public void A_failed_handshake_is_logged_with_the_address_of_the_caller()
+    {
+        using var folder = new TemporaryDirectory();
+        var other = new KeyFolder(folder.Path);
+        other.Make("client");
+        using var context = new ZmqContext(other.Open("client"));
+        using var socket = new DealerSocket(context);
+        socket.Connect(Endpoint.Parse(server.Process.Join));
+        Waiting.Until(() => server.Process.HasWarnedOf("refused 127.0.0.1: the ZeroMQ handshake"), "the log line");
+    }
+
+    [Fact]
+    public void A_refused_memcached_write_skips_its_value_or_ends_a_connection_that_wants_no_reply()
+    {
+        using TextLine line = server["limited-writer"].Memcached();
+        Assert.Contains("limited to keys that begin with 'also/' or 'own/'", line.Ask("set k 0 0 4\r\nquit\r\n"));
+        line.Ask("frobnicate\r\nmn\r\n", "ERROR\r\nMN\r\n");
+        line.Send("set k 0 0 1 noreply\r\n1\r\n");
+        line.ExpectEnd();
+    }
+
+    [Fact]
+    public async Task A_limited_caller_sees_only_its_own_part_of_transactions_and_listings()
+    {
+        User user = server["limited-reader"];
+        using HttpResponseMessage stream = await user.SendAsync("GET", "/watch?prefix=own/t");
+        using var events = new StreamReader(await stream.Content.ReadAsStreamAsync());
+        await events.ReadLineAsync();
+        Guid cluster = server.Store.Client.ClusterId!.Value;
+        using KeyWatch watch =
+            KeyWatch.AtClientPorts(cluster, [server.Process.Client], "own/t"u8, server.Keys.Open(user.Name));
+        Waiting.Until(() => !watch.TryReceive(TimeSpan.FromMilliseconds(20), out _) && watch.IsHeard, "a heartbeat");
+        ZmqSocket raw = user.Connect(server.Process.Client).Socket;
+        byte[] request = new Requests { Requests_ = { new Request { Watch = ByteString.CopyFromUtf8("own/t") } } }
+            .ToByteArray();
+        raw.SendFrame(request);
+        user.Receive(raw);
+
+        Assert.True((await server.Store.EditAsync(
+            [Put("a-secret", "secret"), Put("own/t", "visible"), Put("z-secret", "secret")])).IsOk);
+
+        Assert.True(watch.TryReceive(TimeSpan.FromSeconds(60), out KeyChange? change));
+        Assert.Equal("visible"u8.ToArray(), change!.Value);
+        var seen = new StringBuilder();
+        while (!seen.ToString().Contains("visible"))
+            seen.Append(Encoding.Latin1.GetString(user.Receive(raw)));
+        for (string? text = ""; !text!.Contains("visible"); seen.Append(text))
+            text = await events.ReadLineAsync();
+        using HttpResponseMessage list = await user.SendAsync("GET", "/key?prefix=own/&after=a");
+        Assert.DoesNotContain("secret", seen + await list.Content.ReadAsStringAsync());
+    }
+
+    [Fact]
+    public async Task A_limited_CURVE_key_is_told_why_it_cannot_watch_more()
+    {
+        Keyring keys = server.Keys.Open("limited-reader");
+        using KeyWatch watch = KeyWatch.AtClientPorts(Guid.Empty, [server.Process.Client], "o"u8, keys);
+        Assert.Contains(
+            "is limited to keys",
+            Assert.Throws<ClientException>(() => watch.TryReceive(TimeSpan.FromSeconds(60), out _)).Message);
+        var watcher = new KeyValueWatcher(new ChorusClientOptions { Servers = [server.Process.Client], Keys = keys });
+        ChangesUnavailableException refused = await Assert.ThrowsAsync<ChangesUnavailableException>(
+            async () => await watcher.WatchAsync<string>("also/none").FirstAsync());
+        Assert.Contains("excludes the log", refused.Why);
+    }
+
+    [Fact]
+    public async Task Revocation_ends_the_open_connections_at_every_port()
+    {
+        User user = server.Add("leaver", new Grant(KeyRole.Observer, []));
+        TokenFile.Create("leaver", new Grant(KeyRole.Reader, []), out string token).Write(server.TokenFileOf("leaver"));
+        var bearer = new AuthenticationHeaderValue("Bearer", token);
+        await Waiting.UntilAsync(
+            async () => user.CanConnect(server.Process.Client)
+                && (await server.SendAsync(bearer, "HEAD", "/")).IsSuccessStatusCode,
+            "the new files to be read");
+        using HttpResponseMessage watch = await server.SendAsync(bearer, "GET", "/watch");
+        using HttpResponseMessage page = await server.SendAsync(bearer, "GET", "/events");
+        using TextLine memcached = server.Memcached();
+        memcached.Ask($"set auth 0 0 {token.Length}\r\n{token}\r\n", "STORED\r\n");
+        // libzmq reports only the first subscriber of a topic unless it is asked for all.
+        Subscribe(server["reader"]);
+        SocketMonitor[] connections =
+        [
+            Subscribe(user),
+            Use(user, server.Process.Client, socket => socket.SendFrame("get-k"u8)),
+            Use(user, server.Process.Transfer, socket => User.Send(socket, new TransferHeader
+            {
+                Type = TransferMessageType.Describe,
+            })),
+        ];
+
+        File.Delete(server.TokenFileOf("leaver"));
+        File.Delete(server.Keys.TrustedFile("leaver"));
+
+        foreach (SocketMonitor events in connections)
+        {
+            Waiting.Until(
+                () => events.TryReceive(out SocketEvent happened) && happened.Kind == SocketEventKind.Disconnected,
+                "a ZeroMQ connection to end");
+        }
+        memcached.ExpectEnd();
+        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(60));
+        await Assert.ThrowsAsync<HttpRequestException>(() => watch.Content.ReadAsStringAsync(patience.Token));
+        await Assert.ThrowsAsync<HttpRequestException>(() => page.Content.ReadAsStringAsync(patience.Token));
+        Assert.Equal(HttpStatusCode.Unauthorized, (await server.SendAsync(bearer, "HEAD", "/")).StatusCode);
+    }
+
+    private static KeyEdit Put(string key, string value) =>
+        new(Encoding.UTF8.GetBytes(key)) { Value = Encoding.UTF8.GetBytes(value) };
+
+    private static SocketMonitor Use(User user, string address, Action<ZmqSocket> send)
+    {
+        (ZmqSocket socket, SocketMonitor events) = user.Connect(address);
+        send(socket);
+        user.Receive(socket);
+        return events;
+    }
+
+    private SocketMonitor Subscribe(User user) =>
+        Use(user, server.Process.Feed, socket => ((SubscriberSocket)socket).Subscribe("hb"u8));
+}
