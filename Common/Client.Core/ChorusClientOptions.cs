@@ -14,6 +14,12 @@ public sealed record ChorusClientOptions
     /// </summary>
     public required IReadOnlyList<string> Servers { get; init; }
 
+    /// <summary>
+    /// Whether the client connects to <see cref="Servers"/> only, which relay its requests to the other members.
+    /// Otherwise it tries their addresses first, and uses a relay if it cannot reach them. Default false.
+    /// </summary>
+    public bool ListedServersOnly { get; init; }
+
     /// <summary>Read mode for reads that do not specify one. Default: the server's <c>-reads</c> flag.</summary>
     public ReadMode Reads { get; init; } = ReadMode.Server;
 

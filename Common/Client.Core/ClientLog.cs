@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Client;
 
-/// <summary>What a client tells the log of its application. Event ids 3200 to 3299 and 840 to 849.</summary>
+/// <summary>What a client tells the log of its application. Event ids 3200 to 3299, 840 to 849 and 4100.</summary>
 internal static partial class ClientLog
 {
     [LoggerMessage(3200, LogLevel.Debug, "Connected to {Server}")]
@@ -14,6 +14,9 @@ internal static partial class ClientLog
 
     [LoggerMessage(3202, LogLevel.Information, "Requests go to the leader {Server}")]
     internal static partial void LeaderFound(this ILogger logger, Endpoint server);
+
+    [LoggerMessage(4100, LogLevel.Information, "Requests go to the leader {Server} through {Relay}")]
+    internal static partial void LeaderRelayed(this ILogger logger, Endpoint server, Endpoint relay);
 
     [LoggerMessage(3203, LogLevel.Debug, "Writes use session {Session}")]
     internal static partial void SessionOpened(this ILogger logger, ulong session);

@@ -44,13 +44,15 @@ internal sealed class ClientThread
         BackOff backOff = new(options.BackOffMin, options.BackOffMax);
         ZmqContext context = _context = SharedContext.Take(options.Keys);
         _poller.Add(_wakeup);
-        _connections = new Connections(context, _poller, servers);
+        _connections = new Connections(context, _poller, servers, options.ListedServersOnly);
         _cluster = new ClusterChoice(_connections, options, logger);
-        _search = new LeaderSearch(_connections, _cluster, backOff, logger);
+        Relays relays = new(_connections, _cluster);
+        _search = new LeaderSearch(_connections, _cluster, relays, backOff, logger);
         Outcomes outcomes = new(_connections, _cluster, _search, options.Timeout);
         _session = new ClientSession(this, options.UseSession, options.Timeout, logger);
         _dispatcher = new Dispatcher(
-            _connections, _cluster, _search, backOff, outcomes, new PendingRequests(options.OutstandingMax), _session);
+            _connections, _cluster, _search, backOff, outcomes, new PendingRequests(options.OutstandingMax), _session,
+            relays);
         new Thread(Run) { IsBackground = true, Name = "chorus-client" }.Start();
     }
 
@@ -130,6 +132,7 @@ internal sealed class ClientThread
             _dispatcher.RefuseInConflict();
             _session.Work(_dispatcher, nowMs);
             long dueMs = Math.Min(_search.Identify(nowMs), _cluster.NextDueMs);
+            dueMs = Math.Min(dueMs, _search.ChooseRoute(nowMs, _dispatcher.NeedsLeader));
             dueMs = Math.Min(dueMs, _search.AskWhenDue(nowMs, _dispatcher.NeedsLeader));
             _dispatcher.SendReady(nowMs);
             // Only what this thread has handed over itself since then wakes nobody.
@@ -222,9 +225,7 @@ internal sealed class ClientThread
                 {
                 }
 
-                connection.IsConnected = false;
-                _search.Lost(connection, nowMs);
-                _dispatcher.Lost(connection);
+                _dispatcher.Break(connection, nowMs);
             }
 
             connection.LastEvent = happened.Kind;

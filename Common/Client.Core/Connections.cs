@@ -1,4 +1,7 @@
+using System.Buffers;
+using System.Text;
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
 
@@ -11,9 +14,11 @@ internal sealed class Connections : IDisposable
 
     private readonly ZmqContext _context;
     private readonly Poller _poller;
+    private readonly bool _isListedOnly;
 
-    internal Connections(ZmqContext context, Poller poller, IEnumerable<Endpoint> configured)
+    internal Connections(ZmqContext context, Poller poller, IEnumerable<Endpoint> configured, bool isListedOnly)
     {
+        _isListedOnly = isListedOnly;
         _context = context;
         _poller = poller;
         foreach (Endpoint endpoint in configured.Distinct())
@@ -62,7 +67,8 @@ internal sealed class Connections : IDisposable
 
     private Connection Open(Endpoint endpoint, bool configured)
     {
-        Connection connection = new(_context, endpoint, configured) { UsedAtMs = Environment.TickCount64 };
+        Connection connection = new(_context, endpoint, configured, connects: configured || !_isListedOnly);
+        connection.UsedAtMs = connection.DownSinceMs = Environment.TickCount64;
         All.Add(connection);
         _poller.Add(connection.Socket);
         _poller.Add(connection.Monitor.Socket);
@@ -73,7 +79,9 @@ internal sealed class Connections : IDisposable
     private bool MakeRoom(Connection? keep)
     {
         Connection? oldest = All
-            .Where(connection => !connection.Configured && connection != keep && connection != Current)
+            .Where(connection => !connection.Configured && connection != keep?.Direct && connection != Current)
+            .Where(static connection => connection.Relayed is not { Unanswered: > 0 })
+            .Where(connection => !All.Exists(other => other.Relayed?.Via == connection))
             .Where(static connection => connection.Unanswered == 0 && connection.Own.Count == 0)
             .Where(static connection => connection.NodeRequests.Count == 0)
             .MinBy(static connection => connection.UsedAtMs);
@@ -87,7 +95,7 @@ internal sealed class Connections : IDisposable
     }
 }
 
-/// <summary>The connection with one server. Used by the client's thread only.</summary>
+/// <summary>The connection with one server, direct or through a relay. Used by one thread only.</summary>
 internal sealed class Connection : IDisposable
 {
     private const int SendQueueFrames = 1_000;
@@ -95,8 +103,23 @@ internal sealed class Connection : IDisposable
     private const int HeartbeatTimeoutMs = 3_000;
     private const long AnswerSizeBytesMax = 64 << 20;
 
-    internal Connection(ZmqContext context, Endpoint endpoint, bool configured)
+    // Of a relayed route: its target, as the envelope names it.
+    private readonly byte[] _address = [];
+    private ArrayBufferWriter<byte>? _envelope;
+
+    /// <summary>A route through a relay. It sends on the socket of <see cref="Via"/>, and owns none.</summary>
+    internal Connection(Connection direct, ulong statusId)
     {
+        (Direct, Endpoint, StatusId) = (direct, direct.Endpoint, statusId);
+        (Socket, Monitor) = (direct.Socket, direct.Monitor);
+        _address = Encoding.UTF8.GetBytes(Endpoint.ToString());
+    }
+
+    internal Connection(
+        ZmqContext context, Endpoint endpoint, bool configured, bool connects = true,
+        int receiveQueueFrames = SendQueueFrames)
+    {
+        Direct = this;
         Endpoint = endpoint;
         Configured = configured;
         Socket = new DealerSocket(context);
@@ -104,13 +127,14 @@ internal sealed class Connection : IDisposable
         {
             Socket.Options.Immediate = true;
             Socket.Options.SendHighWatermark = SendQueueFrames;
-            Socket.Options.ReceiveHighWatermark = SendQueueFrames;
+            Socket.Options.ReceiveHighWatermark = receiveQueueFrames;
             Socket.Options.MaxMessageSizeBytes = AnswerSizeBytesMax;
             Socket.Options.HeartbeatIntervalMs = HeartbeatIntervalMs;
             Socket.Options.HeartbeatTimeoutMs = HeartbeatTimeoutMs;
             // ClusterChoice does not wait for a named server that refuses the connection.
             Monitor = new SocketMonitor(Socket, endpoint.IsName || configured);
-            Socket.Connect(endpoint);
+            if (connects)
+                Socket.Connect(endpoint);
         }
         catch
         {
@@ -120,6 +144,27 @@ internal sealed class Connection : IDisposable
     }
 
     internal Endpoint Endpoint { get; }
+
+    /// <summary>The direct connection to this address: itself, unless this is a relayed route.</summary>
+    internal Connection Direct { get; }
+
+    /// <summary>Of a direct connection: the relayed route to the same address, once it was needed.</summary>
+    internal Connection? Relayed { get; set; }
+
+    /// <summary>Of a relayed route: the connection to the relay.</summary>
+    internal Connection? Via { get; set; }
+
+    /// <summary>The id of the client's own status requests on it.</summary>
+    internal ulong StatusId { get; } = PendingRequests.ReservedSlot;
+
+    /// <summary>Whether the server has said that it relays.</summary>
+    internal bool IsRelay { get; set; }
+
+    /// <summary>Whether the server announces another client address than this one.</summary>
+    internal bool HasOtherAddress { get; set; }
+
+    /// <summary>When it was opened, or broke last.</summary>
+    internal long DownSinceMs { get; set; }
 
     /// <summary>Why what listens there does not serve clients, with the cure; null: nobody has said so.</summary>
     internal (string Message, string Cure)? Objection { get; set; }
@@ -168,6 +213,16 @@ internal sealed class Connection : IDisposable
     /// server that <c>Client chaos</c> has silenced never names.
     /// </summary>
     internal Queue<(Operation Operation, uint Stamp)> NodeRequests { get; } = new();
+
+    /// <summary>Sends a frame of requests; false if nothing left this process.</summary>
+    internal bool TrySend(ReadOnlySpan<byte> frame)
+    {
+        if (Via is null)
+            return Socket.TrySendFrame(frame);
+        (_envelope ??= new()).ResetWrittenCount();
+        RelayFormat.Wrap(_envelope, _address, frame);
+        return Via.Socket.TrySendFrame(_envelope.WrittenSpan);
+    }
 
     public void Dispose()
     {

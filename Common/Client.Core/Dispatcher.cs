@@ -9,7 +9,7 @@ namespace Chorus.Common.Client;
 /// </summary>
 internal sealed class Dispatcher(
     Connections connections, ClusterChoice cluster, LeaderSearch search, BackOff backOff, Outcomes outcomes,
-    PendingRequests pending, ClientSession session)
+    PendingRequests pending, ClientSession session, Relays relays)
 {
     // A write that is refused ends with that answer rather than being sent once more just before its
     // deadline, when it would end without any.
@@ -22,6 +22,9 @@ internal sealed class Dispatcher(
     private readonly Queue<(Operation Operation, uint Stamp)> _held = new();
     private readonly RequestFrame _frame = new();
     private readonly List<Operation> _batch = [];
+    // Relayed routes that the frame being read reports as broken.
+    private readonly HashSet<Connection> _broken = [];
+    private long _probeDueMs = long.MaxValue;
 
     /// <summary>
     /// Whether something could not be sent to a connection that stands; it is tried again soon.
@@ -44,7 +47,7 @@ internal sealed class Dispatcher(
         get
         {
             long due = _all.Oldest?.DeadlineMs ?? long.MaxValue;
-            due = Math.Min(due, session.KeepDueMs);
+            due = Math.Min(due, Math.Min(session.KeepDueMs, _probeDueMs));
             return _later.TryPeek(out _, out long later) ? Math.Min(due, later) : due;
         }
     }
@@ -77,16 +80,23 @@ internal sealed class Dispatcher(
 
         ReleaseHeld();
         IsHeldUp = false;
-        foreach (Connection connection in connections.All)
+        _probeDueMs = long.MaxValue;
+        foreach (Connection direct in connections.All)
         {
-            if (connection.IsConnected && connection.NodeRequests.Count > 0)
-                SendAll(connection, connection.NodeRequests, nowMs);
-            if (!connection.IsConnected || connection.Own.Count == 0)
+            DropVoid(direct.NodeRequests);
+            DropVoid(direct.Own);
+            if (direct.NodeRequests.Count + direct.Own.Count == 0)
                 continue;
+            if ((direct.IsConnected ? direct : direct.Relayed) is not { IsConnected: true } connection)
+            {
+                _probeDueMs = Math.Min(_probeDueMs, relays.Probe(direct, nowMs));
+                continue;
+            }
+            SendAll(connection, direct.NodeRequests, nowMs);
             if (cluster.Admits(connection))
-                SendAll(connection, connection.Own, nowMs);
+                SendAll(connection, direct.Own, nowMs);
             else if (cluster.IsForeign(connection))
-                RefuseAll(connection.Own, cluster.Foreign(connection, Code.Refused));
+                RefuseAll(direct.Own, cluster.Foreign(connection, Code.Refused));
         }
 
         if (_ready.Count > 0 && search.CanSend(nowMs))
@@ -96,7 +106,6 @@ internal sealed class Dispatcher(
     /// <summary>Takes a frame of answers.</summary>
     internal void Answer(Connection connection, ReadOnlySpan<byte> frame, long nowMs)
     {
-        connection.SilentSinceMs = nowMs;
         WireReader reader = new(frame);
         while (reader.Read())
         {
@@ -105,6 +114,7 @@ internal sealed class Dispatcher(
                 continue;
             if (response.Id == PendingRequests.ReservedSlot)
             {
+                connection.SilentSinceMs = nowMs;
                 connection.Objection = response.Code == Code.BadRequest && response.ToResult() is var said
                     ? (said.Message, said.Cure)
                     : null;
@@ -113,17 +123,51 @@ internal sealed class Dispatcher(
                     && search.Told(connection, response.Payload) is { } given)
                     TakeBackReads(given);
             }
-            else if (pending.TryGet(response.Id, out Operation? operation) && operation.Connection == connection)
+            else if ((response.Id & PendingRequests.ReservedSlot) == PendingRequests.ReservedSlot)
             {
-                Answer(operation, connection, response, nowMs);
+                Probed(connection, response, nowMs);
+            }
+            else if (pending.TryGet(response.Id, out Operation? operation)
+                && operation.Connection is { } route && (route.Via ?? route) == connection)
+            {
+                route.SilentSinceMs = nowMs;
+                Answer(operation, route, response, nowMs);
             }
         }
+        foreach (Connection route in _broken)
+            Break(route, nowMs);
+        _broken.Clear();
+    }
+
+    /// <summary>A connection broke, and with it the routes that it relayed.</summary>
+    internal void Break(Connection connection, long nowMs)
+    {
+        connection.IsConnected = false;
+        search.Lost(connection, nowMs);
+        Lost(connection);
+        foreach (Connection route in relays.Through(connection))
+            Break(route, nowMs);
+    }
+
+    private void Probed(Connection relay, in ResponseView response, long nowMs)
+    {
+        if (relays.Find(response.Id) is not { IsConnected: false } route)
+            return;
+        if (response.Code != Code.Ok)
+        {
+            route.Objection = (response.ToResult().Message, "");
+            return;
+        }
+        (route.Via, route.IsConnected, route.Objection) = (relay, true, null);
+        search.Connected(route, nowMs);
+        if (search.Told(route, response.Payload) is { } given)
+            TakeBackReads(given);
     }
 
     /// <summary>
     /// A connection broke: what was sent on it and not answered is not waited for any longer.
     /// </summary>
-    internal void Lost(Connection connection)
+    private void Lost(Connection connection)
     {
         for (Operation? at = _all.Oldest, next; at is not null; at = next)
         {
@@ -218,6 +262,14 @@ internal sealed class Dispatcher(
 
     private void Answer(Operation operation, Connection connection, in ResponseView response, long nowMs)
     {
+        if (connection.Via is not null && RelayFormat.IsFailure(response.Code, response.Payload))
+        {
+            // Break deals with what was lost, as for a direct connection.
+            _broken.Add(connection);
+            if (response.Code == Code.NotLeader)
+                Retry(operation);
+            return;
+        }
         switch (response.Code)
         {
             case Code.NotLeader when operation.Target is not null:
@@ -291,9 +343,10 @@ internal sealed class Dispatcher(
 
     private void SendAll(Connection connection, Queue<(Operation Operation, uint Stamp)> queue, long nowMs)
     {
-        while (Fill(queue))
+        int bytesMax = ChorusClient.RequestSizeBytesMax - (connection.Via is null ? 0 : RelayFormat.OverheadBytesMax);
+        while (Fill(queue, bytesMax))
         {
-            if (!connection.Socket.TrySendFrame(_frame.Bytes))
+            if (!connection.TrySend(_frame.Bytes))
             {
                 // Nothing left this process, so all of it may be sent again.
                 IsHeldUp = true;
@@ -321,7 +374,7 @@ internal sealed class Dispatcher(
         }
     }
 
-    private bool Fill(Queue<(Operation Operation, uint Stamp)> queue)
+    private bool Fill(Queue<(Operation Operation, uint Stamp)> queue, int bytesMax)
     {
         _frame.Clear();
         _batch.Clear();
@@ -332,7 +385,12 @@ internal sealed class Dispatcher(
             {
                 if (pending.IsFull || !_frame.HasRoom(operation.Body.Length))
                     break;
-                if (TryAssign(operation))
+                if (operation.Body.Length > bytesMax)
+                {
+                    ClientResult refusal = Outcomes.TooLarge(operation.Body.Length, bytesMax);
+                    End(operation, operation.MayBeApplied ? Outcomes.RefusedLater(refusal) : refusal);
+                }
+                else if (TryAssign(operation))
                 {
                     pending.Add(operation);
                     AddToFrame(operation);

@@ -10,7 +10,8 @@ namespace Chorus.Common.Client;
 /// Who leads, as far as the client knows. While nobody does, or the leader is silent, it asks all servers for
 /// their status, which says who leads; requests of users are not spent on finding out.
 /// </summary>
-internal sealed class LeaderSearch(Connections connections, ClusterChoice cluster, BackOff backOff, ILogger logger)
+internal sealed class LeaderSearch(
+    Connections connections, ClusterChoice cluster, Relays relays, BackOff backOff, ILogger logger)
 {
     /// <summary>
     /// A leader that leaves requests unanswered for so long is doubted: the others are asked.
@@ -26,6 +27,7 @@ internal sealed class LeaderSearch(Connections connections, ClusterChoice cluste
     private int _failures;
     private long _askAtMs;
     private long _sendFromMs;
+    private long _drainUntilMs = long.MaxValue;
     private volatile string? _leaderAddress;
 
     /// <summary>Where requests go; perhaps not connected.</summary>
@@ -34,9 +36,37 @@ internal sealed class LeaderSearch(Connections connections, ClusterChoice cluste
     /// <summary>Its address while it is connected. Read by any thread.</summary>
     internal string? LeaderAddress => _leaderAddress;
 
+    /// <summary>Whether the last server that answered knew a leader.</summary>
+    internal bool IsLeaderKnown { get; private set; }
+
     /// <summary>Whether requests may go to the leader now.</summary>
     internal bool CanSend(long nowMs) =>
-        Leader is { IsConnected: true } leader && nowMs >= _sendFromMs && cluster.Admits(leader);
+        Leader is { IsConnected: true } leader && nowMs >= _sendFromMs && cluster.Admits(leader)
+        && (_drainUntilMs == long.MaxValue || nowMs >= _drainUntilMs);
+
+    /// <summary>Reaches the leader through a relay while, and only while, there is no direct connection.</summary>
+    /// <param name="nowMs">The time.</param>
+    /// <param name="isNeeded">Whether a request waits for a leader.</param>
+    /// <returns>When to look again.</returns>
+    internal long ChooseRoute(long nowMs, bool isNeeded)
+    {
+        if (Leader is not { } leader || (leader == leader.Direct && leader.IsConnected))
+            return long.MaxValue;
+        Connection direct = leader.Direct;
+        if (direct is { IsConnected: true, Cluster: not null } && !relays.LeadsElsewhere(direct))
+        {
+            // New requests wait for the relayed ones, so that they do not overtake them.
+            _drainUntilMs = Math.Min(_drainUntilMs, nowMs + SilenceMs);
+            if (leader.Unanswered > 0 && nowMs < _drainUntilMs)
+                return _drainUntilMs;
+            SetLeader(direct, _term);
+            return long.MaxValue;
+        }
+        _drainUntilMs = long.MaxValue;
+        if (direct.Relayed is { IsConnected: true } route && route != leader && !cluster.IsForeign(route))
+            SetLeader(route, _term);
+        return isNeeded ? relays.Probe(direct, nowMs) : long.MaxValue;
+    }
 
     /// <summary>
     /// Gives up a leader of another cluster, and asks servers again that have not named their cluster.
@@ -94,13 +124,14 @@ internal sealed class LeaderSearch(Connections connections, ClusterChoice cluste
         logger.Connected(connection.Endpoint);
         if (connection == Leader)
             _leaderAddress = connection.Endpoint.ToString();
-        Ask(connection);
+        if (connection.Via is null)
+            Ask(connection);
     }
 
     internal void Lost(Connection connection, long nowMs)
     {
         logger.ConnectionBroke(connection.Endpoint);
-        connection.Cluster = null;
+        (connection.Cluster, connection.DownSinceMs) = (null, nowMs);
         if (connection == Leader)
             SetLeader(null, term: 0);
         _askAtMs = nowMs;
@@ -119,6 +150,7 @@ internal sealed class LeaderSearch(Connections connections, ClusterChoice cluste
         // Of many requests that were under way to a leader that stepped down, the first answer counts.
         if (connection != Leader)
             return;
+        IsLeaderKnown = hint.Length > 0;
         if (Heard(hint) is { } hinted && hinted != connection)
         {
             SetLeader(hinted, _term);
@@ -151,15 +183,19 @@ internal sealed class LeaderSearch(Connections connections, ClusterChoice cluste
         }
 
         cluster.Told(connection, status.ClusterId);
+        connection.IsRelay = status.Relays;
+        connection.HasOtherAddress = Endpoint.TryParse(AddressOf(status.Id, status), out Endpoint own, out _)
+            && own != connection.Endpoint;
         if (cluster.IsForeign(connection))
             return null;
+        IsLeaderKnown = status.Leader.Length > 0;
         bool leads = status.Role.Equals("leader", StringComparison.OrdinalIgnoreCase);
         if (leads)
             cluster.Works();
-        Connection? named = leads ? connection : Named(status);
+        Connection? named = leads ? connection : Heard(AddressOf(status.Leader, status));
         if (named is null)
             return null;
-        if (named == Leader)
+        if (named == Leader || (named == Leader?.Direct && !relays.LeadsElsewhere(named)))
         {
             _term = Math.Max(_term, status.Term);
             return null;
@@ -173,39 +209,36 @@ internal sealed class LeaderSearch(Connections connections, ClusterChoice cluste
         return given;
     }
 
-    private Connection? Named(Status status)
-    {
-        string address = status.Leader;
-        foreach (MemberStatus member in status.Members)
-        {
-            if (member.Member?.Id == status.Leader)
-                address = member.Member.ClientAddress;
-        }
-
-        return Heard(address);
-    }
+    private static string AddressOf(string id, Status status) =>
+        status.Members.LastOrDefault(member => member.Member?.Id == id)?.Member.ClientAddress ?? id;
 
     // An address out of an answer: unchecked, and perhaps one that says nothing to others.
-    private Connection? Heard(string address) =>
-        Endpoint.TryParse(address, out Endpoint endpoint, out _) && !endpoint.IsWildcard && endpoint.Port != 0
-            && connections.GetOrOpen(endpoint, Leader) is { } connection && !cluster.IsForeign(connection)
-            ? connection
-            : null;
+    private Connection? Heard(string address)
+    {
+        if (!Endpoint.TryParse(address, out Endpoint endpoint, out _) || endpoint.IsWildcard || endpoint.Port == 0
+            || connections.GetOrOpen(endpoint, Leader) is not { } connection)
+            return null;
+        if (relays.LeadsElsewhere(connection) && relays.AreAvailable)
+            connection = relays.RouteTo(connection);
+        return cluster.IsForeign(connection) ? null : connection;
+    }
 
     private void Ask(Connection connection)
     {
         if (!connection.IsConnected)
             return;
         _question.Clear();
-        _question.Add(PendingRequests.ReservedSlot, (int)OperationKind.Status, default);
-        _ = connection.Socket.TrySendFrame(_question.Bytes);
+        _question.Add(connection.StatusId, (int)OperationKind.Status, RelayFormat.StatusRequest);
+        _ = connection.TrySend(_question.Bytes);
     }
 
     private void SetLeader(Connection? leader, ulong term)
     {
-        if (leader is not null && leader != Leader)
+        if (leader is { Via: { } relay } && leader != Leader)
+            logger.LeaderRelayed(leader.Endpoint, relay.Endpoint);
+        else if (leader is not null && leader != Leader)
             logger.LeaderFound(leader.Endpoint);
-        Leader = leader;
+        (Leader, _drainUntilMs) = (leader, long.MaxValue);
         _term = term;
         _leaderAddress = leader is { IsConnected: true } ? leader.Endpoint.ToString() : null;
     }

@@ -125,6 +125,16 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
                 "Send fewer requests at once, or raise the timeout");
         }
 
+        if (search is { IsLeaderKnown: true, Leader: { IsConnected: false } leader })
+        {
+            string relay = leader.Direct.Relayed?.Objection?.Message ?? "no connected replica relayed to it";
+            return NotLeader(
+                $"no leader was found within {time} s: {leader.Endpoint} is said to lead, but cannot be reached from "
+                    + $"here ({relay}); nothing was done",
+                "Check that it runs, and that its -port or -advertise is an address that the other replicas can reach. "
+                    + "Replicas relay requests since version 0.3.0");
+        }
+
         return NotLeader(
             $"no leader was found within {time} s ({connected} of {connections.All.Count} servers answer: {servers}); "
                 + "nothing was done",

@@ -12,7 +12,7 @@ internal sealed class Scenario(Run run, World world)
         "writes by Kvstore", "writes by DiskStorage", "writes by HTTP", "writes by memcached", "reads by Kvstore",
         "reads by DiskStorage", "reads by HTTP", "reads by memcached", "a listing by HTTP", "Client export",
         "KeyChangeLog", "KeyChangeLog of DiskStorage", "/watch", "Client watch -cursor", "Client watch",
-        "a listing in pages",
+        "a listing in pages", "writes by a relayed client", "reads by a relayed client",
     ];
 
     public static async Task<bool> RunAsync(Run run)
@@ -62,6 +62,7 @@ internal sealed class Scenario(Run run, World world)
     {
         var callers = new Callers(run);
         callers.Add(world.KvModel, () => new Library(world.Kv, isKvstore: true, world.Kv.Nodes[2]));
+        callers.Add(world.KvModel, () => new Library(world.Kv, isKvstore: true, relay: world.Kv.Nodes[1]));
         callers.Add(world.SlotModel, () => new Library(world.Slots, isKvstore: false));
         callers.Add(world.KvModel, () => new Http(world.Kv, run.RandomFor("HTTP")));
         callers.Add(world.KvModel, () => new Memcached(world.Kv, run.RandomFor("memcached")));

@@ -5,6 +5,7 @@ using Chorus.Common.Chaos;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
+using Chorus.Common.Relaying;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
@@ -38,6 +39,7 @@ public sealed class ReplicaHost(
     private readonly ILogger _logger = loggers.CreateLogger("replica");
     private readonly SystemClock _clock = new();
     private FileWatcher? _files;
+    private ClientRelay? _relay;
     private Identity? _node;
     private bool _hasStarted;
     private SnapshotInfo? _installed;
@@ -177,12 +179,16 @@ public sealed class ReplicaHost(
         bool onThread = options.AppliesOnThread || options.KeepsStateInFile;
         using DiskThread? apply = onThread ? new DiskThread("apply", wakeup.Signal) : null;
         source.Image = state.Image;
+        var poller = new Poller();
+        IClientTransport clients = _faults is null ? sockets.Clients : new SilentClients(sockets.Clients, _faults);
+        var guard = new RequestGuard(state.Machine, new AccessLog(_logger, _clock));
+        using ClientRelay relay = _relay = new ClientRelay(clients, guard, sockets.Context, poller, _clock, own);
         var replica = new Replica.Replica(
             own, log, state.Machine,
             Faulty(new ReplicaPorts
             {
                 Peers = sockets.Peers,
-                Clients = sockets.Clients,
+                Clients = relay,
                 Joins = sockets.Joins,
                 Feed = sockets.Feed,
                 Fetch = sockets.Fetch,
@@ -191,14 +197,15 @@ public sealed class ReplicaHost(
                 Reports = reports,
                 Apply = apply,
                 Snapshots = port,
-                Counters = sockets.Counters.All,
+                Counters = () => sockets.Counters.All().Append(relay.Counter),
                 Clock = _clock,
             }),
             _logger);
+        relay.Routes = new RelayRoutes(replica, node.ClusterId, own.ClientAddress);
         try
         {
             using (shown)
-                Turn(replica, new MembersFile(storage, snapshotDisk), sockets, wakeup, stop);
+                Turn(replica, new MembersFile(storage, snapshotDisk), sockets, poller, wakeup, stop);
         }
         catch (ReplicaStoppedException stopped) when (stopped.IsOfCopy)
         {
@@ -212,7 +219,7 @@ public sealed class ReplicaHost(
         replica.SaveHeardStarts();
         Drain(log);
         // Only a state that is restored during a fetch is compared with it; it must not keep the old state alive.
-        _inUse = null;
+        (_inUse, _relay) = (null, null);
         apply?.Dispose();
         (_installed, _installation) = (replica.Installed, replica.TakeInstallation());
         if (_installed is not null && !stop.IsCancellationRequested)
@@ -227,7 +234,6 @@ public sealed class ReplicaHost(
     private ReplicaPorts Faulty(ReplicaPorts ports) => _faults is not { } faults ? ports : ports with
     {
         Peers = new FaultyPeers(ports.Peers, faults, _clock),
-        Clients = new SilentClients(ports.Clients, faults),
         Joins = ports.Joins is { } joins ? new SilentClients(joins, faults) : null,
         Feed = ports.Feed is { } feed ? new SilentFeedOutlet(feed, faults) : null,
         Fetch = ports.Fetch is { } fetch ? new FaultyFetch(fetch, faults, _clock) : null,
@@ -235,9 +241,9 @@ public sealed class ReplicaHost(
     };
 
     private void Turn(
-        Replica.Replica replica, MembersFile members, ReplicaSockets sockets, Wakeup wakeup, CancellationToken stop)
+        Replica.Replica replica, MembersFile members, ReplicaSockets sockets, Poller poller, Wakeup wakeup,
+        CancellationToken stop)
     {
-        var poller = new Poller();
         sockets.AddTo(poller);
         poller.Add(wakeup);
         if (!_hasStarted)
@@ -283,6 +289,7 @@ public sealed class ReplicaHost(
             wakeup.Clear();
             long began = _clock.MonotonicMicros;
             replica.DoWork();
+            _relay!.Work();
             replica.Counters.LongestRound.Note(began, _clock.MonotonicMicros);
             poller.WaitMicros(MicrosUntil(replica.NextWorkMicros));
         }
@@ -324,6 +331,7 @@ public sealed class ReplicaHost(
         Version = ProgramVersion.Text,
         Zmq = ZeroMq.Description,
         OpenPorts = options.OpenPorts,
+        Relays = true,
     };
 
     private TransferSource SourceOf(

@@ -74,6 +74,9 @@ internal sealed class ReplicaSockets : IDisposable
     /// <summary>Where nodes join; null: nowhere.</summary>
     public ZmqClientTransport? Joins { get; }
 
+    /// <summary>The context of all of them.</summary>
+    public ZmqContext Context => _context;
+
     /// <summary>What has been counted on them.</summary>
     public SocketCounters Counters => _context.Counters;
 

@@ -149,6 +149,9 @@ public static class MetricCatalogue
             "chorus_client_frames_dropped_total", MetricKind.Counter, "",
             "Responses to clients dropped before sending."),
         new(
+            "chorus_requests_relayed_total", MetricKind.Counter, "",
+            "Requests passed on to a replica that their client cannot reach."),
+        new(
             "chorus_connections_gone_total", MetricKind.Counter, "",
             "Incoming connections closed before the handshake completed."),
         new(

@@ -216,6 +216,9 @@ public sealed class Replica
     /// <summary>Queues what was heard from peers for the disk, after the last round.</summary>
     internal void SaveHeardStarts() => _starts.Finish(_clock.MonotonicMicros);
 
+    /// <summary>Where clients reach a member; empty if that is not known.</summary>
+    internal string ClientAddressOf(NodeId member) => _link.ClientAddressOf(member);
+
     /// <summary>One round of the loop.</summary>
     /// <returns>Whether anything was done.</returns>
     /// <exception cref="ReplicaStoppedException">

@@ -155,4 +155,7 @@ public sealed record ReplicaOptions
 
     /// <summary>As <see cref="Status.OpenPorts"/>.</summary>
     internal IReadOnlyList<string> OpenPorts { get; init; } = [];
+
+    /// <summary>Whether the client socket relays requests to other replicas; for the status.</summary>
+    internal bool Relays { get; init; }
 }

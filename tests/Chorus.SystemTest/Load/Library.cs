@@ -4,13 +4,19 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.SystemTest;
 
-/// <summary>The .NET client. It reads from the leader, or from one replica.</summary>
-internal sealed class Library(Cluster cluster, bool isKvstore, Node? readFrom = null) : IProtocol
+/// <summary>The .NET client. It reads from the leader or one replica, and may reach one relay only.</summary>
+internal sealed class Library(Cluster cluster, bool isKvstore, Node? readFrom = null, Node? relay = null) : IProtocol
 {
-    private readonly KvClient _kv = new(cluster.Options with { ReadFrom = readFrom?.Port });
+    private readonly KvClient _kv = new(cluster.Options with
+    {
+        Servers = [relay?.Port ?? cluster.Servers],
+        ListedServersOnly = relay is not null,
+        ReadFrom = readFrom?.Port,
+    });
+
     private int _writes;
 
-    public string Name => isKvstore ? "Kvstore" : "DiskStorage";
+    public string Name => relay is not null ? "a relayed client" : isKvstore ? "Kvstore" : "DiskStorage";
 
     public bool HasTransactions => isKvstore;
 

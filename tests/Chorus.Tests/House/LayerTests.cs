@@ -17,7 +17,7 @@ public sealed class LayerTests
         "Engine/Feed", "Engine/KeyValue",
         "Client/History", "Client/Transports", "Client/Errors", "Client/Changes", "Client/Services", "Client/Recovery",
         "Client/Backup", "Client/Overview",
-        "Server/Chaos", "Server/Replica", "Server/Hosting", "Server/Recording", "Server/Metrics",
+        "Server/Chaos", "Server/Replica", "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Metrics",
         "CommandLine/Toml", "CommandLine",
     ];
 

@@ -153,7 +153,8 @@ public sealed partial class MetricTests
             status.Counters.Add(name, (ulong)value);
         // Those that a replica adds from elsewhere.
         foreach (string name in (string[])["chorus_peer_messages_refused_total", "chorus_peer_messages_dropped_total",
-            "chorus_client_frames_dropped_total", "chorus_requests_refused_not_leader_total"])
+            "chorus_client_frames_dropped_total", "chorus_requests_refused_not_leader_total",
+            "chorus_requests_relayed_total"])
             status.Counters.Add(name, 0);
         foreach (string name in (string[])["chorus_flush_duration_seconds", "chorus_commit_duration_seconds",
             "chorus_request_duration_seconds"])

@@ -52,6 +52,7 @@ internal sealed class StatusReport(
             ConfigurationIndex = node.ConfigurationIndex.Value,
             Version = options.Version,
             Zmq = options.Zmq,
+            Relays = options.Relays,
             UptimeS = (ulong)((_clock.MonotonicMicros - _startMicros) / 1_000_000),
             DiskFull = log.IsDiskFull,
             TransferAddress = options.TransferAddress,
