@@ -2,9 +2,9 @@
 FROM mcr.microsoft.com/dotnet/sdk:10.0 AS build
 WORKDIR /source
 COPY . .
-# One folder for all, so that they share their libraries.
+# One folder for all, so that they share their libraries. scripts/test runs the analyzers; here they would only take time.
 RUN for program in Kvstore DiskStorage Logger Recovery Client; do \
-      dotnet publish "$program" -c Release --self-contained false -v quiet -o /chorus || exit 1; \
+      dotnet publish "$program" -c Release --self-contained false -p:RunAnalyzers=false -v quiet -o /chorus || exit 1; \
     done
 
 FROM mcr.microsoft.com/dotnet/aspnet:10.0

@@ -4,6 +4,8 @@ name: chorus
 
 x-node: &node
   image: chorus:0.3.0
+  # node0 builds the image for all; no registry has it.
+  pull_policy: never
   restart: on-failure
   # Time to hand the leadership over.
   stop_grace_period: 30s
@@ -12,9 +14,6 @@ x-node: &node
 
 x-replica: &replica
   <<: *node
-  build:
-    context: ..
-    dockerfile: deploy/Dockerfile
   # One line for all, and for every start.
   command:
     - Kvstore
@@ -35,6 +34,9 @@ x-environment: &environment
 services:
   node0:
     <<: *replica
+    build:
+      context: ..
+      dockerfile: deploy/Dockerfile
     environment: {<<: *environment, CHORUS_ID: node0, CHORUS_ADVERTISE: node0}
     volumes: ["node0:/data"]
     ports: ["127.0.0.1:11000:11000", "127.0.0.1:18000:18000"]

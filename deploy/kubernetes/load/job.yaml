@@ -14,6 +14,13 @@ spec:
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1654
+        runAsGroup: 1654
+        fsGroup: 1654
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -27,13 +34,28 @@ spec:
       containers:
         - name: load
           image: chorus:0.3.0
-          command: [Client, load]
+          # With the CURVE key of the client, if the cluster has keys.
+          command: [sh, -c, '[ ! -e /keys/server.key ] || export CHORUS_KEYRING=/keys; exec Client load "$@"', load]
           args: [-clients, "10", -time, "60", -key, "1000000", -size, "1024", -out, /tmp/run]
           env:
             - name: CHORUS_SERVERS
               value: chorus-0.chorus:11000,chorus-1.chorus:11000,chorus-2.chorus:11000
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
           volumeMounts:
+            - {name: keys, mountPath: /keys, readOnly: true}
             - {name: tmp, mountPath: /tmp}
       volumes:
+        - name: keys
+          secret:
+            secretName: chorus-keys
+            optional: true
+            defaultMode: 288 # 0440
+            items:
+              - {key: server.key, path: server.key}
+              - {key: client.key_secret, path: client.key_secret}
         - name: tmp
           emptyDir: {}
