@@ -46,7 +46,7 @@ internal sealed class ChaosTest(CommandContext commands, LaunchContext context, 
             return await TestAsync(running, null).ConfigureAwait(false);
         var plan = new ClusterPlan
         {
-            Count = options.ServerCount,
+            Groups = [new GroupPlan(options.ServerCount, 1, [])],
             Port = options.Config.Port,
             HasCompactPorts = true,
             Flags = ["-chaos", .. options.Config.Flags],
@@ -76,18 +76,18 @@ internal sealed class ChaosTest(CommandContext commands, LaunchContext context, 
         ClusterPlan plan = launcher.Plan;
         foreach (ServerProcess node in plan.Nodes)
         {
-            await launcher.Target.StartAsync(plan, node).ConfigureAwait(false);
+            await launcher.Target.StartAsync(plan, [node]).ConfigureAwait(false);
             if (node.Number == 0)
                 await launcher.WaitAsync([node], one => one.IsReady, needsLeader: false).ConfigureAwait(false);
         }
-        await launcher.WaitAsync(plan.Nodes, one => one.IsReady && VotersOf(one.Status) == plan.Count, false)
+        await launcher.WaitAsync(plan.Nodes, one => one.IsReady && VotersOf(one.Status) == plan.Groups[0].Count, false)
             .ConfigureAwait(false);
     }
 
     private async Task<int> TestAsync(IReadOnlyList<string> servers, Launcher? launcher)
     {
         await using ClusterAccess control = commands.Connect(servers, ControlTimeout, false, false, default, default);
-        int count = launcher?.Plan.Count ?? await InspectAsync(control, servers).ConfigureAwait(false);
+        int count = launcher?.Plan.Groups[0].Count ?? await InspectAsync(control, servers).ConfigureAwait(false);
         string title = $"{(options.IsDynamic ? "dynamic" : "static")} test: {count} servers, "
             + $"{options.Load.Callers} clients";
         context.Report($"{title}, seed {options.Load.Seed}");

@@ -13,6 +13,8 @@ internal sealed class BootFlags
             + "if that differs (default local)");
     private readonly FlagOption<string?> _program = Flag.Text(
         "program", "Kvstore|DiskStorage", "the server (default Kvstore)");
+    private readonly FlagOption<string?> _programs = Flag.Text(
+        "programs", "FOLDER", "where the server programs are (default: beside Client, or on the PATH)");
     private readonly FlagOption<string?> _loggers = Flag.Text("loggers", "N", "also start N Loggers (default 0)");
     private readonly FlagOption<string?> _port = Flag.Text(
         "port", "PORT", $"client port of node0; all other ports follow from it (default {ClusterPlan.PortDefault})");
@@ -38,7 +40,7 @@ internal sealed class BootFlags
     };
 
     public IEnumerable<Option> All =>
-        [_on, _program, _loggers, _port, _rsh, _context, _namespace, _image, _components, _manifests];
+        [_on, _program, _programs, _loggers, _port, _rsh, _context, _namespace, _image, _components, _manifests];
 
     /// <summary>Reads and checks each option by itself.</summary>
     /// <param name="parsed">The command line.</param>
@@ -46,7 +48,7 @@ internal sealed class BootFlags
     /// <param name="context">For variables and warnings.</param>
     public BootRequest Read(ParseResult parsed, string folder, LaunchContext context)
     {
-        string? Full(string? path) => path is null ? null : Path.GetFullPath(path, folder);
+        string? Full(string? path) => ExplicitFlags.FullPath(path, folder);
         string[] flags = parsed.GetValue(NodeFlags) ?? [];
         if (flags is [var first, ..] && !first.StartsWith('-'))
             throw ChorusException.Usage($"unexpected argument '{first}'", "boot takes one number, and flags after --");
@@ -64,6 +66,7 @@ internal sealed class BootFlags
             On = on,
             Hosts = hostFile is null ? [] : HostFile.Parse(SettingsFile.Read(Full(hostFile)!), hostFile, context.Warn),
             Program = parsed.Given(_program),
+            Programs = Full(parsed.Given(_programs)),
             Loggers = parsed.Given(_loggers, 0, ClusterPlan.NodesMax),
             Port = parsed.Given(_port, 1024, 59_999),
             Rsh = parsed.Given(_rsh) is { } rsh ? Anchored(rsh, folder) : null,
@@ -71,7 +74,7 @@ internal sealed class BootFlags
             Keyring = namesKeyring ? Full(Keyring.ChosenFolder) : null,
             ExportedKeyring = Full(Keyring.ChosenFolder),
             Context = parsed.Given(_context),
-            Kubeconfig = KubernetesTarget.KubeconfigOf(context.Variable),
+            Kubeconfig = Kubectl.ConfigOf(context.Variable),
             Namespace = parsed.Given(_namespace),
             Image = parsed.Given(_image),
             Manifests = Full(parsed.Given(_manifests)),

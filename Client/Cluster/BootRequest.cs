@@ -13,6 +13,8 @@ internal sealed record BootRequest(int Count)
 
     public string? Program { get; init; }
 
+    public string? Programs { get; init; }
+
     public int? Loggers { get; init; }
 
     public int? Port { get; init; }
@@ -42,7 +44,7 @@ internal sealed record BootRequest(int Count)
     /// <summary>Refuses a plan whose ports do not exist or would collide.</summary>
     public static void CheckSize(ClusterPlan plan)
     {
-        if (plan.Count > ClusterPlan.NodesMax)
+        if (plan.Groups[0].Count > ClusterPlan.NodesMax)
             throw ChorusException.Usage($"a cluster has at most {ClusterPlan.NodesMax} nodes");
         int highest = plan.Processes.SelectMany(process => plan.PortsOf(process).All).Max();
         if (highest > IPEndPoint.MaxPort)
@@ -52,14 +54,12 @@ internal sealed record BootRequest(int Count)
     /// <summary>The plan of a new cluster.</summary>
     public ClusterPlan NewPlan()
     {
-        var plan = new ClusterPlan();
+        var plan = new ClusterPlan { Groups = [] };
         plan = plan with
         {
             On = On ?? plan.On,
-            Hosts = Hosts,
             Program = Program ?? plan.Program,
-            Count = Count,
-            Founders = On == ClusterPlan.Kubernetes ? Math.Min(Count, KubernetesManifests.Founders) : Count,
+            Programs = Programs ?? "",
             Loggers = Loggers ?? 0,
             Port = Port ?? plan.Port,
             Rsh = Rsh ?? plan.Rsh,
@@ -71,10 +71,10 @@ internal sealed record BootRequest(int Count)
             Manifests = Manifests ?? "",
             Components = Components ?? [],
         };
+        plan = plan.WithGroup(Count, Hosts);
         CheckTarget(plan);
         CheckSize(plan);
-        foreach (string name in ServerFlags.Reserved.Where(name => ServerFlags.Has(plan.Flags, name)))
-            throw ChorusException.Usage($"-{name} cannot follow --: boot sets it for each node", "Leave it out");
+        ServerFlags.RefuseReserved(plan.Flags);
         string? keyring = ServerFlags.ValueOf(plan.Flags, "keyring") ?? Keyring ?? ExportedKeyring;
         return plan.Target == TargetKind.Local && keyring is not null
             ? plan with { Keyring = Path.GetFullPath(keyring) }
@@ -84,14 +84,16 @@ internal sealed record BootRequest(int Count)
     /// <summary>Why this request does not continue a plan; null if it does.</summary>
     public ChorusException? Conflict(ClusterPlan plan, ClusterFolder folder)
     {
-        string cure = $"boot {plan.Count} without options continues it; for another cluster name another -dir, or "
-            + "remove this one after shutdown";
-        if (Count != plan.Count)
-            return ChorusException.Failed("other_cluster", $"{folder.Path} holds a cluster of {plan.Count}", cure);
+        GroupPlan first = plan.Groups[0];
+        string cure = $"boot {first.Count} without options continues it, and upgrade changes its programs and flags; "
+            + "for another cluster name another -dir, or remove this one after shutdown";
+        if (Count != first.Count)
+            return ChorusException.Failed("other_cluster", $"{folder.Path} holds a cluster of {first.Count}", cure);
         (string Name, bool Differs)[] options =
         [
-            ("-on", On is not null && (Hosts.Count > 0 ? !Hosts.SequenceEqual(plan.Hosts) : On != plan.On)),
+            ("-on", On is not null && (Hosts.Count > 0 ? !Hosts.SequenceEqual(first.Hosts) : On != plan.On)),
             ("-program", (Program ?? plan.Program) != plan.Program),
+            ("-programs", (Programs ?? plan.Programs) != plan.Programs),
             ("-loggers", (Loggers ?? plan.Loggers) != plan.Loggers),
             ("-port", (Port ?? plan.Port) != plan.Port),
             ("-rsh", (Rsh ?? plan.Rsh) != plan.Rsh),
@@ -119,6 +121,7 @@ internal sealed record BootRequest(int Count)
         (bool IsWrong, string Message)[] rules =
         [
             (Rsh is not null && plan.Target != TargetKind.Ssh, "-rsh needs -on ssh:FILE"),
+            (Programs is not null && isKubernetes, "-programs does not apply to Kubernetes: use -image"),
             (Context is not null && !isKubernetes, "-context needs -on k8s"),
             (Namespace is not null && !isKubernetes, "-namespace needs -on k8s"),
             (Image is not null && !isKubernetes, "-image needs -on k8s"),

@@ -10,6 +10,8 @@ namespace Chorus.Client.Cluster;
 /// </summary>
 internal sealed class ClusterFolder(string path)
 {
+    private const int LockTriesQuiet = 30;
+
     private static readonly TimeSpan LockPause = TimeSpan.FromMilliseconds(100);
 
     public string Path { get; } = System.IO.Path.TrimEndingDirectorySeparator(System.IO.Path.GetFullPath(path));
@@ -22,11 +24,11 @@ internal sealed class ClusterFolder(string path)
     public string PathOf(string name) => System.IO.Path.Combine(Path, name);
 
     /// <summary>Keeps other commands from changing the plan or starting processes, until it is disposed.</summary>
-    public async Task<IDisposable> LockAsync(CancellationToken stop)
+    public async Task<IDisposable> LockAsync(Action<string> warn, CancellationToken stop)
     {
         Directory.CreateDirectory(Path);
         string file = PathOf("plan.lock");
-        while (true)
+        for (int tries = 1; ; tries++)
         {
             try
             {
@@ -34,6 +36,8 @@ internal sealed class ClusterFolder(string path)
             }
             catch (IOException error) when (IsLocked(error))
             {
+                if (tries == LockTriesQuiet)
+                    warn($"waiting for another command that is changing the cluster of {Path}");
                 await Task.Delay(LockPause, stop).ConfigureAwait(false);
             }
         }
@@ -68,10 +72,15 @@ internal sealed class ClusterFolder(string path)
         One("loggers", plan.Loggers);
         One("port", plan.Port);
         One("rsh", plan.Rsh);
-        One("count", plan.Count);
-        One("founders", plan.Founders);
-        Many("machines", plan.Hosts.Select(host => host.Host));
-        Many("addresses", plan.Hosts.Select(host => host.Address));
+        foreach ((int number, GroupPlan group) in plan.Groups.Index())
+        {
+            One($"{PrefixOf(number)}count", group.Count);
+            One($"{PrefixOf(number)}founders", group.Founders);
+            Many($"{PrefixOf(number)}machines", group.Hosts.Select(host => host.Host));
+            Many($"{PrefixOf(number)}addresses", group.Hosts.Select(host => host.Address));
+        }
+        One("joined_groups", plan.JoinedGroups);
+        One("program_folder", plan.Programs);
         Many("flags", plan.Flags);
         One("formed", plan.HasFormed ? "yes" : "no");
         One("abandoned", plan.IsAbandoned ? "yes" : "no");
@@ -95,6 +104,8 @@ internal sealed class ClusterFolder(string path)
     // EWOULDBLOCK of Linux and of macOS, and the sharing violation of Windows.
     private static bool IsLocked(IOException error) => error.HResult is 11 or 35 or unchecked((int)0x80070020);
 
+    private static string PrefixOf(int group) => group == 0 ? "" : $"{GroupPlan.NameOf(group)}_";
+
     private static ClusterPlan Parse(string text)
     {
         Dictionary<string, string[]> values = [];
@@ -108,6 +119,13 @@ internal sealed class ClusterFolder(string path)
         string Optional(string name) => Many(name).FirstOrDefault("");
         string One(string name) => Many(name) is [var value] ? value : throw new FormatException($"{name} is missing");
         int Number(string digits) => int.Parse(digits, NumberStyles.None, CultureInfo.InvariantCulture);
+        GroupPlan Group(string prefix) => new(
+            Number(One($"{prefix}count")),
+            Number(One($"{prefix}founders")),
+            [.. Many($"{prefix}machines").Zip(
+                Many($"{prefix}addresses"), (host, address) => new ClusterHost(host, address.Trim('[', ']')))]);
+        IEnumerable<string> prefixes = Enumerable.Range(0, ClusterPlan.GroupsMax).Select(PrefixOf)
+            .TakeWhile(prefix => prefix.Length == 0 || values.ContainsKey($"{prefix}count"));
         var plan = new ClusterPlan
         {
             On = One("on"),
@@ -115,10 +133,9 @@ internal sealed class ClusterFolder(string path)
             Loggers = Number(One("loggers")),
             Port = Number(One("port")),
             Rsh = One("rsh"),
-            Count = Number(One("count")),
-            Founders = Number(One("founders")),
-            Hosts = [.. Many("machines").Zip(
-                Many("addresses"), (host, address) => new ClusterHost(host, address.Trim('[', ']')))],
+            Groups = [.. prefixes.Select(Group)],
+            JoinedGroups = Many("joined_groups").Select(Number).FirstOrDefault(),
+            Programs = Optional("program_folder"),
             Flags = Many("flags"),
             HasFormed = Optional("formed") != "no",
             IsAbandoned = Optional("abandoned") == "yes",
@@ -132,13 +149,18 @@ internal sealed class ClusterFolder(string path)
             Manifests = Optional("manifests"),
             Components = Many("components"),
         };
-        if (plan.Count is < 1 or > ClusterPlan.NodesMax || plan.Loggers > ClusterPlan.NodesMax)
+        if (plan.Groups.Any(one => one.Count is < 1 or > ClusterPlan.NodesMax) || plan.Loggers > ClusterPlan.NodesMax)
             throw new FormatException("count or loggers is out of range");
-        if (plan.Target == TargetKind.Ssh && plan.Hosts.Count == 0)
+        if (plan.Target == TargetKind.Ssh && plan.Groups.Any(one => one.Hosts.Count == 0))
             throw new FormatException("it lists no machines");
         // 0.2.0 stored these options for Kubernetes without applying them.
         return plan.Target == TargetKind.Kubernetes && !values.ContainsKey("formed")
-            ? plan with { Program = ClusterPlan.Kvstore, Flags = [], Founders = KubernetesManifests.Founders }
+            ? plan with
+            {
+                Program = ClusterPlan.Kvstore,
+                Flags = [],
+                Groups = [plan.Groups[0] with { Founders = KubernetesManifests.Founders }],
+            }
             : plan;
     }
 }

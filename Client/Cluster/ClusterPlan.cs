@@ -15,15 +15,25 @@ internal enum TargetKind
 /// <param name="Address">Where peers and clients reach the machine.</param>
 internal sealed record ClusterHost(string Host, string Address);
 
-/// <summary>A replica or a Logger of a plan.</summary>
-internal readonly record struct ServerProcess(bool IsLogger, int Number)
+/// <summary>A replica or a Logger of a plan. Loggers belong to the first group.</summary>
+internal readonly record struct ServerProcess(bool IsLogger, int Number, int Group = 0)
 {
-    public string Name => $"{(IsLogger ? "log" : "node")}{Number}";
+    /// <summary>Unique across groups, because they share one keyring.</summary>
+    public string Name => $"{(Group > 0 ? $"{GroupPlan.NameOf(Group)}-" : "")}{(IsLogger ? "log" : "node")}{Number}";
 
-    public static ServerProcess Node(int number) => new(false, number);
+    public static ServerProcess Node(int number, int group = 0) => new(false, number, group);
 }
 
-/// <summary>What <c>boot</c> decided for one consensus group. The other commands read it from the folder.</summary>
+/// <summary>One consensus group.</summary>
+/// <param name="Count">The number of nodes.</param>
+/// <param name="Founders">How many of the nodes, the first ones, begin the group together.</param>
+/// <param name="Hosts">The machines that its nodes take in turn; empty unless they are started by ssh.</param>
+internal sealed record GroupPlan(int Count, int Founders, IReadOnlyList<ClusterHost> Hosts)
+{
+    public static string NameOf(int group) => $"g{group}";
+}
+
+/// <summary>What <c>boot</c> decided. The other commands read it from the folder.</summary>
 internal sealed record ClusterPlan
 {
     public const string Local = "local";
@@ -37,6 +47,11 @@ internal sealed record ClusterPlan
     /// <summary>The ports of Loggers begin this far above those of the nodes.</summary>
     public const int NodesMax = 500;
 
+    /// <summary>The distance between the ports of two groups, and so the most nodes in each.</summary>
+    public const int GroupPorts = 20;
+
+    public const int GroupsMax = NodesMax / GroupPorts;
+
     private const string Loopback = "127.0.0.1";
 
     /// <summary><c>local</c>, <c>ssh:FILE</c> or <c>k8s</c>.</summary>
@@ -44,10 +59,14 @@ internal sealed record ClusterPlan
 
     public string Program { get; init; } = Kvstore;
 
-    public int Count { get; init; }
+    /// <summary>The folder with the programs; empty for those beside this one.</summary>
+    public string Programs { get; init; } = "";
 
-    /// <summary>How many of the nodes, the first ones, begin the cluster together.</summary>
-    public int Founders { get; init; }
+    /// <summary>The groups of a sharded store, or a single one.</summary>
+    public required IReadOnlyList<GroupPlan> Groups { get; init; }
+
+    /// <summary>How many groups after the first have joined the store. The others are still to join.</summary>
+    public int JoinedGroups { get; init; }
 
     public int Loggers { get; init; }
 
@@ -74,9 +93,7 @@ internal sealed record ClusterPlan
 
     public string Rsh { get; init; } = "ssh";
 
-    public IReadOnlyList<ClusterHost> Hosts { get; init; } = [];
-
-    /// <summary>For each Logger its index in <see cref="Hosts"/>. Empty in plans of 0.2.0.</summary>
+    /// <summary>For each Logger its index among the machines of the first group. Empty in plans of 0.2.0.</summary>
     public IReadOnlyList<int> LoggerHosts { get; init; } = [];
 
     /// <summary>The context of kubectl. Empty in plans of 0.2.0.</summary>
@@ -106,20 +123,50 @@ internal sealed record ClusterPlan
     /// <summary>Whether the tool makes CURVE keys: beyond this machine, unless the nodes run with -insecure.</summary>
     public bool MakesKeys => Target != TargetKind.Local && !ServerFlags.IsOn(Flags, "insecure");
 
-    public IEnumerable<ServerProcess> Nodes => Enumerable.Range(0, Count).Select(ServerProcess.Node);
+    public IEnumerable<int> GroupNumbers => Enumerable.Range(0, Groups.Count);
+
+    public IEnumerable<ServerProcess> Nodes => GroupNumbers.SelectMany(NodesOf);
 
     public IEnumerable<ServerProcess> Processes =>
         Nodes.Concat(Enumerable.Range(0, Loggers).Select(number => new ServerProcess(true, number)));
 
+    public IEnumerable<ServerProcess> NodesOf(int group) =>
+        Enumerable.Range(0, Groups[group].Count).Select(number => ServerProcess.Node(number, group));
+
+    /// <summary>This plan with another number of nodes in one group.</summary>
+    public ClusterPlan WithCount(int group, int count) => this with
+    {
+        Groups =
+        [
+            .. Groups.Select((one, number) =>
+                number == group ? one with { Count = count, Founders = Math.Min(one.Founders, count) } : one),
+        ],
+    };
+
+    /// <summary>This plan with one more group.</summary>
+    /// <param name="count">Its number of nodes.</param>
+    /// <param name="hosts">Its machines; if there are none, it continues the turn through those of the first.</param>
+    public ClusterPlan WithGroup(int count, IReadOnlyList<ClusterHost> hosts)
+    {
+        if (hosts.Count == 0 && Groups is [{ Hosts: { Count: > 0 } first }, ..])
+        {
+            int next = Processes.Count(process => first.Contains(HostOf(process))) % first.Count;
+            hosts = [.. first.Skip(next), .. first.Take(next)];
+        }
+        int founders = Target == TargetKind.Kubernetes ? Math.Min(count, KubernetesManifests.Founders) : count;
+        return this with { Groups = [.. Groups, new GroupPlan(count, founders, hosts)] };
+    }
+
     /// <summary>The machine of a process; null for this machine.</summary>
     public ClusterHost? HostOf(ServerProcess process)
     {
-        if (Hosts.Count == 0)
+        GroupPlan group = Groups[process.Group];
+        if (group.Hosts.Count == 0)
             return null;
         int index = !process.IsLogger ? process.Number
             : process.Number < LoggerHosts.Count ? LoggerHosts[process.Number]
-            : Founders + process.Number;
-        return Hosts[index % Hosts.Count];
+            : group.Founders + process.Number;
+        return group.Hosts[index % group.Hosts.Count];
     }
 
     /// <summary>A port on the machine of a process, as flags take it.</summary>
@@ -129,7 +176,7 @@ internal sealed record ClusterPlan
 
     public ServerPorts PortsOf(ServerProcess process)
     {
-        int first = Port + process.Number;
+        int first = Port + (process.Group * GroupPorts) + process.Number;
         if (HasCompactPorts)
             return new(first, first + 20, process.Number == 0 ? Port + 80 : null, first + 40, first + 60, null);
         return process.IsLogger

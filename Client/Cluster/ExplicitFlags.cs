@@ -19,6 +19,10 @@ internal static class ExplicitFlags
     public static int? Given(this ParseResult parsed, FlagOption<string?> flag, int min, int max) =>
         parsed.Given(flag) is { } text ? Integer(text, flag.Name, min, max) : null;
 
+    /// <summary>A path that holds in every working directory.</summary>
+    public static string? FullPath(string? path, string folder) =>
+        path is null ? null : Path.GetFullPath(path, folder);
+
     public static int Integer(string text, string name, int min, int max) =>
         int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int number)
             && number >= min && number <= max

@@ -37,7 +37,7 @@ internal sealed record Observation(ServerProcess Process, ProcessState State)
     /// <summary>Whether it responds, and takes part in a cluster with a leader.</summary>
     public bool IsReady { get; init; }
 
-    /// <summary>Whether it shows that the cluster has a leader.</summary>
+    /// <summary>Whether it shows that its group has a leader.</summary>
     public bool ShowsLeader { get; init; }
 
     /// <summary>Why it is unreachable, pending or failing.</summary>
@@ -46,7 +46,7 @@ internal sealed record Observation(ServerProcess Process, ProcessState State)
 
 /// <summary>
 /// Controls the processes of a plan where they run. Every call takes the plan and a target keeps no other state of the
-/// cluster, so a sequence over single processes or over several plans needs nothing more from it.
+/// cluster, so a sequence over single processes needs nothing more from it.
 /// </summary>
 internal interface IClusterTarget : IAsyncDisposable
 {
@@ -67,13 +67,28 @@ internal interface IClusterTarget : IAsyncDisposable
 
     /// <summary>Checks that processes can start, and brings programs and CURVE keys to them. Starts nothing.</summary>
     /// <param name="plan">The cluster.</param>
-    /// <param name="only">The process that is about to be added or restarted; null for all of them.</param>
-    Task PrepareAsync(ClusterPlan plan, ServerProcess? only);
+    /// <param name="only">The processes that are about to be added or restarted; null for all of them.</param>
+    Task PrepareAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only);
 
     /// <summary>Starts the processes that do not run, and does not wait for them.</summary>
     /// <param name="plan">The cluster.</param>
-    /// <param name="only">The process to start; null for all of them.</param>
-    Task StartAsync(ClusterPlan plan, ServerProcess? only);
+    /// <param name="only">The processes to start; null for all of them.</param>
+    Task StartAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only);
+
+    /// <summary>Has every later start use the programs and flags of a changed plan. Stops no node.</summary>
+    Task BeginUpgradeAsync(ClusterPlan plan);
+
+    /// <summary>Stops a process in an orderly way, sees it end, and starts it again.</summary>
+    Task RestartAsync(ClusterPlan plan, ServerProcess process);
+
+    /// <summary>Removes the programs that no process uses after an upgrade.</summary>
+    Task EndUpgradeAsync(ClusterPlan plan);
+
+    /// <summary>Stops the last node of a group for good, and sees it end. Its data stays.</summary>
+    Task RetireAsync(ClusterPlan plan, ServerProcess node);
+
+    /// <summary>Runs <c>Client</c> where it reaches the nodes of a group, with their keyring.</summary>
+    Task<ProgramResult> RunClientAsync(ClusterPlan plan, int group, IReadOnlyList<string> arguments);
 
     /// <summary>Finds out which processes run, in the order of the plan, without a request to them.</summary>
     Task<IReadOnlyList<Observation>> FindAsync(ClusterPlan plan);
@@ -85,7 +100,7 @@ internal interface IClusterTarget : IAsyncDisposable
     Task<bool> KillAsync(ClusterPlan plan, ServerProcess process);
 
     /// <summary>Stops all processes in an orderly way. Returns only when it has seen that all have ended.</summary>
-    Task StopAllAsync(ClusterPlan plan, TimeSpan wait);
+    Task StopAllAsync(ClusterPlan plan);
 
     /// <summary>Moves away what a failed first boot has stored, where that is possible. Deletes nothing.</summary>
     Task SetDataAsideAsync(ClusterPlan plan);

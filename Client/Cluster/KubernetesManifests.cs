@@ -10,9 +10,9 @@ internal sealed partial class KubernetesManifests
     /// <summary>The founders that the StatefulSet names. Further pods join them.</summary>
     public const int Founders = 3;
 
-    public const string NodeSet = "chorus";
     public const string LoggerSet = "chorus-logger";
 
+    private const string NodeSet = "chorus";
     private const string ResourcePrefix = "kubernetes/";
     private const string Kustomization = "kustomization.yaml";
     private const string Container = "/spec/template/spec/containers/0";
@@ -30,12 +30,14 @@ internal sealed partial class KubernetesManifests
     /// <summary>The namespace that the manifests name; empty if they name none.</summary>
     public string Namespace => NamespaceLine().Match(_files[Kustomization]).Groups[1].Value;
 
-    /// <summary>Whether the pods mount the Secret with the CURVE keys.</summary>
-    public bool UsesKeys => Components().Contains("keys");
+    /// <summary>Whether the pods mount the Secrets with the CURVE keys.</summary>
+    public bool UsesKeys => Components(0).Contains("keys");
+
+    /// <summary>The name of a group's StatefulSet, Service and disruption budget.</summary>
+    public static string SetOf(int group) => group == 0 ? NodeSet : $"{NodeSet}-{GroupPlan.NameOf(group)}";
 
     /// <summary>Refuses what the manifests cannot do.</summary>
-    /// <param name="pods">The names of all pods.</param>
-    public void Check(IEnumerable<string> pods)
+    public void Check()
     {
         foreach (string name in _plan.Components.Where(name => !_files.ContainsKey($"{name}/{Kustomization}")
             || name is "base" or "keys" or "insecure" or "loggers" or "diskstorage"))
@@ -44,17 +46,16 @@ internal sealed partial class KubernetesManifests
                 $"-components: '{name}' cannot be added",
                 "Use one-machine or logfolder; -loggers, -program and '-- -insecure' choose the others");
         }
-        string trusted = _files.GetValueOrDefault($"keys/{Kustomization}", "");
-        foreach (string pod in pods.Where(pod => UsesKeys && !trusted.Contains($"trusted/{pod}.key")))
+        if (UsesKeys && !_files.GetValueOrDefault($"keys/{Kustomization}", "").Contains(KubernetesKeys.TrustedSecret))
         {
             throw ChorusException.Usage(
-                $"the manifests do not trust a CURVE key for {pod}",
-                $"Start fewer pods, or add it to keys/{Kustomization} in a copy that -manifests names");
+                $"-manifests: keys/{Kustomization} does not mount the Secret {KubernetesKeys.TrustedSecret}",
+                "Update your copy of deploy/kubernetes from this version");
         }
     }
 
-    /// <summary>Replaces a folder by what <c>kubectl apply -k</c> needs.</summary>
-    public void Write(string folder)
+    /// <summary>Replaces a folder by what <c>kubectl apply -k</c> needs for one group.</summary>
+    public void Write(string folder, int group)
     {
         if (Directory.Exists(folder))
             Directory.Delete(folder, recursive: true);
@@ -63,10 +64,10 @@ internal sealed partial class KubernetesManifests
             string path = Path.Combine(folder, "manifests", name);
             Directory.CreateDirectory(Path.GetDirectoryName(path)!);
             File.WriteAllText(path, name != Kustomization ? text : ComponentList().Replace(text, "").TrimEnd()
-                + "\ncomponents:\n" + string.Concat(Components().Select(component => $"  - {component}\n")));
+                + "\ncomponents:\n" + string.Concat(Components(group).Select(component => $"  - {component}\n")));
         }
         // JSON is YAML, and keeps the user's flags from being read as anything but strings.
-        File.WriteAllText(Path.Combine(folder, Kustomization), Overlay().ToString());
+        File.WriteAllText(Path.Combine(folder, Kustomization), Overlay(group).ToString());
     }
 
     private static Dictionary<string, string> BuiltIn()
@@ -89,7 +90,7 @@ internal sealed partial class KubernetesManifests
             $"-manifests: there is no {Kustomization} in {folder}", "Name a copy of deploy/kubernetes");
 
     // keys and insecure patch every StatefulSet that precedes them, so they come last.
-    private IEnumerable<string> Components()
+    private IEnumerable<string> Components(int group)
     {
         IEnumerable<string> listed = ListItem().Matches(ComponentList().Match(_files[Kustomization]).Value)
             .Select(item => item.Groups[1].Value);
@@ -101,22 +102,23 @@ internal sealed partial class KubernetesManifests
         if (!_plan.MakesKeys)
             added.Add("insecure");
         return added.Union(listed).Where(name => name != "keys" || _plan.MakesKeys)
+            .Where(name => name != "loggers" || group == 0)
             .OrderBy(name => name != "loggers").ThenBy(name => name is "keys" or "insecure");
     }
 
-    private JsonObject Overlay()
+    private JsonObject Overlay(int group)
     {
-        JsonArray nodes = Changes(_plan.Count, _plan.Flags);
-        for (int peer = Founders - 1; peer >= _plan.Founders; peer--)
+        JsonArray nodes = Changes(_plan.Groups[group].Count, _plan.Flags);
+        for (int peer = Founders - 1; peer >= _plan.Groups[group].Founders; peer--)
         {
             string path = $"{Container}/command/{FirstPeerIndex + peer}";
-            nodes.Add(Change("test", path, $"-peer=chorus-{peer}=chorus-{peer}.chorus.$(POD_NAMESPACE).svc:12000"));
+            nodes.Add(Change("test", path, $"-peer=$(SET)-{peer}=$(SET)-{peer}.$(SET).$(POD_NAMESPACE).svc:12000"));
             nodes.Add(new JsonObject { ["op"] = "remove", ["path"] = path });
         }
         JsonArray patches = [Patch(NodeSet, nodes)];
-        if (Components().Contains("loggers"))
+        if (Components(group).Contains("loggers"))
             patches.Add(Patch(LoggerSet, Changes(_plan.Loggers, [.. ServerFlags.ForLoggers(_plan.Flags)])));
-        return new JsonObject
+        var overlay = new JsonObject
         {
             ["apiVersion"] = "kustomize.config.k8s.io/v1beta1",
             ["kind"] = "Kustomization",
@@ -124,6 +126,19 @@ internal sealed partial class KubernetesManifests
             ["namespace"] = _plan.Namespace,
             ["patches"] = patches,
         };
+        if (group == 0)
+            return overlay;
+        // Selectors cannot be changed, so those of the first group must not match the pods of the others.
+        nodes.Add(Change("test", $"{Container}/env/0/name", "SET"));
+        nodes.Add(Change("replace", $"{Container}/env/0/value", SetOf(group)));
+        patches[0] = Patch(NodeSet, nodes);
+        overlay["nameSuffix"] = $"-{GroupPlan.NameOf(group)}";
+        overlay["labels"] = new JsonArray(new JsonObject
+        {
+            ["pairs"] = new JsonObject { ["app.kubernetes.io/component"] = $"replica-{GroupPlan.NameOf(group)}" },
+            ["includeSelectors"] = true,
+        });
+        return overlay;
     }
 
     private JsonArray Changes(int replicas, IReadOnlyList<string> flags)

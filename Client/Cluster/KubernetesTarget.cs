@@ -1,24 +1,15 @@
-using System.Diagnostics;
-using System.Text;
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
-using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;
 
-/// <summary>Servers as the pods of two StatefulSets, controlled with kubectl.</summary>
+/// <summary>Servers as pods, controlled with kubectl: a StatefulSet for each group, and one for the Loggers.</summary>
 internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
 {
-    private const string ConfigVariable = "KUBECONFIG";
-    private const string Secret = "chorus-keys";
     private const string Everything = "app.kubernetes.io/name=chorus";
-    private const string Servers = $"{Everything},app.kubernetes.io/component in (replica,logger)";
 
     // A new pod may fail once or twice until its name resolves and its peers trust it.
     private const int RestartsMax = 3;
-
-    private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(2);
 
     private static readonly string[] LastingFailures =
         ["ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError"];
@@ -36,9 +27,8 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
     {
         if (plan.Context.Length == 0)
         {
-            plan = plan with { Kubeconfig = KubeconfigOf(context.Variable) };
-            string current = await RunAsync(plan, "config", "current-context").ConfigureAwait(false);
-            plan = plan with { Context = current.Trim() };
+            plan = plan with { Kubeconfig = Kubectl.ConfigOf(context.Variable) };
+            plan = plan with { Context = await Of(plan).RunAsync("config", "current-context").ConfigureAwait(false) };
             if (plan.HasFormed)
                 context.Warn($"the plan names no Kubernetes context; from now on it uses {plan.Context}");
         }
@@ -47,42 +37,103 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
             string name = new KubernetesManifests(plan).Namespace;
             if (name.Length == 0)
             {
-                name = await RunAsync(plan, "config", "view", "--minify=true", "--output=jsonpath={..namespace}")
+                name = await Of(plan).RunAsync("config", "view", "--minify=true", "--output=jsonpath={..namespace}")
                     .ConfigureAwait(false);
             }
-            plan = plan with { Namespace = name.Trim() is { Length: > 0 } known ? known : "default" };
+            plan = plan with { Namespace = name.Length > 0 ? name : "default" };
         }
         if (!plan.HasFormed)
             return plan;
-        // Voters that were added with kubectl scale must survive the next apply.
-        JsonNode? set = await GetAsync(plan, "statefulset", KubernetesManifests.NodeSet).ConfigureAwait(false);
-        return plan with { Count = Math.Max(plan.Count, (int?)set?["spec"]?["replicas"] ?? 0) };
+        // Voters and Loggers that were added with kubectl scale must survive the next apply.
+        Dictionary<string, JsonNode> sets = await SetsAsync(plan).ConfigureAwait(false);
+        foreach (int group in plan.GroupNumbers)
+        {
+            if (ReplicasOf(sets, KubernetesManifests.SetOf(group)) is var count && count > plan.Groups[group].Count)
+                plan = plan.WithCount(group, count);
+        }
+        int loggers = ReplicasOf(sets, KubernetesManifests.LoggerSet);
+        return loggers > plan.Loggers ? plan with { Loggers = loggers } : plan;
     }
 
-    /// <summary>The value of KUBECONFIG, with paths that hold in every working directory.</summary>
-    public static string KubeconfigOf(Func<string, string?> variable) => string.Join(
-        Path.PathSeparator,
-        (variable(ConfigVariable) ?? "").Split(Path.PathSeparator, StringSplitOptions.RemoveEmptyEntries)
-            .Select(Path.GetFullPath));
+    /// <summary>The plan of whatever has been applied in a namespace.</summary>
+    public async Task<ClusterPlan> DiscoverAsync(ClusterPlan place)
+    {
+        ClusterPlan plan = await ResolveAsync(place).ConfigureAwait(false);
+        Dictionary<string, JsonNode> sets = await SettledSetsAsync(plan).ConfigureAwait(false);
+        while (ReplicasOf(sets, KubernetesManifests.SetOf(plan.Groups.Count)) is > 0 and var count)
+            plan = plan.WithGroup(count, []);
+        return plan.Groups.Count > 0
+            ? plan with { Loggers = ReplicasOf(sets, KubernetesManifests.LoggerSet), HasFormed = true }
+            : throw ChorusException.Failed(
+                "no_cluster", $"no cluster runs in namespace {plan.Namespace} of context {plan.Context}",
+                "Name its place with -context and -namespace");
+    }
 
-    public async Task PrepareAsync(ClusterPlan plan, ServerProcess? only)
+    public async Task PrepareAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only)
     {
         var manifests = new KubernetesManifests(plan);
-        manifests.Check(plan.Processes.Select(NameOf));
-        manifests.Write(context.Folder.PathOf("kubernetes"));
-        if (manifests.UsesKeys)
-            await CompleteSecretAsync(plan).ConfigureAwait(false);
+        manifests.Check();
+        foreach (int group in plan.GroupNumbers)
+            manifests.Write(FolderOf(group), group);
+        if (!manifests.UsesKeys)
+            return;
+        var keys = new KubernetesKeys(context, Of(plan));
+        IReadOnlyList<string> added = await keys.CompleteAsync(ClusterKeys.Of(plan, NameOf)).ConfigureAwait(false);
+        if (added.Count == 0)
+            return;
+        IReadOnlyList<Observation> seen = await FindAsync(plan).ConfigureAwait(false);
+        await keys.WaitUntilTrustedAsync(
+            seen.Where(one => one.ShowsLeader).Select(one => NameOf(one.Process)), added, PollInterval)
+            .ConfigureAwait(false);
     }
 
-    public async Task StartAsync(ClusterPlan plan, ServerProcess? only)
+    public async Task StartAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only)
     {
-        string output = await RunAsync(
-            plan,
-            only is null
-                ? ["apply", "-k", context.Folder.PathOf("kubernetes")]
-                : ["scale", $"statefulset/{KubernetesManifests.NodeSet}", $"--replicas={plan.Count}"])
-            .ConfigureAwait(false);
-        context.Report(output.TrimEnd());
+        Dictionary<string, JsonNode> sets = only is null ? [] : await SetsAsync(plan).ConfigureAwait(false);
+        foreach (int group in (only ?? plan.Nodes).Select(process => process.Group).Distinct())
+        {
+            // A new pod runs what its peers run, even if the manifests have changed since.
+            string set = KubernetesManifests.SetOf(group);
+            context.Report(await (sets.ContainsKey(set)
+                ? ScaleAsync(plan, set, plan.Groups[group].Count)
+                : Of(plan).RunAsync("apply", "-k", FolderOf(group))).ConfigureAwait(false));
+        }
+    }
+
+    // The StatefulSets of nodes have the strategy OnDelete, so applying replaces none of their pods.
+    public async Task BeginUpgradeAsync(ClusterPlan plan)
+    {
+        await StartAsync(plan, null).ConfigureAwait(false);
+        await SettledSetsAsync(plan).ConfigureAwait(false);
+    }
+
+    // kubectl returns when the pod is gone. Its StatefulSet makes the next one.
+    public Task RestartAsync(ClusterPlan plan, ServerProcess process) =>
+        Of(plan).RunAsync("delete", "pod", NameOf(process), "--ignore-not-found=true");
+
+    public Task EndUpgradeAsync(ClusterPlan plan) => Task.CompletedTask;
+
+    public async Task RetireAsync(ClusterPlan plan, ServerProcess node)
+    {
+        Dictionary<string, JsonNode> sets = await SetsAsync(plan).ConfigureAwait(false);
+        if (ReplicasOf(sets, SetOf(node)) > node.Number)
+            await ScaleAsync(plan, SetOf(node), node.Number).ConfigureAwait(false);
+        await WaitUntilGoneAsync(plan, (name, _) => name == NameOf(node)).ConfigureAwait(false);
+    }
+
+    public async Task<ProgramResult> RunClientAsync(ClusterPlan plan, int group, IReadOnlyList<string> arguments)
+    {
+        Dictionary<string, JsonNode> pods = await PodsAsync(plan).ConfigureAwait(false);
+        ServerProcess[] running =
+        [
+            .. plan.NodesOf(group).Where(node => pods.ContainsKey(NameOf(node)))
+                .Select(node => ObservationOf(node, pods[NameOf(node)]))
+                .Where(seen => seen.State == ProcessState.Running).OrderByDescending(seen => seen.IsReady)
+                .Select(seen => seen.Process),
+        ];
+        return running is [var first, ..]
+            ? await Of(plan).TryAsync(["exec", NameOf(first), "--", "Client", .. arguments]).ConfigureAwait(false)
+            : new ProgramResult(-1, "", $"no pod of {KubernetesManifests.SetOf(group)} is running");
     }
 
     public Task<IReadOnlyList<Observation>> ObserveAsync(ClusterPlan plan) => FindAsync(plan);
@@ -90,41 +141,30 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
     public async Task<IReadOnlyList<Observation>> FindAsync(ClusterPlan plan)
     {
         Dictionary<string, JsonNode> pods = await PodsAsync(plan).ConfigureAwait(false);
-        JsonNode? set = await GetAsync(plan, "statefulset", KubernetesManifests.NodeSet).ConfigureAwait(false);
-        bool isWanted = (int?)set?["spec"]?["replicas"] > 0;
+        Dictionary<string, JsonNode> sets = plan.Processes.All(process => pods.ContainsKey(NameOf(process)))
+            ? []
+            : await SetsAsync(plan).ConfigureAwait(false);
         return
         [
             .. plan.Processes.Select(process => pods.GetValueOrDefault(NameOf(process)) is { } pod
                 ? ObservationOf(process, pod)
-                : isWanted
+                : process.Number < ReplicasOf(sets, SetOf(process))
                     ? new Observation(process, ProcessState.Pending) { Reason = "the pod does not exist yet" }
                     : new Observation(process, ProcessState.Stopped)),
         ];
     }
 
-    public async Task<bool> KillAsync(ClusterPlan plan, ServerProcess process) => !string.IsNullOrWhiteSpace(
-        await RunAsync(
-            plan, "delete", "pod", NameOf(process), "--grace-period=0", "--force=true", "--ignore-not-found=true")
-            .ConfigureAwait(false));
+    public async Task<bool> KillAsync(ClusterPlan plan, ServerProcess process) => await Of(plan)
+        .RunAsync("delete", "pod", NameOf(process), "--grace-period=0", "--force=true", "--ignore-not-found=true")
+        .ConfigureAwait(false) is not "";
 
-    public async Task StopAllAsync(ClusterPlan plan, TimeSpan wait)
+    public async Task StopAllAsync(ClusterPlan plan)
     {
-        foreach (string set in (string[])[KubernetesManifests.LoggerSet, KubernetesManifests.NodeSet])
-        {
-            if (await GetAsync(plan, "statefulset", set).ConfigureAwait(false) is not null)
-                await RunAsync(plan, "scale", $"statefulset/{set}", "--replicas=0").ConfigureAwait(false);
-        }
-        long start = Stopwatch.GetTimestamp();
-        while (await PodsAsync(plan).ConfigureAwait(false) is { Count: > 0 } pods)
-        {
-            if (Stopwatch.GetElapsedTime(start) >= wait)
-            {
-                throw ChorusException.Failed(
-                    "not_stopped", $"{string.Join(", ", pods.Keys)} may still run after {wait.TotalSeconds:0} s",
-                    "See kubectl describe pod, or wait longer with -wait");
-            }
-            await Task.Delay(PollInterval, context.Stop).ConfigureAwait(false);
-        }
+        Dictionary<string, JsonNode> sets = await SetsAsync(plan).ConfigureAwait(false);
+        string[] own = [KubernetesManifests.LoggerSet, .. plan.GroupNumbers.Select(KubernetesManifests.SetOf)];
+        foreach (string set in own.Where(sets.ContainsKey))
+            await ScaleAsync(plan, set, 0).ConfigureAwait(false);
+        await WaitUntilGoneAsync(plan, (_, set) => own.Contains(set)).ConfigureAwait(false);
     }
 
     public Task SetDataAsideAsync(ClusterPlan plan)
@@ -135,18 +175,21 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
 
     public async Task<string> LastOutputAsync(ClusterPlan plan, ServerProcess process)
     {
-        ProgramResult result = await TryAsync(plan, ["logs", NameOf(process), "--tail=5"], "").ConfigureAwait(false);
+        ProgramResult result = await Of(plan).TryAsync(["logs", NameOf(process), "--tail=5"]).ConfigureAwait(false);
         return result.IsOk ? ProgramResult.LastLines(result.Output) : "";
     }
 
     public async Task<string> TableAsync(ClusterPlan plan, IReadOnlyList<Observation> seen) =>
-        (await RunAsync(plan, "get", "pods", $"--selector={Everything}", "--output=wide").ConfigureAwait(false))
-            .TrimEnd() is { Length: > 0 } table ? table : $"no pods in namespace {plan.Namespace} of {plan.Context}";
+        await Of(plan).RunAsync("get", "pods", $"--selector={Everything}", "--output=wide").ConfigureAwait(false)
+            is { Length: > 0 } table ? table : $"no pods in namespace {plan.Namespace} of {plan.Context}";
 
     public ValueTask DisposeAsync() => default;
 
     private static string SetOf(ServerProcess process) =>
-        process.IsLogger ? KubernetesManifests.LoggerSet : KubernetesManifests.NodeSet;
+        process.IsLogger ? KubernetesManifests.LoggerSet : KubernetesManifests.SetOf(process.Group);
+
+    private static int ReplicasOf(Dictionary<string, JsonNode> sets, string name) =>
+        (int?)sets.GetValueOrDefault(name)?["spec"]?["replicas"] ?? 0;
 
     // The readiness probe of a replica passes only while it is in touch with a leader.
     private static Observation ObservationOf(ServerProcess process, JsonNode pod)
@@ -172,80 +215,49 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
         };
     }
 
-    // The Secret is what the pods use, so its CURVE keys are never replaced: missing ones are added.
-    private async Task CompleteSecretAsync(ClusterPlan plan)
+    private Kubectl Of(ClusterPlan plan) => new(context, plan);
+
+    private string FolderOf(int group) =>
+        context.Folder.PathOf(group == 0 ? "kubernetes" : $"kubernetes-{GroupPlan.NameOf(group)}");
+
+    private Task<Dictionary<string, JsonNode>> PodsAsync(ClusterPlan plan) => Of(plan).ListAsync("pods", Everything);
+
+    private Task<Dictionary<string, JsonNode>> SetsAsync(ClusterPlan plan) =>
+        Of(plan).ListAsync("statefulsets", Everything);
+
+    private Task<string> ScaleAsync(ClusterPlan plan, string set, int replicas) =>
+        Of(plan).RunAsync("scale", $"statefulset/{set}", $"--replicas={replicas}");
+
+    // Until the controller has seen a change, it would make a deleted pod from the old template again.
+    private async Task<Dictionary<string, JsonNode>> SettledSetsAsync(ClusterPlan plan)
     {
-        JsonNode? found = await GetAsync(plan, "secret", Secret).ConfigureAwait(false);
-        JsonNode secret = found ?? new JsonObject
+        var waiter = new Waiter(context, PollInterval);
+        while (true)
         {
-            ["apiVersion"] = "v1",
-            ["kind"] = "Secret",
-            ["metadata"] = new JsonObject { ["name"] = Secret },
-        };
-        JsonObject data = (secret["data"] ??= new JsonObject()).AsObject();
-        int count = data.Count;
-        var keys = new ClusterKeys(context.Folder.Keys);
-        foreach ((string name, KeyRole? role) in ClusterKeys.Of(plan, NameOf))
+            Dictionary<string, JsonNode> sets = await SetsAsync(plan).ConfigureAwait(false);
+            if (sets.Values.All(set =>
+                (long?)set["status"]?["observedGeneration"] == (long?)set["metadata"]?["generation"]))
+                return sets;
+            const string State = "the controller of Kubernetes has not seen the changed StatefulSets";
+            if (!await waiter.PauseAsync(State).ConfigureAwait(false))
+                throw ChorusException.Failed("not_ready", $"after {waiter.Passed}, {State}", "No node was stopped");
+        }
+    }
+
+    // The condition gets the name of a pod and that of its StatefulSet.
+    private async Task WaitUntilGoneAsync(ClusterPlan plan, Func<string, string, bool> isMeant)
+    {
+        var waiter = new Waiter(context, PollInterval);
+        while ((await PodsAsync(plan).ConfigureAwait(false)).Keys
+            .Where(pod => isMeant(pod, pod[..Math.Max(0, pod.LastIndexOf('-'))])).ToArray() is { Length: > 0 } left)
         {
-            (string open, string closed) = (name + KeyFile.PublicEnd, name + KeyFile.SecretEnd);
-            if (data.ContainsKey(open) || data.ContainsKey(closed))
+            string state = $"{string.Join(", ", left)} may still run";
+            if (!await waiter.PauseAsync(state).ConfigureAwait(false))
             {
-                string? needed = name switch { Keyring.ServerName => open, Keyring.ClientName => closed, _ => null };
-                if (needed is not null && (string?)data[needed] is { } content)
-                    keys.Import(needed, Convert.FromBase64String(content));
-                continue;
+                throw ChorusException.Failed(
+                    "not_stopped", $"{state} after {waiter.Passed}",
+                    "See kubectl describe pod, or wait longer with -wait");
             }
-            // Only both halves from the same file are sure to match. A pod finds NAME.key under trusted/.
-            keys.Ensure(name, role);
-            KeyFile.Read(keys.SecretOf(name)).WritePublic(keys.PublicOf(name), role);
-            data[open] = Convert.ToBase64String(File.ReadAllBytes(keys.PublicOf(name)));
-            data[closed] = Convert.ToBase64String(File.ReadAllBytes(keys.SecretOf(name)));
         }
-        if (data.Count == count)
-            return;
-        string[] command = [found is null ? "create" : "replace", "--filename=-"];
-        context.Report(OutputOf(
-            await TryAsync(plan, command, secret.ToJsonString()).ConfigureAwait(false), command[0]).TrimEnd());
-    }
-
-    private async Task<Dictionary<string, JsonNode>> PodsAsync(ClusterPlan plan) =>
-        ((await GetAsync(plan, "pods", $"--selector={Servers}").ConfigureAwait(false))?["items"]?.AsArray() ?? [])
-            .ToDictionary(pod => (string)pod!["metadata"]!["name"]!, pod => pod!);
-
-    private async Task<JsonNode?> GetAsync(ClusterPlan plan, string kind, string which)
-    {
-        string text = await RunAsync(plan, "get", kind, which, "--ignore-not-found=true", "--output=json")
-            .ConfigureAwait(false);
-        try
-        {
-            return string.IsNullOrWhiteSpace(text) ? null : JsonNode.Parse(text);
-        }
-        catch (JsonException error)
-        {
-            throw ChorusException.Failed("kubectl", $"kubectl get {kind} did not print JSON: {error.Message}");
-        }
-    }
-
-    private async Task<string> RunAsync(ClusterPlan plan, params string[] arguments) =>
-        OutputOf(await TryAsync(plan, arguments, "").ConfigureAwait(false), arguments[0]);
-
-    private static string OutputOf(ProgramResult result, string verb) => result.IsOk
-        ? result.Output
-        : throw ChorusException.Failed("kubectl", $"kubectl {verb} failed: {result.Reason}");
-
-    private Task<ProgramResult> TryAsync(ClusterPlan plan, string[] arguments, string input)
-    {
-        string kubectl = ExternalProgram.Find("kubectl", context.SearchPath) ?? throw ChorusException.Failed(
-            "no_program", "kubectl is not on the PATH", "Install it: https://kubernetes.io/docs/tasks/tools");
-        var program = new ExternalProgram([kubectl, .. arguments])
-        {
-            Variables = new Dictionary<string, string?>
-            {
-                [ConfigVariable] = plan.Kubeconfig.Length > 0 ? plan.Kubeconfig : null,
-            },
-        };
-        string[] scope = [$"--context={plan.Context}", $"--namespace={plan.Namespace}"];
-        return program.RunAsync(
-            scope.Where(flag => !flag.EndsWith('=')), Encoding.UTF8.GetBytes(input), Timeout, context.Stop);
     }
 }

@@ -27,8 +27,8 @@ internal sealed class LaunchCommands
             "cluster", "Starts a cluster and controls its nodes: on this machine, by ssh, or on Kubernetes. It stops "
                 + "only processes that it started.")
         {
-            commands.Boot(), commands.List(), commands.Kill(), commands.Launch(), commands.ClientUrl(),
-            commands.Shutdown(),
+            commands.Boot(), commands.List(), commands.Kill(), commands.Launch(), commands.Remove(),
+            commands.Upgrade(), commands.ClientUrl(), commands.Shutdown(),
         }.WithExamples(
             new("Client cluster boot 3", "three nodes on this machine"),
             new("Client cluster kill 2", "crash node2"),
@@ -118,7 +118,7 @@ internal sealed class LaunchCommands
             {
                 var node = ServerProcess.Node(NumberOf(parsed.GetRequiredValue(number)));
                 await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
-                bool started = await launcher.LaunchAsync(node.Number).ConfigureAwait(false);
+                bool started = await launcher.LaunchAsync(node).ConfigureAwait(false);
                 string name = launcher.Target.NameOf(node);
                 string address = launcher.Target.AddressOf(launcher.Plan, node);
                 answer.Tell(
@@ -127,6 +127,65 @@ internal sealed class LaunchCommands
                 return ExitCodes.Ok;
             },
             _wait).WithExamples(new CommandExample("Client cluster launch 2", "restart node2"));
+    }
+
+    private Command Remove()
+    {
+        var number = new Argument<string>("N") { Description = "the highest node number" };
+        return Define(
+            new Command("remove", "Removes the last node from the cluster, then stops it. Its data stays.") { number },
+            async (parsed, context, answer) =>
+            {
+                await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
+                ServerProcess node = NodesOf([parsed.GetRequiredValue(number)], launcher.Plan)[0];
+                await launcher.RemoveAsync(node).ConfigureAwait(false);
+                string name = launcher.Target.NameOf(node);
+                answer.Tell(
+                    $"{name} was removed and has stopped; its data is in {launcher.Target.DataPlace(launcher.Plan)}",
+                    () => new JsonObject { ["node"] = name, ["removed"] = true });
+                return ExitCodes.Ok;
+            },
+            _wait).WithExamples(new CommandExample("Client cluster remove 4", "shrink a cluster of five to four"));
+    }
+
+    private Command Upgrade()
+    {
+        var flags = new UpgradeFlags();
+        return Define(
+            new Command(
+                "upgrade", "Restarts all servers, one at a time and the leader last, with new programs or flags. "
+                    + "Before each node it waits until the other voters are healthy and have caught up.")
+            {
+                flags.NodeFlags,
+            },
+            async (parsed, context, answer) =>
+            {
+                UpgradeRequest request = flags.Read(parsed, _context.Terminal.Folder);
+                IReadOnlyList<RestartedProcess> restarted;
+                if (flags.ReadPlace(parsed, context) is { } place)
+                {
+                    restarted = await RollingUpgrade.OfAppliedAsync(context, place).ConfigureAwait(false);
+                }
+                else
+                {
+                    await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
+                    restarted = await launcher.UpgradeAsync(request).ConfigureAwait(false);
+                }
+                string[] versions = [.. restarted.Select(one => one.Version).OfType<string>().Distinct()];
+                answer.Tell(
+                    $"all servers were restarted; the nodes run version {string.Join(", ", versions)}",
+                    () => new JsonObject
+                    {
+                        ["restarted"] = new JsonArray([.. restarted.Select(
+                            one => new JsonObject { ["node"] = one.Name, ["version"] = one.Version })]),
+                    });
+                return ExitCodes.Ok;
+            },
+            [.. flags.All, _wait]).WithExamples(
+                new("Client cluster upgrade -programs /opt/chorus/next", "to the programs in that folder"),
+                new("Client cluster upgrade -- -snapshot 4G", "replace the flags of the nodes"),
+                new("Client cluster upgrade -image chorus:next", "on Kubernetes"),
+                new("Client cluster upgrade -on k8s", "after kubectl apply of your own manifests"));
     }
 
     private Command ClientUrl()
@@ -202,7 +261,7 @@ internal sealed class LaunchCommands
 
     private static ServerProcess[] NodesOf(string[] numbers, ClusterPlan plan) =>
     [
-        .. numbers.Select(NumberOf).Select(number => number < plan.Count
+        .. numbers.Select(NumberOf).Select(number => number < plan.Groups[0].Count
             ? ServerProcess.Node(number)
             : throw ChorusException.Usage($"there is no node{number}", "The 'list' command shows the nodes")),
     ];

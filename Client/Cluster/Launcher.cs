@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
@@ -6,9 +5,8 @@ namespace Chorus.Client.Cluster;
 /// <summary>The steps of the commands, the same on every target, for the cluster in one folder.</summary>
 internal sealed class Launcher : IAsyncDisposable
 {
-    private static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(15);
-
     private readonly LaunchContext _context;
+    private IDisposable? _lock;
 
     /// <summary>Takes a plan as it is. <see cref="OpenAsync"/> is for a stored one.</summary>
     public Launcher(LaunchContext context, ClusterPlan plan) =>
@@ -31,7 +29,15 @@ internal sealed class Launcher : IAsyncDisposable
         var launcher = new Launcher(context, stored);
         launcher.Plan = await launcher.Target.ResolveAsync(stored).ConfigureAwait(false);
         if (launcher.Plan != stored)
-            await launcher.UpdateAsync(now => now.Count == stored.Count ? launcher.Plan : now).ConfigureAwait(false);
+            (await launcher.LockAsync().ConfigureAwait(false)).Dispose();
+        return launcher;
+    }
+
+    /// <summary>Opens the cluster of a folder, and keeps other commands from changing it until disposal.</summary>
+    public static async Task<Launcher> OpenExclusiveAsync(LaunchContext context)
+    {
+        var launcher = new Launcher(context, PlanOf(context.Folder));
+        launcher._lock = await launcher.LockAsync().ConfigureAwait(false);
         return launcher;
     }
 
@@ -40,7 +46,7 @@ internal sealed class Launcher : IAsyncDisposable
     {
         Launcher launcher;
         bool isNew;
-        using (await context.Folder.LockAsync(context.Stop).ConfigureAwait(false))
+        using (await context.Folder.LockAsync(context.Warn, context.Stop).ConfigureAwait(false))
         {
             ClusterPlan? kept = await KeptPlanAsync(context, request).ConfigureAwait(false);
             isNew = kept is null;
@@ -76,34 +82,80 @@ internal sealed class Launcher : IAsyncDisposable
     }
 
     /// <summary>Restarts a node, or adds the next one, and waits until it responds. False if it ran already.</summary>
-    public async Task<bool> LaunchAsync(int number)
+    public async Task<bool> LaunchAsync(ServerProcess node)
     {
-        var node = ServerProcess.Node(number);
-        if (number > Plan.Count)
-            throw ChorusException.Usage($"{node.Name} would leave a gap: the next new node is node{Plan.Count}");
+        string name = Target.NameOf(node);
+        int count = Plan.Groups[node.Group].Count;
+        if (node.Number > count)
+        {
+            throw ChorusException.Usage(
+                $"{name} would leave a gap: the next new node is {Target.NameOf(node with { Number = count })}");
+        }
         IReadOnlyList<Observation> seen = await ObserveAsync().ConfigureAwait(false);
         Observation? known = seen.FirstOrDefault(one => one.Process == node);
         if (known is { State: ProcessState.Unreachable })
-            throw ChorusException.Failed("machine_unreachable", $"{node.Name} was not started: {known.Reason}");
-        if (known is null && !seen.Any(one => one.ShowsLeader))
+            throw ChorusException.Failed("machine_unreachable", $"{name} was not started: {known.Reason}");
+        if (known is null && !seen.Any(one => one.ShowsLeader && one.Process.Group == node.Group))
         {
             throw new ChorusException(
-                ExitCodes.Unreachable, "no_leader", $"the cluster has no leader that could add {node.Name}",
+                ExitCodes.Unreachable, "no_leader", $"the cluster has no leader that could add {name}",
                 "Start the stopped nodes first");
         }
         bool wasRunning = known is { State: ProcessState.Running };
         if (!wasRunning)
         {
-            using IDisposable held = await Folder.LockAsync(_context.Stop).ConfigureAwait(false);
-            ClusterPlan plan = Plan with { Count = Math.Max(PlanOf(Folder).Count, number + 1), IsAbandoned = false };
-            BootRequest.CheckSize(plan);
-            await Target.PrepareAsync(plan, node).ConfigureAwait(false);
-            Folder.Write(Plan = plan);
-            await Target.StartAsync(Plan, node).ConfigureAwait(false);
+            using IDisposable held = await LockAsync().ConfigureAwait(false);
+            count = Math.Max(Plan.Groups[node.Group].Count, node.Number + 1);
+            await StartAsync(Plan.WithCount(node.Group, count) with { IsAbandoned = false }, [node])
+                .ConfigureAwait(false);
         }
         if (!wasRunning || Plan.Target == TargetKind.Kubernetes)
             await WaitAsync([node], one => one.Responds, needsLeader: false).ConfigureAwait(false);
         return !wasRunning;
+    }
+
+    /// <summary>Takes the last node of a group out of the cluster, then stops it. Needs exclusive access.</summary>
+    public async Task RemoveAsync(ServerProcess node)
+    {
+        int count = Plan.Groups[node.Group].Count;
+        string name = Target.NameOf(node);
+        if (count == 1)
+            throw ChorusException.Usage($"{name} is the only node", "Use shutdown to stop it");
+        if (node.Number != count - 1)
+        {
+            throw ChorusException.Usage(
+                $"removing {name} would leave a gap", $"Remove the highest number first, which is {count - 1}");
+        }
+        var group = new GroupClient(Target, Plan, node.Group);
+        await group.RemoveMemberAsync(name).ConfigureAwait(false);
+        try
+        {
+            await Target.RetireAsync(Plan, node).ConfigureAwait(false);
+        }
+        catch (ChorusException error) when (error.Code == "machine_unreachable")
+        {
+            throw ChorusException.Failed(
+                error.Code, $"{name} is no longer a member, but may still run: {error.Message}",
+                "Repeat the command when the machine is back");
+        }
+        // A node that restarted in between has been readmitted.
+        await group.RemoveMemberAsync(name).ConfigureAwait(false);
+        Folder.Write(Plan = Plan.WithCount(node.Group, count - 1));
+    }
+
+    /// <summary>Stores a changed plan, and restarts all processes with it. Needs exclusive access.</summary>
+    public async Task<IReadOnlyList<RestartedProcess>> UpgradeAsync(UpgradeRequest request)
+    {
+        ClusterPlan plan = request.Apply(Plan);
+        var upgrade = new RollingUpgrade(_context, this);
+        await upgrade.CheckAsync().ConfigureAwait(false);
+        await Target.PrepareAsync(plan, null).ConfigureAwait(false);
+        await Target.BeginUpgradeAsync(plan).ConfigureAwait(false);
+        Folder.Write(Plan = plan with { IsAbandoned = false });
+        IReadOnlyList<RestartedProcess> restarted = await upgrade.RunAsync().ConfigureAwait(false);
+        await MarkFormedAsync().ConfigureAwait(false);
+        await Target.EndUpgradeAsync(Plan).ConfigureAwait(false);
+        return restarted;
     }
 
     /// <summary>Stops all processes and keeps their data.</summary>
@@ -112,7 +164,7 @@ internal sealed class Launcher : IAsyncDisposable
         // A cluster that formed after its boot timed out may hold data: a later boot must not set that aside.
         if (!Plan.HasFormed)
             await ObserveAsync().ConfigureAwait(false);
-        await Target.StopAllAsync(Plan, _context.Wait).ConfigureAwait(false);
+        await Target.StopAllAsync(Plan).ConfigureAwait(false);
     }
 
     /// <summary>Waits until some processes meet a condition. Fails at once when one of them ends.</summary>
@@ -123,8 +175,7 @@ internal sealed class Launcher : IAsyncDisposable
         IEnumerable<ServerProcess> processes, Func<Observation, bool> isDone, bool needsLeader = true)
     {
         HashSet<ServerProcess> wanted = [.. processes];
-        long start = Stopwatch.GetTimestamp();
-        TimeSpan nextProgress = ProgressInterval;
+        var waiter = new Waiter(_context, Target.PollInterval);
         while (true)
         {
             IReadOnlyList<Observation> seen = await Target.ObserveAsync(Plan).ConfigureAwait(false);
@@ -133,35 +184,32 @@ internal sealed class Launcher : IAsyncDisposable
                 return;
             if (open.FirstOrDefault(one => one.State is ProcessState.Stopped or ProcessState.Failing) is { } ended)
                 throw await EndedAsync(ended).ConfigureAwait(false);
-            TimeSpan passed = Stopwatch.GetElapsedTime(start);
-            string state = $"after {passed.TotalSeconds:0} s, {string.Join("; ", open.Select(Describe))}";
-            if (passed >= _context.Wait)
-            {
-                const string Cure = "Nothing was stopped: see list and the servers' output, or wait longer with -wait";
-                throw needsLeader && !seen.Any(one => one.ShowsLeader)
-                    ? new ChorusException(ExitCodes.Unreachable, "no_leader", $"the nodes have no leader {state}", Cure)
-                    : ChorusException.Failed("not_ready", state, Cure);
-            }
-            if (passed >= nextProgress)
-            {
-                _context.Warn($"still waiting {state}");
-                nextProgress = passed + ProgressInterval;
-            }
-            await Task.Delay(Target.PollInterval, _context.Stop).ConfigureAwait(false);
+            string state = string.Join("; ", open.Select(Describe));
+            if (await waiter.PauseAsync(state).ConfigureAwait(false))
+                continue;
+            const string Cure = "Nothing was stopped: see list and the servers' output, or wait longer with -wait";
+            state = $"after {waiter.Passed}, {state}";
+            throw needsLeader && !seen.Any(one => one.ShowsLeader)
+                ? new ChorusException(ExitCodes.Unreachable, "no_leader", $"the nodes have no leader {state}", Cure)
+                : ChorusException.Failed("not_ready", state, Cure);
         }
     }
 
     /// <summary>The error for a process that should run and does not.</summary>
-    public async Task<ChorusException> EndedAsync(Observation seen)
+    public async Task<ChorusException> EndedAsync(Observation seen, string cure = "")
     {
         string output = await Target.LastOutputAsync(Plan, seen.Process).ConfigureAwait(false);
         string what = seen.State == ProcessState.Failing ? $"does not start ({seen.Reason})" : "has ended";
         return ChorusException.Failed(
             "process_ended",
-            $"{Target.NameOf(seen.Process)} {what}{(output.Length > 0 ? $"; its last output: {output}" : "")}");
+            $"{Target.NameOf(seen.Process)} {what}{(output.Length > 0 ? $"; its last output: {output}" : "")}", cure);
     }
 
-    public ValueTask DisposeAsync() => Target.DisposeAsync();
+    public ValueTask DisposeAsync()
+    {
+        _lock?.Dispose();
+        return Target.DisposeAsync();
+    }
 
     // The plan to continue with; null if the folder is free for a new one. The caller holds the lock.
     private static async Task<ClusterPlan?> KeptPlanAsync(LaunchContext context, BootRequest request)
@@ -181,7 +229,7 @@ internal sealed class Launcher : IAsyncDisposable
             }
             else if (plan.IsAbandoned || request.Conflict(plan, context.Folder) is not null)
             {
-                await target.StopAllAsync(plan, context.Wait).ConfigureAwait(false);
+                await target.StopAllAsync(plan).ConfigureAwait(false);
                 if (!plan.FoundData)
                     await target.SetDataAsideAsync(plan).ConfigureAwait(false);
                 context.Folder.DeletePlan();
@@ -192,6 +240,34 @@ internal sealed class Launcher : IAsyncDisposable
             throw conflict;
         context.Report($"continuing with the data in {context.Folder.Path}");
         return request.Continue(plan);
+    }
+
+    // The plan is read again under the lock, because another command may have changed it.
+    private async Task<IDisposable> LockAsync()
+    {
+        IDisposable held = await Folder.LockAsync(_context.Warn, _context.Stop).ConfigureAwait(false);
+        try
+        {
+            ClusterPlan stored = PlanOf(Folder);
+            Plan = await Target.ResolveAsync(stored).ConfigureAwait(false);
+            if (Plan != stored)
+                Folder.Write(Plan);
+            return held;
+        }
+        catch
+        {
+            held.Dispose();
+            throw;
+        }
+    }
+
+    // The caller holds the lock.
+    private async Task StartAsync(ClusterPlan plan, IReadOnlyList<ServerProcess> processes)
+    {
+        BootRequest.CheckSize(plan);
+        await Target.PrepareAsync(plan, processes).ConfigureAwait(false);
+        Folder.Write(Plan = plan);
+        await Target.StartAsync(Plan, processes).ConfigureAwait(false);
     }
 
     private async Task StartAllAsync(bool isNew)
@@ -237,7 +313,7 @@ internal sealed class Launcher : IAsyncDisposable
     {
         try
         {
-            await Target.StopAllAsync(Plan, _context.Wait).ConfigureAwait(false);
+            await Target.StopAllAsync(Plan).ConfigureAwait(false);
             await UpdateAsync(stored => stored with { IsAbandoned = true }).ConfigureAwait(false);
             _context.Warn("the boot failed, and all its processes were stopped; boot accepts other options now");
         }
@@ -257,7 +333,8 @@ internal sealed class Launcher : IAsyncDisposable
 
     private async Task UpdateAsync(Func<ClusterPlan, ClusterPlan> change)
     {
-        using IDisposable held = await Folder.LockAsync(_context.Stop).ConfigureAwait(false);
+        using IDisposable? held =
+            _lock is null ? await Folder.LockAsync(_context.Warn, _context.Stop).ConfigureAwait(false) : null;
         Folder.Write(change(PlanOf(Folder)));
     }
 

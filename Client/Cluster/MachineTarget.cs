@@ -11,12 +11,15 @@ namespace Chorus.Client.Cluster;
 /// <summary>Servers as plain processes: on this machine, or on machines that ssh reaches.</summary>
 internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClusterTarget
 {
+    // By default, sshd drops connections when more than ten are logging in.
+    private const int ConnectionsMax = 8;
+
+    private static readonly TimeSpan ClientTimeout = TimeSpan.FromMinutes(2);
     private static readonly TimeSpan StatusTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan StopTimeMax = TimeSpan.FromSeconds(3 * ProcessScripts.StopSeconds);
 
-    private readonly ServerPrograms _programs = new(context.SearchPath);
-    private ChorusClient? _client;
+    private readonly Dictionary<int, ChorusClient> _clients = [];
 
     public TimeSpan PollInterval => TimeSpan.FromMilliseconds(isRemote ? 500 : 200);
 
@@ -47,33 +50,32 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         return plan with { LoggerHosts = places };
     }
 
-    public async Task PrepareAsync(ClusterPlan plan, ServerProcess? only)
+    public async Task PrepareAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only)
     {
         if (isRemote)
         {
-            var installer = new MachineInstaller(plan, host => ShellOf(plan, host), context.Report, context.Stop);
-            var keys = new ClusterKeys(context.Folder.Keys);
-            await installer.CopyProgramsAsync(_programs, only).ConfigureAwait(false);
+            await InstallerOf(plan).CopyProgramsAsync(ProgramsOf(plan), only).ConfigureAwait(false);
             // A restart must not depend on the other machines. A new node does: they must trust it.
-            if (plan.MakesKeys && (only is null || context.Folder.Read()?.Count != plan.Count))
-                await installer.CopyKeysAsync(keys).ConfigureAwait(false);
+            if (plan.MakesKeys && (only is null || only.Except(context.Folder.Read()?.Processes ?? []).Any()))
+                await InstallerOf(plan).CopyKeysAsync(new ClusterKeys(context.Folder.Keys)).ConfigureAwait(false);
         }
-        foreach (ServerProcess process in await StoppedAsync(plan, only).ConfigureAwait(false))
+        foreach (Observation seen in await ProbeAsync(plan, only ?? plan.Processes).ConfigureAwait(false))
         {
-            _ = ExecutableOf(plan, process);
-            await CheckPortsAsync(plan, process).ConfigureAwait(false);
+            _ = ExecutableOf(plan, seen.Process);
+            if (seen.State == ProcessState.Stopped)
+                await CheckPortsAsync(plan, seen.Process).ConfigureAwait(false);
         }
-        _ = ClientOf(plan);
+        _ = ClientOf(plan, 0);
     }
 
-    public async Task StartAsync(ClusterPlan plan, ServerProcess? only)
+    public async Task StartAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only)
     {
         IReadOnlyList<Observation> seen = await ProbeAsync(plan, plan.Processes).ConfigureAwait(false);
         HashSet<ServerProcess> running =
             [.. seen.Where(one => one.State == ProcessState.Running).Select(one => one.Process)];
-        foreach (ServerProcess process in only is { } one ? [one] : plan.Processes)
+        foreach (ServerProcess process in only ?? plan.Processes)
         {
-            ServerProcess contact = plan.Nodes.Where(node => node != process)
+            ServerProcess contact = plan.NodesOf(process.Group).Where(node => node != process)
                 .OrderByDescending(running.Contains).FirstOrDefault(process);
             string keyring = plan.MakesKeys ? MachineInstaller.KeyFolder : plan.Keyring;
             List<string> flags = ServerFlags.Of(plan, process, DataOf(process), keyring, contact);
@@ -84,14 +86,44 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         }
     }
 
+    // A program that cannot run must not cost a node. On other machines, the installer has tried it.
+    public async Task BeginUpgradeAsync(ClusterPlan plan)
+    {
+        foreach (string program in isRemote ? [] : plan.Processes.Select(one => ExecutableOf(plan, one)).Distinct())
+            await ShellOf(plan, null).RunAsync(ProcessScripts.TryOut(program), 1, context.Stop).ConfigureAwait(false);
+    }
+
+    public async Task RestartAsync(ClusterPlan plan, ServerProcess process)
+    {
+        await SignalAsync(plan, process, "TERM").ConfigureAwait(false);
+        await StartAsync(plan, [process]).ConfigureAwait(false);
+    }
+
+    public Task EndUpgradeAsync(ClusterPlan plan) =>
+        isRemote ? InstallerOf(plan).RemoveOldProgramsAsync() : Task.CompletedTask;
+
+    public Task RetireAsync(ClusterPlan plan, ServerProcess node) => SignalAsync(plan, node, "TERM");
+
+    public Task<ProgramResult> RunClientAsync(ClusterPlan plan, int group, IReadOnlyList<string> arguments) =>
+        new ExternalProgram([new ServerPrograms("", context.SearchPath).PathOf("Client")])
+        {
+            // The variables may have been exported for another cluster.
+            Variables = new Dictionary<string, string?>
+            {
+                [Keyring.FolderVariable] = KeyringOf(plan) ?? (isRemote ? null : Keyring.ChosenFolder),
+                [Keyring.NameVariable] = isRemote ? null : context.Variable(Keyring.NameVariable),
+            },
+        }.RunAsync(arguments, default, ClientTimeout, context.Stop);
+
     public Task<IReadOnlyList<Observation>> FindAsync(ClusterPlan plan) => ProbeAsync(plan, plan.Processes);
 
     public async Task<IReadOnlyList<Observation>> ObserveAsync(ClusterPlan plan)
     {
         IReadOnlyList<Observation> seen = await ProbeAsync(plan, plan.Processes).ConfigureAwait(false);
         seen = await Task.WhenAll(seen.Select(one => AskAsync(plan, one)).ToArray()).ConfigureAwait(false);
-        Status? leader = seen.Where(one => one.ShowsLeader).Select(one => one.Status).MaxBy(status => status!.Term);
-        bool IsReady(Observation one) => leader is not null && one.State == ProcessState.Running
+        Status? LeaderOf(int group) => seen.Where(one => one.ShowsLeader && one.Process.Group == group)
+            .Select(one => one.Status).MaxBy(status => status!.Term);
+        bool IsReady(Observation one) => one.State == ProcessState.Running && LeaderOf(one.Process.Group) is { } leader
             && (one.Process.IsLogger
                 ? leader.Members.Any(member => member.Member.Id == one.Process.Name && member.RecentlyActive)
                 : one.Status is { Leader.Length: > 0 });
@@ -101,9 +133,9 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
     public Task<bool> KillAsync(ClusterPlan plan, ServerProcess process) => SignalAsync(plan, process, "KILL");
 
     // All at once, so that no node waits to hand the leadership to one that is stopping too.
-    public async Task StopAllAsync(ClusterPlan plan, TimeSpan wait)
+    public async Task StopAllAsync(ClusterPlan plan)
     {
-        (string Name, string? Failure)[] results = await Task.WhenAll(plan.Processes.Select(async process =>
+        async Task<(string Name, string? Failure)> StopAsync(ServerProcess process)
         {
             try
             {
@@ -112,9 +144,14 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
             }
             catch (ChorusException error)
             {
-                return (process.Name, (string?)error.Message);
+                return (process.Name, error.Message);
             }
-        })).ConfigureAwait(false);
+        }
+        List<(string Name, string? Failure)> results = [];
+        foreach (IEnumerable<ServerProcess> batch in plan.Processes.GroupBy(plan.HostOf)
+            .SelectMany(machine => machine.Index())
+            .GroupBy(one => isRemote ? one.Index / ConnectionsMax : 0, one => one.Item))
+            results.AddRange(await Task.WhenAll(batch.Select(StopAsync)).ConfigureAwait(false));
         string[] failures =
         [
             .. results.Where(one => one.Failure is not null).GroupBy(one => one.Failure, one => one.Name)
@@ -149,8 +186,9 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
 
     public Task<string> TableAsync(ClusterPlan plan, IReadOnlyList<Observation> seen)
     {
-        static string Row(string node, string address, string process, string role, string applied) =>
-            $"{node,-8} {address,-22} {process,-9} {role,-10} {applied}";
+        int width = Math.Max(8, seen.Max(one => one.Process.Name.Length));
+        string Row(string node, string address, string process, string role, string applied) =>
+            $"{node.PadRight(width)} {address,-22} {process,-9} {role,-10} {applied}";
         ServerProcess first = ServerProcess.Node(0);
         string[] lines =
         [
@@ -169,7 +207,16 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         return Task.FromResult(string.Join('\n', lines));
     }
 
-    public ValueTask DisposeAsync() => _client?.DisposeAsync() ?? default;
+    public async ValueTask DisposeAsync()
+    {
+        foreach (ChorusClient client in _clients.Values)
+            await client.DisposeAsync().ConfigureAwait(false);
+    }
+
+    private ServerPrograms ProgramsOf(ClusterPlan plan) => new(plan.Programs, context.SearchPath);
+
+    private MachineInstaller InstallerOf(ClusterPlan plan) =>
+        new(plan, host => ShellOf(plan, host), context.Report, context.Stop);
 
     private string DataOf(ServerProcess process) =>
         isRemote ? $"{MachineInstaller.Home}/{process.Name}" : context.Folder.PathOf(process.Name);
@@ -177,7 +224,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
     private string ExecutableOf(ClusterPlan plan, ServerProcess process)
     {
         string name = process.IsLogger ? ClusterPlan.Logger : plan.Program;
-        return isRemote ? $"{MachineInstaller.ProgramFolder}/{name}" : _programs.PathOf(name);
+        return isRemote ? $"{MachineInstaller.ProgramFolder}/{name}" : ProgramsOf(plan).PathOf(name);
     }
 
     private MachineShell ShellOf(ClusterPlan plan, ClusterHost? host) => new(host, plan.Rsh, context.SearchPath);
@@ -185,17 +232,19 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
     private string? KeyringOf(ClusterPlan plan) =>
         plan.MakesKeys ? context.Folder.Keys : plan.Keyring.Length > 0 ? plan.Keyring : null;
 
-    private ChorusClient ClientOf(ClusterPlan plan)
+    private ChorusClient ClientOf(ClusterPlan plan, int group)
     {
+        if (_clients.TryGetValue(group, out ChorusClient? client))
+            return client;
         // A client without keys of its own would take those that the user has exported for another cluster.
         if (isRemote && !plan.MakesKeys && Keyring.IsChosen)
         {
             Keyring.Choose(null, null);
             Environment.SetEnvironmentVariable(Keyring.FolderVariable, null);
         }
-        return _client ??= new ChorusClient(new ChorusClientOptions
+        return _clients[group] = new ChorusClient(new ChorusClientOptions
         {
-            Servers = [AddressOf(plan, ServerProcess.Node(0))],
+            Servers = [AddressOf(plan, ServerProcess.Node(0, group))],
             Timeout = StatusTimeout,
             UseSession = false,
             Keys = KeyringOf(plan) is { } keys && (isRemote || !Keyring.IsChosen)
@@ -230,12 +279,12 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
                     process => new Observation(process, ProcessState.Unreachable) { Reason = error.Message })];
             }
         })).ConfigureAwait(false);
-        return [.. machines.SelectMany(seen => seen).OrderBy(one => (one.Process.IsLogger, one.Process.Number))];
+        return
+        [
+            .. machines.SelectMany(seen => seen)
+                .OrderBy(one => (one.Process.IsLogger, one.Process.Group, one.Process.Number)),
+        ];
     }
-
-    private async Task<IEnumerable<ServerProcess>> StoppedAsync(ClusterPlan plan, ServerProcess? only) =>
-        (await ProbeAsync(plan, only is { } process ? [process] : plan.Processes).ConfigureAwait(false))
-            .Where(one => one.State == ProcessState.Stopped).Select(one => one.Process);
 
     // A node may respond although ssh does not reach its machine.
     private async Task<Observation> AskAsync(ClusterPlan plan, Observation seen)
@@ -244,8 +293,8 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
             return seen;
         try
         {
-            Status? status = await ClusterProbe
-                .AskStatusAsync(ClientOf(plan), AddressOf(plan, seen.Process), context.Stop).ConfigureAwait(false);
+            Status? status = await ClusterProbe.AskStatusAsync(
+                ClientOf(plan, seen.Process.Group), AddressOf(plan, seen.Process), context.Stop).ConfigureAwait(false);
             return status?.Id != seen.Process.Name ? seen : seen with
             {
                 Status = status,
@@ -285,17 +334,18 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
     // while a machine that may have it is unreachable.
     private async Task<int?> FindLoggerAsync(ClusterPlan plan, ServerProcess logger)
     {
+        GroupPlan group = plan.Groups[0];
         int[] candidates =
         [
-            .. Enumerable.Range(plan.Founders, Math.Max(1, plan.Count - plan.Founders + 1))
-                .Select(count => (count + logger.Number) % plan.Hosts.Count).Distinct(),
+            .. Enumerable.Range(group.Founders, Math.Max(1, group.Count - group.Founders + 1))
+                .Select(count => (count + logger.Number) % group.Hosts.Count).Distinct(),
         ];
         int? withData = null;
         foreach (int index in candidates.Length > 1 ? candidates : [])
         {
             try
             {
-                string[] state = await ShellOf(plan, plan.Hosts[index])
+                string[] state = await ShellOf(plan, group.Hosts[index])
                     .RunAsync(ProcessScripts.Probe([DataOf(logger)]), 1, context.Stop).ConfigureAwait(false);
                 if (state is [not (ProcessScripts.Stopped or ProcessScripts.Absent)])
                     return index;

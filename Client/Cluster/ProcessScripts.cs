@@ -81,6 +81,11 @@ internal static class ProcessScripts
         echo "{{Mark}}{{Done}}"
         """;
 
+    /// <summary>Fails unless a program can run.</summary>
+    public static string TryOut(string program) => $"""
+        {ShellWords.Quote(program)} -version >/dev/null && echo "{Mark}{Done}"
+        """;
+
     public static string Rename(string data, string suffix) => $"""
         data={ShellWords.Quote(data)}
         [ -d "$data" ] || exec echo "{Mark}{Absent}"

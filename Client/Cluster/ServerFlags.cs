@@ -5,9 +5,7 @@ namespace Chorus.Client.Cluster;
 /// <summary>The command lines of the servers of a plan.</summary>
 internal static class ServerFlags
 {
-    /// <summary>Flags that have another value on every node, so the tool sets them.</summary>
-    public static readonly string[] Reserved = ["id", "data", "port", "raft", "hjoin", "join", "http"];
-
+    private static readonly string[] Reserved = ["id", "data", "port", "raft", "hjoin", "join", "http"];
     private static readonly string[] LoggerSwitches = ["insecure", "chaos", "auth"];
     private static readonly string[] LoggerValues =
         ["keyring", "zmq", "logformat", "tls-cert", "tls-key", "tls-client-ca"];
@@ -41,7 +39,8 @@ internal static class ServerFlags
         else
         {
             Add("-join", contact, plan.PortsOf(contact).Join);
-            foreach (ServerProcess founder in plan.Nodes.Take(process.IsLogger ? 0 : plan.Founders))
+            int founders = process.IsLogger ? 0 : plan.Groups[process.Group].Founders;
+            foreach (ServerProcess founder in plan.NodesOf(process.Group).Take(founders))
                 line.AddRange("-peer", $"{founder.Name}={plan.EndpointOf(founder, plan.PortsOf(founder).Raft)}");
         }
         Add("-raft", process, ports.Raft);
@@ -51,6 +50,13 @@ internal static class ServerFlags
             line.AddRange("-keyring", keyring);
         line.AddRange(process.IsLogger ? ForLoggers(plan.Flags) : plan.Flags);
         return line;
+    }
+
+    /// <summary>Refuses the flags that have another value on every node, which the tool sets.</summary>
+    public static void RefuseReserved(IReadOnlyList<string> flags)
+    {
+        foreach (string name in Reserved.Where(name => Has(flags, name)))
+            throw ChorusException.Usage($"-{name} cannot follow --: it is set for each node", "Leave it out");
     }
 
     /// <summary>The flags of the nodes that a Logger needs too.</summary>

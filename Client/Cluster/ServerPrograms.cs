@@ -4,8 +4,10 @@ using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
 
-/// <summary>Finds the other programs of Chorus, beside this one or on the PATH, and packs them for a machine.</summary>
-internal sealed class ServerPrograms(string? searchPath)
+/// <summary>Finds the programs of Chorus, and packs them for a machine.</summary>
+/// <param name="namedFolder">The value of -programs; empty to look beside this program and on the PATH.</param>
+/// <param name="searchPath">The PATH.</param>
+internal sealed class ServerPrograms(string namedFolder, string? searchPath)
 {
     /// <summary>The file in a package that identifies its content.</summary>
     public const string FingerprintFile = ".fingerprint";
@@ -16,8 +18,11 @@ internal sealed class ServerPrograms(string? searchPath)
     /// <summary>The executable of a program.</summary>
     /// <exception cref="ChorusException">It is not installed.</exception>
     public string PathOf(string name) => Find(name) ?? throw ChorusException.Failed(
-        "no_program", $"{name} is neither beside Client nor on the PATH",
-        $"Install it where Client is: dotnet tool install Chorus.Tools.{name}");
+        "no_program",
+        namedFolder.Length > 0 ? $"{name} is not in {namedFolder}" : $"{name} is neither beside Client nor on the PATH",
+        namedFolder.Length > 0
+            ? "Name the folder that holds the programs with -programs"
+            : $"Install it where Client is: dotnet tool install Chorus.Tools.{name}");
 
     /// <summary>A folder <c>bin</c> for another machine, with all programs that are installed here.</summary>
     /// <param name="required">The programs that must be in it.</param>
@@ -53,6 +58,8 @@ internal sealed class ServerPrograms(string? searchPath)
 
     private string? Find(string name)
     {
+        if (namedFolder.Length > 0)
+            return ExternalProgram.FindIn([namedFolder], name);
         string own = AppContext.BaseDirectory;
         string[] build = [.. Path.TrimEndingDirectorySeparator(own).Split(Path.DirectorySeparatorChar).TakeLast(3)];
         string[] folders =
@@ -82,7 +89,7 @@ internal sealed class ServerPrograms(string? searchPath)
     // The package of a .NET tool has no native executable.
     private static string Launcher(string name) => $$"""
         #!/bin/sh
-        program=$(dirname "$0")/lib/{{name}}/{{name}}
+        program=$(cd "$(dirname "$0")" && pwd -P)/lib/{{name}}/{{name}}
         PATH=$PATH:${DOTNET_ROOT:-$HOME/.dotnet}:/usr/share/dotnet:/usr/lib/dotnet
         if [ -z "${DOTNET_ROOT:-}" ] && command -v dotnet >/dev/null 2>&1; then
           DOTNET_ROOT=$(dirname "$(readlink -f "$(command -v dotnet)")")

@@ -1,5 +1,5 @@
-# kubectl apply -k deploy/kubernetes
-# Three voters on three machines. Take in what you need, and set the image and the size of the volumes here.
+# kubectl apply --server-side -k deploy/kubernetes
+# Three voters on three machines. Choose the components, the number of nodes and the image here.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
@@ -11,6 +11,10 @@ components:
   # - one-machine   # all pods may run on one machine: kind, minikube
   # The last one, for it changes what stands before. Make the keys as deploy/kubernetes/keys says, or take insecure instead.
   - keys
+replicas:
+  # Change the number here, not with kubectl scale. Before you lower it, remove the members: docs/deployment.md.
+  - name: chorus
+    count: 3
 images:
   - name: chorus
     newName: chorus

@@ -10,8 +10,8 @@ spec:
   replicas: 3
   # The founders need each other, at the first start and after a power cut.
   podManagementPolicy: Parallel
-  # A rolling update does not wait for pods that were unready before, and could stop a second voter. So pods are updated when
-  # somebody deletes them, one after the other: docs/deployment.md.
+  # A rolling update does not wait for pods that were unready before, and could stop a second voter. So a pod is updated only
+  # when it is deleted, which Client cluster upgrade does in a safe order.
   updateStrategy:
     type: OnDelete
   minReadySeconds: 10
@@ -53,11 +53,13 @@ spec:
             # Not as a variable: Client load in this container would take it for a size.
             - -data=/data/node
             # The voters of the beginning. A pod more joins them by itself, and so does one whose volume is new.
-            - -peer=chorus-0=chorus-0.chorus.$(POD_NAMESPACE).svc:12000
-            - -peer=chorus-1=chorus-1.chorus.$(POD_NAMESPACE).svc:12000
-            - -peer=chorus-2=chorus-2.chorus.$(POD_NAMESPACE).svc:12000
-            - -join=chorus.$(POD_NAMESPACE).svc:13000
+            - -peer=$(SET)-0=$(SET)-0.$(SET).$(POD_NAMESPACE).svc:12000
+            - -peer=$(SET)-1=$(SET)-1.$(SET).$(POD_NAMESPACE).svc:12000
+            - -peer=$(SET)-2=$(SET)-2.$(SET).$(POD_NAMESPACE).svc:12000
+            - -join=$(SET).$(POD_NAMESPACE).svc:13000
           env:
+            # The name of this StatefulSet and its Service. Each group of a sharded store has its own.
+            - {name: SET, value: chorus}
             - name: POD_NAMESPACE
               valueFrom:
                 fieldRef:
@@ -66,7 +68,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            - {name: CHORUS_ADVERTISE, value: $(CHORUS_ID).chorus.$(POD_NAMESPACE).svc}
+            - {name: CHORUS_ADVERTISE, value: $(CHORUS_ID).$(SET).$(POD_NAMESPACE).svc}
             - {name: CHORUS_PORT, value: "0.0.0.0:11000"}
             - {name: CHORUS_RAFT, value: "0.0.0.0:12000"}
             - {name: CHORUS_HJOIN, value: "0.0.0.0:13000"}

@@ -64,7 +64,8 @@ public sealed class ClusterFileTests : IDisposable
         folder.Write(folder.Read()!);
         ClusterPlan plan = folder.Read()!;
         Assert.Equal(["-file", "it's #1 )", "-insecure"], plan.Flags);
-        Assert.Equal(("DiskStorage", 2, true, false), (plan.Program, plan.Founders, plan.HasFormed, plan.MakesKeys));
+        Assert.Equal(
+            ("DiskStorage", 2, true, false), (plan.Program, plan.Groups[0].Founders, plan.HasFormed, plan.MakesKeys));
         Assert.Equal(0, _program.Run("cluster", "client-url", "-dir", "."));
         Assert.Equal("a:21700,[::2]:21701,a:21702\n", _program.Out);
     }
@@ -78,8 +79,7 @@ public sealed class ClusterFileTests : IDisposable
             Hosts = [new("a", "a"), new("b", "b"), new("c", "c")],
             Loggers = 1,
             Flags = ["-snapshot", "4G", "--insecure=yes"],
-        }.NewPlan() with
-        { Count = 3 };
+        }.NewPlan().WithCount(0, 3);
         List<string> line = ServerFlags.Of(plan, new ServerProcess(true, 0), "log0", "", ServerProcess.Node(0));
         Assert.Equal(
             "-id log0 -logfolder log0 -join a:13000 -raft c:12500 -http c:18500 -insecure", string.Join(' ', line));
@@ -99,6 +99,26 @@ public sealed class ClusterFileTests : IDisposable
         Assert.Equal(2, _program.Run(["cluster", .. line.Split(' ')]));
         Assert.Contains(message, _program.Error);
         Assert.False(File.Exists(Path.Combine(_program.Folder, "data", "launch", "plan")));
+    }
+
+    [Theory]
+    [InlineData("upgrade -image next", "apply to Kubernetes only")]
+    [InlineData("upgrade -- -snapshot 4G", "-insecure and -keyring cannot change")]
+    [InlineData("upgrade --", "-insecure and -keyring cannot change")]
+    [InlineData("upgrade -- -insecure -inmem", "a restart loses their data")]
+    [InlineData("upgrade -- -insecure -raft :1", "-raft cannot follow --")]
+    [InlineData("upgrade -on k8s -image next", "changes neither image nor flags")]
+    [InlineData("upgrade -namespace test", "need -on k8s")]
+    [InlineData("upgrade 2", "unexpected argument")]
+    [InlineData("remove 1", "Remove the highest number first")]
+    [InlineData("remove 3", "there is no node3")]
+    public void A_change_that_cannot_be_made_is_refused_before_any_machine_is_asked(string line, string message)
+    {
+        var folder = new ClusterFolder(_program.Folder);
+        File.WriteAllText(folder.PathOf("plan"), ReleasedPlan.Replace("loggers='1'", "loggers='0'"));
+        Assert.Equal(2, _program.Run(["cluster", "-dir", ".", .. line.Split(' ')]));
+        Assert.Contains(message, _program.Error);
+        Assert.Equal(3, folder.Read()!.Flags.Count);
     }
 
     [Theory]

@@ -13,14 +13,19 @@ public sealed class KubernetesLaunchTests : IDisposable
         cd "$(dirname "$0")" || exit 1
         echo "$*" >>calls
         [ ! -e down ] || { echo 'The connection to the server was refused' >&2; exit 1; }
+        while [ "${1#--}" != "$1" ]; do shift; done
         case $* in
           'config current-context'*) cat context ;;
-          'get secret'*) cat secret 2>/dev/null ;;
-          'create '* | 'replace '*) cat >secret ;;
-          'apply '*) cp planned pods; echo '{"spec":{"replicas":1}}' >set ;;
-          'get statefulset chorus '*) cat set 2>/dev/null ;;
+          'get secret'*) cat "$3" 2>/dev/null ;;
+          'create '* | 'replace '*) cat >new; mv new "$(grep -o 'chorus-[kt][a-z]*' new)" ;;
+          'apply '*) cp planned pods; echo 1 >replicas ;;
+          'get statefulsets'*)
+            [ ! -e replicas ] ||
+              echo '{"items":[{"metadata":{"name":"chorus"},"spec":{"replicas":'"$(cat replicas)"'}}]}' ;;
           'get pods'*) cat pods 2>/dev/null ;;
-          'scale '*--replicas=0*) rm pods; echo '{"spec":{"replicas":0}}' >set ;;
+          'scale '*--replicas=0*) rm pods; echo 0 >replicas ;;
+          'delete pod'*) echo "$3" >>deleted ;;
+          'exec '*) cat status ;;
         esac
         exit 0
 
@@ -44,7 +49,7 @@ public sealed class KubernetesLaunchTests : IDisposable
     public void Boot_applies_its_options_and_later_commands_use_its_context()
     {
         PlanPods(Ready, "chorus-0", "chorus-1", "chorus-logger-0");
-        Write("secret", """{"data":{"client.key":"b3du"}}""");
+        Write("chorus-keys", """{"metadata":{"name":"chorus-keys"},"data":{"client.key":"b3du"}}""");
         Succeed("boot 2 -on k8s -program DiskStorage -loggers 1 -image own:1 -- -slots 64");
         Assert.EndsWith(
             "components:\n  - loggers\n  - diskstorage\n  - keys\n",
@@ -53,10 +58,8 @@ public sealed class KubernetesLaunchTests : IDisposable
         IEnumerable<JsonNode> changes = JsonNode.Parse((string)overlay["patches"]![0]!["patch"]!)!.AsArray()
             .OfType<JsonNode>().Where(change => (string?)change["op"] != "test");
         Assert.Equal(["2", "own:1", "-slots", "64", null], changes.Select(change => change["value"]?.ToString()));
-        JsonNode keys = JsonNode.Parse(Read("secret"))!["data"]!;
-        Assert.Equal("b3du", (string?)keys["client.key"]);
-        Assert.Contains(
-            "role = \"member\"", Encoding.UTF8.GetString(Convert.FromBase64String((string)keys["chorus-1.key"]!)));
+        Assert.Equal("b3du", (string?)JsonNode.Parse(Read("chorus-keys"))!["data"]!["client.key"]);
+        Assert.Contains("role = \"member\"", Trusted("chorus-1.key"));
 
         Write("context", "production\n");
         Write("calls", "");
@@ -68,7 +71,7 @@ public sealed class KubernetesLaunchTests : IDisposable
         Succeed("shutdown");
         Assert.False(File.Exists(PathOf("pods")));
         Assert.All(
-            File.ReadLines(PathOf("calls")), call => Assert.EndsWith("--context=test --namespace=default", call));
+            File.ReadLines(PathOf("calls")), call => Assert.StartsWith("--context=test --namespace=default", call));
     }
 
     [Fact]
@@ -79,7 +82,7 @@ public sealed class KubernetesLaunchTests : IDisposable
         Assert.Contains("chorus-0 does not start (ImagePullBackOff)", _program.Error);
         PlanPods(Ready, "chorus-0");
         Succeed("boot 1 -on k8s -image right -- -insecure");
-        Assert.False(File.Exists(PathOf("secret")));
+        Assert.False(File.Exists(PathOf("chorus-keys")));
         Assert.Equal(2, Run("boot 1 -image other"));
     }
 
@@ -90,10 +93,61 @@ public sealed class KubernetesLaunchTests : IDisposable
         Succeed("boot 1 -on k8s");
         Assert.Equal(1, _program.Run("cluster", "boot", "1", "-on", "k8s", "-dir", "elsewhere"));
         Assert.Contains("chorus-0 of another cluster", _program.Error);
-        Write("set", """{"spec":{"replicas":5}}""");
+        Write("replicas", "5");
         Assert.Equal(1, Run("boot 1"));
         Assert.Contains("holds a cluster of 5", _program.Error);
     }
+
+    [Fact]
+    public void The_single_Secret_of_the_last_release_stays_trusted_and_a_revoked_key_stays_revoked()
+    {
+        PlanPods(Ready, "chorus-0");
+        Succeed("boot 1 -on k8s");
+        string before = Trusted("chorus-0.key")!;
+        File.Delete(PathOf("chorus-trusted"));
+        Succeed("boot 1");
+        Assert.Equal(before, Trusted("chorus-0.key"));
+        Write("chorus-trusted", Read("chorus-trusted").Replace("client.key", "other.key"));
+        Succeed("boot 1");
+        Assert.Null(Trusted("client.key"));
+    }
+
+    [Theory]
+    [InlineData("", "", "chorus-1 chorus-2 chorus-0")]
+    [InlineData("answers", "false", "chorus-2")]
+    [InlineData("applied_index", "8", "")]
+    [InlineData("disk_full", "true", "")]
+    [InlineData("repair", "\"a hole\"", "")]
+    [InlineData("leader", "\"\"", "")]
+    [InlineData("durable", "false", "")]
+    public void An_upgrade_stops_a_node_only_while_the_other_voters_are_healthy(
+        string field, string valueOfLast, string restarted)
+    {
+        string[] names = ["chorus-0", "chorus-1", "chorus-2"];
+        JsonObject[] nodes = [.. names.Select(name => new JsonObject
+        {
+            ["id"] = name,
+            ["answers"] = true,
+            ["leader"] = names[0],
+            ["commit_index"] = 9,
+            ["applied_index"] = 9,
+            ["members"] = new JsonArray([.. names.Select(id => new JsonObject { ["id"] = id, ["kind"] = "voter" })]),
+        })];
+        if (field.Length > 0)
+            nodes[^1][field] = JsonNode.Parse(valueOfLast);
+        Write("status", new JsonObject { ["leader"] = names[0], ["nodes"] = new JsonArray(nodes) }.ToJsonString());
+        PlanPods(Ready, names);
+        File.Move(PathOf("planned"), PathOf("pods"));
+        Write("replicas", "3");
+        Write("deleted", "");
+        Assert.Equal(field.Length > 0 ? 1 : 0, Run("upgrade -on k8s -wait 0"));
+        Assert.Equal(restarted, string.Join(' ', File.ReadLines(PathOf("deleted"))));
+        Assert.Equal(field.Length > 0, _program.Error.Contains("chorus-2"));
+    }
+
+    private string? Trusted(string file) => (string?)JsonNode.Parse(Read("chorus-trusted"))!["data"]![file] is { } text
+        ? Encoding.UTF8.GetString(Convert.FromBase64String(text))
+        : null;
 
     private int Run(string line) => _program.Run(["cluster", "-dir", "here", .. line.Split(' ')]);
 

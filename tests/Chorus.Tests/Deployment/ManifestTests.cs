@@ -5,7 +5,7 @@ using k8s.Models;
 
 namespace Chorus.Tests.Deployment;
 
-/// <summary>What nobody runs here is at least read as strictly as Kubernetes reads it.</summary>
+/// <summary>Quick checks of the manifests; scripts/test-kubernetes runs them.</summary>
 public sealed partial class ManifestTests
 {
     private static readonly string[] Manifests =
@@ -49,9 +49,10 @@ public sealed partial class ManifestTests
         Assert.Equal("/livez", replica.LivenessProbe.HttpGet.Path);
         Assert.Equal("/readyz", replica.ReadinessProbe.HttpGet.Path);
         // Each founder is a pod of the set, by the name that the headless service gives it.
+        Assert.Equal(("SET", replicas.Spec.ServiceName), (replica.Env[0].Name, replica.Env[0].Value));
         Assert.Equal(
             Enumerable.Range(0, replicas.Spec.Replicas!.Value).Select(
-                pod => $"-peer=chorus-{pod}=chorus-{pod}.{replicas.Spec.ServiceName}.$(POD_NAMESPACE).svc:12000"),
+                pod => $"-peer=$(SET)-{pod}=$(SET)-{pod}.$(SET).$(POD_NAMESPACE).svc:12000"),
             replica.Command.Where(word => word.StartsWith("-peer=")));
     }
 

@@ -1,0 +1,76 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>
+/// Sends commands of <c>Client</c> to one group. They run through the target, because the names of pods are reachable
+/// only from a pod.
+/// </summary>
+internal sealed class GroupClient(IClusterTarget target, ClusterPlan plan, int group)
+{
+    private const int AttemptsMax = 3;
+    private const string StatusSeconds = "5";
+    private const string ChangeSeconds = "60";
+
+    /// <summary>The client addresses of the group, as a list for -servers.</summary>
+    public string Servers => string.Join(',', plan.NodesOf(group).Select(node => target.AddressOf(plan, node)));
+
+    public async Task<GroupStatus> StatusAsync()
+    {
+        ProgramResult result = await TryAsync(["status"], StatusSeconds).ConfigureAwait(false);
+        return new GroupStatus(Parse(result.Output), result.IsOk ? null : FailureOf(result));
+    }
+
+    /// <summary>Removes a member, unless the leader says that it is none.</summary>
+    public async Task RemoveMemberAsync(string name)
+    {
+        for (int attempt = 1; ; attempt++)
+        {
+            JsonObject? list = await RunAsync("members", "list").ConfigureAwait(false);
+            if (list?["members"]?.AsArray().Any(member => (string?)member?["id"] == name) == false)
+                return;
+            try
+            {
+                await RunAsync("members", "remove", name).ConfigureAwait(false);
+                return;
+            }
+            catch (ChorusException) when (attempt < AttemptsMax)
+            {
+                // An election or another change may have interfered. A lasting refusal comes again.
+            }
+        }
+    }
+
+    /// <summary>Runs a command, and returns what it printed as JSON.</summary>
+    /// <exception cref="ChorusException">The error of the command.</exception>
+    public async Task<JsonObject?> RunAsync(params string[] command)
+    {
+        ProgramResult result = await TryAsync(command, ChangeSeconds).ConfigureAwait(false);
+        return result.IsOk ? Parse(result.Output) : throw FailureOf(result);
+    }
+
+    private Task<ProgramResult> TryAsync(string[] command, string seconds) =>
+        target.RunClientAsync(plan, group, [.. command, $"-servers={Servers}", $"-timeout={seconds}", "-o=json"]);
+
+    private static ChorusException FailureOf(ProgramResult result) =>
+        Parse(result.Error) is { } error && (string?)error["code"] is { } code
+            ? new ChorusException(result.ExitCode, code, (string?)error["message"] ?? "", (string?)error["cure"] ?? "")
+            : ChorusException.Failed("client_failed", $"cannot run Client: {result.Reason}");
+
+    // kubectl and Client itself may print other lines too.
+    private static JsonObject? Parse(string text)
+    {
+        try
+        {
+            return text.Split('\n').LastOrDefault(line => line.StartsWith('{')) is { } json
+                ? JsonNode.Parse(json) as JsonObject
+                : null;
+        }
+        catch (JsonException)
+        {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,146 @@
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>A process after its restart. Only nodes report a version.</summary>
+internal sealed record RestartedProcess(string Name, string? Version);
+
+/// <summary>
+/// Restarts all processes of a cluster, one group after the other. A running process is stopped only while every other
+/// voter of its group is healthy and has caught up, and every process restarted before it is back.
+/// </summary>
+internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
+{
+    private const string Cure = "No further server was stopped. Fix that and repeat the upgrade, or go back by "
+        + "upgrading to the previous programs, image or flags";
+
+    private IClusterTarget Target => launcher.Target;
+
+    private ClusterPlan Plan => launcher.Plan;
+
+    /// <summary>Restarts the pods of manifests that were applied without this tool.</summary>
+    public static async Task<IReadOnlyList<RestartedProcess>> OfAppliedAsync(LaunchContext context, ClusterPlan place)
+    {
+        await using var kubernetes = new KubernetesTarget(context);
+        await using var launcher = new Launcher(context, await kubernetes.DiscoverAsync(place).ConfigureAwait(false));
+        var upgrade = new RollingUpgrade(context, launcher);
+        await upgrade.CheckAsync().ConfigureAwait(false);
+        return await upgrade.RunAsync().ConfigureAwait(false);
+    }
+
+    /// <summary>Refuses an upgrade that cannot succeed, before anything is changed.</summary>
+    public async Task CheckAsync()
+    {
+        IReadOnlyList<Observation> seen = await Target.FindAsync(Plan).ConfigureAwait(false);
+        if (seen.FirstOrDefault(one => one.State == ProcessState.Unreachable) is { } unknown)
+            throw ChorusException.Failed("machine_unreachable", unknown.Reason, "Nothing was changed");
+        foreach (int group in seen.Where(one => one.State == ProcessState.Running)
+            .Select(one => one.Process.Group).Distinct())
+        {
+            GroupStatus status = await new GroupClient(Target, Plan, group).StatusAsync().ConfigureAwait(false);
+            if (status.InMemory.FirstOrDefault() is { } node)
+                throw ChorusException.Failed("in_memory", $"{node} runs with -inmem: a restart loses its data");
+        }
+    }
+
+    /// <summary>Returns the processes in the order of their restarts.</summary>
+    public async Task<IReadOnlyList<RestartedProcess>> RunAsync()
+    {
+        // What is down already goes first and at once: a majority may depend on it, as after a failed upgrade.
+        IReadOnlyList<Observation> seen = await Target.FindAsync(Plan).ConfigureAwait(false);
+        List<ServerProcess> done =
+        [
+            .. seen.Where(one => one.State is not (ProcessState.Running or ProcessState.Unreachable))
+                .Select(one => one.Process),
+        ];
+        foreach (ServerProcess process in done)
+            await RestartAsync(process, ", which does not run").ConfigureAwait(false);
+        Dictionary<int, GroupStatus> last = [];
+        foreach (int group in Plan.GroupNumbers)
+        {
+            while (true)
+            {
+                (ServerProcess? next, GroupStatus status) = await NextAsync(group, done).ConfigureAwait(false);
+                last[group] = status;
+                if (next is not { } process)
+                    break;
+                if (status.Voters.Count() is < 3 and var voters && status.Voters.Contains(Target.NameOf(process)))
+                    context.Warn($"with {voters} voters, clients must wait until {Target.NameOf(process)} is back");
+                await RestartAsync(process, Target.NameOf(process) == status.Leader ? ", the leader" : "")
+                    .ConfigureAwait(false);
+                done.Add(process);
+            }
+            foreach (string other in last[group].Voters.Except(Plan.Nodes.Select(Target.NameOf)))
+                context.Warn($"{other} was not restarted: it is a voter, but was started in another way");
+        }
+        return [.. done.Select(
+            one => new RestartedProcess(Target.NameOf(one), last[one.Group].VersionOf(Target.NameOf(one))))];
+    }
+
+    private Task RestartAsync(ServerProcess process, string remark)
+    {
+        context.Report($"restarting {Target.NameOf(process)}{remark}");
+        return Target.RestartAsync(Plan, process);
+    }
+
+    // Waits until the group can do without its next process, or is healthy if none is left.
+    private async Task<(ServerProcess? Next, GroupStatus Status)> NextAsync(int group, List<ServerProcess> done)
+    {
+        var waiter = new Waiter(context, Target.PollInterval);
+        var client = new GroupClient(Target, Plan, group);
+        // Under load a follower never has the newest entry, so it must reach the index at which this wait began.
+        ulong? index = null;
+        while (true)
+        {
+            Observation[] all = [.. await Target.ObserveAsync(Plan).ConfigureAwait(false)];
+            if (all.FirstOrDefault(one => done.Contains(one.Process)
+                && one.State is ProcessState.Stopped or ProcessState.Failing) is { } ended)
+                throw await launcher.EndedAsync(ended, Cure).ConfigureAwait(false);
+            Observation[] seen = [.. all.Where(one => one.Process.Group == group)];
+            Observation[] back = [.. seen.Where(one => done.Contains(one.Process))];
+            if (back.FirstOrDefault(one => one.State != ProcessState.Running) is { } starting)
+            {
+                await PauseAsync(waiter, [NotReady(starting)]).ConfigureAwait(false);
+                continue;
+            }
+            GroupStatus status = await client.StatusAsync().ConfigureAwait(false);
+            index ??= status.CommitIndex;
+            ServerProcess? next = seen.Except(back).Select(one => one.Process).OrderBy(one => Rank(one, status))
+                .Cast<ServerProcess?>().FirstOrDefault();
+            IEnumerable<string> needed = status.Voters
+                .Union(back.Where(one => !one.Process.IsLogger).Select(one => Target.NameOf(one.Process)))
+                .Where(name => next is null || name != Target.NameOf(next.Value));
+            string[] problems = [.. status.Problems(needed, index ?? 0)];
+            // A Logger that could not record before is never ready, so it only has to respond.
+            if (problems.Length == 0)
+            {
+                problems =
+                [
+                    .. back.Where(one => one.Process.IsLogger
+                        ? !status.LoggerResponds(Target.NameOf(one.Process))
+                        : !one.IsReady).Select(NotReady),
+                ];
+            }
+            if (problems.Length == 0)
+                return (next, status);
+            await PauseAsync(waiter, problems).ConfigureAwait(false);
+        }
+    }
+
+    // An unhealthy node would hold up all others. A Logger tries the new programs without risk to the majority.
+    private int Rank(ServerProcess process, GroupStatus status) =>
+        process.IsLogger ? 1
+            : Target.NameOf(process) == status.Leader ? 3
+            : status.Responds(Target.NameOf(process)) ? 2
+            : 0;
+
+    private string NotReady(Observation seen) =>
+        $"{Target.NameOf(seen.Process)} is not ready{(seen.Reason.Length > 0 ? $" ({seen.Reason})" : "")}";
+
+    private static async Task PauseAsync(Waiter waiter, string[] problems)
+    {
+        string state = string.Join("; ", problems);
+        if (!await waiter.PauseAsync(state).ConfigureAwait(false))
+            throw ChorusException.Failed("not_healthy", $"after {waiter.Passed}, {state}", Cure);
+    }
+}

@@ -1,0 +1,65 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>The command line of <c>cluster upgrade</c>.</summary>
+internal sealed class UpgradeFlags
+{
+    private readonly FlagOption<string?> _programs = Flag.Text(
+        "programs", "FOLDER", "where the new programs are (default: where they were taken from before)");
+    private readonly FlagOption<string?> _image = Flag.Text("image", "IMAGE", "the new container image on Kubernetes");
+    private readonly FlagOption<string?> _manifests = Flag.Text(
+        "manifests", "FOLDER", "your new copy of deploy/kubernetes");
+    private readonly FlagOption<string?> _on = Flag.Text(
+        "on", "k8s", "only restart the pods of manifests that you have applied yourself; needs no -dir");
+    private readonly FlagOption<string?> _context = Flag.Text(
+        "context", "NAME", "Kubernetes context, with -on (default: the current one)");
+    private readonly FlagOption<string?> _namespace = Flag.Text(
+        "namespace", "NAME", "Kubernetes namespace, with -on (default: that of the context)");
+
+    public Argument<string[]> NodeFlags { get; } = new("FLAG")
+    {
+        Description = "flags for every node, after --; they replace the present ones",
+        Arity = ArgumentArity.ZeroOrMore,
+    };
+
+    public IEnumerable<Option> All => [_programs, _image, _manifests, _on, _context, _namespace];
+
+    /// <summary>Reads what is to change.</summary>
+    /// <param name="parsed">The command line.</param>
+    /// <param name="folder">Where relative paths start.</param>
+    public UpgradeRequest Read(ParseResult parsed, string folder)
+    {
+        string[] flags = parsed.GetValue(NodeFlags) ?? [];
+        if (flags is [var first, ..] && !first.StartsWith('-'))
+            throw ChorusException.Usage($"unexpected argument '{first}'", "upgrade restarts all nodes");
+        var request = new UpgradeRequest(
+            ExplicitFlags.FullPath(parsed.Given(_programs), folder),
+            parsed.Given(_image),
+            ExplicitFlags.FullPath(parsed.Given(_manifests), folder),
+            flags.Length > 0 || parsed.Tokens.Any(token => token.Type == TokenType.DoubleDash) ? flags : null);
+        return parsed.Given(_on) is null || request == new UpgradeRequest(null, null, null, null)
+            ? request
+            : throw ChorusException.Usage(
+                "with -on, upgrade changes neither image nor flags",
+                "Apply your manifests first, or leave -on out for a cluster that boot started");
+    }
+
+    /// <summary>The place that -on names, as a plan without groups; null for the cluster of -dir.</summary>
+    public ClusterPlan? ReadPlace(ParseResult parsed, LaunchContext context) => parsed.Given(_on) switch
+    {
+        ClusterPlan.Kubernetes => new ClusterPlan
+        {
+            On = ClusterPlan.Kubernetes,
+            Groups = [],
+            Context = parsed.Given(_context) ?? "",
+            Kubeconfig = Kubectl.ConfigOf(context.Variable),
+            Namespace = parsed.Given(_namespace) ?? "",
+        },
+        null when (parsed.Given(_context) ?? parsed.Given(_namespace)) is null => null,
+        null => throw ChorusException.Usage("-context and -namespace need -on k8s"),
+        _ => throw ChorusException.Usage("-on must be k8s", "For a cluster that boot started, name its -dir"),
+    };
+}

@@ -1,0 +1,36 @@
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>What <c>upgrade</c> changes in a plan; null where it stays as it is.</summary>
+internal sealed record UpgradeRequest(string? Programs, string? Image, string? Manifests, IReadOnlyList<string>? Flags)
+{
+    /// <summary>The changed plan.</summary>
+    /// <exception cref="ChorusException">The change does not apply, or cannot be made one node at a time.</exception>
+    public ClusterPlan Apply(ClusterPlan plan)
+    {
+        bool isKubernetes = plan.Target == TargetKind.Kubernetes;
+        if (Programs is not null && isKubernetes)
+            throw ChorusException.Usage("-programs does not apply to Kubernetes: use -image");
+        if ((Image ?? Manifests) is not null && !isKubernetes)
+            throw ChorusException.Usage("-image and -manifests apply to Kubernetes only: use -programs");
+        ClusterPlan changed = plan with
+        {
+            Programs = Programs ?? plan.Programs,
+            Image = Image ?? plan.Image,
+            Manifests = Manifests ?? plan.Manifests,
+            Flags = Flags ?? plan.Flags,
+        };
+        ServerFlags.RefuseReserved(Flags ?? []);
+        if (changed.MakesKeys != plan.MakesKeys
+            || ServerFlags.ValueOf(changed.Flags, "keyring") != ServerFlags.ValueOf(plan.Flags, "keyring"))
+        {
+            throw ChorusException.Usage(
+                "-insecure and -keyring cannot change in an upgrade: old and new nodes could not communicate",
+                $"The flags after -- replace all present ones, which are: {ShellWords.Join(plan.Flags)}");
+        }
+        if (ServerFlags.IsOn(plan.Flags, "inmem") || ServerFlags.IsOn(changed.Flags, "inmem"))
+            throw ChorusException.Usage("nodes with -inmem cannot be upgraded: a restart loses their data");
+        return changed;
+    }
+}
