@@ -3,6 +3,7 @@
 
 : "${root:?scripts/stages.sh sets it}"
 linters=$root/artifacts/linters
+kubernetes=$root/artifacts/kubernetes
 
 # has TOOL
 has() {
@@ -12,6 +13,9 @@ has() {
     memcached-clients) command -v memccapable && /usr/bin/python3 -c 'import pymemcache' ;;
     ruff | mypy) command -v "$1" || [ -x "$linters/bin/$1" ] ;;
     namespaces) [ "$(id -u)" = 0 ] && command -v tc && unshare -n true ;;
+    sshd) has namespaces && [ -x /usr/sbin/sshd ] && command -v ssh ;;
+    kubernetes) has namespaces && has openssl && [ -x "$kubernetes/bin/kube-apiserver" ] ;;
+    image-tools) has namespaces && has buildah && has debootstrap && has jq && [ -x "$kubernetes/bin/docker-compose" ] ;;
     small-disk) unshare -m true || unshare -rm true ;;
     *) command -v "$1" ;;
   esac >/dev/null 2>&1
@@ -31,6 +35,12 @@ install_tool() {
     memcached-clients) apt_install libmemcached-tools python3-pymemcache ;;
     ruff | mypy) micromamba create -y -p "$linters" --override-channels -c conda-forge ruff mypy ;;
     namespaces) apt_install iproute2 ;;
+    sshd) apt_install openssh-server openssh-client ;;
+    kubernetes)
+      apt_install openssl
+      micromamba create -y -p "$kubernetes" --override-channels -c conda-forge \
+        kubernetes-server kubernetes-client etcd docker-compose ;;
+    image-tools) apt_install buildah debootstrap jq && { has kubernetes || install_tool kubernetes; } ;;
     chromedriver) apt_install chromium chromium-driver ;;
     wine) apt_install wine wine64 ;;
     *) apt_install "$1" ;;

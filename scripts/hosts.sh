@@ -1,0 +1,77 @@
+# Sourced by the tests of deployments: network namespaces that stand for machines, pods and containers. Needs root on Linux.
+# shellcheck shell=bash
+
+: "${root:?scripts/stages.sh sets it}"
+# shellcheck source=scripts/cluster.sh
+. "$root/scripts/cluster.sh" # wait_for
+# shellcheck source=scripts/pages.sh
+. "$root/scripts/pages.sh"
+
+# isolate ARGUMENT...: starts the script again with its own network, mounts and processes, which all end with it.
+# It then runs in the empty folder $folder, at 10.0.0.254, and the file $folder/hosts is its only name service.
+isolate() {
+  local code=0
+  if (($$ != 1)); then
+    folder=$(mktemp -d "${TMPDIR:-/tmp}/chorus-hosts.XXXXXXXX") && chmod 755 "$folder" || exit 1
+    trap 'rm -rf --one-file-system "$folder"' EXIT
+    HOSTS_FOLDER=$folder unshare --mount --net --pid --fork --kill-child --mount-proc "$0" "$@" || code=$?
+    exit "$code"
+  fi
+  trap 'exit 130' INT TERM
+  folder=$HOSTS_FOLDER
+  cd "$folder" || exit 1
+  unset "${!CHORUS_@}"
+  echo '127.0.0.1 localhost' >hosts
+  printf 'passwd: files\ngroup: files\nhosts: files\n' >nsswitch.conf
+  { mount --bind hosts /etc/hosts && mount --bind nsswitch.conf /etc/nsswitch.conf && mount -t tmpfs -o mode=755 run /run &&
+    ip link set lo up && ip link add name switch address 02:00:00:00:00:01 type bridge &&
+    ip address add 10.0.0.254/24 dev switch && ip link set switch up; } || fail "cannot set up the namespaces"
+}
+
+# fail MESSAGE: also shows the end of each file that the pattern $evidence matches.
+fail() {
+  local file
+  while IFS= read -r file; do tail -v -n 12 "$file" >&2; done < <(compgen -G "${evidence:-}")
+  echo "$(basename "$0"): $*" >&2
+  exit 1
+}
+
+step() { echo "== $SECONDS s: $*"; }
+
+# page PATTERN: runs the block of the deployment page that has such a line.
+page() {
+  local commands
+  commands=$(block docs/deployment.md "$1")
+  [ -n "$commands" ] || fail "the deployment page has no block with '$1'"
+  lines <<<"$commands" || fail "the block with '$1' failed"
+}
+
+# refused CODE TEXT COMMAND...: it ends with that exit code, and says so.
+refused() {
+  local said code=0
+  said=$("${@:3}" 2>&1) || code=$?
+  [[ $code == "$1" && $said == *"$2"* ]] || fail "'${*:3}' should end with $1 and '$2', not with $code and: $said"
+}
+
+# begin_counting SERVERS: one client increments a counter five times a second, until end_counting.
+begin_counting() {
+  rm -f counted stop-counting
+  counter=counter-$SECONDS counter_servers=$1
+  while [ ! -e stop-counting ]; do echo "incr $counter"; sleep 0.2; done | tee sent |
+    Client repl -servers "$1" -timeout 60 >counted 2>counting.errors &
+  counting=$!
+  wait_for 60 test -s counted || fail "the counter does not start: $(cat counting.errors)"
+}
+
+# end_counting: every increment was acknowledged, and applied once.
+end_counting() {
+  local sent value
+  touch stop-counting
+  wait "$counting" || fail "a write failed: $(cat counting.errors)"
+  sent=$(wc -l <sent) value=$(Client get "$counter" -servers "$counter_servers" -timeout 60)
+  [ "$value" = "$sent" ] || fail "the counter is $value after $sent increments: $(cat counting.errors)"
+  echo "$sent increments, each applied once"
+}
+
+# leader_was_last FILE: in the output of an upgrade of one group. After an election, no node may have been restarted as the leader.
+leader_was_last() { ! grep restarting "$1" | sed '$d' | grep ', the leader' || fail "the leader was not the last one: $(cat "$1")"; }
