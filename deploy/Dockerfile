@@ -1,5 +1,6 @@
 # All programs of Chorus in one image: docker build -f deploy/Dockerfile -t chorus .
 FROM mcr.microsoft.com/dotnet/sdk:10.0 AS build
+ENV DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE=true
 WORKDIR /source
 COPY . .
 # One folder for all, so that they share their libraries. scripts/test runs the analyzers; here they would only take time.
