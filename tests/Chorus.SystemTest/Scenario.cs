@@ -41,12 +41,13 @@ internal sealed class Scenario(Run run, World world)
             foreach (string fault in faults.Schedule())
             {
                 run.Say(fault);
+                PortAccess.RenewCertificate();
                 await faults.All[fault]();
                 await run.AllAsync(world.Clusters.Select(cluster => cluster.HealthyAsync()));
             }
         }
         run.Say("verifying");
-        await run.AllAsync(VerifyAsync(watchers), world.Logger.VerifyAsync());
+        await run.AllAsync(VerifyAsync(watchers), world.Logger.VerifyAsync(), PortAccess.VerifyAsync(run, world.Kv));
 
         run.Say("backup and restore");
         await RestoreAsync(watchers);

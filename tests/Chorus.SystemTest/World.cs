@@ -7,6 +7,7 @@ internal sealed class World : IDisposable
 
     public World(Run run)
     {
+        PortAccess.Open(run);
         Programs = new Programs(run);
         Kv = new Cluster(run, Programs, "kv", "Kvstore");
         Slots = new Cluster(

@@ -13,7 +13,7 @@ internal sealed class Http(Cluster cluster, Random random) : IProtocol
 
     public bool HasExpiry => true;
 
-    private string Url => $"http://{cluster.Nodes[random.Next(3)].Http}/key";
+    private string Url => $"https://{cluster.Nodes[random.Next(3)].Http}/key";
 
     public async Task<Outcome> WriteAsync(Write write)
     {

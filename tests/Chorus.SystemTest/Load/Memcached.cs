@@ -1,10 +1,12 @@
 using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
+using System.Security.Authentication;
 using System.Text;
 
 namespace Chorus.SystemTest;
 
-/// <summary>Memcached's text protocol, at any replica.</summary>
+/// <summary>Memcached's text protocol over TLS, at any replica.</summary>
 internal sealed class Memcached(Cluster cluster, Random random) : IProtocol
 {
     private TcpClient? _connection;
@@ -47,6 +49,7 @@ internal sealed class Memcached(Cluster cluster, Random random) : IProtocol
 
     public void Dispose()
     {
+        _reader?.Dispose();
         _connection?.Dispose();
         _connection = null;
     }
@@ -62,13 +65,23 @@ internal sealed class Memcached(Cluster cluster, Random random) : IProtocol
                 _connection = new TcpClient { NoDelay = true };
                 await _connection.ConnectAsync(
                     IPEndPoint.Parse(cluster.Nodes[random.Next(3)].Memcached), timeout.Token);
-                _reader = new StreamReader(_connection.GetStream());
+                var stream = new SslStream(_connection.GetStream());
+                await stream.AuthenticateAsClientAsync(PortAccess.Tls, timeout.Token);
+                _reader = new StreamReader(stream);
+                if (PortAccess.Token is { } token)
+                {
+                    string? response = await AskAsync($"set auth 0 0 {token.Length + 2}\r\nw {token}\r\n");
+                    Run.Expect(response is null or "STORED", $"memcached answers a token with {response}");
+                    if (response is null)
+                        return null;
+                }
             }
-            await _connection.GetStream().WriteAsync(Encoding.UTF8.GetBytes(request), timeout.Token);
-            if (await _reader!.ReadLineAsync(timeout.Token) is { } line)
+            await _reader!.BaseStream.WriteAsync(Encoding.UTF8.GetBytes(request), timeout.Token);
+            if (await _reader.ReadLineAsync(timeout.Token) is { } line)
                 return line;
         }
-        catch (Exception error) when (error is IOException or SocketException or OperationCanceledException)
+        catch (Exception error) when (error is IOException or SocketException or OperationCanceledException
+            or AuthenticationException)
         {
             // The next request connects again.
         }

@@ -2,12 +2,17 @@ using System.Net;
 
 namespace Chorus.SystemTest;
 
-/// <summary>Requests by HTTP that may meet a dead server.</summary>
+/// <summary>Requests by HTTPS that may meet a dead server.</summary>
 internal static class Web
 {
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(15);
 
-    public static readonly HttpClient Client = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = Timeout };
+    public static readonly HttpClient Client =
+        new(new SocketsHttpHandler { UseProxy = false, SslOptions = PortAccess.Tls })
+        {
+            Timeout = Timeout,
+            DefaultRequestHeaders = { Authorization = PortAccess.Token is { } token ? new("Bearer", token) : null },
+        };
 
     /// <summary>The status is 0 where there was no connection, and 504 where there was no answer.</summary>
     public static async Task<(HttpStatusCode Status, string Body)> SendAsync(

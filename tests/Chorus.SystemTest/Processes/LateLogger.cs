@@ -19,13 +19,13 @@ internal sealed class LateLogger(Run run, Programs programs, Cluster[] clusters)
         "-id", string.Join(',', clusters.Select(NameIn)), "-as", "log", "-raft", string.Join(',', _raft),
         "-hrecov", string.Join(',', _transfer), "-feed", string.Join(',', _feed),
         "-join", string.Join(',', clusters.Select(cluster => cluster.Nodes[0].Join)),
-        "-logfolder", Folder, "-format", "text", "-http", _http, "-chaos",
+        "-logfolder", Folder, "-format", "text", "-http", _http, "-chaos", .. PortAccess.Flags,
     ]);
 
     /// <summary>With no writes under way: it is ready, and what it recorded gives the state of the replicas.</summary>
     public async Task VerifyAsync()
     {
-        await run.UntilClearAsync("the Logger is ready", () => Web.ObstacleAsync($"http://{_http}/readyz"));
+        await run.UntilClearAsync("the Logger is ready", () => Web.ObstacleAsync($"https://{_http}/readyz"));
         await Task.WhenAll(clusters.Select(async (cluster, i) =>
         {
             await cluster.ClientAsync("wait", "-healthy", "-lag", "1s");

@@ -23,7 +23,7 @@ internal sealed class Node
         _flags =
         [
             .. Identity, "-hjoin", Join, "-http", Http, "-chaos", "-election", "500", "-heartbeat", "100",
-            "-snapshot", "1M", "-keep", "1M", "-keepfor", "0", .. flags,
+            "-snapshot", "1M", "-keep", "1M", "-keepfor", "0", .. PortAccess.Flags, .. flags,
             .. program == "Kvstore" ? ["-memcached", Memcached] : Array.Empty<string>(),
         ];
     }

@@ -15,7 +15,7 @@ internal sealed class HttpWatcher(Run run, Cluster cluster, Store store) : Watch
     protected override async Task FollowOnceAsync(CancellationToken stop)
     {
         using var request = new HttpRequestMessage(
-            HttpMethod.Get, $"http://{cluster.Nodes[_random.Next(3)].Http}/watch?prefix={Store.Prefix}");
+            HttpMethod.Get, $"https://{cluster.Nodes[_random.Next(3)].Http}/watch?prefix={Store.Prefix}");
         request.Headers.Add("Accept", "text/event-stream");
         request.Headers.Add("Last-Event-ID", _lastId);
         try
