@@ -44,7 +44,7 @@ internal sealed partial class KubernetesManifests
         {
             throw ChorusException.Usage(
                 $"-components: '{name}' cannot be added",
-                "Use one-machine or logfolder; -loggers, -program and '-- -insecure' choose the others");
+                "Use one-machine, logfolder or tls; -loggers, -program and '-- -insecure' choose the others");
         }
         if (UsesKeys && !_files.GetValueOrDefault($"keys/{Kustomization}", "").Contains(KubernetesKeys.TrustedSecret))
         {

@@ -79,8 +79,9 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
                 .OrderByDescending(running.Contains).FirstOrDefault(process);
             string keyring = plan.MakesKeys ? MachineInstaller.KeyFolder : plan.Keyring;
             List<string> flags = ServerFlags.Of(plan, process, DataOf(process), keyring, contact);
-            await ShellOf(plan, plan.HostOf(process)).RunAsync(
-                ProcessScripts.Start(DataOf(process), [ExecutableOf(plan, process), .. flags]), 1, context.Stop)
+            string[] command = [.. ServerFlags.EnvironmentOf(plan), ExecutableOf(plan, process), .. flags];
+            await ShellOf(plan, plan.HostOf(process))
+                .RunAsync(ProcessScripts.Start(DataOf(process), command), 1, context.Stop)
                 .ConfigureAwait(false);
             running.Add(process);
         }
@@ -201,7 +202,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
                     : one.Status?.Role.ToLowerInvariant() ?? (one.State == ProcessState.Stopped ? "-" : "no answer"),
                 $"{one.Status?.AppliedIndex as object ?? "-"}")),
             $"live page: {ServerFlags.HttpScheme(plan.Flags)}://"
-                + $"{plan.EndpointOf(first, plan.PortsOf(first).Http ?? 0)}/",
+                + $"{plan.EndpointOf(first, plan.PortsOf(first).Http ?? 0)}/{ServerFlags.PageNeeds(plan)}",
             .. KeyringOf(plan) is { } keys ? [$"clients need: export {Keyring.FolderVariable}={keys}"] : (string[])[],
         ];
         return Task.FromResult(string.Join('\n', lines));

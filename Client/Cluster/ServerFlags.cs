@@ -52,6 +52,19 @@ internal static class ServerFlags
         return line;
     }
 
+    /// <summary>
+    /// What precedes the command: with the tool's keyring, <c>-auth</c> unless the user has set it. It is a variable,
+    /// because an upgrade may go back to 0.2.0, which refuses the flag.
+    /// </summary>
+    public static string[] EnvironmentOf(ClusterPlan plan) =>
+        plan.MakesKeys && !Has(plan.Flags, "auth") ? ["env", $"{Flag.VariableOf("auth")}=true"] : [];
+
+    /// <summary>What a browser needs for the live page, as a remark after its address.</summary>
+    public static string PageNeeds(ClusterPlan plan) =>
+        EnvironmentOf(plan).Length == 0 && !IsOn(plan.Flags, "auth") ? ""
+        : plan.MakesKeys && !Has(plan.Flags, "tls-cert") ? " (needs a token, and -tls-cert on the servers)"
+        : " (needs a token)";
+
     /// <summary>Refuses the flags that have another value on every node, which the tool sets.</summary>
     public static void RefuseReserved(IReadOnlyList<string> flags)
     {

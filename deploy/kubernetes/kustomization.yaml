@@ -9,6 +9,7 @@ components:
   # - diskstorage   # DiskStorage instead of Kvstore
   # - logfolder     # each replica also writes every command to a log of the application, before it answers
   # - one-machine   # all pods may run on one machine: kind, minikube
+  # - tls           # HTTPS, which Prometheus and other callers with a token need
   # The last one, for it changes what stands before. Make the keys as deploy/kubernetes/keys says, or take insecure instead.
   - keys
 replicas:

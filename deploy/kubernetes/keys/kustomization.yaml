@@ -17,6 +17,10 @@ patches:
       - op: add
         path: /spec/template/spec/containers/0/env/-
         value: {name: CHORUS_KEYRING, value: /keys}
+      # HTTP needs a token, except for the probes. Other pods can send one only with the component tls.
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value: {name: CHORUS_AUTH, value: "true"}
       - op: add
         path: /spec/template/spec/containers/0/volumeMounts/-
         value: {name: keys, mountPath: /keys, readOnly: true}
