@@ -17,7 +17,9 @@ internal static class KvstoreProcess
             options.Process with
             {
                 Host = options.Host with { OpenPorts = [.. options.OpenPorts()] },
-                Beside = replica => FrontDoors.Open(options, replica, CountKeys),
+                Beside = replica => new Beside(
+                    FrontDoors.Open(options, replica, CountKeys),
+                    new MoverHost(replica, () => (present.Target as KvStateMachine)?.Shards.Table)),
             },
             setting =>
             {
@@ -39,5 +41,14 @@ internal static class KvstoreProcess
         if (!setting.HasSnapshot)
             options.Preload.Fill(store);
         return new HostedState(store);
+    }
+
+    private sealed class Beside(FrontDoors? doors, MoverHost mover) : IDisposable
+    {
+        public void Dispose()
+        {
+            mover.Dispose();
+            doors?.Dispose();
+        }
     }
 }

@@ -43,7 +43,7 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
         // The binder of configuration does not know what is required.
         if (options.Servers is not { Count: > 0 })
             throw new ArgumentException("a client needs the address of at least one server", nameof(options));
-        _reads = options.Reads;
+        (Options, Logger, _reads) = (options, logger, options.Reads);
         _readFrom = options.ReadFrom is { } server ? Endpoint.Parse(server) : null;
         _thread = new ClientThread(options, EndpointsOf(options.Servers), logger ?? NullLogger.Instance);
     }
@@ -53,6 +53,12 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
 
     /// <summary>The cluster to which requests go; null until the servers have named one.</summary>
     public Guid? ClusterId => _thread.ClusterId;
+
+    /// <summary>Its settings.</summary>
+    internal ChorusClientOptions Options { get; }
+
+    /// <summary>Its logger.</summary>
+    internal ILogger? Logger { get; }
 
     /// <summary>Sends a command through the log. A retry never applies it twice.</summary>
     /// <param name="command">Bytes for the state machine; must not change before the task ends.</param>
@@ -142,6 +148,16 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
 
     /// <summary>Closes the client synchronously; blocks for up to 200 ms.</summary>
     public void Dispose() => _thread.CloseAsync().Wait();
+
+    /// <summary>Sends a write or a read for a router, which may have spent part of its time at another group.</summary>
+    internal ValueTask<ClientResult> SendAsync(OperationKind kind, ReadOnlyMemory<byte> body, ShardCall call)
+    {
+        if (body.Length > RequestSizeBytesMax)
+            return new ValueTask<ClientResult>(Outcomes.TooLarge(body.Length, RequestSizeBytesMax));
+        return kind == OperationKind.Read
+            ? _thread.Submit(kind, body, _readFrom, call.Cancellation, call.Reads ?? _reads, call.DeadlineMs)
+            : _thread.Submit(kind, body, null, call.Cancellation, ReadMode.Server, call.DeadlineMs);
+    }
 
     private static Endpoint[] EndpointsOf(IEnumerable<string> servers) =>
         [.. servers.SelectMany(static some => some.Split(',')).Select(Endpoint.Parse)];

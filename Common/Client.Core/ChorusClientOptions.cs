@@ -57,6 +57,9 @@ public sealed record ChorusClientOptions
     /// </summary>
     internal bool RefusesSecondCluster { get; init; }
 
+    /// <summary>The cluster that the servers must belong to; empty: the one that they name.</summary>
+    internal Guid Cluster { get; init; }
+
     /// <summary>
     /// First pause before a retry; doubles up to <see cref="BackOffMax"/>, with jitter. Default 10 ms.
     /// </summary>

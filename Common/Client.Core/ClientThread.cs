@@ -66,7 +66,7 @@ internal sealed class ClientThread
     /// <summary>Hands an operation over. Any thread.</summary>
     internal ValueTask<ClientResult> Submit(
         OperationKind kind, ReadOnlyMemory<byte> body, Endpoint? target, CancellationToken cancellation,
-        ReadMode reads = ReadMode.Server)
+        ReadMode reads = ReadMode.Server, long? earlierDeadlineMs = null)
     {
         if (cancellation.IsCancellationRequested)
         {
@@ -78,7 +78,7 @@ internal sealed class ClientThread
         long deadlineMs = _options.Timeout < TimeSpan.Zero
             ? long.MaxValue
             : Environment.TickCount64 + (long)_options.Timeout.TotalMilliseconds;
-        operation.Begin(kind, body, target, deadlineMs, _options.CompleteInline, reads);
+        operation.Begin(kind, body, target, earlierDeadlineMs ?? deadlineMs, _options.CompleteInline, reads);
         short version = operation.Version;
         ValueTask<ClientResult> task = new(operation, version);
         operation.WatchCancellation(cancellation);

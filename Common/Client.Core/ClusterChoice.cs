@@ -33,7 +33,7 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
     /// <summary>When <see cref="Work"/> is due although nothing arrives.</summary>
     internal long NextDueMs => Id == Guid.Empty && Conflict is null ? _surveyUntilMs : long.MaxValue;
 
-    private Guid Id { get; set; }
+    private Guid Id { get; set; } = options.Cluster;
 
     /// <summary>Whether requests may go to a server. One that has no cluster yet refuses them itself.</summary>
     internal bool Admits(Connection connection) => connection.Cluster is { } id && (id == Id || id == Guid.Empty);

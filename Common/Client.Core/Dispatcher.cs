@@ -286,6 +286,10 @@ internal sealed class Dispatcher(
                 && !operation.MayBeApplied:
                 End(operation, response.ToResult());
                 break;
+            // The server has looked for the write in its session first, so no earlier attempt was applied either.
+            case Code.Refused when RefusalReason.IsMoved(response.Code, response.Payload):
+                End(operation, response.ToResult());
+                break;
             case Code.Overloaded or Code.DiskFull:
             case Code.OutcomeUnknown when !operation.IsWrite:
                 operation.Refusal = response.ToResult();

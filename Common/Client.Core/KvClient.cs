@@ -25,7 +25,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     /// Wraps an existing client, which the caller disposes. Cancellation follows that client's options.
     /// </summary>
     /// <param name="client">The client to use; not disposed here.</param>
-    public KvClient(ChorusClient client) => Client = client;
+    public KvClient(ChorusClient client) => (Client, Routed) = (client, new RoutedClient(client));
 
     /// <summary>
     /// Starts a client; connects in the background. A call that is cancelled throws an <see
@@ -54,28 +54,28 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     /// <summary>The underlying client, for the leader's address, node status and membership changes.</summary>
     public ChorusClient Client { get; }
 
-    /// <summary>Closes the underlying client, unless the caller supplied it.</summary>
-    public ValueTask DisposeAsync() => _isOwner ? Client.DisposeAsync() : ValueTask.CompletedTask;
+    /// <summary>Sends commands to the group of their key.</summary>
+    internal RoutedClient Routed { get; }
+
+    /// <summary>Closes its connections, and the underlying client unless the caller supplied it.</summary>
+    public ValueTask DisposeAsync() => new(
+        Task.WhenAll(Routed.DisposeAsync().AsTask(), _isOwner ? Client.DisposeAsync().AsTask() : Task.CompletedTask));
 
     /// <summary>Closes the client synchronously; blocks for up to 200 ms.</summary>
-    public void Dispose()
-    {
-        if (_isOwner)
-            Client.Dispose();
-    }
+    public void Dispose() => DisposeAsync().AsTask().Wait();
 
     /// <summary>Reads a key, linearizably. <see cref="Code.NotFound"/> when it does not exist.</summary>
     public ValueTask<ClientResult> GetAsync(ReadOnlyMemory<byte> key, CancellationToken cancellation = default) =>
-        Client.ReadAsync(Encode(KvCommand.Types.Operation.Get, key, default), cancellation);
+        Routed.ReadAsync(Encode(KvCommand.Types.Operation.Get, key, default), cancellation);
 
     /// <summary>Sets a key.</summary>
     public ValueTask<ClientResult> SetAsync(
         ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, CancellationToken cancellation = default) =>
-        Client.WriteAsync(Encode(KvCommand.Types.Operation.Set, key, value), cancellation);
+        Routed.WriteAsync(Encode(KvCommand.Types.Operation.Set, key, value), cancellation);
 
     /// <summary>Removes a key. <see cref="Code.NotFound"/> when it did not exist.</summary>
     public ValueTask<ClientResult> DeleteAsync(ReadOnlyMemory<byte> key, CancellationToken cancellation = default) =>
-        Client.WriteAsync(Encode(KvCommand.Types.Operation.Delete, key, default), cancellation);
+        Routed.WriteAsync(Encode(KvCommand.Types.Operation.Delete, key, default), cancellation);
 
     /// <summary>
     /// Sets a key if it has the expected value; otherwise returns <see cref="Code.ConditionFailed"/> with the current
@@ -88,7 +88,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     public ValueTask<ClientResult> CompareAndSetAsync(
         ReadOnlyMemory<byte> key, ReadOnlyMemory<byte>? expected, ReadOnlyMemory<byte> value,
         CancellationToken cancellation = default) =>
-        Client.WriteAsync(EncodeCompareAndSet(key, expected, value), cancellation);
+        Routed.WriteAsync(EncodeCompareAndSet(key, expected, value), cancellation);
 
     /// <summary>
     /// Compare-and-set for an array. This overload keeps a null array from being converted to an empty value.
@@ -111,7 +111,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     /// </summary>
     public ValueTask<ClientResult> IncrementAsync(
         ReadOnlyMemory<byte> key, long delta = 1, CancellationToken cancellation = default) =>
-        Client.WriteAsync(EncodeIncrement(key, delta), cancellation);
+        Routed.WriteAsync(EncodeIncrement(key, delta), cancellation);
 
     /// <summary>
     /// Changes a key if the conditions hold. <see cref="Code.NotFound"/>: the key must exist but does not;
@@ -119,7 +119,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     /// <see cref="ClientResult.Index"/> is the version of the value that was written. Kvstore only.
     /// </summary>
     public ValueTask<ClientResult> EditAsync(KeyEdit edit, CancellationToken cancellation = default) =>
-        Client.WriteAsync(KeyEdit.Encode([edit]), cancellation);
+        Routed.WriteAsync(KeyEdit.Encode([edit]), cancellation);
 
     /// <summary>
     /// Puts, removes and checks several keys atomically. If a condition fails, nothing changes, and
@@ -129,7 +129,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     /// <param name="cancellation">Cancels the wait, as for a write.</param>
     public ValueTask<ClientResult> EditAsync(
         IReadOnlyList<KeyEdit> edits, CancellationToken cancellation = default) =>
-        Client.WriteAsync(KeyEdit.Encode(edits), cancellation);
+        Routed.WriteAsync(KeyEdit.Encode(edits), cancellation);
 
     /// <summary>
     /// Enables versions in the cluster, if they are not enabled yet: from then on, <see cref="ClientResult.Index"/> of
@@ -151,11 +151,11 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
         ReadOnlyMemory<byte> key, bool needsVersion = true, CancellationToken cancellation = default)
     {
         byte[] query = Encode(KvCommand.Types.Operation.Read, key, default);
-        ClientResult result = await Client.ReadAsync(query, cancellation).ConfigureAwait(false);
+        ClientResult result = await Routed.ReadAsync(query, cancellation).ConfigureAwait(false);
         if (!needsVersion || !result.IsOk || KeyEntry.Of(result) is not { Version: 0 })
             return result;
         ClientResult begun = await EditAsync(new KeyEdit(key, KvEdit.Check), cancellation).ConfigureAwait(false);
-        return begun.IsOk ? await Client.ReadAsync(query, cancellation).ConfigureAwait(false) : begun;
+        return begun.IsOk ? await Routed.ReadAsync(query, cancellation).ConfigureAwait(false) : begun;
     }
 
     /// <summary>
@@ -169,8 +169,8 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     {
         byte[] query = Encode(KvCommand.Types.Operation.Read, key, default);
         return reads == ReadMode.Server
-            ? Client.ReadAsync(query, cancellation)
-            : Client.ReadAsync(query, reads, cancellation);
+            ? Routed.ReadAsync(query, cancellation)
+            : Routed.ReadAsync(query, reads, cancellation);
     }
 
     /// <summary>
@@ -311,8 +311,8 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
 
     internal KeyQueries Queries(ReadMode reads, CancellationToken cancellation) => new(
         query => reads == ReadMode.Server
-            ? Client.ReadAsync(query, cancellation)
-            : Client.ReadAsync(query, reads, cancellation),
+            ? Routed.ReadAsync(query, cancellation)
+            : Routed.ReadAsync(query, reads, cancellation),
         failure => new ClientException(failure));
 
     // Text that has no bytes would otherwise become the key of another text that has none.

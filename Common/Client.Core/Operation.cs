@@ -198,13 +198,19 @@ internal sealed class OperationList
 
     internal void Add(Operation operation)
     {
-        operation.Older = Youngest;
-        operation.Younger = null;
-        if (Youngest is null)
+        // By deadline: an operation that another group has redirected has less time left than a new one.
+        Operation? older = Youngest;
+        while (older is not null && older.DeadlineMs > operation.DeadlineMs)
+            older = older.Older;
+        (operation.Older, operation.Younger) = (older, older is null ? Oldest : older.Younger);
+        if (older is null)
             Oldest = operation;
         else
-            Youngest.Younger = operation;
-        Youngest = operation;
+            older.Younger = operation;
+        if (operation.Younger is null)
+            Youngest = operation;
+        else
+            operation.Younger.Older = operation;
         Count++;
     }
 

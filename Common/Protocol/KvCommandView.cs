@@ -74,7 +74,10 @@ public readonly ref struct KvCommandView
     }
 
     /// <summary>Whether a command that <see cref="TryRead"/> accepts is an edit.</summary>
-    internal static bool IsEdit(ReadOnlySpan<byte> bytes)
+    internal static bool IsEdit(ReadOnlySpan<byte> bytes) => OperationOf(bytes) == KvCommand.Types.Operation.Edit;
+
+    /// <summary>The operation of a valid command.</summary>
+    internal static KvCommand.Types.Operation OperationOf(ReadOnlySpan<byte> bytes)
     {
         ulong operation = 0;
         var reader = new WireReader(bytes);
@@ -83,14 +86,14 @@ public readonly ref struct KvCommandView
             if (reader is { Field: OperationField, WireType: 0 })
                 operation = reader.Number;
         }
-        return (uint)operation == (uint)KvCommand.Types.Operation.Edit;
+        return (KvCommand.Types.Operation)(int)(uint)operation;
     }
 
     /// <summary>Reads a command. Unknown fields are passed over.</summary>
     /// <param name="bytes">A serialized <see cref="KvCommand"/>, unchecked.</param>
     /// <param name="view">The command.</param>
     /// <returns>False when the bytes are no command: no such message, an unknown
-    /// operation, an empty key.</returns>
+    /// operation, an empty key. The operations of sharding have no key, and are read by <c>ShardCommand</c>.</returns>
     public static bool TryRead(ReadOnlySpan<byte> bytes, out KvCommandView view)
     {
         view = default;

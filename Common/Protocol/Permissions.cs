@@ -61,6 +61,10 @@ internal static class Permissions
         Operation.Get or Operation.Read or Operation.Scan or Operation.List or Operation.ReadMany => Rights.Read,
         Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment or Operation.Edit =>
             Rights.Write,
+        // The shard map holds no key, and every client that routes needs it.
+        Operation.ShardReport => Rights.Status,
+        Operation.ShardChange => Rights.Administer,
+        Operation.ShardStep or Operation.ShardExport => Rights.Member,
         _ => Rights.Unlisted,
     };
 
@@ -121,6 +125,11 @@ internal static class Permissions
             return caller.Check(needed |= Rights.AllKeys);
         if (field == Request.WatchFieldNumber)
             return caller.Check(needed) ?? (caller.Covers(body) ? null : caller.OutsidePrefixes);
+        if (ShardCommand.IsShardOperation(body))
+        {
+            Rights carrier = field == Request.WriteFieldNumber ? Rights.Write : Rights.None;
+            return caller.Check(needed = carrier | OfCommand(KvCommandView.OperationOf(body)));
+        }
         // A newer leader may understand it, so it must not be passed on.
         if (!KvCommandView.TryRead(body, out KvCommandView command))
             return caller.Check(needed) ?? new Denial(KvCommandView.Objection(body), "");

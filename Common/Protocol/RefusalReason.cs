@@ -12,6 +12,13 @@ internal static class RefusalReason
     /// <summary>With <see cref="Code.DiskFull"/>: neither a log cut nor another leader will help.</summary>
     public static ReadOnlySpan<byte> DiskFull => "disk_full"u8;
 
+    /// <summary>With <see cref="Code.Refused"/>, before a <see cref="ShardRoute"/>: the request must take it.</summary>
+    public static ReadOnlySpan<byte> Moved => "moved"u8;
+
+    /// <summary>Whether a response names another route for the request.</summary>
+    public static bool IsMoved(Code code, ReadOnlySpan<byte> payload) =>
+        code == Code.Refused && payload.StartsWith(Moved);
+
     /// <summary>Whether a response refuses a write at the memory quota.</summary>
     public static bool IsMemoryFull(Code code, ReadOnlySpan<byte> payload) =>
         code == Code.Refused && payload.SequenceEqual(MemoryFull);

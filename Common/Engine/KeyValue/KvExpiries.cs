@@ -35,7 +35,8 @@ internal sealed class KvExpiries(KvTable table)
     /// <param name="timeMicros">Time in the log.</param>
     /// <param name="countMax">Most places.</param>
     /// <param name="due">Where they go.</param>
-    public void FindDue(long timeMicros, int countMax, List<int> due)
+    /// <param name="isHidden">Tells the places that are left out.</param>
+    public void FindDue(long timeMicros, int countMax, List<int> due, Predicate<int>? isHidden = null)
     {
         // What stands below one that has not expired has not, either.
         var open = new Queue<int>();
@@ -45,7 +46,8 @@ internal sealed class KvExpiries(KvTable table)
         {
             if (!table.ReadAttributes(_heap[at]).IsDue(timeMicros))
                 continue;
-            due.Add(_heap[at]);
+            if (isHidden?.Invoke(_heap[at]) != true)
+                due.Add(_heap[at]);
             for (int below = (2 * at) + 1; below <= (2 * at) + 2 && below < Count; below++)
                 open.Enqueue(below);
         }

@@ -8,7 +8,7 @@ namespace Chorus.Common.KeyValue;
 internal sealed class KvListings(KvStore store)
 {
     /// <summary>
-    /// A page ends after so many expired keys. They pile up only while the leader cannot remove them.
+    /// A page ends after so many keys that have expired or are on their way to another group.
     /// </summary>
     public const int SkippedMax = 32 << 10;
 
@@ -23,16 +23,16 @@ internal sealed class KvListings(KvStore store)
         (int count, int skipped, int last, long length) = (0, 0, -1, 0);
         while (cursor.TryNext(out int place) && table.KeyAt(place).StartsWith(prefix))
         {
-            bool isDue = store.IsDue(place);
-            if (!isDue)
+            bool skips = store.IsDue(place) || store.IsHidden(place);
+            if (!skips)
                 length += LengthOf(place, query.KeysOnly);
-            if (isDue ? ++skipped > SkippedMax : count == query.Limit || (count > 0 && length > query.BytesMax))
+            if (skips ? ++skipped > SkippedMax : count == query.Limit || (count > 0 && length > query.BytesMax))
             {
                 new KvEntries { NextAfter = ByteString.CopyFrom(table.KeyAt(last)) }.WriteTo(response);
                 break;
             }
             last = place;
-            if (isDue)
+            if (skips)
                 continue;
             KvEntryWriter.WriteNested(response, store, place, table.KeyAt(place), !query.KeysOnly);
             count++;

@@ -11,6 +11,8 @@ namespace Chorus.Common.KeyValue;
 /// In a section of its own (<see cref="Snapshots.SnapshotSection.Versions"/>) the highest bit of the key's length says
 /// that version u64, expiry i64 and flags u32 stand between the lengths and the key. There, first of all, comes an
 /// entry without a key: its value is the index from which on versions are counted u64, and the time of the state i64.
+/// In <see cref="Snapshots.SnapshotSection.Shards"/> a second one follows, with the flags 1: a serialized
+/// <see cref="Protocol.ShardState"/>.
 /// </remarks>
 internal static class KvPieces
 {
@@ -18,6 +20,7 @@ internal static class KvPieces
     private const int AttributesBytes = 20;
     private const int BeginBytes = 16;
     private const uint HasAttributes = 1u << 31;
+    private const uint ShardsFlag = 1;
 
     /// <summary>Bytes that an entry takes.</summary>
     public static int LengthOf(
@@ -55,7 +58,15 @@ internal static class KvPieces
         Write(into, default, value);
     }
 
-    /// <summary>Reads it from the entry without a key.</summary>
+    /// <summary>Writes what a group stores about shards.</summary>
+    public static void WriteShards(IBufferWriter<byte> into, ReadOnlySpan<byte> state) =>
+        Write(into, default, state, new KvAttributes { Flags = ShardsFlag });
+
+    /// <summary>Whether an entry is the one that <see cref="WriteShards"/> writes.</summary>
+    public static bool IsShards(ReadOnlySpan<byte> key, in KvAttributes attributes) =>
+        key.IsEmpty && attributes.Flags == ShardsFlag;
+
+    /// <summary>Reads what <see cref="WriteBegin"/> wrote from the value of its entry.</summary>
     public static bool TryReadBegin(ReadOnlySpan<byte> value, out ulong versionsFrom, out long timeMicros)
     {
         (versionsFrom, timeMicros) = (0, 0);

@@ -26,7 +26,7 @@ internal sealed class KvSize(KvTable entries) : IStateSize
     private long Growth(ReadOnlySpan<byte> command, bool looksUp)
     {
         if (!KvCommandView.TryRead(command, out KvCommandView view))
-            return 0;
+            return OfShardStep(command);
         if (view.Operation != Operation.Edit)
         {
             return view.HasValue ? OfPut(view.Key, view.Value.Length, looksUp)
@@ -48,10 +48,26 @@ internal sealed class KvSize(KvTable entries) : IStateSize
         return bytes;
     }
 
+    /// <summary>What an entry is counted for.</summary>
+    public static long OfEntry(int keyBytes, int valueBytes) => keyBytes + valueBytes + BlockBytes + EntryBytes;
+
+    // A decided move must end, so only the steps before that count.
+    private static long OfShardStep(ReadOnlySpan<byte> command)
+    {
+        if (!ShardCommand.TryReadStep(command, out ShardStep? step, out ReadOnlySpan<byte> piece) || step.Decided)
+            return 0;
+        if (step.Kind != ShardStep.Types.Kind.Piece)
+            return (long)Math.Min(step.Bytes, long.MaxValue / 4);
+        long bytes = 0;
+        while (KvPieces.TryRead(ref piece, out ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, out _))
+            bytes += OfEntry(key.Length, value.Length);
+        return bytes;
+    }
+
     private long OfPut(ReadOnlySpan<byte> key, int valueBytes, bool looksUp) =>
         looksUp && entries.Find(key) is >= 0 and var place && valueBytes <= entries.At(place).ValueLength
             ? 0
-            : key.Length + valueBytes + BlockBytes + EntryBytes;
+            : OfEntry(key.Length, valueBytes);
 
     private long OfCounter(ReadOnlySpan<byte> key, bool looksUp) =>
         looksUp && entries.Find(key) >= 0 ? 0 : OfPut(key, RelativeCommand.NumberBytesMax, looksUp: false);

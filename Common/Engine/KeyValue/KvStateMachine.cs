@@ -3,7 +3,6 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
-using Chorus.Common.Storage;
 using Chorus.Raft;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
@@ -13,7 +12,7 @@ namespace Chorus.Common.KeyValue;
 /// Keys and values in memory. A command is a serialized <see cref="KvCommand"/>; a set of a value that fits
 /// where the old one stood allocates nothing.
 /// </summary>
-public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueState
+public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueState, IShardedState
 {
     // One turn of the leader: so many commands, each with its keys.
     private const int DueCommandsMax = 64;
@@ -26,6 +25,7 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     private readonly KvEditor _editor;
     private readonly KvScan _scan;
     private readonly KvListings _listings;
+    private readonly ShardMachine _shards;
     private SessionTable _sessions = new();
     private LogIndex _restored;
 
@@ -38,6 +38,7 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
         _editor = new KvEditor(_store);
         _scan = new KvScan(_store);
         _listings = new KvListings(_store);
+        _shards = new ShardMachine(_store, _options);
     }
 
     /// <inheritdoc/>
@@ -57,6 +58,12 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     /// <inheritdoc/>
     IStateSize IMeasuredState.Size => new KvSize(_store.Entries);
 
+    /// <inheritdoc/>
+    ShardMachine IShardedState.Shards => _shards;
+
+    /// <summary>The part of the state that concerns sharding.</summary>
+    internal ShardMachine Shards => _shards;
+
     /// <summary>Keys that have a value.</summary>
     public int Count => _store.Entries.Count;
 
@@ -68,14 +75,19 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     /// <inheritdoc/>
     public LogIndex RestoredIndex => _restored;
 
-    /// <summary>1: the edits.</summary>
+    /// <summary>1: the edits. 2: sharding.</summary>
     public byte CommandVersion => CommandVersionMax;
 
     /// <summary>The <see cref="CommandVersion"/>; readers of changes refuse newer commands.</summary>
-    internal const byte CommandVersionMax = 1;
+    internal const byte CommandVersionMax = 2;
 
     /// <inheritdoc/>
-    public byte VersionOf(ReadOnlySpan<byte> command) => KvCommandView.IsEdit(command) ? (byte)1 : (byte)0;
+    public byte VersionOf(ReadOnlySpan<byte> command) => KvCommandView.OperationOf(command) switch
+    {
+        Operation.Edit => 1,
+        Operation.ShardChange or Operation.ShardStep => 2,
+        _ => 0,
+    };
 
     /// <summary>True: 0 is the digest of no keys.</summary>
     public bool IsDigest(ulong digest) => true;
@@ -85,6 +97,8 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     {
         if (!KvCommandView.TryRead(command, out KvCommandView view))
         {
+            if (ShardCommand.IsShardOperation(command))
+                return ShardMachine.Validate(command, out message);
             message = KvCommandView.Objection(command);
             return Code.BadRequest;
         }
@@ -111,7 +125,9 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     {
         _store.TimeMicros = timeMicros;
         if (!KvCommandView.TryRead(command, out KvCommandView view))
-            return Code.BadRequest;
+            return _shards.Apply(index, command, response);
+        if (_store.Shards is not null && !_shards.BeginWrite(command, view, response))
+            return Code.Refused;
         switch (view.Operation)
         {
             case Operation.Set:
@@ -125,6 +141,7 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
             case Operation.Get:
                 return Get(view.Key, response);
             case Operation.Edit:
+                _shards.NoteEdit(command);
                 return _editor.Apply(index, command, response);
             default:
                 return Code.BadRequest;
@@ -136,6 +153,8 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     {
         if (!KvCommandView.TryRead(query, out KvCommandView view))
         {
+            if (ShardCommand.IsShardOperation(query))
+                return _shards.Query(query, response, out message);
             message = KvCommandView.Objection(query);
             return Code.BadRequest;
         }
@@ -145,6 +164,8 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
             return Code.BadRequest;
         }
         Code code = CheckLimits(view, out message);
+        if (code == Code.Ok)
+            code = _shards.BeginRead(query, view, response, out message);
         if (code != Code.Ok)
             return code;
         return view.Operation switch
@@ -192,6 +213,7 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
         }
         if (due.Count > 0)
             commands.Add(KvEditor.Expire(_store.Entries, due.GetRange(from, due.Count - from)));
+        _shards.AddDue(commands);
         return commands;
     }
 
@@ -209,6 +231,7 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     {
         _store.Restore(snapshot);
         _scan.BeginAnew();
+        _shards.BeginAnew();
         _sessions = SessionTable.Of(snapshot);
         _restored = index;
     }
@@ -223,7 +246,7 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
         ulong digest = 0;
         for (int place = 0; place < entries.PlacesUntil; place++)
         {
-            if (entries.At(place).IsTaken)
+            if (entries.At(place).IsTaken && !_store.IsHidden(place))
                 digest += KvDigest.OfEntry(entries.KeyAt(place), entries.ValueAt(place));
         }
         return digest;
@@ -312,34 +335,4 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
         _store.Remove(place);
         return !isDue;
     }
-}
-
-/// <summary>
-/// Limits that a leader puts on what it proposes. They decide nothing when a command is applied: replicas
-/// with different limits still reach the same state.
-/// </summary>
-public sealed record KvStateMachineOptions
-{
-    /// <summary>Longest key, in bytes. Default 4 KiB.</summary>
-    public int KeyBytesMax { get; init; } = 4 << 10;
-
-    /// <summary>Longest value, in bytes. Default 1 MiB.</summary>
-    public int ValueBytesMax { get; init; } = 1 << 20;
-
-    /// <summary>
-    /// Memory for old contents that a snapshot under way still has to hand out, in bytes; a snapshot that would need
-    /// more is given up. Default 128 MiB, or a sixteenth of the heap limit if that is less.
-    /// </summary>
-    public long SnapshotDisplacedBytesMax { get; init; } = MemoryBudget.Share(16, 128 << 20);
-
-    /// <summary>
-    /// Entries from which on it wants to know what is coming: fewer are close to the processor anyway. Default 16,384.
-    /// </summary>
-    public int LookaheadEntriesMin { get; init; } = 1 << 14;
-
-    /// <summary>
-    /// Length of the segments of memory that keys and values are in, once there are enough of them, in bytes: 128 to
-    /// 1 GiB. Default 16 MiB, or a 64th of the heap limit if that is less.
-    /// </summary>
-    public int SegmentBytesMax { get; init; } = (int)MemoryBudget.Share(64, 16 << 20);
 }

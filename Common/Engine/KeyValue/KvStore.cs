@@ -1,4 +1,3 @@
-using System.Buffers;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
 
@@ -22,6 +21,7 @@ internal sealed class KvStore(KvStateMachineOptions options)
     private ulong _versionsFrom;
     private ulong _digest;
     private bool _defersDigest;
+    private volatile ShardTable? _shards;
 
     /// <summary>The entries.</summary>
     public KvTable Entries => _entries;
@@ -32,8 +32,21 @@ internal sealed class KvStore(KvStateMachineOptions options)
     /// <summary>Whether versions are counted.</summary>
     public bool HasVersions => _versionsFrom > 0;
 
+    /// <summary>The version of values that are older than the first edit; 0 while none are counted.</summary>
+    public ulong VersionsFrom => _versionsFrom;
+
+    /// <summary>What the command that is being applied adds to its index to get a version.</summary>
+    public long VersionOffset { get; set; }
+
+    /// <summary>Which slots are served; null: the store is not sharded. Any thread.</summary>
+    public ShardTable? Shards => _shards;
+
+    /// <summary>The slots of the entries; null: the store is not sharded.</summary>
+    public ShardKeys? Slots { get; private set; }
+
     /// <summary>Digest of all.</summary>
-    public ulong Digest => (_defersDigest ? Rehash() : _digest) + KvDigest.OfVersions(_versionsFrom);
+    public ulong Digest =>
+        (_defersDigest ? Rehash() : _digest) + KvDigest.OfVersions(_versionsFrom) + (_shards?.Digest ?? 0);
 
     /// <summary>See <see cref="KvStateMachine.DefersDigest"/>.</summary>
     public bool DefersDigest
@@ -41,6 +54,9 @@ internal sealed class KvStore(KvStateMachineOptions options)
         get => _defersDigest;
         set
         {
+            // A move compares the digests of slots.
+            if (_shards is not null)
+                return;
             if (_defersDigest && !value)
                 _digest = Rehash();
             if (value)
@@ -62,6 +78,20 @@ internal sealed class KvStore(KvStateMachineOptions options)
     public bool IsDue(int place) =>
         _expiries is { Count: > 0 } && _entries.ReadAttributes(place).IsDue(TimeMicros);
 
+    /// <summary>Whether an entry belongs to a slot that is arriving, or that another group serves.</summary>
+    public bool IsHidden(int place) => _shards is { ServesAll: false } shards && !shards.Serves(Slots!.SlotAt(place));
+
+    /// <summary>Replaces the table of slots. The first one shards the store.</summary>
+    public void UseShards(ShardTable shards)
+    {
+        DefersDigest = false;
+        Slots ??= new ShardKeys(_entries);
+        _shards = shards;
+    }
+
+    /// <summary>An empty store that joins a sharded one counts versions as the home does.</summary>
+    public void AdoptVersions(ulong from) => _versionsFrom = from;
+
     /// <summary>Version of an entry; 0 while none are counted.</summary>
     public ulong VersionAt(int place) => Math.Max(_entries.ReadAttributes(place).Version, _versionsFrom);
 
@@ -79,39 +109,48 @@ internal sealed class KvStore(KvStateMachineOptions options)
     /// <param name="flags">What a client stores beside it.</param>
     /// <param name="expiresMs">When it expires, Unix time in milliseconds; 0: never.</param>
     public void Set(
-        LogIndex index, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, uint flags = 0, long expiresMs = 0)
+        LogIndex index, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, uint flags = 0, long expiresMs = 0) =>
+        Put(key, value, unchecked(index.Value + (ulong)VersionOffset), flags, expiresMs);
+
+    /// <summary>Sets a key with a given version.</summary>
+    public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, ulong version, uint flags, long expiresMs)
     {
         int place = _entries.FindOrAdd(key, value.Length, out bool isNew);
         _snapshot?.BeforeChange(place, isNew);
+        Slots?.BeforeChange(place);
         _entries.Store(place, value);
         if (_versionsFrom > 0)
-            SetAttributes(place, index.Value, flags, expiresMs);
+            SetAttributes(place, version, flags, expiresMs);
         if (!_defersDigest)
             Hash(place, key, value);
+        Slots?.AfterChange(place);
     }
 
     /// <summary>Sets when an entry expires, and nothing else.</summary>
     public void Touch(int place, long expiresMs)
     {
         _snapshot?.BeforeChange(place, isNew: false);
+        Slots?.BeforeChange(place);
         Expiries.Set(place, expiresMs);
         if (!_defersDigest)
             Hash(place, _entries.KeyAt(place), _entries.ValueAt(place));
+        Slots?.AfterChange(place);
     }
 
     /// <summary>Removes an entry.</summary>
     public void Remove(int place)
     {
         _snapshot?.BeforeChange(place, isNew: false);
+        Slots?.BeforeRemoval(place);
         _digest -= _entries.At(place).Hash;
         if (_expiries is { Count: > 0 })
             _expiries.Set(place, 0);
         _entries.Remove(place);
     }
 
-    /// <summary>Finds entries that have expired at a time.</summary>
+    /// <summary>Finds entries that have expired at a time, and that this store may remove.</summary>
     public void FindDue(long timeMicros, int countMax, List<int> due) =>
-        _expiries?.FindDue(timeMicros, countMax, due);
+        _expiries?.FindDue(timeMicros, countMax, due, IsHidden);
 
     /// <summary>Begins a snapshot.</summary>
     public KvSnapshot BeginSnapshot()
@@ -119,7 +158,10 @@ internal sealed class KvStore(KvStateMachineOptions options)
         Check.That(_snapshot is null, "one snapshot of a state at a time");
         return _snapshot = new KvSnapshot(
             _entries, ++_snapshots, Digest, (_versionsFrom, TimeMicros), options.SnapshotDisplacedBytesMax,
-            () => _snapshot = null);
+            () => _snapshot = null)
+        {
+            Shards = _shards,
+        };
     }
 
     /// <summary>Replaces everything by what is in a snapshot.</summary>
@@ -127,7 +169,7 @@ internal sealed class KvStore(KvStateMachineOptions options)
     {
         Check.That(_snapshot is null, "a state is restored before anybody takes one of it");
         _entries.Clear();
-        _expiries = null;
+        (_expiries, _shards, Slots) = (null, null, null);
         (_digest, _versionsFrom, TimeMicros) = (0, 0, 0);
         while (snapshot.TryRead(out ReadOnlySpan<byte> piece))
         {
@@ -145,6 +187,13 @@ internal sealed class KvStore(KvStateMachineOptions options)
 
     private bool TryLoad(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, in KvAttributes attributes)
     {
+        if (KvPieces.IsShards(key, attributes))
+        {
+            if (ShardTable.Parse(value) is not { } shards)
+                return false;
+            UseShards(shards);
+            return true;
+        }
         if (key.IsEmpty)
         {
             bool isBegin = KvPieces.TryReadBegin(value, out _versionsFrom, out long timeMicros);
@@ -157,6 +206,7 @@ internal sealed class KvStore(KvStateMachineOptions options)
             SetAttributes(place, attributes.Version, attributes.Flags, attributes.ExpiresMs);
         if (!_defersDigest)
             Hash(place, key, value);
+        Slots?.AfterChange(place);
         return true;
     }
 
@@ -193,81 +243,4 @@ internal sealed class KvStore(KvStateMachineOptions options)
         }
         return digest;
     }
-}
-
-/// <summary>
-/// A store as it was when this was begun. Goes through the places in order; who changes an entry that it has not come
-/// to hands it the old contents first.
-/// </summary>
-/// <remarks>
-/// Every entry bears the number of the last snapshot that has it, or that it came too late for. So each is handed out
-/// once, in its old shape, and no copy of the whole is ever made.
-/// </remarks>
-internal sealed class KvSnapshot(
-    KvTable table, uint number, ulong digest, (ulong From, long TimeMicros) versions, long displacedBytesMax,
-    Action ended) : IStateSnapshot
-{
-    // Empty places cost time, too.
-    private const int PlacesPerPieceMax = 32 << 10;
-
-    private readonly int _until = table.PlacesUntil;
-    private readonly KvDisplaced _displaced = new(displacedBytesMax);
-    private bool _isBegun;
-    private int _next;
-
-    /// <inheritdoc/>
-    public ulong Digest => digest;
-
-    /// <inheritdoc/>
-    public SnapshotSection Section => versions.From > 0 ? SnapshotSection.Versions : SnapshotSection.State;
-
-    /// <inheritdoc/>
-    public bool IsLost => _displaced.IsOverrun;
-
-    /// <inheritdoc/>
-    public bool IsPressed => _displaced.IsPressed;
-
-    /// <inheritdoc/>
-    public ulong? AddToDigest(ulong sum, ReadOnlySpan<byte> piece) => PieceDigest.Add(sum, piece);
-
-    /// <summary>An entry is about to change, or has just been made.</summary>
-    /// <param name="place">Its place.</param>
-    /// <param name="isNew">Whether it was made since the snapshot began.</param>
-    public void BeforeChange(int place, bool isNew)
-    {
-        if (place < _next || place >= _until)
-            return;
-        ref KvTable.Entry entry = ref table.At(place);
-        if (entry.SnapshotNumber == number)
-            return;
-        entry.SnapshotNumber = number;
-        if (!isNew)
-            _displaced.Add(table.KeyAt(place), table.ValueAt(place), table.ReadAttributes(place));
-    }
-
-    /// <inheritdoc/>
-    public bool TryWrite(IBufferWriter<byte> piece, int bytesMax)
-    {
-        if (!_isBegun && versions.From > 0)
-            KvPieces.WriteBegin(piece, versions.From, versions.TimeMicros);
-        _isBegun = true;
-        int length = 0;
-        _displaced.MoveTo(piece, ref length, bytesMax);
-        int placesUntil = (int)Math.Min(_until, (long)_next + PlacesPerPieceMax);
-        for (; length < bytesMax && _next < placesUntil; _next++)
-        {
-            ref KvTable.Entry entry = ref table.At(_next);
-            if (!entry.IsTaken || entry.SnapshotNumber == number)
-                continue;
-            ReadOnlySpan<byte> key = table.KeyAt(_next);
-            ReadOnlySpan<byte> value = table.ValueAt(_next);
-            KvAttributes attributes = table.ReadAttributes(_next);
-            KvPieces.Write(piece, key, value, attributes);
-            length += KvPieces.LengthOf(key, value, attributes);
-        }
-        return length > 0 || _next < _until || !_displaced.IsEmpty;
-    }
-
-    /// <inheritdoc/>
-    public void Dispose() => ended();
 }

@@ -210,6 +210,9 @@ public enum SnapshotSection : byte
     /// </summary>
     Versions = 3,
 
+    /// <summary>As <see cref="Versions"/>, of a group of a sharded store. Versions before 0.3.0 refuse it.</summary>
+    Shards = 4,
+
     /// <summary>The footer, always the last piece.</summary>
     End = 255,
 }

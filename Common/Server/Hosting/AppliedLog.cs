@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.ComponentModel;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -20,7 +21,7 @@ namespace Chorus.Common.Hosting;
 /// holds is not written twice, what the state held before is not written at all.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class AppliedLog : IStateMachine, IMeasuredState, IKeyValueState, IDisposable
+public sealed class AppliedLog : IStateMachine, IMeasuredState, IKeyValueState, IShardedState, IDisposable
 {
     private const string Extension = ".log";
 
@@ -46,6 +47,9 @@ public sealed class AppliedLog : IStateMachine, IMeasuredState, IKeyValueState, 
 
     /// <inheritdoc/>
     IStateSize? IMeasuredState.Size => (_inner as IMeasuredState)?.Size;
+
+    /// <inheritdoc/>
+    ShardMachine? IShardedState.Shards => (_inner as IShardedState)?.Shards;
 
     bool IKeyValueState.IsKeyValue => _inner is IKeyValueState { IsKeyValue: true };
 

@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Feed;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
@@ -127,6 +128,8 @@ public sealed class Replica
         if (size is not null)
             _quota = new MemoryQuota(_node, log, size, ports.Apply is null, voters, _responder, Counters, logger);
         proposals.Quota = _quota;
+        if ((stateMachine as IShardedState)?.Shards is { } shards)
+            proposals.Gate = new ShardGate(options.ClusterId, _node, _applier, shards, _responder);
         if (options.HasFullDiskPolicy)
         {
             proposals.Disks = _disks = new FullDiskPolicy(
@@ -307,7 +310,7 @@ public sealed class Replica
     private void ScheduleNextRound(bool messagesLeft)
     {
         bool left = messagesLeft || _catchUp is { HasMore: true } || _feed is { HasMore: true }
-            || _applier.HasWork(_node.Commit);
+            || _applier.HasWork(_node.Commit) || _requests.CanReleaseWrites;
         long due = Math.Min(_feed?.NextWorkMicros ?? long.MaxValue, _snapshots?.NextWorkMicros ?? long.MaxValue);
         due = Math.Min(due, _batch.NextWorkMicros);
         NextWorkMicros = left ? _clock.MonotonicMicros : Math.Min(_nextTickMicros, due);

@@ -74,6 +74,10 @@ public sealed class AccessTableTests(GuardedServer server)
         Command(Operation.CompareAndSet, Writers),
         Command(Operation.Increment, Writers),
         Command(Operation.Edit, Writers),
+        Command(Operation.ShardChange, Administrators, Limit.Excludes),
+        Command(Operation.ShardStep, Members, Limit.Excludes),
+        Query(Operation.ShardReport, Trusted, Limit.Irrelevant),
+        Query(Operation.ShardExport, Members, Limit.Excludes),
         Request("write", Writers, Limit.OwnKeys, key => new() { Write = Further(Operation.Edit, key) }),
         Edit(KvEdit.Put, Writers),
         Edit(KvEdit.Delete, Writers),
@@ -174,8 +178,8 @@ public sealed class AccessTableTests(GuardedServer server)
         $"request {name}", roles, limit,
         (user, key) => Task.FromResult(!IsDenial(user.Ask(request(ByteString.CopyFromUtf8(key))).Message)));
 
-    private static Row Query(Operation operation, string roles) =>
-        Request("", roles, Limit.OwnKeys, key => new() { Read = Bytes(operation, key) })
+    private static Row Query(Operation operation, string roles, Limit limit = Limit.OwnKeys) =>
+        Request("", roles, limit, key => new() { Read = Bytes(operation, key) })
             with { Operation = $"command {operation}" };
 
     private static Row Command(Operation operation, string roles, Limit limit = Limit.OwnKeys) =>

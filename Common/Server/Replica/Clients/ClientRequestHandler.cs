@@ -65,13 +65,16 @@ internal sealed class ClientRequestHandler(
     /// <summary>Whether writes wait for the leadership to be handed over.</summary>
     public bool HoldsWrites => _held.Count > 0;
 
+    /// <summary>Whether writes that waited for a new leader's first entry can go on.</summary>
+    public bool CanReleaseWrites => HoldsWrites && node.TransferTarget.IsNone && proposals.Gate is { IsOpen: true };
+
     // Until the next leader is known, a client that is sent away could only ask around.
     private void ReleaseHeld()
     {
         long patienceMicros = 3 * options.TickMicros * options.Raft.ElectionTimeoutTicks;
         bool isSettled = node.Role == Role.Leader || !node.Leader.IsNone
             || clock.MonotonicMicros - _held.SinceMicros > patienceMicros;
-        if (!node.TransferTarget.IsNone || !isSettled)
+        if (!node.TransferTarget.IsNone || !isSettled || (node.Role == Role.Leader && IsGateShut))
             return;
         while (_held.TryTake(out ReplyTarget target, out SessionEnvelope envelope, out byte[] command))
             Write(target, envelope, command);
@@ -256,18 +259,28 @@ internal sealed class ClientRequestHandler(
             responder.Fail(target, code, message, cure);
             return;
         }
-        if (!node.TransferTarget.IsNone)
+        if (proposals.Gate?.IsForThisCluster(target, command) == false)
+            return;
+        // The filter answers writes in a session while the gate is shut, and their clients send them again.
+        bool awaitsGate = envelope == default && IsGateShut;
+        if (awaitsGate && !proposals.HasRoom(target, command.Length + RecordHeader.SizeBytes))
+            return;
+        if (!node.TransferTarget.IsNone || awaitsGate)
         {
             if (!_held.TryAdd(target, envelope, command, clock.MonotonicMicros))
                 responder.Fail(target, Code.Overloaded,
                     "too many writes are waiting for the next leader", Responder.TryLater);
             return;
         }
+        if (target.Text is not null && proposals.Gate is { } gate)
+            command = gate.WithRoute(command);
         if (envelope != default)
             filter.Write(target, envelope, command, version);
         else if (proposals.TryAdmit(target, command.Length + RecordHeader.SizeBytes, command))
             proposals.Await(proposals.Append(RecordKind.Command, time.NowMicros, command, version), target);
     }
+
+    private bool IsGateShut => proposals.Gate is { IsOpen: false };
 
     private void ChangeSession(in ReplyTarget target, ReadOnlySpan<byte> body)
     {

@@ -1,4 +1,5 @@
 using System.Buffers;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 
@@ -95,6 +96,8 @@ internal sealed class PendingReads(
             counters.Reads++;
         if (code is Code.Ok or Code.NotFound)
             responder.Reply(read.Target, code, answer, applied.Value);
+        else if (RefusalReason.IsMoved(code, answer))
+            responder.Refuse(read.Target, code, answer, message, ShardRefusal.MovedCure);
         else
             responder.Fail(read.Target, code, message);
     }

@@ -14,9 +14,18 @@ internal sealed class Proposals(
     /// <summary>Decides what clients are told while disks are full.</summary>
     public FullDiskPolicy? Disks { get; set; }
 
+    /// <summary>Refuses writes for the slots of other groups; null: the state cannot be sharded.</summary>
+    public ShardGate? Gate { get; set; }
+
     /// <summary>Whether a command fits into the log and into the state; if so, the caller must append it.</summary>
-    public bool TryAdmit(in ReplyTarget target, int recordBytes, ReadOnlySpan<byte> command) =>
-        HasRoom(target, recordBytes) && (Quota is null || Quota.TryAdmit(target, command));
+    public bool TryAdmit(in ReplyTarget target, int recordBytes, ReadOnlySpan<byte> command)
+    {
+        if (Gate?.Admits(target, command) == false || !HasRoom(target, recordBytes)
+            || Quota?.TryAdmit(target, command) == false)
+            return false;
+        Gate?.NoteAppend(log.LastIndex.Next);
+        return true;
+    }
 
     /// <summary>Whether a record finds room; says to the client why not.</summary>
     public bool HasRoom(in ReplyTarget target, int recordBytes)

@@ -1,0 +1,124 @@
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+
+namespace Chorus.Common.Client;
+
+/// <summary>A client for each group of a sharded store, made at its first use. Thread-safe.</summary>
+/// <param name="first">The client of the servers that the caller named; not disposed here.</param>
+internal sealed class GroupClients(ChorusClient first) : IShardNetwork, IAsyncDisposable
+{
+    private readonly Lock _lock = new();
+    private volatile Dictionary<ByteString, Known> _clients = [];
+    private bool _isClosed;
+
+    /// <inheritdoc/>
+    public long NowMs => Environment.TickCount64;
+
+    /// <inheritdoc/>
+    public ValueTask<ClientResult> WriteAsync(ShardGroup? group, ReadOnlyMemory<byte> command, ShardCall call) =>
+        ClientOf(group) is { } client
+            ? client.SendAsync(OperationKind.Write, command, call)
+            : new(NoClient(group!));
+
+    /// <inheritdoc/>
+    public ValueTask<ClientResult> ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call) =>
+        ClientOf(group) is { } client ? client.SendAsync(OperationKind.Read, query, call) : new(NoClient(group!));
+
+    /// <inheritdoc/>
+    public async ValueTask<ClientResult> StatusAsync(ShardGroup? group, ShardCall call)
+    {
+        await using ChorusClient? own = group is { ClusterId.IsEmpty: true } ? Connect(group) : null;
+        if ((own ?? ClientOf(group)) is not { } client)
+            return NoClient(group!);
+        // Any read makes the client find the leader.
+        ClientResult found =
+            await client.SendAsync(OperationKind.Read, ShardCommand.Report(), call).ConfigureAwait(false);
+        if (!found.IsAnswer && found.Code != Code.BadRequest)
+            return found;
+        return client.Leader is { } leader
+            ? await client.AskStatusAsync(leader, call.Cancellation).ConfigureAwait(false)
+            : new ClientResult(Code.NotLeader, default, 0, "the leader has changed", "Try again");
+    }
+
+    /// <inheritdoc/>
+    public Task DelayAsync(long ms, CancellationToken cancellation) =>
+        Task.Delay(TimeSpan.FromMilliseconds(ms), cancellation);
+
+    /// <inheritdoc/>
+    /// <remarks>
+    /// A client without a leader is closed if its group has left, or has other addresses now. That ends its requests,
+    /// and the router sends those that were never sent by their new routes.
+    /// </remarks>
+    public void Learn(ShardLayout layout)
+    {
+        lock (_lock)
+        {
+            foreach ((ByteString id, Known known) in _clients)
+            {
+                bool isCurrent = layout.Find(id) is { Gone: false } group
+                    && ShardLayout.AddressesOf(group).Intersect(known.Addresses).Any();
+                if (isCurrent || known.Client.Leader is not null)
+                    continue;
+                _clients = _clients.Where(other => other.Key != id).ToDictionary();
+                _ = known.Client.DisposeAsync().AsTask();
+            }
+        }
+    }
+
+    /// <summary>The client of a group; null if the group has no address, or this was disposed.</summary>
+    public ChorusClient? ClientOf(ShardGroup? group)
+    {
+        if (group is null)
+            return first;
+        if (_clients.TryGetValue(group.ClusterId, out Known? known))
+            return known.Client;
+        if (first.ClusterId == new Guid(group.ClusterId.Span))
+            return first;
+        lock (_lock)
+        {
+            if (_clients.TryGetValue(group.ClusterId, out known))
+                return known.Client;
+            if (_isClosed || Connect(group) is not { } client)
+                return null;
+            _clients = new(_clients) { [group.ClusterId] = new Known(client, ShardLayout.AddressesOf(group)) };
+            return client;
+        }
+    }
+
+    /// <summary>Closes the clients that were made here.</summary>
+    public ValueTask DisposeAsync()
+    {
+        lock (_lock)
+        {
+            _isClosed = true;
+            Task closed = Task.WhenAll(_clients.Values.Select(known => known.Client.DisposeAsync().AsTask()));
+            _clients = [];
+            return new ValueTask(closed);
+        }
+    }
+
+    private static ClientResult NoClient(ShardGroup group) => new(
+        Code.Refused, default, 0, $"the client is closed, or group {group.Name} has no valid address; nothing was done",
+        "Client shards status shows the addresses");
+
+    private ChorusClient? Connect(ShardGroup group)
+    {
+        ChorusClientOptions options = first.Options with
+        {
+            Servers = ShardLayout.AddressesOf(group),
+            Cluster = group.ClusterId.IsEmpty ? Guid.Empty : new Guid(group.ClusterId.Span),
+            FollowsRestoredCluster = false,
+            ReadFrom = null,
+        };
+        try
+        {
+            return new ChorusClient(options, first.Logger);
+        }
+        catch (Exception error) when (error is FormatException or ArgumentException)
+        {
+            return null;
+        }
+    }
+
+    private sealed record Known(ChorusClient Client, string[] Addresses);
+}

@@ -1,0 +1,39 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// The groups of a sharded store, and time: all that router, mover and operator's commands know of the world. Real
+/// clients implement it in production, and simulated ones in the simulator.
+/// </summary>
+/// <remarks>
+/// A null group stands for the servers that the client was given. A group without a cluster id is whichever cluster
+/// answers at its addresses. Failures are results, and each group is written in a session of its own.
+/// </remarks>
+internal interface IShardNetwork
+{
+    /// <summary>Monotonic time.</summary>
+    long NowMs { get; }
+
+    /// <summary>As <c>ChorusClient.WriteAsync</c>.</summary>
+    ValueTask<ClientResult> WriteAsync(ShardGroup? group, ReadOnlyMemory<byte> command, ShardCall call);
+
+    /// <summary>As <c>ChorusClient.ReadAsync</c>.</summary>
+    ValueTask<ClientResult> ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call);
+
+    /// <summary>A serialized <see cref="Status"/> of the group's leader, or why there is none.</summary>
+    ValueTask<ClientResult> StatusAsync(ShardGroup? group, ShardCall call);
+
+    /// <summary>Waits.</summary>
+    Task DelayAsync(long ms, CancellationToken cancellation);
+
+    /// <summary>A newer map is known: addresses may have changed, and groups may have left.</summary>
+    void Learn(ShardLayout layout);
+}
+
+/// <summary>How a request to a group is made.</summary>
+/// <param name="Reads">The read mode; null: the client's default.</param>
+/// <param name="DeadlineMs">When it ends at the latest; null: after the client's timeout.</param>
+/// <param name="Cancellation">Cancels the wait.</param>
+internal readonly record struct ShardCall(
+    ReadMode? Reads = null, long? DeadlineMs = null, CancellationToken Cancellation = default);

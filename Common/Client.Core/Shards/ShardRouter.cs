@@ -1,0 +1,128 @@
+using System.Runtime.CompilerServices;
+using Chorus.Common.Protocol;
+using KvOperation = Chorus.Common.Protocol.KvCommand.Types.Operation;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// Sends each command of the key-value store to the group that serves its key. It begins without a map, and asks for
+/// one only when a group redirects it, so a store that is not sharded sees no difference. Thread-safe.
+/// </summary>
+/// <remarks>
+/// A write goes to another group only after a response that rules out its effect at the first. One without a response
+/// is repeated where it was sent, in that group's session.
+/// </remarks>
+internal sealed class ShardRouter
+{
+    private const long PauseMsMin = 2;
+    private const long PauseMsMax = 100;
+
+    private readonly IShardNetwork _network;
+    private readonly long _timeoutMs;
+    private readonly ShardQueries _queries;
+
+    /// <summary>Makes a router.</summary>
+    /// <param name="network">The groups.</param>
+    /// <param name="timeoutMs">Time for one operation, with all its redirections.</param>
+    public ShardRouter(IShardNetwork network, long timeoutMs)
+    {
+        (_network, _timeoutMs, Routes) = (network, timeoutMs, new ShardRoutes(network));
+        _queries = new ShardQueries(network, Routes);
+    }
+
+    /// <summary>What is known of the map.</summary>
+    public ShardRoutes Routes { get; }
+
+    /// <summary>Sends a write. The index of the result is the version of what was written.</summary>
+    public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation) =>
+        SendAsync(command, isWrite: true, new ShardCall(Cancellation: cancellation));
+
+    /// <summary>Sends a query; one for several keys goes to all their groups.</summary>
+    public ValueTask<ClientResult> ReadAsync(
+        ReadOnlyMemory<byte> query, ReadMode? reads, CancellationToken cancellation) =>
+        SendAsync(query, isWrite: false, new ShardCall(reads, null, cancellation));
+
+    private static int SlotOf(ReadOnlySpan<byte> command) =>
+        KvCommandView.TryRead(command, out KvCommandView view) && view.Operation != KvOperation.Scan
+            ? ShardSlots.Of(view.Key)
+            : -1;
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<ClientResult> SendAsync(ReadOnlyMemory<byte> command, bool isWrite, ShardCall call)
+    {
+        long deadlineMs = _network.NowMs + _timeoutMs;
+        for (long pauseMs = PauseMsMin; ; call = call with { DeadlineMs = deadlineMs })
+        {
+            (ClientResult result, Next next) = await AttemptAsync(command, isWrite, call).ConfigureAwait(false);
+            if (next == Next.End || call.Cancellation.IsCancellationRequested)
+                return result;
+            if (Routes.Layout is null || next == Next.Later)
+                _ = Routes.RefreshAsync();
+            if (_network.NowMs + pauseMs >= deadlineMs)
+                return result.Code == Code.Refused ? Unsettled(result) : result;
+            if (next == Next.Later)
+            {
+                await _network.DelayAsync(pauseMs, CancellationToken.None).ConfigureAwait(false);
+                pauseMs = Math.Min(2 * pauseMs, PauseMsMax);
+            }
+        }
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<(ClientResult, Next)> AttemptAsync(
+        ReadOnlyMemory<byte> command, bool isWrite, ShardCall call)
+    {
+        ShardRoute? route = null;
+        if (Routes.IsSharded)
+        {
+            Routes.KeepFresh();
+            if (!isWrite && KvCommandView.OperationOf(command.Span) is KvOperation.List or KvOperation.ReadMany)
+            {
+                ClientResult merged = await _queries.AskAsync(command, call).ConfigureAwait(false);
+                bool mayPass = RefusalReason.IsMoved(merged.Code, merged.Payload.Span) || merged.Code == Code.NotLeader;
+                return (merged, mayPass ? Next.Later : Next.End);
+            }
+            route = SlotOf(command.Span) is >= 0 and var slot ? Routes[slot] : null;
+        }
+        RouteStamp stamp = route is null ? default : RouteStamp.Of(route.Group, route.Epoch, route.VersionOffset);
+        ReadOnlyMemory<byte> sent = route is null ? command : stamp.AddTo(command.Span);
+        ClientResult result = isWrite
+            ? await _network.WriteAsync(route?.Group, sent, call).ConfigureAwait(false)
+            : await _network.ReadAsync(route?.Group, sent, call).ConfigureAwait(false);
+        if (result.IsAnswer)
+            return (isWrite ? result with { Index = stamp.VersionAt(result.Index) } : result, Next.End);
+        return (result, Judge(result, command.Span, route));
+    }
+
+    private Next Judge(in ClientResult result, ReadOnlySpan<byte> command, ShardRoute? route)
+    {
+        if (ShardCommand.MovedOf(result.Code, result.Payload.Span) is { } moved && SlotOf(command) >= 0)
+        {
+            Routes.Learn(moved, route?.Group);
+            return Equals(Routes[(int)moved.Slot], route) ? Next.Later : Next.Now;
+        }
+        if (route is null)
+            return Next.End;
+        // Not applied: the group was not reached, perhaps because it has left.
+        if (result.Code == Code.NotLeader)
+            return Next.Later;
+        // The group may have been restored under another cluster id.
+        if (result.Code is Code.Refused or Code.OutcomeUnknown or Code.Overloaded
+            && !RefusalReason.IsMemoryFull(result.Code, result.Payload.Span))
+            _ = Routes.RefreshAsync();
+        return Next.End;
+    }
+
+    private static ClientResult Unsettled(in ClientResult last) => !RefusalReason.IsMoved(last.Code, last.Payload.Span)
+        ? last
+        : new(
+            Code.Overloaded, default, 0, "no group served the slot before the deadline; nothing was done",
+            "Try again later; Client shards status shows what the move waits for");
+
+    private enum Next
+    {
+        End,
+        Now,
+        Later,
+    }
+}

@@ -1,0 +1,150 @@
+using Chorus.Common.Protocol;
+using Kind = Chorus.Common.Protocol.ShardStep.Types.Kind;
+
+namespace Chorus.Common.Shards;
+
+/// <summary>
+/// An operator's changes of a sharded store. Each returns the new map, or throws a <see cref="ShardException"/>; all
+/// that can be checked is checked before anything is written.
+/// </summary>
+internal sealed class ShardAdmin(ShardCalls calls)
+{
+    private const int MeasureMsMax = 30_000;
+    private const int PollMs = 50;
+
+    /// <summary>Makes the cluster that the client was given the home of a sharded store.</summary>
+    /// <param name="name">Its name as a group.</param>
+    /// <param name="force">Whether to go on although programs use transactions that will be refused.</param>
+    public async Task<ShardLayout> InitAsync(string name, bool force)
+    {
+        ShardReport report = await calls.ReportAsync(null).ConfigureAwait(false);
+        if (report.State is not null)
+            throw new ShardException("the cluster is already sharded", "Client shards status shows its groups");
+        if (report.SpanningTransactions > 0 && !force)
+        {
+            throw new ShardException(
+                "programs use transactions whose keys belong to several slots, and a sharded store refuses those (the "
+                    + $"leader has applied {report.SpanningTransactions} since it started)",
+                "Give the keys of each transaction one tag, as in {order7}/state, then run this with -force");
+        }
+        ShardLayout first =
+            ShardPlanner.First(ShardCalls.GroupOf(name, await calls.StatusAsync(null).ConfigureAwait(false)));
+        var step = new ShardStep { Kind = Kind.Init, Map = first.Bytes, ClusterId = first.Home.ClusterId };
+        await calls.StepAsync(first.Home, step).ConfigureAwait(false);
+        return first;
+    }
+
+    /// <summary>Adds an empty cluster as a group. After a failure it can be run again.</summary>
+    public async Task<ShardLayout> JoinAsync(string name, IEnumerable<string> addresses)
+    {
+        (ShardLayout layout, ShardReport home) = await calls.MapAsync().ConfigureAwait(false);
+        var named = new ShardGroup { Name = name };
+        named.Members.AddRange(addresses.Select(address => new Member { ClientAddress = address }));
+        ShardGroup group = ShardCalls.GroupOf(name, await calls.StatusAsync(named).ConfigureAwait(false));
+        ShardLayout planned = Preview(layout, planner => planner.Join(group));
+        ShardReport report = await calls.ReportAsync(group).ConfigureAwait(false);
+        if (report.State is null && report.Keys > 0)
+        {
+            throw new ShardException(
+                $"that cluster is not empty (keys: {report.Keys}), and a group must join without data",
+                "Export its keys, import them into the store, and join a new cluster");
+        }
+        if (report.State is { } state
+            && (state.Unbound || ShardLayout.Parse(state.Map)?.Home.ClusterId != layout.Home.ClusterId))
+            throw new ShardException("that cluster belongs to another sharded store", "Join a new cluster");
+        await CheckRoomAsync(layout, planned).ConfigureAwait(false);
+        var step = new ShardStep
+        {
+            Kind = Kind.Join,
+            Map = layout.Bytes,
+            ClusterId = group.ClusterId,
+            VersionsFrom = home.VersionsFrom,
+        };
+        await calls.StepAsync(group, step).ConfigureAwait(false);
+        return await ChangeAsync(layout.Home, planner => planner.Join(group)).ConfigureAwait(false);
+    }
+
+    /// <summary>Moves all slots away from a group.</summary>
+    public Task<ShardLayout> LeaveAsync(string name) => ChangeWithRoomAsync(planner => planner.Leave(name));
+
+    /// <summary>Moves a slot and pins it; with null, removes the pin.</summary>
+    public Task<ShardLayout> MoveAsync(int slot, string? name) =>
+        ChangeWithRoomAsync(planner => planner.Pin(slot, name));
+
+    /// <summary>Holds all moves that are not decided, or lets them go on.</summary>
+    public Task<ShardLayout> PauseAsync(bool isPaused) => ChangeAsync(null, planner =>
+    {
+        planner.Map.Paused = isPaused;
+        planner.Note(isPaused ? "moves are paused" : "moves are resumed");
+    });
+
+    /// <summary>The memory that a group's quota leaves for more keys.</summary>
+    public static ulong RoomOf(Status status)
+    {
+        ulong quota = status.ClusterQuotaBytes > 0 ? status.ClusterQuotaBytes : status.MemoryQuotaBytes;
+        return quota == 0 ? ulong.MaxValue : quota - Math.Min(quota, status.StateBytes);
+    }
+
+    /// <summary>The refusal of moves that a group has no memory for.</summary>
+    public static ShardException NoRoom(ShardGroup group, ulong bytes, ulong room) => new(
+        $"the slots need {bytes} bytes, and the memory quota of group {group.Name} leaves {room}",
+        "Join another group, delete keys, or restart its replicas with more memory or a higher -maxmemory");
+
+    private static ShardLayout Preview(ShardLayout layout, Action<ShardPlanner> change)
+    {
+        var planner = new ShardPlanner(layout);
+        change(planner);
+        return planner.ToLayout();
+    }
+
+    private async Task<ShardLayout> ChangeWithRoomAsync(Action<ShardPlanner> change)
+    {
+        (ShardLayout layout, _) = await calls.MapAsync().ConfigureAwait(false);
+        await CheckRoomAsync(layout, Preview(layout, change)).ConfigureAwait(false);
+        return await ChangeAsync(layout.Home, change).ConfigureAwait(false);
+    }
+
+    private Task<ShardLayout> ChangeAsync(ShardGroup? home, Action<ShardPlanner> change) =>
+        calls.ChangeAsync(home, (planner, _) =>
+        {
+            change(planner);
+            return true;
+        });
+
+    // A large store needs a moment after init to find the slots of its keys.
+    private async Task<ShardReport> MeasureAsync(ShardGroup group)
+    {
+        for (long untilMs = calls.NowMs + MeasureMsMax; ; await calls.DelayAsync(PollMs).ConfigureAwait(false))
+        {
+            ShardReport report = await calls.ReportAsync(group, withSlots: true).ConfigureAwait(false);
+            if (report.SlotBytes.Count > 0 || calls.NowMs > untilMs)
+                return report;
+        }
+    }
+
+    // Only for the groups that are to get more than before. The mover checks again before each move.
+    private async Task CheckRoomAsync(ShardLayout before, ShardLayout after)
+    {
+        Dictionary<uint, ShardReport> reports = [];
+        foreach (ShardGroup target in after.Present)
+        {
+            int[] coming = [.. Enumerable.Range(0, ShardSlots.Count)
+                .Where(slot => after[slot].Wanted == target.Number && after[slot].Owner != target.Number
+                    && after.Map.Move?.Slots.Contains((uint)slot) != true)];
+            if (coming.Length <= Enumerable.Range(0, ShardSlots.Count).Count(
+                slot => before[slot].Wanted == target.Number && before[slot].Owner != target.Number))
+                continue;
+            ulong bytes = 0;
+            foreach (int slot in coming)
+            {
+                uint owner = after[slot].Owner;
+                if (!reports.TryGetValue(owner, out ShardReport? report))
+                    reports[owner] = report = await MeasureAsync(after.Group(owner)).ConfigureAwait(false);
+                bytes += report.SlotBytes.ElementAtOrDefault(slot);
+            }
+            ulong room = RoomOf(await calls.StatusAsync(target).ConfigureAwait(false));
+            if (bytes > room)
+                throw NoRoom(target, bytes, room);
+        }
+    }
+}

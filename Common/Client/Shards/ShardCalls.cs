@@ -1,0 +1,147 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+
+namespace Chorus.Common.Shards;
+
+/// <summary>The requests that mover and operator send to groups. Failures are <see cref="ShardException"/>s.</summary>
+internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancellation)
+{
+    // Each attempt loses only to another change of the map.
+    private const int ChangeAttemptsMax = 20;
+
+    private readonly ShardCall _call = new(ReadMode.Index, null, cancellation);
+
+    /// <summary>Monotonic time.</summary>
+    public long NowMs => network.NowMs;
+
+    /// <summary>A group as its leader's status describes it.</summary>
+    public static ShardGroup GroupOf(string name, Status status) => new()
+    {
+        Name = name,
+        ClusterId = status.ClusterId,
+        Members =
+        {
+            status.Members.Select(one => one.Member).Where(member => member.Kind != Member.Types.Kind.Observer)
+                .OrderBy(member => member.Id, StringComparer.Ordinal).Select(member => new Member
+                {
+                    Id = member.Id,
+                    Kind = member.Kind,
+                    ClientAddress = member.ClientAddress,
+                    TransferAddress = member.TransferAddress,
+                    FeedAddress = member.FeedAddress,
+                }),
+        },
+    };
+
+    /// <summary>Waits.</summary>
+    public Task DelayAsync(long ms) => network.DelayAsync(ms, cancellation);
+
+    /// <summary>The status of a group's leader.</summary>
+    public async Task<Status> StatusAsync(ShardGroup? group)
+    {
+        Status status = Parse(Status.Parser, group, await network.StatusAsync(group, _call).ConfigureAwait(false));
+        CheckCluster(group, status.ClusterId);
+        return status;
+    }
+
+    /// <summary>A group's report, read linearizably.</summary>
+    public async Task<ShardReport> ReportAsync(ShardGroup? group, bool withSlots = false)
+    {
+        ClientResult result =
+            await network.ReadAsync(group, ShardCommand.Report(withSlots), _call).ConfigureAwait(false);
+        if (result.Code == Code.BadRequest && !result.Message.Contains("CURVE", StringComparison.Ordinal))
+        {
+            throw new ShardException(
+                $"{NameOf(group)} does not support sharding", "It needs Kvstore 0.3.0 or later on every member");
+        }
+        ShardReport report = Parse(ShardReport.Parser, group, result);
+        if (report.State is { Unbound: false } state)
+            CheckCluster(group, state.ClusterId);
+        return report;
+    }
+
+    /// <summary>The next piece of an export.</summary>
+    public async Task<ShardPiece> ExportAsync(ShardGroup source, ShardQuery query) => Parse(
+        ShardPiece.Parser, source,
+        await network.ReadAsync(source, RouteStamp.Of(source).AddTo(ShardCommand.Export(query)), _call)
+            .ConfigureAwait(false));
+
+    /// <summary>Has a group take a step.</summary>
+    public async Task<ShardReply> StepAsync(ShardGroup group, ShardStep step, ByteString? entries = null)
+    {
+        ShardReply reply = await TryStepAsync(group, step, entries).ConfigureAwait(false);
+        return reply.Refusal.Length == 0 ? reply : throw new ShardException($"{NameOf(group)}: {reply.Refusal}");
+    }
+
+    /// <summary>The same, but a refusal by the group's state is a reply.</summary>
+    public async Task<ShardReply> TryStepAsync(ShardGroup group, ShardStep step, ByteString? entries = null)
+    {
+        byte[] command = RouteStamp.Of(group).AddTo(ShardCommand.Encode(step, entries));
+        return Parse(ShardReply.Parser, group, await network.WriteAsync(group, command, _call).ConfigureAwait(false));
+    }
+
+    /// <summary>The current map and the time of the home's log.</summary>
+    /// <param name="home">The home; null: it is found through the servers that the client was given.</param>
+    public async Task<(ShardLayout Layout, ShardReport Report)> MapAsync(ShardGroup? home = null)
+    {
+        ShardReport report = await ReportAsync(home).ConfigureAwait(false);
+        if (report.State is not { } state || ShardLayout.Parse(state.Map) is not { } layout)
+            throw new ShardException("the cluster is not sharded", "Make it the first group: Client shards init NAME");
+        if (state.Unbound)
+            throw new ShardException(KeyValue.ShardRefusal.Unbound.Message, KeyValue.ShardRefusal.Unbound.Cure);
+        network.Learn(layout);
+        return state.ClusterId == layout.Home.ClusterId || home is not null
+            ? (layout, report)
+            : await MapAsync(layout.Home).ConfigureAwait(false);
+    }
+
+    /// <summary>Replaces the map if it is still the one that the next was made of.</summary>
+    public async Task<bool> TrySetMapAsync(ShardLayout next)
+    {
+        var step = new ShardStep { Kind = ShardStep.Types.Kind.SetMap, Home = next.Home.ClusterId, Map = next.Bytes };
+        return (await TryStepAsync(next.Home, step).ConfigureAwait(false)).Refusal.Length == 0;
+    }
+
+    /// <summary>Changes the map, and tries again if another caller has changed it meanwhile.</summary>
+    /// <param name="home">As for <see cref="MapAsync"/>.</param>
+    /// <param name="change">Gets the next version and the home's time; false leaves the map as it is.</param>
+    /// <returns>The map afterwards.</returns>
+    public async Task<ShardLayout> ChangeAsync(ShardGroup? home, Func<ShardPlanner, long, bool> change)
+    {
+        for (int attempt = 0; attempt < ChangeAttemptsMax; attempt++)
+        {
+            (ShardLayout layout, ShardReport report) = await MapAsync(home).ConfigureAwait(false);
+            var planner = new ShardPlanner(layout);
+            if (!change(planner, report.TimeMicros))
+                return layout;
+            ShardLayout next = planner.ToLayout();
+            if (await TrySetMapAsync(next).ConfigureAwait(false))
+                return next;
+            home = layout.Home;
+        }
+        throw new ShardException("the shard map keeps changing", "Try again");
+    }
+
+    private static string NameOf(ShardGroup? group) => group is null ? "the cluster" : $"group {group.Name}";
+
+    private static void CheckCluster(ShardGroup? group, ByteString answered)
+    {
+        if (group is { ClusterId.IsEmpty: false } && answered != group.ClusterId)
+        {
+            throw new ShardException(
+                $"another cluster answers at the addresses of {NameOf(group)}",
+                KeyValue.ShardRefusal.OtherCluster.Cure);
+        }
+    }
+
+    private T Parse<T>(MessageParser<T> parser, ShardGroup? group, in ClientResult result)
+        where T : class, IMessage<T>
+    {
+        cancellation.ThrowIfCancellationRequested();
+        if (!result.IsAnswer)
+            throw new ShardException($"{NameOf(group)}: {result.Message}", result.Cure) { Result = result };
+        return ShardCommand.Parse(parser, result.Payload.Span)
+            ?? throw new ShardException($"{NameOf(group)} sent a malformed response", "Check that it is a Kvstore");
+    }
+}

@@ -1,0 +1,190 @@
+using System.Buffers;
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.ShardStep.Types.Kind;
+using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
+
+namespace Chorus.Common.KeyValue;
+
+/// <summary>What <see cref="KvStateMachine"/> does as a group of a sharded store.</summary>
+internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
+{
+    private const int PieceBytesMax = 1 << 20;
+    private const int PurgedKeysMax = 1024;
+
+    // Searches of one turn, so that a few keys among many are found before the next turn is due.
+    private const int PurgeSearchesMax = 16;
+
+    private readonly ShardSteps _steps = new(store);
+    private int _purgeFrom;
+    private ulong _spanningTransactions;
+
+    /// <summary>Which slots are served; null: the store is not sharded. Any thread.</summary>
+    public ShardTable? Table => store.Shards;
+
+    /// <summary>Writes for other slots that reached the log. The gate keeps this at 0.</summary>
+    public long MisroutedWrites { get; private set; }
+
+    /// <summary>See <see cref="Replica.IStateMachine.Validate"/>.</summary>
+    public static Code Validate(ReadOnlySpan<byte> command, out string message)
+    {
+        bool isStep = ShardCommand.TryReadStep(command, out _, out _);
+        message = isStep ? "" : "the command is not a ShardStep that this version knows";
+        return isStep ? Code.Ok : Code.BadRequest;
+    }
+
+    /// <summary>Applies a command that has no key. A step that is refused ends with a failed condition.</summary>
+    public Code Apply(LogIndex index, ReadOnlySpan<byte> command, IBufferWriter<byte> response)
+    {
+        if (!ShardCommand.TryReadStep(command, out ShardStep? step, out ReadOnlySpan<byte> entries))
+            return Code.BadRequest;
+        string? refusal = _steps.Apply(index, step, entries);
+        new ShardReply { Refusal = refusal ?? "", Progress = Table?.State.Progress, TimeMicros = store.TimeMicros }
+            .WriteTo(response);
+        return refusal is null ? Code.Ok : Code.ConditionFailed;
+    }
+
+    /// <summary>Checks the route of a write to a sharded store again, and prepares its version.</summary>
+    /// <returns>False if it must not be applied.</returns>
+    public bool BeginWrite(ReadOnlySpan<byte> command, in KvCommandView view, IBufferWriter<byte> response)
+    {
+        // A leader's expiries span slots; the editor passes over the keys that are not served.
+        if (view.Operation == Operation.Edit && KvEditView.TryRead(command, out KvEditView first)
+            && first.Edit == KvEdit.Expire)
+            return true;
+        var stamp = RouteStamp.Read(command);
+        store.VersionOffset = stamp.VersionOffset;
+        if (Table!.JudgeWrite(command, view, stamp) is not { } refusal)
+            return true;
+        MisroutedWrites++;
+        response.Write(refusal.Payload);
+        return false;
+    }
+
+    /// <summary>Counts the transactions that sharding would refuse, so that an operator can be warned.</summary>
+    public void NoteEdit(ReadOnlySpan<byte> command)
+    {
+        if (Table is null && ShardSlots.AreSpannedBy(command) && KvEditView.TryRead(command, out KvEditView first)
+            && first.Edit != KvEdit.Expire)
+            _spanningTransactions++;
+    }
+
+    /// <summary>Checks the route of a read at the moment when it is served.</summary>
+    /// <returns><see cref="Code.Ok"/> if the read is to be answered.</returns>
+    public Code BeginRead(
+        ReadOnlySpan<byte> query, in KvCommandView view, IBufferWriter<byte> response, out string message)
+    {
+        var stamp = RouteStamp.Read(query);
+        ShardRefusal? refusal = Table is { } table ? table.JudgeRead(query, view, stamp)
+            : stamp.Group != 0 ? ShardRefusal.NotSharded : null;
+        if (refusal is not null)
+        {
+            response.Write(refusal.Payload);
+            message = refusal is { Code: Code.Refused, Payload: null }
+                ? $"{refusal.Message}. {refusal.Cure}"
+                : refusal.Message;
+            return refusal.Code;
+        }
+        if (stamp.Group != 0 && view.Operation == Operation.List)
+            new KvEntries { Slots = Table!.ServedSlots() }.WriteTo(response);
+        message = "";
+        return Code.Ok;
+    }
+
+    /// <summary>Answers a query of sharding.</summary>
+    public Code Query(ReadOnlySpan<byte> bytes, IBufferWriter<byte> response, out string message)
+    {
+        if (!ShardCommand.TryReadQuery(bytes, out Operation operation, out ShardQuery? query))
+        {
+            message = "the query is not a ShardQuery";
+            return Code.BadRequest;
+        }
+        if (operation == Operation.ShardExport)
+            return Export(query, RouteStamp.Read(bytes), response, out message);
+        Report(query.WithSlots).WriteTo(response);
+        message = "";
+        return Code.Ok;
+    }
+
+    /// <summary>Describes the group.</summary>
+    public ShardReport Report(bool withSlots)
+    {
+        var report = new ShardReport
+        {
+            State = Table?.State,
+            Keys = (ulong)store.Entries.Count,
+            VersionsFrom = store.VersionsFrom,
+            TimeMicros = store.TimeMicros,
+            SpanningTransactions = _spanningTransactions,
+        };
+        for (int slot = 0; withSlots && store.Slots is { IsComplete: true } slots && slot < ShardSlots.Count; slot++)
+        {
+            report.SlotKeys.Add((ulong)slots.TotalsOf(slot).Keys);
+            report.SlotBytes.Add((ulong)slots.TotalsOf(slot).Bytes);
+        }
+        return report;
+    }
+
+    /// <summary>Adds the command that indexes more keys, or that drops keys which other groups have.</summary>
+    public void AddDue(List<byte[]> commands)
+    {
+        if (Table is not { State.Unbound: false } table)
+            return;
+        if (!store.Slots!.IsComplete)
+            commands.Add(ShardCommand.Encode(new ShardStep { Kind = Kind.Index }));
+        else if (!table.ServesAll && FindForeignKeys(table) is { IsEmpty: false } keys)
+            commands.Add(ShardCommand.Encode(new ShardStep { Kind = Kind.Purge }, keys));
+    }
+
+    /// <summary>The state becomes that of another cluster, which must serve nothing until it is rebound.</summary>
+    public void Unbind()
+    {
+        if (Table is { } table)
+            store.UseShards(new ShardTable(table.Layout, table.State.ClusterId, table.State.Progress, isUnbound: true));
+    }
+
+    /// <summary>The store was replaced.</summary>
+    public void BeginAnew() => (_purgeFrom, store.VersionOffset) = (0, 0);
+
+    private Code Export(ShardQuery query, RouteStamp stamp, IBufferWriter<byte> response, out string message)
+    {
+        message = "this group is not the source of that move";
+        if (Table is not { IsSource: true, State.Unbound: false, Move: { } move } table || move.Number != query.Move
+            || stamp.Group != table.Group)
+            return Code.Refused;
+        ShardExport export = store.Slots!.Export ??= new ShardExport(store, move, options.NewExportId());
+        message = "the export began at another replica, or has fallen too far behind the writes";
+        if (export.Next(query.Cursor, (int)Math.Clamp(query.BytesMax, 1, PieceBytesMax)) is not { } piece)
+            return Code.Refused;
+        piece.Drained = table.State.Progress is not null && piece is { Walked: true, BehindBytes: 0 };
+        piece.TimeMicros = store.TimeMicros;
+        piece.WriteTo(response);
+        message = "";
+        return Code.Ok;
+    }
+
+    private ByteString FindForeignKeys(ShardTable table)
+    {
+        bool[]? foreign = null;
+        for (int slot = 0; slot < ShardSlots.Count; slot++)
+        {
+            if (table.UseOf(slot) == SlotUse.Absent && store.Slots!.TotalsOf(slot).Keys > 0)
+                (foreign ??= new bool[ShardSlots.Count])[slot] = true;
+        }
+        if (foreign is null)
+            return ByteString.Empty;
+        KvTable entries = store.Entries;
+        var keys = new ArrayBufferWriter<byte>();
+        for (int searches = 0; searches < PurgeSearchesMax && keys.WrittenCount == 0; searches++)
+        {
+            if (_purgeFrom >= entries.PlacesUntil)
+                _purgeFrom = 0;
+            int until = (int)Math.Min(entries.PlacesUntil, (long)_purgeFrom + ShardKeys.SearchedMax);
+            for (int count = 0; count < PurgedKeysMax && keys.WrittenCount < options.PurgeBytesMax
+                && store.Slots!.TryFind(foreign, ref _purgeFrom, until); count++)
+                KvPieces.Write(keys, entries.KeyAt(_purgeFrom++), default);
+        }
+        return UnsafeByteOperations.UnsafeWrap(keys.WrittenMemory);
+    }
+}

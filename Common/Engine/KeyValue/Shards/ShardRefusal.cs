@@ -1,0 +1,51 @@
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+
+namespace Chorus.Common.KeyValue;
+
+/// <summary>Why a group does not carry out a request.</summary>
+/// <param name="Code">Code of the response.</param>
+/// <param name="Message">The cause.</param>
+/// <param name="Cure">The fix.</param>
+/// <param name="Payload">Payload of the response.</param>
+internal sealed record ShardRefusal(Code Code, string Message, string Cure, byte[]? Payload = null)
+{
+    /// <summary>What a person does who sees <see cref="Moved"/>: clients that route follow it by themselves.</summary>
+    public const string MovedCure = "Use a client that routes (Client or KvClient 0.3.0 or later), or an HTTP or "
+        + "memcached port of any group";
+
+    private const string TryLater = "Try again later";
+
+    /// <summary>The request has a route that this replica has not reached yet.</summary>
+    public static ShardRefusal NotYet { get; } =
+        new(Code.Overloaded, "the key's slot is still moving to this group", TryLater);
+
+    /// <summary>A step that changes which slots are served is in the log, and not applied yet.</summary>
+    public static ShardRefusal Changing { get; } = new(Code.Overloaded, "the key's slot is being moved", TryLater);
+
+    /// <summary>The request has a route, and the replica no map.</summary>
+    public static ShardRefusal NotSharded { get; } = new(
+        Code.Overloaded, "the request is for a group of a sharded store, and this replica belongs to none", TryLater);
+
+    /// <summary>The address now leads to another cluster.</summary>
+    public static ShardRefusal OtherCluster { get; } = new(
+        Code.Refused, "the request is for a group whose address now belongs to another cluster; nothing was done",
+        "Start that group again. If it was restored, run Client shards rebind");
+
+    /// <summary>The group was restored.</summary>
+    public static ShardRefusal Unbound { get; } = new(
+        Code.Refused, "this group of a sharded store was restored, and its slots may have moved since the backup",
+        "Run Client shards rebind");
+
+    /// <summary>A transaction spans slots.</summary>
+    public static ShardRefusal SpansSlots { get; } = new(
+        Code.BadRequest, "the keys of a transaction must belong to one slot in a sharded store; nothing was done",
+        "Give the keys the same tag in braces, as in {order7}/state and {order7}/total: only the tag decides the slot");
+
+    /// <summary>The request must take another route.</summary>
+    public static ShardRefusal Moved(ShardRoute route) => new(
+        Code.Refused,
+        $"the store is sharded, and slot {route.Slot} has moved to group {route.Group.Name} "
+            + $"({string.Join(',', ShardLayout.AddressesOf(route.Group))}); nothing was done",
+        MovedCure, [.. RefusalReason.Moved, .. route.ToByteArray()]);
+}

@@ -1,0 +1,182 @@
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Kind = Chorus.Common.Protocol.ShardStep.Types.Kind;
+
+namespace Chorus.Common.KeyValue;
+
+/// <summary>Applies the steps of sharding to a store: see <c>ShardStep</c> in <c>shards.proto</c>.</summary>
+/// <remarks>Each method returns why the step was refused, or null. Any step may come late, or twice.</remarks>
+internal sealed class ShardSteps(KvStore store)
+{
+    private const string OtherMove = "the step belongs to a move that is not under way";
+
+    private ShardTable Table => store.Shards!;
+
+    private ShardProgress? Progress => Table.State.Progress;
+
+    /// <summary>Applies a step.</summary>
+    /// <returns>Why it was refused; null if it was carried out, now or before.</returns>
+    public string? Apply(LogIndex index, ShardStep step, ReadOnlySpan<byte> entries)
+    {
+        ShardLayout? layout = step.Map.IsEmpty ? null : ShardLayout.Parse(step.Map);
+        if (layout is null && step.Kind is Kind.Init or Kind.Join or Kind.SetMap or Kind.CopyMap)
+            return "the shard map is malformed";
+        if (step.Kind is Kind.Init or Kind.Join)
+            return step.Kind == Kind.Init ? Init(index, step, layout!) : Join(step, layout!);
+        if (store.Shards is null)
+            return "the cluster is not sharded";
+        if (Table.State.Unbound)
+            return ShardRefusal.Unbound.Message;
+        if (step.Kind is Kind.Index or Kind.Purge)
+            return Maintain(entries);
+        if (step.Home != Table.Layout.Home.ClusterId || (layout is not null && layout.Home.ClusterId != step.Home))
+            return "the group has another home";
+        if (step.Kind == Kind.SetMap)
+            return SetMap(layout!);
+        // The home's own map is never older than a copy.
+        if (layout?.Map.Version > Table.Layout.Map.Version && !Table.IsHome && Adopt(layout) is { } refusal)
+            return refusal;
+        return step.Kind == Kind.CopyMap ? null : Advance(index, step, entries);
+    }
+
+    private string? Init(LogIndex index, ShardStep step, ShardLayout layout)
+    {
+        if (store.Shards is not null)
+            return "the cluster is already sharded";
+        var table = new ShardTable(layout, layout.Home.ClusterId);
+        if (step.ClusterId != layout.Home.ClusterId || !table.ServesAll
+            || layout.Map.Ranges.Any(range => range.Epoch != 0 || range.VersionOffset != 0))
+            return "the first map must give all slots to the home";
+        store.CountVersions(index);
+        store.UseShards(table);
+        return null;
+    }
+
+    private string? Join(ShardStep step, ShardLayout layout)
+    {
+        if (store.Shards is not null)
+        {
+            return Table.State.Unbound ? ShardRefusal.Unbound.Message
+                : Table.Layout.Home.ClusterId == layout.Home.ClusterId ? null
+                : "the cluster belongs to another sharded store";
+        }
+        if (store.Entries.Count > 0)
+            return "the cluster holds keys";
+        if (step.VersionsFrom == 0 || step.ClusterId.Length != ShardLayout.ClusterIdBytes
+            || layout.Find(step.ClusterId) is not null)
+            return "the map must not name the cluster yet";
+        // Entries keep their versions and hashes when they move, also those that are older than the first edit.
+        store.AdoptVersions(step.VersionsFrom);
+        store.UseShards(new ShardTable(layout, step.ClusterId));
+        return null;
+    }
+
+    private string? SetMap(ShardLayout layout)
+    {
+        if (!Table.IsHome)
+            return "only the home changes the shard map";
+        if (layout.Bytes == Table.Layout.Bytes)
+            return null;
+        if (layout.Map.Version != Table.Layout.Map.Version + 1)
+            return "the shard map has changed meanwhile";
+        return Adopt(layout);
+    }
+
+    // Only RELEASE and SERVE change what is served. So no map, however it was made, drops keys or serves missing ones.
+    private string? Adopt(ShardLayout layout)
+    {
+        ShardTable next = Table.With(layout);
+        if (!next.ServesLike(Table))
+            return $"version {layout.Map.Version} of the shard map contradicts the slots that this group serves";
+        store.UseShards(next);
+        if (store.Slots!.Export?.Move != next.Move?.Number)
+            store.Slots.Export = null;
+        return null;
+    }
+
+    private string? Maintain(ReadOnlySpan<byte> keys)
+    {
+        store.Slots!.IndexMore();
+        while (KvPieces.TryRead(ref keys, out ReadOnlySpan<byte> key, out _, out _))
+        {
+            if (Table.UseOf(ShardSlots.Of(key)) == SlotUse.Absent && store.Entries.Find(key) is >= 0 and var place)
+                store.Remove(place);
+        }
+        return null;
+    }
+
+    private string? Advance(LogIndex index, ShardStep step, ReadOnlySpan<byte> entries)
+    {
+        if (Table.Move is not { } move || move.Number != step.Move
+            || !(step.Kind == Kind.Release ? Table.IsSource : Table.IsTarget))
+            return OtherMove;
+        if (Progress?.Release is not null)
+            return step.Kind is Kind.Release or Kind.Serve ? null : "the slots are served already";
+        return step.Kind switch
+        {
+            Kind.Arrive => Arrive(index, move),
+            Kind.Piece => Stage(step, entries),
+            Kind.Release => Release(index, step, move),
+            _ => Serve(index, step.Release, move),
+        };
+    }
+
+    // A key of an earlier attempt may have been deleted since, and no piece of this one would say so.
+    private string? Arrive(LogIndex index, ShardMove move)
+    {
+        bool isEmpty = store.Slots!.TotalsOf(move.Slots).Keys == 0;
+        store.UseShards(Table.With(isEmpty ? new ShardProgress { Attempt = index.Value } : null));
+        return null;
+    }
+
+    private string? Stage(ShardStep step, ReadOnlySpan<byte> entries)
+    {
+        if (Progress is not { } progress || progress.Attempt != step.Attempt || step.Number > progress.Pieces)
+            return "the piece belongs to another attempt";
+        if (step.Number < progress.Pieces)
+            return null;
+        while (KvPieces.TryRead(
+            ref entries, out ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, out KvAttributes attributes))
+        {
+            if (key.IsEmpty || Table.UseOf(ShardSlots.Of(key)) != SlotUse.Arriving)
+                continue;
+            if (attributes.Version != ShardExport.Removed)
+                store.Put(key, value, attributes.Version, attributes.Flags, attributes.ExpiresMs);
+            else if (store.Entries.Find(key) is >= 0 and var place)
+                store.Remove(place);
+        }
+        store.UseShards(Table.With(new ShardProgress { Attempt = progress.Attempt, Pieces = progress.Pieces + 1 }));
+        return null;
+    }
+
+    private string? Release(LogIndex index, ShardStep step, ShardMove move)
+    {
+        // The gate has held back the writes for the slots that the step names.
+        if (!move.Decided || !move.Slots.Equals(step.Slots))
+            return "the move is not decided";
+        var release = new ShardRelease
+        {
+            ClusterId = Table.State.ClusterId,
+            Move = move.Number,
+            Index = index.Value,
+            TimeMicros = store.TimeMicros,
+            Version = move.Slots.Max(slot => Table.StampOf((int)slot).VersionAt(index.Value)),
+            Digest = store.Slots!.TotalsOf(move.Slots).Digest,
+        };
+        store.UseShards(Table.With(new ShardProgress { Release = release }));
+        return null;
+    }
+
+    private string? Serve(LogIndex index, ShardRelease? release, ShardMove move)
+    {
+        if (Progress is null || !move.Decided || release?.Move != move.Number
+            || store.Slots!.TotalsOf(move.Slots).Digest != release.Digest)
+            return "the target does not hold what the source released";
+        // A value that had expired at the source must not come back here. The mover repeats the step.
+        if (store.TimeMicros < release.TimeMicros)
+            return null;
+        long offset = unchecked((long)(release.Version - index.Value));
+        store.UseShards(Table.With(new ShardProgress { Release = release, VersionOffset = offset }));
+        return null;
+    }
+}

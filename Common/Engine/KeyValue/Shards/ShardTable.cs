@@ -1,0 +1,184 @@
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
+
+namespace Chorus.Common.KeyValue;
+
+/// <summary>What a group does with the keys of a slot.</summary>
+internal enum SlotUse : byte
+{
+    /// <summary>Another group has the slot. Keys that are still here are being dropped.</summary>
+    Absent,
+
+    /// <summary>Its keys are being copied here, and are not visible yet.</summary>
+    Arriving,
+
+    /// <summary>It is read and written here.</summary>
+    Served,
+
+    /// <summary>It was released, and its keys are kept unchanged until the move has ended.</summary>
+    Frozen,
+}
+
+/// <summary>
+/// Which slots a group serves, and by which routes: its copy of the map, corrected by its own steps in the move under
+/// way. Immutable, so that the loop can judge writes by it while another thread applies.
+/// </summary>
+internal sealed class ShardTable
+{
+    private readonly SlotUse[] _uses = new SlotUse[ShardSlots.Count];
+
+    /// <summary>Makes a table.</summary>
+    /// <param name="layout">The map.</param>
+    /// <param name="clusterId">This group's cluster; it serves nothing if the map does not name it.</param>
+    /// <param name="progress">Its part in the map's move; null if it has taken no step.</param>
+    /// <param name="isUnbound">Whether the state was restored into another cluster.</param>
+    public ShardTable(ShardLayout layout, ByteString clusterId, ShardProgress? progress = null, bool isUnbound = false)
+    {
+        State = new ShardState { Map = layout.Bytes, ClusterId = clusterId, Progress = progress, Unbound = isUnbound };
+        (Layout, Self, Bytes) = (layout, layout.Find(clusterId), State.ToByteArray());
+        (Digest, Group) = (KvDigest.OfEntry(default, Bytes), RouteStamp.GroupOf(clusterId.Span));
+        for (int slot = 0; slot < ShardSlots.Count; slot++)
+            _uses[slot] = layout[slot].Owner == Self?.Number ? SlotUse.Served : SlotUse.Absent;
+        if (progress is not null && Move is { } move)
+        {
+            SlotUse use = IsSource ? SlotUse.Frozen : progress.Release is null ? SlotUse.Arriving : SlotUse.Served;
+            foreach (uint slot in move.Slots)
+                _uses[slot] = use;
+        }
+        ServesAll = Array.TrueForAll(_uses, use => use == SlotUse.Served);
+    }
+
+    /// <summary>All of it, as it is stored; not to be changed.</summary>
+    public ShardState State { get; }
+
+    /// <summary><see cref="State"/>, serialized.</summary>
+    public byte[] Bytes { get; }
+
+    /// <summary>Its part of the state's digest.</summary>
+    public ulong Digest { get; }
+
+    /// <summary>The map.</summary>
+    public ShardLayout Layout { get; }
+
+    /// <summary>This group in the map; null until the home has added it.</summary>
+    public ShardGroup? Self { get; }
+
+    /// <summary>This group, as routes name it.</summary>
+    public ulong Group { get; }
+
+    /// <summary>Whether every slot is served here.</summary>
+    public bool ServesAll { get; }
+
+    /// <summary>The move under way.</summary>
+    public ShardMove? Move => Layout.Map.Move;
+
+    /// <summary>Whether this group has the original of the map.</summary>
+    public bool IsHome => Self == Layout.Home;
+
+    /// <summary>Whether the move under way takes slots from here.</summary>
+    public bool IsSource => Self is not null && Move?.Source == Self.Number;
+
+    /// <summary>Whether the move under way brings slots here.</summary>
+    public bool IsTarget => Self is not null && Move?.Target == Self.Number;
+
+    /// <summary>Reads <see cref="Bytes"/>; null if they are malformed.</summary>
+    public static ShardTable? Parse(ReadOnlySpan<byte> bytes) =>
+        ShardCommand.Parse(ShardState.Parser, bytes) is { } state ? Of(state) : null;
+
+    /// <summary>The table of a state; null if that is malformed.</summary>
+    public static ShardTable? Of(ShardState state) =>
+        state.ClusterId.Length == ShardLayout.ClusterIdBytes && ShardLayout.Parse(state.Map) is { } layout
+            ? new ShardTable(layout, state.ClusterId, state.Progress, state.Unbound)
+            : null;
+
+    /// <summary>The same after a step of the move.</summary>
+    public ShardTable With(ShardProgress? progress) => new(Layout, State.ClusterId, progress);
+
+    /// <summary>The same with a newer map. A move that it no longer names has ended.</summary>
+    public ShardTable With(ShardLayout layout) =>
+        new(layout, State.ClusterId, layout.Map.Move?.Number == Move?.Number ? State.Progress : null);
+
+    /// <summary>What is done with a slot.</summary>
+    public SlotUse UseOf(int slot) => _uses[slot];
+
+    /// <summary>Whether a slot is read and written here.</summary>
+    public bool Serves(int slot) => _uses[slot] == SlotUse.Served;
+
+    /// <summary>The route of a slot that is served here.</summary>
+    public RouteStamp StampOf(int slot) => Layout[slot] is var range && range.Owner == Self!.Number
+        ? new RouteStamp(Group, range.Epoch, range.VersionOffset)
+        : new RouteStamp(Group, range.Epoch + 1, State.Progress.VersionOffset);
+
+    /// <summary>Whether another table serves the same slots by the same routes.</summary>
+    public bool ServesLike(ShardTable other) => Enumerable.Range(0, ShardSlots.Count).All(
+        slot => Serves(slot) == other.Serves(slot) && (!Serves(slot) || StampOf(slot) == other.StampOf(slot)));
+
+    /// <summary>The slots that are served, as <see cref="KvEntries.Slots"/>.</summary>
+    public ByteString ServedSlots()
+    {
+        Span<byte> bits = stackalloc byte[ShardSlots.Count / 8];
+        bits.Clear();
+        for (int slot = 0; slot < ShardSlots.Count; slot++)
+            bits[slot / 8] |= (byte)(Serves(slot) ? 1 << (slot % 8) : 0);
+        return ByteString.CopyFrom(bits);
+    }
+
+    /// <summary>Why a write is not carried out; null if it is.</summary>
+    /// <remarks>
+    /// A write counts only in the epoch that it names, and a group serves each epoch of a slot for one stretch of its
+    /// log. So a write that was sent elsewhere cannot take effect here later, even if the slot comes back.
+    /// </remarks>
+    public ShardRefusal? JudgeWrite(ReadOnlySpan<byte> command, in KvCommandView view, RouteStamp stamp)
+    {
+        if (State.Unbound)
+            return ShardRefusal.Unbound;
+        if (view.Operation == Operation.Edit && ShardSlots.AreSpannedBy(command))
+            return ShardRefusal.SpansSlots;
+        int slot = ShardSlots.Of(view.Key);
+        return Serves(slot) && StampOf(slot) == stamp with { Group = Group } ? null : Redirect(slot, stamp);
+    }
+
+    /// <summary>Why a read is not answered; null if it is.</summary>
+    public ShardRefusal? JudgeRead(ReadOnlySpan<byte> query, in KvCommandView view, RouteStamp stamp)
+    {
+        if (State.Unbound)
+            return ShardRefusal.Unbound;
+        if (stamp.Group != 0 && stamp.Group != Group)
+            return ShardRefusal.OtherCluster;
+        if (view.Operation is Operation.List or Operation.Scan)
+        {
+            // Only a router puts the pages of several groups together.
+            return ServesAll || (view.Operation == Operation.List && stamp.Group != 0)
+                ? null
+                : ShardRefusal.Moved(RouteOf(Array.FindIndex(_uses, use => use != SlotUse.Served)));
+        }
+        int first = ShardSlots.Of(view.Key);
+        if (!Serves(first) || stamp.Epoch > StampOf(first).Epoch)
+            return Redirect(first, stamp);
+        var fields = new WireReader(view.Operation == Operation.ReadMany ? query : default);
+        while (fields.Read())
+        {
+            if (fields is { Field: KvCommand.MoreKeysFieldNumber, WireType: 2 }
+                && ShardSlots.Of(fields.Bytes) is var slot && !Serves(slot))
+                return ShardRefusal.Moved(RouteOf(slot));
+        }
+        return null;
+    }
+
+    private ShardRefusal Redirect(int slot, RouteStamp stamp) =>
+        RouteOf(slot) is var route && stamp.Epoch > route.Epoch ? ShardRefusal.NotYet : ShardRefusal.Moved(route);
+
+    private ShardRoute RouteOf(int slot)
+    {
+        ShardRoute route = Layout.RouteOf(slot);
+        // The offset of a frozen slot is not known here: the target names it.
+        if (_uses[slot] == SlotUse.Frozen || (Serves(slot) && route.Group != Self))
+        {
+            route.Group = Layout.Group(Move!.Target);
+            route.Epoch++;
+            route.VersionOffset = State.Progress.VersionOffset;
+        }
+        return route;
+    }
+}

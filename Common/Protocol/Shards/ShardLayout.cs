@@ -1,0 +1,82 @@
+using Google.Protobuf;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>A <see cref="ShardMap"/> that is consistent, by slot. Its map must not be changed.</summary>
+internal sealed class ShardLayout
+{
+    /// <summary>Length of a cluster id.</summary>
+    public const int ClusterIdBytes = 16;
+
+    /// <summary>Most bytes of a serialized map.</summary>
+    public const int BytesMax = 512 << 10;
+
+    private readonly ShardRange[] _slots;
+
+    private ShardLayout(ShardMap map, ByteString bytes, ShardRange[] slots) =>
+        (Map, Bytes, _slots) = (map, bytes, slots);
+
+    /// <summary>The map.</summary>
+    public ShardMap Map { get; }
+
+    /// <summary>The map, serialized.</summary>
+    public ByteString Bytes { get; }
+
+    /// <summary>The group that has the original of the map.</summary>
+    public ShardGroup Home => Map.Groups[0];
+
+    /// <summary>The groups that have not left.</summary>
+    public IEnumerable<ShardGroup> Present => Map.Groups.Where(group => !group.Gone);
+
+    /// <summary>Whether a move is under way or wanted.</summary>
+    public bool HasMoves => Map.Move is not null || Map.Ranges.Any(range => range.Wanted != range.Owner);
+
+    /// <summary>What the map says about a slot.</summary>
+    public ShardRange this[int slot] => _slots[slot];
+
+    /// <summary>Reads a map; null if it is malformed or inconsistent.</summary>
+    public static ShardLayout? Parse(ByteString bytes)
+    {
+        if (bytes.Length > BytesMax || ShardCommand.Parse(ShardMap.Parser, bytes.Span) is not { } map
+            || map.Groups.Count == 0 || map.Ranges.Sum(range => (long)range.Count) != ShardSlots.Count)
+            return null;
+        HashSet<uint> numbers = [];
+        HashSet<ByteString> clusters = [];
+        if (!map.Groups.All(group => group is { Number: > 0, ClusterId.Length: ClusterIdBytes }
+                && numbers.Add(group.Number) && clusters.Add(group.ClusterId))
+            || !map.Ranges.All(range => numbers.Contains(range.Owner) && numbers.Contains(range.Wanted)))
+            return null;
+        ShardRange[] slots = [.. map.Ranges.SelectMany(range => Enumerable.Repeat(range, (int)range.Count))];
+        bool isConsistent = map.Move is not { } move
+            || (move.Source != move.Target && numbers.Contains(move.Target) && move.Slots.Count > 0
+                && move.Slots.Distinct().Count() == move.Slots.Count
+                && move.Slots.All(slot => slot < ShardSlots.Count && slots[slot].Owner == move.Source));
+        return isConsistent ? new ShardLayout(map, bytes, slots) : null;
+    }
+
+    /// <summary>The client addresses of a group's members.</summary>
+    public static string[] AddressesOf(ShardGroup group) =>
+        [.. group.Members.Select(member => member.ClientAddress).Where(address => address.Length > 0)];
+
+    /// <summary>The group with a number that the map names.</summary>
+    public ShardGroup Group(uint number) => Map.Groups.First(group => group.Number == number);
+
+    /// <summary>The group that a cluster is; null if there is none.</summary>
+    public ShardGroup? Find(ByteString clusterId) => Map.Groups.FirstOrDefault(group => group.ClusterId == clusterId);
+
+    /// <summary>The group with a name; null if there is none. A name is free again once its group has left.</summary>
+    public ShardGroup? Find(string name) => Present.FirstOrDefault(group => group.Name == name);
+
+    /// <summary>The slots that a group owns.</summary>
+    public IEnumerable<uint> SlotsOf(ShardGroup group) => Enumerable.Range(0, ShardSlots.Count)
+        .Where(slot => _slots[slot].Owner == group.Number).Select(slot => (uint)slot);
+
+    /// <summary>Where the map sends requests for a slot.</summary>
+    public ShardRoute RouteOf(int slot) => new()
+    {
+        Slot = (uint)slot,
+        Group = Group(_slots[slot].Owner),
+        Epoch = _slots[slot].Epoch,
+        VersionOffset = _slots[slot].VersionOffset,
+    };
+}

@@ -1,0 +1,65 @@
+namespace Chorus.Common.Protocol;
+
+/// <summary>Assigns keys to slots: CRC-16/XMODEM of the key, or of its <c>{tag}</c>, modulo 1,024.</summary>
+internal static class ShardSlots
+{
+    /// <summary>Slots of a store.</summary>
+    public const int Count = 1024;
+
+    private const int Polynomial = 0x1021;
+
+    private static readonly ushort[] Remainders = [.. Enumerable.Range(0, 256).Select(RemainderOf)];
+
+    /// <summary>The slot of a key.</summary>
+    public static int Of(ReadOnlySpan<byte> key)
+    {
+        int open = key.IndexOf((byte)'{');
+        if (open >= 0 && key[(open + 1)..].IndexOf((byte)'}') is > 0 and var length)
+            key = key.Slice(open + 1, length);
+        ushort[] remainders = Remainders;
+        int crc = 0;
+        foreach (byte next in key)
+            crc = ((crc << 8) & 0xFFFF) ^ remainders[(crc >> 8) ^ next];
+        return crc % Count;
+    }
+
+    /// <summary>Whether the steps of an edit name keys of more than one slot.</summary>
+    public static bool AreSpannedBy(ReadOnlySpan<byte> edit)
+    {
+        if (!KvEditReader.HasMore(edit))
+            return false;
+        int first = -1;
+        var steps = new KvEditReader(edit);
+        while (steps.Read())
+        {
+            int slot = Of(steps.Step.Key);
+            if (first >= 0 && slot != first)
+                return true;
+            first = slot;
+        }
+        return false;
+    }
+
+    /// <summary>Slots as text, such as "0-63, 100".</summary>
+    public static string Text(IEnumerable<uint> slots)
+    {
+        List<(uint First, uint Last)> runs = [];
+        foreach (uint slot in slots.Order())
+        {
+            if (runs.Count > 0 && runs[^1].Last + 1 == slot)
+                runs[^1] = (runs[^1].First, slot);
+            else
+                runs.Add((slot, slot));
+        }
+        return string.Join(
+            ", ", runs.Select(run => run.First == run.Last ? $"{run.First}" : $"{run.First}-{run.Last}"));
+    }
+
+    private static ushort RemainderOf(int value)
+    {
+        int crc = value << 8;
+        for (int bit = 0; bit < 8; bit++)
+            crc = (crc & 0x8000) != 0 ? (crc << 1) ^ Polynomial : crc << 1;
+        return (ushort)crc;
+    }
+}

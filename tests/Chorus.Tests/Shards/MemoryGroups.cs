@@ -1,0 +1,130 @@
+using System.Buffers;
+using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
+using Chorus.Raft;
+using Google.Protobuf;
+using Microsoft.Extensions.Logging.Abstractions;
+using Member = Chorus.Common.Protocol.Member;
+
+namespace Chorus.Tests.Shards;
+
+/// <summary>Groups that are one state machine each, without a log. Time passes only in waits.</summary>
+internal sealed class MemoryGroups : IShardNetwork
+{
+    private readonly List<Group> _groups = [];
+
+    public MemoryGroups(params string[] names)
+    {
+        _groups.AddRange(names.Select((name, i) => new Group(name, i)));
+        Admin = new ShardAdmin(new ShardCalls(this, default));
+        Router = new ShardRouter(this, 5_000);
+    }
+
+    public ShardAdmin Admin { get; }
+
+    public ShardRouter Router { get; }
+
+    public long NowMs { get; set; } = 1_800_000_000_000;
+
+    /// <summary>Runs before each step or export of the mover.</summary>
+    public Action<ShardStep.Types.Kind> BeforeStep { get; set; } = _ => { };
+
+    public ShardLayout Layout => _groups[0].Machine.Shards.Table!.Layout;
+
+    public Group this[string name] => _groups.Single(group => group.Name == name);
+
+    /// <summary>Runs a mover until no move is wanted, or for a minute.</summary>
+    public async Task SettleAsync(ShardMoverOptions? options = null)
+    {
+        using var stop = new CancellationTokenSource();
+        long until = NowMs + 60_000;
+        int idle = 0;
+        _waits = () =>
+        {
+            idle = Layout.HasMoves ? 0 : idle + 1;
+            if (idle > 10 || NowMs > until)
+                stop.Cancel();
+        };
+        var mover = new ShardMover(this, options ?? new ShardMoverOptions { PieceBytesMax = 512 }, NullLogger.Instance);
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => mover.RunAsync(stop.Token));
+        _waits = null;
+    }
+
+    private Action? _waits;
+
+    public ValueTask<ClientResult> WriteAsync(ShardGroup? group, ReadOnlyMemory<byte> command, ShardCall call)
+    {
+        if (ShardCommand.TryReadStep(command.Span, out ShardStep? step, out _))
+            BeforeStep(step.Kind);
+        return Ask(group, found => found.Apply(command.Span, NowMs));
+    }
+
+    public ValueTask<ClientResult> ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call) =>
+        Ask(group, found =>
+        {
+            var answer = new ArrayBufferWriter<byte>();
+            Code code = found.Machine.QueryAt(NowMs * 1_000, query.Span, answer, out string message);
+            return new ClientResult(code, answer.WrittenMemory, found.Index, message, "");
+        });
+
+    public ValueTask<ClientResult> StatusAsync(ShardGroup? group, ShardCall call) => Ask(group, found => new(
+        Code.Ok,
+        new Status
+        {
+            ClusterId = found.ClusterId,
+            Members = { new MemberStatus { Member = new Member { Id = found.Name, ClientAddress = found.Name } } },
+            ClusterQuotaBytes = found.QuotaBytes,
+            StateBytes = (ulong)((Chorus.Common.State.IMeasuredState)found.Machine).Size!.UsedBytes,
+        }.ToByteArray(),
+        0, "", ""));
+
+    public Task DelayAsync(long ms, CancellationToken cancellation)
+    {
+        NowMs += Math.Max(1, ms);
+        foreach (Group group in _groups.Where(group => !group.IsDown))
+        {
+            foreach (byte[] due in group.Machine.Due(NowMs * 1_000))
+                group.Apply(due, NowMs);
+        }
+        _waits?.Invoke();
+        return cancellation.IsCancellationRequested ? Task.FromCanceled(cancellation) : Task.CompletedTask;
+    }
+
+    public void Learn(ShardLayout layout)
+    {
+    }
+
+    private ValueTask<ClientResult> Ask(ShardGroup? group, Func<Group, ClientResult> ask)
+    {
+        Group? found = group is null ? _groups[0] : _groups.Find(one => one.Name == group.Members[0].ClientAddress);
+        return new(found is { IsDown: false }
+            ? ask(found)
+            : new ClientResult(Code.NotLeader, default, 0, "no server could be reached", ""));
+    }
+
+    internal sealed class Group(string name, int number)
+    {
+        public string Name => name;
+
+        public ByteString ClusterId { get; } = ByteString.CopyFrom([(byte)(number + 2), .. new byte[15]]);
+
+        public KvStateMachine Machine { get; set; } = new();
+
+        public ulong Index { get; set; }
+
+        public bool IsDown { get; set; }
+
+        public long ClockAheadMs { get; set; }
+
+        public ulong QuotaBytes { get; set; }
+
+        public ClientResult Apply(ReadOnlySpan<byte> command, long nowMs)
+        {
+            var answer = new ArrayBufferWriter<byte>();
+            Code code = Machine.Apply(new LogIndex(++Index), (nowMs + ClockAheadMs) * 1_000, command, answer);
+            return new ClientResult(code, answer.WrittenMemory, Index, "", "");
+        }
+    }
+}
