@@ -64,7 +64,7 @@ public readonly record struct ClientResult(
     }
 }
 
-/// <summary>The result of a command or query of a <see cref="StateClient{TCommand,TQuery,TAnswer}"/>.</summary>
+/// <summary>The result of a command or query of a <c>StateClient</c>.</summary>
 /// <typeparam name="T">The state machine's response type.</typeparam>
 /// <param name="Result">Code, index in the log, cause and cure.</param>
 /// <param name="Answer">The response; valid only if <see cref="IsOk"/>.</param>
