@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Chorus.Client.Cluster;
 using Chorus.Client.Commands;
+using Chorus.Client.Shards;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Client;
@@ -40,6 +41,7 @@ internal static class ClientProgram
             WaitCommand.Create(context),
             DoctorCommand.Create(context),
             MemberCommands.Create(context),
+            ShardCommands.Create(context),
             KeyringCommands.Create(context),
             KeyCommands.WithListing(context, KeyringCommands.CreateAlias(context)),
             BackupCommand.Create(context),
@@ -63,8 +65,8 @@ internal static class ClientProgram
             root,
             new("data", "get", "set", "delete", "cas", "incr", "ls", "txn", "watch", "export", "import", "repl"),
             new("monitoring", "status", "top", "wait", "doctor"),
-            new("administration", "cluster", "members", "transfer-leader", "access", "keys", "backup", "restore",
-                "force-recovery"),
+            new("administration", "cluster", "members", "transfer-leader", "shards", "access", "keys", "backup",
+                "restore", "force-recovery"),
             new("loads and tests", "load", "verify", "bench", "history", "check-history", "chaos"),
             new("setup", "init", "completion"));
         return root;

@@ -65,8 +65,8 @@ internal sealed partial class MoverHost : IDisposable
         try
         {
             await using var home = new ChorusClient(new ChorusClientOptions { Servers = [_address] });
-            await using var groups = new GroupClients(home);
-            await new ShardMover(groups, new ShardMoverOptions(), _logger).RunAsync(cancellation).ConfigureAwait(false);
+            await new ShardMover(home.Routed.Groups, new ShardMoverOptions(), _logger).RunAsync(cancellation)
+                .ConfigureAwait(false);
         }
         catch (OperationCanceledException)
         {

@@ -48,6 +48,9 @@ internal sealed record ClusterAccess : IAsyncDisposable
     public Func<string, Faults?, ValueTask<ClientResult>> ChangeFaults { get; init; } =
         (_, _) => throw new NotSupportedException();
 
+    /// <summary>The groups, if the store is sharded; null for a cluster in memory.</summary>
+    public GroupClients? Groups { get; init; }
+
     public required Func<ValueTask> Close { get; init; }
 
     /// <summary>Opens a connection with the client library.</summary>
@@ -65,9 +68,11 @@ internal sealed record ClusterAccess : IAsyncDisposable
             ReadFrom = reads.From,
             RefusesSecondCluster = true,
         }, Warnings);
+        RoutedClient routed = client.Routed;
         return new ClusterAccess
         {
-            Send = (write, command) => write ? client.WriteAsync(command, stop) : client.ReadAsync(command, stop),
+            Send = (write, command) => write ? routed.WriteAsync(command, stop) : routed.ReadAsync(command, stop),
+            Groups = routed.Groups,
             Status = address => ClusterProbe.AskStatusAsync(client, address, stop),
             Describe = addresses => Task.Run(() => AskSources(addresses, timeout, stop), stop),
             ChangeMembers = changes => client.ChangeMembersAsync(changes, stop),

@@ -46,6 +46,7 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
         (Options, Logger, _reads) = (options, logger, options.Reads);
         _readFrom = options.ReadFrom is { } server ? Endpoint.Parse(server) : null;
         _thread = new ClientThread(options, EndpointsOf(options.Servers), logger ?? NullLogger.Instance);
+        Routed = new RoutedClient(this);
     }
 
     /// <summary>Address of the current leader; null if it is not known.</summary>
@@ -59,6 +60,9 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
 
     /// <summary>Its logger.</summary>
     internal ILogger? Logger { get; }
+
+    /// <summary>Routes commands of the key-value store. Its clients of other groups are closed with this one.</summary>
+    internal RoutedClient Routed { get; }
 
     /// <summary>Sends a command through the log. A retry never applies it twice.</summary>
     /// <param name="command">Bytes for the state machine; must not change before the task ends.</param>
@@ -144,10 +148,10 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     /// Closes the client. Writes that were sent and not answered end with <see cref="Code.OutcomeUnknown"/>, all others
     /// with <see cref="Code.NotLeader"/>.
     /// </summary>
-    public ValueTask DisposeAsync() => new(_thread.CloseAsync());
+    public ValueTask DisposeAsync() => new(Task.WhenAll(_thread.CloseAsync(), Routed.Groups.DisposeAsync().AsTask()));
 
     /// <summary>Closes the client synchronously; blocks for up to 200 ms.</summary>
-    public void Dispose() => _thread.CloseAsync().Wait();
+    public void Dispose() => DisposeAsync().AsTask().Wait();
 
     /// <summary>Sends a write or a read for a router, which may have spent part of its time at another group.</summary>
     internal ValueTask<ClientResult> SendAsync(OperationKind kind, ReadOnlyMemory<byte> body, ShardCall call)

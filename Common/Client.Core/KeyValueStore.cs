@@ -16,7 +16,6 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
 
     private readonly TracedRequests _requests;
     private readonly ChorusClient? _owned;
-    private readonly RoutedClient? _routed;
 
     /// <summary>Connects in the background.</summary>
     /// <param name="servers">Client addresses of some members, <c>host:port</c>, separated by commas.</param>
@@ -33,16 +32,12 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
     public KeyValueStore(ChorusClientOptions options, ILogger? logger = null)
     {
         _owned = new ChorusClient(options with { ThrowsWhenCancelled = true }, logger);
-        _requests = new TracedRequests(_routed = new RoutedClient(_owned));
+        _requests = new TracedRequests(_owned.Routed);
     }
 
     /// <summary>Uses a <see cref="ChorusClient"/> or the client of a test cluster, and does not dispose it.</summary>
-    public KeyValueStore(ICommandClient client)
-    {
-        ArgumentNullException.ThrowIfNull(client);
-        _routed = client is ChorusClient cluster ? new RoutedClient(cluster) : null;
-        _requests = new TracedRequests(_routed ?? client);
-    }
+    public KeyValueStore(ICommandClient client) => _requests = new TracedRequests(
+        (client as ChorusClient)?.Routed ?? client ?? throw new ArgumentNullException(nameof(client)));
 
     /// <summary>Converts values other than strings and bytes. Default: JSON.</summary>
     public IStateSerializer Serializer { get; init; } = JsonStateSerializer.Default;
@@ -156,12 +151,11 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
         KeyValueTransaction transaction, CancellationToken cancellation = default) =>
         await TryEditAsync("commit", transaction.ToEdits(Serializer), cancellation).ConfigureAwait(false);
 
-    /// <summary>Closes the connections, except those of a client that was passed in.</summary>
-    public ValueTask DisposeAsync() => new(Task.WhenAll(
-        _routed?.DisposeAsync().AsTask() ?? Task.CompletedTask, _owned?.DisposeAsync().AsTask() ?? Task.CompletedTask));
+    /// <summary>Closes the connections, unless a client was passed in.</summary>
+    public ValueTask DisposeAsync() => _owned?.DisposeAsync() ?? ValueTask.CompletedTask;
 
     /// <summary>The same; blocks for up to a fifth of a second.</summary>
-    public void Dispose() => DisposeAsync().AsTask().Wait();
+    public void Dispose() => _owned?.Dispose();
 
     /// <summary>The index of the log at which a read within a prefix is answered now.</summary>
     internal async ValueTask<ulong> ReadIndexAsync(string prefix, CancellationToken cancellation) =>

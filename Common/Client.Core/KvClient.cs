@@ -25,7 +25,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     /// Wraps an existing client, which the caller disposes. Cancellation follows that client's options.
     /// </summary>
     /// <param name="client">The client to use; not disposed here.</param>
-    public KvClient(ChorusClient client) => (Client, Routed) = (client, new RoutedClient(client));
+    public KvClient(ChorusClient client) => Client = client;
 
     /// <summary>
     /// Starts a client; connects in the background. A call that is cancelled throws an <see
@@ -55,11 +55,10 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     public ChorusClient Client { get; }
 
     /// <summary>Sends commands to the group of their key.</summary>
-    internal RoutedClient Routed { get; }
+    internal RoutedClient Routed => Client.Routed;
 
-    /// <summary>Closes its connections, and the underlying client unless the caller supplied it.</summary>
-    public ValueTask DisposeAsync() => new(
-        Task.WhenAll(Routed.DisposeAsync().AsTask(), _isOwner ? Client.DisposeAsync().AsTask() : Task.CompletedTask));
+    /// <summary>Closes the underlying client, unless the caller supplied it.</summary>
+    public ValueTask DisposeAsync() => _isOwner ? Client.DisposeAsync() : default;
 
     /// <summary>Closes the client synchronously; blocks for up to 200 ms.</summary>
     public void Dispose() => DisposeAsync().AsTask().Wait();

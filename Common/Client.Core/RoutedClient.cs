@@ -3,9 +3,9 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Client;
 
 /// <summary>Commands of the key-value store, sent to a cluster or, if that is sharded, to the right group.</summary>
-internal sealed class RoutedClient : ICommandClient, IAsyncDisposable
+internal sealed class RoutedClient : ICommandClient
 {
-    /// <summary>Routes for a client, which the caller disposes.</summary>
+    /// <summary>Routes for a client, which owns it: see <see cref="ChorusClient.Routed"/>.</summary>
     public RoutedClient(ChorusClient client)
     {
         TimeSpan timeout = client.Options.Timeout;
@@ -34,7 +34,4 @@ internal sealed class RoutedClient : ICommandClient, IAsyncDisposable
     public ValueTask<ClientResult> ReadAsync(
         ReadOnlyMemory<byte> query, ReadMode reads, CancellationToken cancellation = default) =>
         Router.ReadAsync(query, reads, cancellation);
-
-    /// <summary>Closes the clients of the other groups.</summary>
-    public ValueTask DisposeAsync() => Groups.DisposeAsync();
 }

@@ -12,6 +12,9 @@ internal sealed class ShardAdmin(ShardCalls calls)
     private const int MeasureMsMax = 30_000;
     private const int PollMs = 50;
 
+    /// <summary>Whether the groups use a keyring, which identifies nodes by name.</summary>
+    public bool SharesKeyring { get; init; }
+
     /// <summary>Makes the cluster that the client was given the home of a sharded store.</summary>
     /// <param name="name">Its name as a group.</param>
     /// <param name="force">Whether to go on although programs use transactions that will be refused.</param>
@@ -42,6 +45,8 @@ internal sealed class ShardAdmin(ShardCalls calls)
         named.Members.AddRange(addresses.Select(address => new Member { ClientAddress = address }));
         ShardGroup group = ShardCalls.GroupOf(name, await calls.StatusAsync(named).ConfigureAwait(false));
         ShardLayout planned = Preview(layout, planner => planner.Join(group));
+        if (SharesKeyring)
+            CheckNodeNames(layout, group);
         ShardReport report = await calls.ReportAsync(group).ConfigureAwait(false);
         if (report.State is null && report.Keys > 0)
         {
@@ -89,6 +94,19 @@ internal sealed class ShardAdmin(ShardCalls calls)
     public static ShardException NoRoom(ShardGroup group, ulong bytes, ulong room) => new(
         $"the slots need {bytes} bytes, and the memory quota of group {group.Name} leaves {room}",
         "Join another group, delete keys, or restart its replicas with more memory or a higher -maxmemory");
+
+    private static void CheckNodeNames(ShardLayout layout, ShardGroup joining)
+    {
+        foreach (ShardGroup other in layout.Present.Where(other => other.ClusterId != joining.ClusterId))
+        {
+            if (joining.Members.FirstOrDefault(node => other.Members.Any(used => used.Id == node.Id)) is { } twin)
+            {
+                throw new ShardException(
+                    $"group {other.Name} also has a node {twin.Id}, and the keyring identifies nodes by name",
+                    "Start the new cluster with -id names that no other group uses");
+            }
+        }
+    }
 
     private static ShardLayout Preview(ShardLayout layout, Action<ShardPlanner> change)
     {

@@ -45,11 +45,12 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
         return status;
     }
 
-    /// <summary>A group's report, read linearizably.</summary>
-    public async Task<ShardReport> ReportAsync(ShardGroup? group, bool withSlots = false)
+    /// <summary>A group's report, read linearizably unless it may be stale.</summary>
+    public async Task<ShardReport> ReportAsync(ShardGroup? group, bool withSlots = false, bool isStale = false)
     {
+        ShardCall call = isStale ? _call with { Reads = ReadMode.Stale } : _call;
         ClientResult result =
-            await network.ReadAsync(group, ShardCommand.Report(withSlots), _call).ConfigureAwait(false);
+            await network.ReadAsync(group, ShardCommand.Report(withSlots), call).ConfigureAwait(false);
         if (result.Code == Code.BadRequest && !result.Message.Contains("CURVE", StringComparison.Ordinal))
         {
             throw new ShardException(
@@ -86,15 +87,15 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
     public async Task<(ShardLayout Layout, ShardReport Report)> MapAsync(ShardGroup? home = null)
     {
         ShardReport report = await ReportAsync(home).ConfigureAwait(false);
-        if (report.State is not { } state || ShardLayout.Parse(state.Map) is not { } layout)
-            throw new ShardException("the cluster is not sharded", "Make it the first group: Client shards init NAME");
-        if (state.Unbound)
-            throw new ShardException(KeyValue.ShardRefusal.Unbound.Message, KeyValue.ShardRefusal.Unbound.Cure);
-        network.Learn(layout);
-        return state.ClusterId == layout.Home.ClusterId || home is not null
+        ShardLayout layout = LayoutOf(report);
+        return report.State.ClusterId == layout.Home.ClusterId || home is not null
             ? (layout, report)
             : await MapAsync(layout.Home).ConfigureAwait(false);
     }
+
+    /// <summary>The map that the servers which the client was given have; it may be out of date.</summary>
+    public async Task<ShardLayout> CopyOfMapAsync() =>
+        LayoutOf(await ReportAsync(null, isStale: true).ConfigureAwait(false));
 
     /// <summary>Replaces the map if it is still the one that the next was made of.</summary>
     public async Task<bool> TrySetMapAsync(ShardLayout next)
@@ -133,6 +134,16 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
                 $"another cluster answers at the addresses of {NameOf(group)}",
                 KeyValue.ShardRefusal.OtherCluster.Cure);
         }
+    }
+
+    private ShardLayout LayoutOf(ShardReport report)
+    {
+        if (report.State is not { } state || ShardLayout.Parse(state.Map) is not { } layout)
+            throw new ShardException("the cluster is not sharded", "Make it the first group: Client shards init NAME");
+        if (state.Unbound)
+            throw new ShardException(KeyValue.ShardRefusal.Unbound.Message, KeyValue.ShardRefusal.Unbound.Cure);
+        network.Learn(layout);
+        return layout;
     }
 
     private T Parse<T>(MessageParser<T> parser, ShardGroup? group, in ClientResult result)

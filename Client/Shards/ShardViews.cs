@@ -1,0 +1,178 @@
+using System.CommandLine;
+using System.Globalization;
+using System.Text.Json.Nodes;
+using Chorus.Client.Commands;
+using Chorus.Client.Report;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
+
+namespace Chorus.Client.Shards;
+
+/// <summary><c>shards status</c>, <c>shards query</c> and <c>shards where</c>. They work without the home.</summary>
+internal static class ShardViews
+{
+    public static Command Status(CommandContext context)
+    {
+        FlagOption<bool> check = Flag.Switch("check", "exit code 4 if a group is down or a move cannot advance");
+        return ShardCommands.Does(
+            new Command(
+                "status", "Shows each group with its slots, keys and memory, the move under way and what it waits "
+                    + "for, and which groups may be switched off."),
+            context, [check],
+            [
+                new("Client shards status", "one table of all groups"),
+                new("Client shards status -servers :11100 -o json", "through another group"),
+            ],
+            async (parsed, answer, calls) =>
+            {
+                ShardOverview overview = await ShardOverview
+                    .AskAsync(calls, await calls.CopyOfMapAsync().ConfigureAwait(false)).ConfigureAwait(false);
+                answer.Tell(Text(overview), () => ShardText.Json(overview));
+                return parsed.GetValue(check) && ShardText.Problems(overview).ToArray() is { Length: > 0 } problems
+                    ? answer.Fail(new ChorusException(ExitCodes.CheckFailed, "unhealthy", string.Join("; ", problems)))
+                    : ExitCodes.Ok;
+            });
+    }
+
+    public static Command Query(CommandContext context)
+    {
+        var version = new Argument<string?>("VERSION")
+        {
+            Description = $"one of the last {ShardPlanner.HistoryVersions} versions (default: the newest)",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        return ShardCommands.Does(
+            new Command("query", "Shows the shard map: which group owns which slots.") { version }, context, [],
+            [
+                new("Client shards query", "the current map"),
+                new("Client shards query 2 -o json", "an earlier one, with the changes that led to it"),
+            ],
+            async (parsed, answer, calls) =>
+            {
+                ShardLayout layout = await MapAsync(context, calls).ConfigureAwait(false);
+                TellMap(answer, layout, VersionOf(parsed.GetValue(version), layout.Map.Version));
+                return ExitCodes.Ok;
+            });
+    }
+
+    public static Command Where(CommandContext context)
+    {
+        var key = new Argument<string>("KEY") { Description = "text, or hexadecimal with -hex; it need not exist" };
+        return ShardCommands.Does(
+            new Command("where", "Shows the slot of a key, and the group that owns it.") { key }, context,
+            [context.Hex], [new("Client shards where '{order7}/state'", "only the tag in braces decides the slot")],
+            async (parsed, answer, calls) =>
+            {
+                int slot = ShardSlots.Of(context.KeyTextFor(parsed).ReadKey(parsed.GetRequiredValue(key)));
+                ShardLayout layout = await MapAsync(context, calls).ConfigureAwait(false);
+                (ShardGroup owner, ShardGroup wanted) =
+                    (layout.Group(layout[slot].Owner), layout.Group(layout[slot].Wanted));
+                answer.Tell(
+                    KeyText.Printable($"slot {slot}, group {owner.Name} ({Addresses(owner)})")
+                        + (wanted.Number != owner.Number ? $", moving to {wanted.Name}" : "")
+                        + (layout[slot].Pinned ? ", pinned" : ""),
+                    () => new JsonObject
+                    {
+                        ["slot"] = slot,
+                        ["group"] = owner.Name,
+                        ["addresses"] = ShardText.Addresses(owner),
+                        ["wanted_group"] = wanted.Name,
+                        ["pinned"] = layout[slot].Pinned,
+                    });
+                return ExitCodes.Ok;
+            });
+    }
+
+    /// <summary>The groups as a table, then the moves and problems.</summary>
+    public static string Text(ShardOverview overview)
+    {
+        TextTable table = new("GROUP", "STATE", "SLOTS", "WANTED", "KEYS", "MEMORY", "CLIENTS", "REMARK");
+        foreach (GroupOverview group in overview.Groups)
+        {
+            table.Add(
+                KeyText.Printable(group.Group.Name), group.State, Units.Count(group.Slots),
+                Units.Count(group.WantedSlots), group.Keys is { } keys ? Units.Count(keys) : "-",
+                group.Bytes is { } bytes ? ShardText.Size(bytes) : "-", KeyText.Printable(Addresses(group.Group)),
+                group.Group.Gone ? "may be switched off"
+                : group.Group.Number == overview.Layout.Home.Number ? "home"
+                : group.Group.Leaving ? "keep it running" : "");
+        }
+        string paused = overview.Layout is { Map.Paused: true, HasMoves: false } ? "; moves are paused" : "";
+        string[] lines =
+        [
+            $"map version {overview.Layout.Map.Version}: {ShardText.Progress(overview)}{paused}",
+            .. ShardText.Problems(overview),
+        ];
+        return $"{table}\n{string.Join('\n', lines.Select(KeyText.Printable))}";
+    }
+
+    private static string Addresses(ShardGroup group) => string.Join(',', ShardLayout.AddressesOf(group));
+
+    private static async Task<ShardLayout> MapAsync(CommandContext context, ShardCalls calls)
+    {
+        ShardLayout copy = await calls.CopyOfMapAsync().ConfigureAwait(false);
+        try
+        {
+            return (await calls.MapAsync(copy.Home).ConfigureAwait(false)).Layout;
+        }
+        catch (ShardException error)
+        {
+            context.Terminal.Error.WriteLine(
+                KeyText.Printable($"warning: this copy of the map may be out of date: {error.Message}"));
+            return copy;
+        }
+    }
+
+    private static ulong VersionOf(string? text, ulong newest)
+    {
+        ulong oldest = newest - Math.Min(newest - 1, ShardPlanner.HistoryVersions - 1);
+        return text is null ? newest
+            : ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong version)
+                && version >= oldest && version <= newest ? version
+            : throw ChorusException.Usage($"VERSION must be an integer from {oldest} to {newest}");
+    }
+
+    private static void TellMap(Answer answer, ShardLayout layout, ulong version)
+    {
+        uint[] all = [.. Enumerable.Range(0, ShardSlots.Count).Select(slot => (uint)slot)];
+        uint[] owners = [.. all.Select(slot => layout[(int)slot].Owner)];
+        foreach (ShardEvent change in layout.Map.History.Where(change => change.Version > version).Reverse())
+        {
+            foreach (uint slot in change.Slots.Where(slot => slot < ShardSlots.Count))
+                owners[slot] = change.FormerOwner;
+        }
+        // The map keeps no history of pins.
+        bool isNewest = version == layout.Map.Version;
+        (string Name, uint[] Slots, string Pinned)[] groups =
+        [
+            .. all.GroupBy(slot => owners[slot]).OrderBy(slots => slots.Key).Select(slots => (
+                layout.Map.Groups.FirstOrDefault(group => group.Number == slots.Key)?.Name ?? $"#{slots.Key}",
+                slots.ToArray(), ShardSlots.Text(slots.Where(slot => isNewest && layout[(int)slot].Pinned)))),
+        ];
+        TextTable table = new("GROUP", "COUNT", "SLOTS");
+        foreach ((string name, uint[] slots, string pinned) in groups)
+        {
+            table.Add(
+                KeyText.Printable(name), Units.Count(slots.Length),
+                ShardSlots.Text(slots) + (pinned.Length > 0 ? $" (pinned: {pinned})" : ""));
+        }
+        answer.Tell($"{table}\nmap version {version}", () => new JsonObject
+        {
+            ["version"] = version,
+            ["groups"] = new JsonArray([.. groups.Select(group => new JsonObject
+            {
+                ["name"] = group.Name,
+                ["slots"] = new JsonArray([.. group.Slots.Select(slot => (JsonNode)slot)]),
+                ["pinned"] = isNewest ? group.Pinned : null,
+            })]),
+            ["history"] = new JsonArray([.. layout.Map.History.Where(change => change.Version <= version).Select(
+                change => new JsonObject
+                {
+                    ["version"] = change.Version,
+                    ["change"] = change.Text,
+                    ["slots"] = ShardSlots.Text(change.Slots),
+                })]),
+        });
+    }
+}

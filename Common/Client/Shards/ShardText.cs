@@ -1,0 +1,94 @@
+using System.Globalization;
+using System.Text.Json.Nodes;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Shards;
+
+/// <summary>A <see cref="ShardOverview"/> in words and as JSON, the same for commands and the live page.</summary>
+internal static class ShardText
+{
+    /// <summary>Memory in binary units.</summary>
+    public static string Size(ulong bytes) => bytes switch
+    {
+        < 1 << 10 => $"{bytes} B",
+        < 1 << 20 => string.Create(CultureInfo.InvariantCulture, $"{bytes / 1024.0:0.0} KiB"),
+        < 1 << 30 => string.Create(CultureInfo.InvariantCulture, $"{bytes / 1048576.0:0.0} MiB"),
+        _ => string.Create(CultureInfo.InvariantCulture, $"{bytes / 1073741824.0:0.0} GiB"),
+    };
+
+    /// <summary>A number of slots.</summary>
+    public static string Slots(int count) => count == 1 ? "1 slot" : $"{count} slots";
+
+    /// <summary>The move under way and what is left, in one line.</summary>
+    public static string Progress(ShardOverview overview)
+    {
+        ShardLayout layout = overview.Layout;
+        if (!layout.HasMoves)
+            return "no slots have to move";
+        string left = $"{Slots(overview.SlotsLeft)} ({Size(overview.BytesLeft)}) left to move";
+        if (layout.Map.Move is not { } move)
+            return left;
+        string copied = overview.CopiedBytes is { } bytes ? $"{Size(Math.Min(bytes, move.Bytes))} of " : "";
+        return $"{left}; now {Slots(move.Slots.Count)} from {layout.Group(move.Source).Name} to "
+            + $"{layout.Group(move.Target).Name}, {(move.Decided ? "switching over" : copied + Size(move.Bytes))}";
+    }
+
+    /// <summary>What an operator should know, one sentence each; a stuck move comes first.</summary>
+    public static IEnumerable<string> Problems(ShardOverview overview)
+    {
+        if (overview.Obstacle.Length > 0)
+        {
+            yield return overview.Layout.Map.Move is { Decided: true } move
+                ? $"slots {ShardSlots.Text(move.Slots)} may not be served until their move ends: {overview.Obstacle}"
+                : $"waiting: {overview.Obstacle}";
+        }
+        foreach (GroupOverview group in overview.Groups.Where(group => group.State == "down"))
+            yield return group.Problem;
+        if (!overview.IsCurrent)
+            yield return "the home has not responded, so this copy of the map may be out of date";
+    }
+
+    /// <summary>All of it for programs.</summary>
+    public static JsonObject Json(ShardOverview overview)
+    {
+        ShardLayout layout = overview.Layout;
+        return new JsonObject
+        {
+            ["version"] = layout.Map.Version,
+            ["current"] = overview.IsCurrent,
+            ["paused"] = layout.Map.Paused,
+            ["groups"] = new JsonArray([.. overview.Groups.Select(group => Json(layout, group))]),
+            ["move"] = layout.Map.Move is not { } move ? null : new JsonObject
+            {
+                ["slots"] = ShardSlots.Text(move.Slots),
+                ["source"] = layout.Group(move.Source).Name,
+                ["target"] = layout.Group(move.Target).Name,
+                ["bytes"] = move.Bytes,
+                ["copied_bytes"] = overview.CopiedBytes,
+                ["decided"] = move.Decided,
+            },
+            ["slots_left"] = overview.SlotsLeft,
+            ["bytes_left"] = overview.BytesLeft,
+            ["obstacle"] = overview.Obstacle,
+        };
+    }
+
+    /// <summary>The client addresses of a group, for programs.</summary>
+    public static JsonArray Addresses(ShardGroup group) =>
+        [.. ShardLayout.AddressesOf(group).Select(address => (JsonNode)address)];
+
+    private static JsonObject Json(ShardLayout layout, GroupOverview group) => new()
+    {
+        ["name"] = group.Group.Name,
+        ["cluster_id"] = new Guid(group.Group.ClusterId.Span).ToString(),
+        ["home"] = group.Group.Number == layout.Home.Number,
+        ["state"] = group.State,
+        ["slots"] = group.Slots,
+        ["wanted_slots"] = group.WantedSlots,
+        ["keys"] = group.Keys,
+        ["bytes"] = group.Bytes,
+        ["addresses"] = Addresses(group.Group),
+        ["may_switch_off"] = group.Group.Gone,
+        ["problem"] = group.Problem,
+    };
+}
