@@ -6,7 +6,10 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Client;
 
 /// <summary>A committed write that changed a key.</summary>
-/// <param name="Index">Its index in the log.</param>
+/// <param name="Index">
+/// Its index in the log. In a sharded store it is the version that the write and reads report: it rises for each key,
+/// but those of different keys cannot be compared.
+/// </param>
 /// <param name="Term">Term of its record.</param>
 /// <param name="Time">When the leader accepted it, by the leader's clock.</param>
 /// <param name="Operation">
@@ -49,7 +52,7 @@ public sealed record KeyChange(
     /// <summary>Number of the step of the command that it comes from.</summary>
     internal int Step { get; private init; }
 
-    /// <summary>Stands behind its record, whatever follows.</summary>
+    /// <summary>The position after its record in the log of its own group, whatever follows.</summary>
     internal FeedCursor Behind { get; private init; }
 
     /// <summary>The changes that a command asks for, in their order.</summary>
@@ -61,14 +64,15 @@ public sealed record KeyChange(
     internal static KeyChange[] AllOf(
         Guid clusterId, in RecordHeader header, ReadOnlySpan<byte> bytes, in KvCommandView command, FeedCursor before)
     {
+        ulong version = RouteStamp.Read(bytes).VersionAt(header.Index.Value);
         if (command.Operation != KvCommand.Types.Operation.Edit)
-            return [Of(clusterId, header, command)];
+            return [Of(clusterId, header, version, command)];
         List<KeyChange> all = [];
         var steps = new KvEditReader(bytes);
         while (steps.Read())
         {
             if (steps.Step.Edit != KvEdit.Check)
-                all.Add(Of(clusterId, header, steps.Step) with { Step = steps.Number });
+                all.Add(Of(clusterId, header, version, steps.Step) with { Step = steps.Number });
         }
         for (int i = 0; i < all.Count - 1; i++)
             all[i] = all[i] with { Cursor = before, HasMore = true };
@@ -78,12 +82,14 @@ public sealed record KeyChange(
     /// <summary>The change that a command asks for.</summary>
     /// <param name="clusterId">The log's cluster.</param>
     /// <param name="header">Header of its record.</param>
+    /// <param name="version">The version of the write.</param>
     /// <param name="command">The command.</param>
-    internal static KeyChange Of(Guid clusterId, in RecordHeader header, in KvCommandView command) => new(
-        header.Index.Value, header.Term.Value, TimeOf(header.TimeMicros), command.Operation, command.Key.ToArray(),
+    private static KeyChange Of(Guid clusterId, in RecordHeader header, ulong version, in KvCommandView command) => new(
+        version, header.Term.Value, TimeOf(header.TimeMicros), command.Operation, command.Key.ToArray(),
         command.HasValue ? command.Value.ToArray() : default, command.Delta)
     {
         Cursor = FeedCursor.Behind(clusterId, header),
+        Behind = FeedCursor.Behind(clusterId, header),
     };
 
     /// <summary>An increment with what it has left behind.</summary>
@@ -99,7 +105,7 @@ public sealed record KeyChange(
         return this with { Value = digits[..length].ToArray() };
     }
 
-    private static KeyChange Of(Guid clusterId, in RecordHeader header, in KvEditView step)
+    private static KeyChange Of(Guid clusterId, in RecordHeader header, ulong version, in KvEditView step)
     {
         long expires = step.ExpiryAt(header.TimeMicros);
         // What has expired when it is written is gone.
@@ -118,7 +124,7 @@ public sealed record KeyChange(
         long delta = step.Edit == KvEdit.Add ? (long)step.Delta
             : step.Edit == KvEdit.Subtract ? unchecked(-(long)step.Delta) : 0;
         return new KeyChange(
-            header.Index.Value, header.Term.Value, TimeOf(header.TimeMicros), operation, step.Key.ToArray(),
+            version, header.Term.Value, TimeOf(header.TimeMicros), operation, step.Key.ToArray(),
             hasValue ? step.Value.ToArray() : default, delta)
         {
             Cursor = FeedCursor.Behind(clusterId, header),

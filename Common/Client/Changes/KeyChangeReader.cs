@@ -51,6 +51,9 @@ public sealed class KeyChangeReader(Guid clusterId)
         init => _before = value;
     }
 
+    /// <summary>The position up to which everything has been taken out; null before the first record.</summary>
+    internal FeedCursor? Position => _held.TryPeek(out Held? first) ? first.Before : _before;
+
     /// <summary>Takes the next record of the log.</summary>
     /// <param name="header">Its header; its index lies behind that of the one before.</param>
     /// <param name="payload">Its payload; copied as far as it is needed.</param>
@@ -69,16 +72,25 @@ public sealed class KeyChangeReader(Guid clusterId)
         }
         if (header.CommandVersion > KvStateMachine.CommandVersionMax)
         {
-            _held.Enqueue(new Held([]) { Outcome = Outcome.Unreadable, Header = header });
+            _held.Enqueue(new Held(before, behind, []) { Outcome = Outcome.Unreadable, Header = header });
             return;
         }
-        if (!CommandPayload.TryRead(header.Kind, payload, out ReadOnlySpan<byte> bytes)
-            || !KvCommandView.TryRead(bytes, out KvCommandView command) || !command.IsWrite)
+        if (!CommandPayload.TryRead(header.Kind, payload, out ReadOnlySpan<byte> bytes))
             return;
+        if (!KvCommandView.TryRead(bytes, out KvCommandView command) || !command.IsWrite)
+        {
+            if (ShardCommand.TryReadStep(bytes, out ShardStep? step, out _) && ShardedChanges.Needs(step))
+            {
+                var kept = new Held(before, behind, [], step) { Outcome = Outcome.Applied };
+                HeldBytes += kept.Bytes;
+                _held.Enqueue(kept);
+            }
+            return;
+        }
         KeyChange[] changes = KeyChange.AllOf(clusterId, header, bytes, command, before);
         if (changes.Length == 0)
             return;
-        var held = new Held(changes);
+        var held = new Held(before, behind, changes);
         HeldBytes += held.Bytes;
         _held.Enqueue(held);
         if (command.IsRelative)
@@ -99,27 +111,31 @@ public sealed class KeyChangeReader(Guid clusterId)
     /// <exception cref="UnknownCommandException">The next command is of a newer version.</exception>
     public bool TryTake([NotNullWhen(true)] out KeyChange? change, out bool isCertain)
     {
-        Held? first = FirstDecided();
+        Held? first = FirstDecided(withSteps: false);
         (change, isCertain) = (first?.Changes[first.Taken++], first?.Outcome == Outcome.Applied);
         return change is not null;
     }
 
-    /// <summary>Takes all changes of the next command; otherwise as <see cref="TryTake"/>.</summary>
-    internal bool TryTakeCommand([NotNullWhen(true)] out KeyChange[]? changes, out bool isCertain)
+    /// <summary>Takes the next command or step of sharding; otherwise as <see cref="TryTake"/>.</summary>
+    internal bool TryTakeRecord(out ChangeRecord record)
     {
-        Held? first = FirstDecided();
-        (changes, isCertain) = (first?.Changes, first?.Outcome == Outcome.Applied);
-        first?.Taken = first.Changes.Length;
-        return changes is not null;
+        record = default;
+        if (FirstDecided(withSteps: true) is not { } first)
+            return false;
+        record = new ChangeRecord(first.Behind, first.Changes, first.Outcome == Outcome.Applied, first.Step);
+        first.Taken = int.MaxValue;
+        return true;
     }
 
-    private Held? FirstDecided()
+    private Held? FirstDecided(bool withSteps)
     {
         while (_held.TryPeek(out Held? first) && first.Outcome != Outcome.Undecided)
         {
             if (first.Outcome == Outcome.Unreadable)
                 throw new UnknownCommandException(first.Header.Index.Value, first.Header.CommandVersion);
             if (first.Outcome != Outcome.Refused && first.Taken < first.Changes.Length)
+                return first;
+            if (withSteps && first is { Step: not null, Taken: 0 })
                 return first;
             _held.Dequeue();
             HeldBytes -= first.Bytes;
@@ -136,7 +152,7 @@ public sealed class KeyChangeReader(Guid clusterId)
         {
             // Outcomes come in the order of the log: what is passed over is told by nobody.
             DecideBefore(outcomes.Index);
-            if (!_undecided.TryPeek(out Held? first) || first.Changes[0].Index != outcomes.Index.Value)
+            if (!_undecided.TryPeek(out Held? first) || first.Behind.Index != outcomes.Index)
                 continue;
             if (outcomes.IsApplied)
                 first.Changes = Decided(first.Changes, outcomes.Sum);
@@ -147,7 +163,7 @@ public sealed class KeyChangeReader(Guid clusterId)
 
     private void DecideBefore(LogIndex index)
     {
-        while (_undecided.TryPeek(out Held? first) && first.Changes[0].Index < index.Value)
+        while (_undecided.TryPeek(out Held? first) && first.Behind.Index < index)
             Decide(Outcome.Unknown);
     }
 
@@ -170,19 +186,34 @@ public sealed class KeyChangeReader(Guid clusterId)
 
     private void Decide(Outcome outcome) => _undecided.Dequeue().Outcome = outcome;
 
-    private sealed class Held(KeyChange[] changes)
+    private sealed class Held(FeedCursor before, FeedCursor behind, KeyChange[] changes, ShardStep? step = null)
     {
+        public FeedCursor Before => before;
+
+        public FeedCursor Behind => behind;
+
+        public ShardStep? Step => step;
+
         public KeyChange[] Changes { get; set; } = changes;
 
         public int Taken { get; set; }
 
-        public long Bytes { get; } = changes.Sum(change => (long)BytesBeside + change.Key.Length + change.Value.Length);
+        public long Bytes { get; } = step?.Map.Length
+            ?? changes.Sum(change => (long)BytesBeside + change.Key.Length + change.Value.Length);
 
         public Outcome Outcome { get; set; }
 
         public RecordHeader Header { get; init; }
     }
 }
+
+/// <summary>What a record means to a reader of changes.</summary>
+/// <param name="Cursor">The position after it.</param>
+/// <param name="Changes">The changes of its command; none if only the position has advanced.</param>
+/// <param name="IsCertain">Whether it is known that they took place.</param>
+/// <param name="Step">A step of sharding, whether or not it was refused.</param>
+internal readonly record struct ChangeRecord(
+    FeedCursor Cursor, KeyChange[] Changes, bool IsCertain = true, ShardStep? Step = null);
 
 /// <summary>The log holds a command of a newer version, whose changes this library cannot tell.</summary>
 /// <param name="index">Index of the command.</param>

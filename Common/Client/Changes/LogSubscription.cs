@@ -143,8 +143,11 @@ public sealed class LogSubscription : ILogSink, IDisposable
     private void HandleChanges(in RecordHeader header, ReadOnlySpan<byte> payload)
     {
         _changes!.Add(header, payload);
-        while (_changes.TryTakeCommand(out KeyChange[]? changes, out bool isCertain))
-            _commandHandler!(changes, isCertain);
+        while (_changes.TryTakeRecord(out ChangeRecord record))
+        {
+            if (record.Step is null)
+                _commandHandler!(record.Changes, record.IsCertain);
+        }
     }
 
     private void Run()
@@ -256,7 +259,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
             }
             Show();
             _options.RoundEnded?.Invoke(
-                _changes.WaitsFor is { } held ? new LogIndex(held.Index - 1) : _follower.Position.Index,
+                _changes.WaitsFor is { } held ? held.Behind.Index.Previous : _follower.Position.Index,
                 _outage.Reported);
             Wait(poller, _follower.NextWorkMicros);
         }

@@ -65,7 +65,7 @@ internal sealed class ShardAdmin(ShardCalls calls)
             ClusterId = group.ClusterId,
             VersionsFrom = home.VersionsFrom,
         };
-        await calls.StepAsync(group, step).ConfigureAwait(false);
+        group.JoinIndex = (await calls.StepAsync(group, step).ConfigureAwait(false)).Index;
         return await ChangeAsync(layout.Home, planner => planner.Join(group)).ConfigureAwait(false);
     }
 

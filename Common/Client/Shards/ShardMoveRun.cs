@@ -38,6 +38,7 @@ internal sealed class ShardMoveRun(ShardCalls calls, ShardMoverOptions options, 
         {
             if (planner.Map.Move?.Number != _move.Number)
                 return false;
+            planner.NoteRelease(served.Release.Index);
             planner.Finish(served.VersionOffset);
             return true;
         }).ConfigureAwait(false);

@@ -64,6 +64,7 @@ internal sealed class ShardPlanner
         {
             uint number = Map.Groups.Max(other => other.Number) + 1;
             known = new ShardGroup { Number = number, ClusterId = group.ClusterId, Joined = Map.Version };
+            known.JoinIndex = group.JoinIndex;
             Map.Groups.Add(known);
         }
         (known.Name, known.Leaving, known.Gone) = (group.Name, false, false);
@@ -146,6 +147,14 @@ internal sealed class ShardPlanner
     {
         (Map.Move, Map.Obstacle) = (null, obstacle);
         Balance();
+    }
+
+    /// <summary>Notes where the source has released the slots of the move, for readers of changes.</summary>
+    public void NoteRelease(ulong index)
+    {
+        Group(Map.Move.Source).ReleaseIndex = index;
+        if (Map.FirstReleaseIndex == 0)
+            Map.FirstReleaseIndex = index;
     }
 
     /// <summary>Ends the move: its target serves the slots.</summary>

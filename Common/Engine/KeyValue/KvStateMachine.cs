@@ -200,21 +200,39 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
         var due = new List<int>();
         _store.FindDue(timeMicros, DueCommandsMax * KvEditView.ExpiriesMax, due);
         List<byte[]> commands = [];
+        if (_store.Shards is null)
+        {
+            AddExpiries(due, commands);
+            return commands;
+        }
+        // Readers of changes compute the version of a removal from the stamp.
+        foreach (IGrouping<RouteStamp, int> alike in due.GroupBy(_shards.StampAt))
+            AddExpiries([.. alike], commands, alike.Key);
+        _shards.AddDue(commands);
+        return commands;
+    }
+
+    private void AddExpiries(List<int> due, List<byte[]> commands, RouteStamp? stamp = null)
+    {
         (int from, int bytes) = (0, 0);
         for (int i = 0; i < due.Count; i++)
         {
             int length = _store.Entries.At(due[i]).KeyLength;
             if (i > from && (i - from == KvEditView.ExpiriesMax || bytes + length > DueBytesMax))
             {
-                commands.Add(KvEditor.Expire(_store.Entries, due.GetRange(from, i - from)));
+                Add(due.GetRange(from, i - from));
                 (from, bytes) = (i, 0);
             }
             bytes += length;
         }
         if (due.Count > 0)
-            commands.Add(KvEditor.Expire(_store.Entries, due.GetRange(from, due.Count - from)));
-        _shards.AddDue(commands);
-        return commands;
+            Add(due.GetRange(from, due.Count - from));
+
+        void Add(List<int> places)
+        {
+            byte[] command = KvEditor.Expire(_store.Entries, places);
+            commands.Add(stamp?.AddTo(command) ?? command);
+        }
     }
 
     /// <summary>

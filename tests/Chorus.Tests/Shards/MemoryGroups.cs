@@ -114,6 +114,9 @@ internal sealed class MemoryGroups : IShardNetwork
 
         public ulong Index { get; set; }
 
+        /// <summary>The commands from index 1 on; empty where the gate would have kept one out.</summary>
+        public List<byte[]> Commands { get; } = [];
+
         public bool IsDown { get; set; }
 
         public long ClockAheadMs { get; set; }
@@ -124,6 +127,7 @@ internal sealed class MemoryGroups : IShardNetwork
         {
             var answer = new ArrayBufferWriter<byte>();
             Code code = Machine.Apply(new LogIndex(++Index), (nowMs + ClockAheadMs) * 1_000, command, answer);
+            Commands.Add(code == Code.Refused ? [] : command.ToArray());
             return new ClientResult(code, answer.WrittenMemory, Index, "", "");
         }
     }

@@ -40,8 +40,13 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
         if (!ShardCommand.TryReadStep(command, out ShardStep? step, out ReadOnlySpan<byte> entries))
             return Code.BadRequest;
         string? refusal = _steps.Apply(index, step, entries);
-        new ShardReply { Refusal = refusal ?? "", Progress = Table?.State.Progress, TimeMicros = store.TimeMicros }
-            .WriteTo(response);
+        new ShardReply
+        {
+            Refusal = refusal ?? "",
+            Progress = Table?.State.Progress,
+            TimeMicros = store.TimeMicros,
+            Index = index.Value,
+        }.WriteTo(response);
         return refusal is null ? Code.Ok : Code.ConditionFailed;
     }
 
@@ -61,6 +66,9 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
         response.Write(refusal.Payload);
         return false;
     }
+
+    /// <summary>The route of the key at a place; its slot must be served.</summary>
+    public RouteStamp StampAt(int place) => Table!.StampOf(ShardSlots.Of(store.Entries.KeyAt(place)));
 
     /// <summary>Counts the transactions that sharding would refuse, so that an operator can be warned.</summary>
     public void NoteEdit(ReadOnlySpan<byte> command)
