@@ -3,9 +3,17 @@
 groups:
   - name: chorus
     rules:
+      # The other rules need a replica that still reports.
+      - alert: ChorusAllDown
+        expr: max by (job) (up{job="chorus"}) == 0 or absent(up{job="chorus"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No replica answers Prometheus
+          description: Start the replicas. If they run, check the targets, token and certificate of the job chorus.
       - alert: ChorusTooFewMembers
         expr: |
-          count by (job) (chorus_is_voter == 1) < (max by (job) (chorus_voters) + 1) / 2
+          sum by (job) (chorus_is_voter) < (max by (job) (chorus_voters) + 1) / 2
         for: 3m
         labels: {severity: critical}
         annotations:
@@ -115,4 +123,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses connections"
-          description: Somebody connects with a wrong key, or does not speak ZeroMQ. The log of the node names the address.
+          description: A caller uses a wrong CURVE key, or does not speak ZeroMQ. The log of the node names the address.

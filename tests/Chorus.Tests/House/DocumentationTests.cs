@@ -69,7 +69,7 @@ public sealed partial class DocumentationTests
         HashSet<string> known =
         [
             .. from file in Repository.Files
-               where Path.GetExtension(file) is ".cs" or ".proto"
+               where Path.GetExtension(file) is ".cs" or ".proto" || file == "monitoring/alerts.yml"
                from Match word in WordPattern().Matches(Repository.Read(file))
                select word.Value,
         ];

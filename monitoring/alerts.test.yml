@@ -1,0 +1,129 @@
+# promtool test rules monitoring/alerts.test.yml. Each case lists all alerts that fire at a time.
+rule_files: [alerts.yml]
+tests:
+  - name: all replicas go down
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x9 0+0x30'}
+      - {series: 'up{job="chorus",instance="b"}', values: '1+0x9 0+0x30'}
+      - {series: 'up{job="chorus",instance="c"}', values: '1+0x9 0+0x30'}
+      - {series: 'chorus_is_voter{job="chorus",instance="a"}', values: '1+0x9 stale'}
+      - {series: 'chorus_voters{job="chorus",instance="a"}', values: '1+0x9 stale'}
+    promql_expr_test:
+      - expr: &firing group by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples: []
+      - {expr: *firing, eval_time: 13m, exp_samples: [
+          {labels: '{alertname="ChorusAllDown",severity="critical"}', value: 1}]}
+      - {expr: *firing, eval_time: 35m, exp_samples: [
+          {labels: '{alertname="ChorusAllDown",severity="critical"}', value: 1},
+          {labels: '{alertname="ChorusDown",severity="warning"}', value: 1}]}
+  - name: all targets disappear
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x9 stale'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - {expr: *firing, eval_time: 13m, exp_samples: [
+          {labels: '{alertname="ChorusAllDown",severity="critical"}', value: 1}]}
+  - name: one voter of three is down, then two
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'up{job="chorus",instance="b"}', values: '1+0x29 0+0x10'}
+      - {series: 'up{job="chorus",instance="c"}', values: '0+0x40'}
+      - {series: 'chorus_voters{job="chorus",instance="a"}', values: '3+0x40'}
+      - {series: 'chorus_is_voter{job="chorus",instance="a"}', values: '1+0x40'}
+      - {series: 'chorus_is_voter{job="chorus",instance="b"}', values: '1+0x29 stale'}
+      - {series: 'chorus_has_leader{job="chorus",instance="a"}', values: '1+0x29 0+0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: []}
+      - {expr: *firing, eval_time: 25m, exp_samples: [
+          {labels: '{alertname="ChorusDown",severity="warning"}', value: 1}]}
+      - {expr: *firing, eval_time: 35m, exp_samples: [
+          {labels: '{alertname="ChorusDown",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusTooFewMembers",severity="critical"}', value: 1},
+          {labels: '{alertname="ChorusNoLeader",severity="critical"}', value: 1}]}
+  - name: only a learner is left
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_voters{job="chorus",instance="a"}', values: '3+0x10'}
+      - {series: 'chorus_is_voter{job="chorus",instance="a"}', values: '0+0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: [
+          {labels: '{alertname="ChorusTooFewMembers",severity="critical"}', value: 1}]}
+  - name: a disk fills and stays full
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_disk_full{job="chorus",instance="a"}', values: '0+0x59 1+0x340'}
+      - {series: 'chorus_disk_free_bytes{job="chorus",instance="a"}', values: '6001000000-100000000x59 1000000+0x340'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 30m, exp_samples: [
+          {labels: '{alertname="ChorusDiskFillsUp",severity="warning"}', value: 1}]}
+      - {expr: *firing, eval_time: 6h, exp_samples: [
+          {labels: '{alertname="ChorusDiskFull",severity="critical"}', value: 1}]}
+  - name: the state grows towards the memory quota
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_memory_quota_bytes{job="chorus",instance="a"}', values: '100+0x30'}
+      - {series: 'chorus_state_bytes{job="chorus",instance="a"}', values: '50+0x9 85+0x9 96+0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - {expr: *firing, eval_time: 18m, exp_samples: [
+          {labels: '{alertname="ChorusMemoryQuotaNear",severity="warning"}', value: 1}]}
+      - {expr: *firing, eval_time: 22m, exp_samples: [
+          {labels: '{alertname="ChorusMemoryQuotaNear",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusMemoryQuotaReached",severity="critical"}', value: 1}]}
+  - name: there is no memory quota
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_memory_quota_bytes{job="chorus",instance="a"}', values: '0+0x10'}
+      - {series: 'chorus_state_bytes{job="chorus",instance="a"}', values: '96+0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: []}
+  - name: disk and network are slow
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_flush_duration_seconds_bucket{job="chorus",instance="a",le="0.8192"}', values: '0+0x40'}
+      - {series: 'chorus_flush_duration_seconds_bucket{job="chorus",instance="a",le="1.6384"}', values: '0+60x40'}
+      - {series: 'chorus_flush_duration_seconds_bucket{job="chorus",instance="a",le="+Inf"}', values: '0+60x40'}
+      - {series: 'chorus_peer_round_trip_seconds_bucket{job="chorus",instance="a",le="0.2048"}', values: '0+0x40'}
+      - {series: 'chorus_peer_round_trip_seconds_bucket{job="chorus",instance="a",le="0.4096"}', values: '0+60x40'}
+      - {series: 'chorus_peer_round_trip_seconds_bucket{job="chorus",instance="a",le="+Inf"}', values: '0+60x40'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: []}
+      - {expr: *firing, eval_time: 20m, exp_samples: [
+          {labels: '{alertname="ChorusSlowFlushes",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusVerySlowFlushes",severity="critical"}', value: 1},
+          {labels: '{alertname="ChorusSlowMember",severity="warning"}', value: 1}]}
+  - name: leaders change, writes fail and callers are refused
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_leader_changes_total{job="chorus",instance="a"}', values: '0+1x30'}
+      - {series: 'chorus_proposals_failed_total{job="chorus",instance="a"}', values: '0+600x30'}
+      - {series: 'chorus_connections_foreign_total{job="chorus",instance="a"}', values: '0+1x30'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 3m, exp_samples: []}
+      - {expr: *firing, eval_time: 25m, exp_samples: [
+          {labels: '{alertname="ChorusLeaderChanges",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusFailedProposals",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusGreetingRefused",severity="warning"}', value: 1}]}
+  - name: a logger stops and a clock is wrong
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_observer_lag_seconds{job="chorus",instance="a"}', values: '0+60x20'}
+      - {series: 'chorus_record_recording{job="chorus",instance="a"}', values: '1 0+0x20'}
+      - {series: 'chorus_clock_ahead_seconds{job="chorus",instance="a"}', values: '0 -2+0x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 3m, exp_samples: []}
+      - {expr: *firing, eval_time: 10m, exp_samples: [
+          {labels: '{alertname="ChorusObserverLags",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusLoggerDoesNotRecord",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusClockDiffers",severity="warning"}', value: 1}]}
