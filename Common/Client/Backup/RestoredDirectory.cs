@@ -22,7 +22,7 @@ public static class RestoredDirectory
     private const long ClockMicrosMax = 4_102_444_800_000_000;
     private const ulong VersionsAhead = 1ul << 32;
 
-    /// <summary>Makes it. It appears under its name only once all of it is durable.</summary>
+    /// <summary>Makes it. A node can start from it only once all of it is durable.</summary>
     /// <param name="path">A new or an empty directory.</param>
     /// <param name="founder">The node that is to start from it: name and addresses.</param>
     /// <param name="state">What the cluster begins with.</param>
@@ -32,7 +32,9 @@ public static class RestoredDirectory
     {
         DataDirectoryWriter.RefuseUsed(path, "-data");
         string full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
-        string unfinished = full + UnfinishedSuffix;
+        // An existing directory may be a mount point, which cannot be replaced, in a folder that is not writable.
+        bool isInPlace = Directory.Exists(full);
+        string unfinished = isInPlace ? Path.Combine(full, "restore" + UnfinishedSuffix) : full + UnfinishedSuffix;
         DataDirectoryWriter.RefuseUsed(unfinished, "-data");
         var clusterId = Guid.NewGuid();
         RecordHeader last = SnapshotHeader.Mark(state.Last);
@@ -53,11 +55,27 @@ public static class RestoredDirectory
             using var log = new RecordLogFile(unfinished, directory.Storage, clusterId, header.Last);
             log.Complete();
         }
-        if (Directory.Exists(full))
-            Directory.Delete(full);
+        if (isInPlace)
+        {
+            MoveUp(unfinished, full);
+            return clusterId;
+        }
         Directory.Move(unfinished, full);
         new PosixStorage(Path.GetDirectoryName(full)!).SyncDirectory();
         return clusterId;
+    }
+
+    // The identity moves last: without it, a node refuses the directory.
+    private static void MoveUp(string unfinished, string target)
+    {
+        var storage = new PosixStorage(target);
+        foreach (string file in Directory.GetFiles(unfinished)
+            .OrderBy(file => Path.GetFileName(file) == NodeDirectory.IdentityName))
+        {
+            File.Move(file, Path.Combine(target, Path.GetFileName(file)));
+            storage.SyncDirectory();
+        }
+        Directory.Delete(unfinished);
     }
 
     /// <summary>The index at which the new cluster begins.</summary>

@@ -57,7 +57,7 @@ public sealed class DataDirectoryWriter : IDisposable
     /// <exception cref="ChorusException">It does.</exception>
     public static void RefuseUsed(string path, string flag)
     {
-        if (Path.Exists(path) && (!Directory.Exists(path) || Directory.EnumerateFileSystemEntries(path).Any()))
+        if (Path.Exists(path) && (!Directory.Exists(path) || !EmptyFolder.Is(path)))
         {
             throw ChorusException.Failed(
                 "not_empty", $"{flag}: {path} exists and is not empty",

@@ -214,7 +214,8 @@ public sealed class LogFolder
         string[] below =
         [
             .. Directory.EnumerateDirectories(Location)
-                .Where(folder => Directory.EnumerateFiles(folder, "segment-*.log").Any())
+                // Only root may read lost+found.
+                .Where(folder => Directory.EnumerateFiles(folder, "segment-*.log", new EnumerationOptions()).Any())
                 .Order(StringComparer.Ordinal).Take(FoldersNamedMax),
         ];
         return below.Length > 0 ? $"There are logs below it: {string.Join(", ", below)}" : Cure;

@@ -132,7 +132,7 @@ public sealed class NodeDirectory : IDisposable
             throw LogDamage.File(storage, IdentityName, "it is missing, although the node's other files exist");
         string? foreign = storage.List().FirstOrDefault(name => name is not (IdentityTempName or LockName or PidName))
             ?? Directory.EnumerateDirectories(storage.Location).Select(Path.GetFileName)
-                .FirstOrDefault(name => name != EventFolderName);
+                .FirstOrDefault(name => name != EventFolderName && !EmptyFolder.IsOfVolume(name));
         if (foreign is not null)
             throw new NodeDirectoryException(
                 $"{storage.Location} is not a Chorus data directory: it holds '{foreign}' and no file '{IdentityName}'",

@@ -184,6 +184,13 @@ public sealed class BackupTests : IDisposable
         Assert.Equal("not_empty", refused.Code);
         Assert.Equal(["precious"], Directory.GetFiles(Folder("used")).Select(Path.GetFileName));
         Assert.False(Directory.Exists(Folder("used") + ".unfinished"));
+
+        // The root of a new volume is empty, and stays where it is.
+        string lost = Directory.CreateDirectory(Path.Combine(Folder("volume"), "lost+found")).FullName;
+        Guid restored = RestoredDirectory.Create(Folder("volume"), Founder, result.State);
+        Assert.Equal([lost], Directory.GetDirectories(Folder("volume")));
+        using NodeDirectory opened = NodeDirectory.Open(Folder("volume"), Founder.Id.Value);
+        Assert.Equal(restored, opened.ClusterId);
     }
 
     [Fact]
