@@ -1,4 +1,5 @@
 using Chorus.Common.Hosting;
 using Chorus.Recovery;
 
+KeyWarnings.Enable();
 return CommandHost.Run(RecoveryCommand.Create(RecoveryProcess.Run), args, CommandHost.WantsJson);

@@ -64,7 +64,7 @@ internal sealed class Answer(Terminal terminal, bool json)
     /// <summary>A failed operation as an error.</summary>
     public static ChorusException Explain(in ClientResult failure)
     {
-        string code = CodeNames.Of(failure.Code).ToLowerInvariant();
+        string code = failure.IsKeyFault ? "key_refused" : CodeNames.Of(failure.Code).ToLowerInvariant();
         return new ChorusException(
             ExitCodeOf(failure.Code), code, failure.Message.Length > 0 ? failure.Message : code, failure.Cure);
     }

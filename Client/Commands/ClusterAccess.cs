@@ -67,6 +67,8 @@ internal sealed record ClusterAccess : IAsyncDisposable
             Reads = reads.Mode,
             ReadFrom = reads.From,
             RefusesSecondCluster = true,
+            // A load would repeat the failure as fast as it can.
+            FailsOnKeyMismatch = !completeInline,
         }, Warnings);
         RoutedClient routed = client.Routed;
         return new ClusterAccess

@@ -61,6 +61,11 @@ public sealed record ChorusClientOptions
     internal Guid Cluster { get; init; }
 
     /// <summary>
+    /// Whether requests fail at once if only one side uses CURVE keys, instead of at their deadline. For commands.
+    /// </summary>
+    internal bool FailsOnKeyMismatch { get; init; }
+
+    /// <summary>
     /// First pause before a retry; doubles up to <see cref="BackOffMax"/>, with jitter. Default 10 ms.
     /// </summary>
     public TimeSpan BackOffMin { get; init; } = TimeSpan.FromMilliseconds(10);

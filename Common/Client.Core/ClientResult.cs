@@ -41,6 +41,9 @@ public readonly record struct ClientResult(
     /// <summary>Whether there was no connection to any server at the deadline; nothing was done.</summary>
     public bool IsUnreachable { get; internal init; }
 
+    /// <summary>Whether CURVE keys kept the client from connecting; nothing was done.</summary>
+    internal bool IsKeyFault { get; init; }
+
     /// <summary>The payload as UTF-8 text.</summary>
     public string Text => Encoding.UTF8.GetString(Payload.Span);
 

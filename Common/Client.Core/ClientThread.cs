@@ -15,6 +15,7 @@ internal sealed class ClientThread
     private const int FramesPerRoundMax = 64;
     private const int WaitMsMax = 1_000;
     private const int HeldUpWaitMs = 1;
+    private const int ProbeWaitMs = 10;
 
     // So long a client that ends waits for its session to be closed; otherwise it expires by itself.
     private const int LeaveMsMax = 200;
@@ -130,10 +131,16 @@ internal sealed class ClientThread
             if (_cluster.Work(nowMs))
                 _dispatcher.LeaveSession();
             _dispatcher.RefuseInConflict();
+            // Checked first, because a diagnosis that ends a moment later wakes no one.
+            bool isProbing = _options.FailsOnKeyMismatch
+                && _connections.All.Exists(static connection => connection.Socket.Diagnosis is { IsProbing: true });
+            if (_options.FailsOnKeyMismatch)
+                _dispatcher.RefuseOnKeyMismatch();
             _session.Work(_dispatcher, nowMs);
             long dueMs = Math.Min(_search.Identify(nowMs), _cluster.NextDueMs);
             dueMs = Math.Min(dueMs, _search.ChooseRoute(nowMs, _dispatcher.NeedsLeader));
             dueMs = Math.Min(dueMs, _search.AskWhenDue(nowMs, _dispatcher.NeedsLeader));
+            dueMs = isProbing ? Math.Min(dueMs, nowMs + ProbeWaitMs) : dueMs;
             _dispatcher.SendReady(nowMs);
             // Only what this thread has handed over itself since then wakes nobody.
             _poller.Wait(_submissions.IsEmpty ? WaitMs(nowMs, dueMs) : 0);

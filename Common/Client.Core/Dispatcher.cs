@@ -194,6 +194,20 @@ internal sealed class Dispatcher(
         }
     }
 
+    /// <summary>Ends the requests that cannot be sent because only one side uses CURVE keys.</summary>
+    internal void RefuseOnKeyMismatch()
+    {
+        if (!connections.All.Exists(static connection => connection.Socket.Diagnosis?.Fault is { IsFinal: true }))
+            return;
+        for (Operation? at = _all.Oldest, next; at is not null; at = next)
+        {
+            next = at.Younger;
+            if (at is { State: OperationState.Ready, MayBeApplied: false, Ended: null }
+                && outcomes.KeyFaultOf(at, isFinal: true) is { } refusal)
+                End(at, refusal);
+        }
+    }
+
     /// <summary>
     /// The client has moved to another cluster, where the number of its session may belong to another client.
     /// </summary>

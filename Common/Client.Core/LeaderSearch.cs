@@ -39,6 +39,9 @@ internal sealed class LeaderSearch(
     /// <summary>Whether the last server that answered knew a leader.</summary>
     internal bool IsLeaderKnown { get; private set; }
 
+    /// <summary>The leader's address if the last server that answered announces the same; otherwise null.</summary>
+    internal string? SharedAddress { get; private set; }
+
     /// <summary>Whether requests may go to the leader now.</summary>
     internal bool CanSend(long nowMs) =>
         Leader is { IsConnected: true } leader && nowMs >= _sendFromMs && cluster.Admits(leader)
@@ -192,7 +195,10 @@ internal sealed class LeaderSearch(
         bool leads = status.Role.Equals("leader", StringComparison.OrdinalIgnoreCase);
         if (leads)
             cluster.Works();
-        Connection? named = leads ? connection : Heard(AddressOf(status.Leader, status));
+        string leader = AddressOf(status.Leader, status);
+        SharedAddress = IsLeaderKnown && status.Leader != status.Id && leader.Length > 0
+            && leader == AddressOf(status.Id, status) ? leader : null;
+        Connection? named = leads ? connection : Heard(leader);
         if (named is null)
             return null;
         if (named == Leader || (named == Leader?.Direct && !relays.LeadsElsewhere(named)))

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
@@ -24,6 +25,9 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         if (operation.MayBeApplied)
             return Unknown($"no response arrived within {time} s, even after a retry{cause}: {UnknownMeaning}");
 
+        if (KeyFaultOf(operation, isFinal: false) is { } keys)
+            return keys;
+
         if (operation.State == OperationState.Sent)
         {
             return NotLeader(
@@ -42,6 +46,24 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         }
 
         return Unsent(time);
+    }
+
+    /// <summary>The result of an operation that CURVE keys keep from its server; null if they do not.</summary>
+    /// <param name="operation">One that cannot have been applied.</param>
+    /// <param name="isFinal">Whether only a fault counts that waiting cannot correct, at every server.</param>
+    internal ClientResult? KeyFaultOf(Operation operation, bool isFinal)
+    {
+        List<Connection> asked = connections.All.FindAll(
+            connection => operation.Target is not { } target || connection.Endpoint == target);
+        static KeyFault? FaultOf(Connection connection) => connection.Socket.Diagnosis?.Fault;
+        if (asked.Exists(static connection => connection.Cluster is not null)
+            || asked.Select(FaultOf).FirstOrDefault(static fault => fault is not null) is not { } found
+            || (isFinal && !asked.TrueForAll(static one => FaultOf(one) is { IsFinal: true })))
+            return null;
+        ClientResult result = operation.Target is null
+            ? NotLeader($"{found.Message}; nothing was done", found.Cure)
+            : new ClientResult(Code.BadRequest, default, 0, found.Message, found.Cure);
+        return result with { IsKeyFault = true };
     }
 
     internal static ClientResult Lost(Operation operation) =>
@@ -116,6 +138,13 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
                 $"no server could be reached within {time} s ({servers}); nothing was done",
                 "Check that the replicas are running and that these are their client addresses");
             return result with { IsUnreachable = true };
+        }
+
+        if (search.SharedAddress is { } shared)
+        {
+            return NotLeader(
+                $"the leader and another replica both announce the client address {shared}; nothing was done",
+                "Start each replica without -port, or with a -port that other machines can reach, not loopback");
         }
 
         if (search.CanSend(long.MaxValue))

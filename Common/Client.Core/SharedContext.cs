@@ -19,6 +19,8 @@ internal static class SharedContext
             Shared? shared = All.Find(one => one.Keys == keys);
             if (shared is null)
             {
+                // A keyring that cannot be read must fail the caller, not the thread that connects later.
+                _ = keys ?? Keyring.OfProcess();
                 shared = new Shared(keys, keys is null ? new ZmqContext() : new ZmqContext(keys));
                 All.Add(shared);
             }

@@ -112,6 +112,9 @@ public sealed class SocketMonitor : IDisposable
             MessagingLog.ConnectionTrouble(logger, trouble);
         while (TryReceive(out SocketEvent happened))
         {
+            // The context has logged the exact cause.
+            if (_watched.Diagnosis?.Fault is not null && _watched.Context.Logger == logger)
+                continue;
             if (happened.IsTrouble)
             {
                 string sentence = _watched.Context.Keys?.Objection(happened.Kind, endpoint) is { } objection

@@ -20,11 +20,18 @@ public sealed class ZmqContext : IDisposable
     private int _openSockets;
     private int _isDisposed;
     private readonly Lock _guarding = new();
+    private readonly LogThrottle _keyFaults = new();
     private Keyring? _keys;
     private bool _knowsKeys;
 
     /// <summary>Whether its sockets are those of libzmq.</summary>
     internal bool IsNative => _library == ZmqLibrary.Native;
+
+    /// <summary>The driver of its sockets.</summary>
+    internal ZmqLibrary Library => _library;
+
+    /// <summary>Hears of a wrong keyring in any context that has no <see cref="Logger"/>. Any thread.</summary>
+    internal static Action<KeyFault>? UnloggedKeyFault { get; set; }
 
     /// <summary>Starts a context over <see cref="ZeroMq.Library"/>.</summary>
     /// <param name="ioThreads">
@@ -39,7 +46,12 @@ public sealed class ZmqContext : IDisposable
     /// <summary>Starts a context with keys of its own.</summary>
     /// <param name="keys">Null: without, whatever was chosen for the process.</param>
     internal ZmqContext(Keyring? keys)
-        : this(keys is null ? ZeroMq.Library : ZeroMq.LibraryWithKeys) => (_keys, _knowsKeys) = (keys, true);
+        : this(keys is null ? ZeroMq.Library : ZeroMq.LibraryWithKeys, keys)
+    {
+    }
+
+    internal ZmqContext(ZmqLibrary library, Keyring? keys)
+        : this(library) => (_keys, _knowsKeys) = (keys, true);
 
     /// <summary>Starts a context over one of the libraries.</summary>
     internal ZmqContext(ZmqLibrary library, int ioThreads = 1)
@@ -144,4 +156,18 @@ public sealed class ZmqContext : IDisposable
     }
 
     internal void SocketClosed() => Interlocked.Decrement(ref _openSockets);
+
+    /// <summary>Reports why a connection cannot be made. Any thread.</summary>
+    internal void Report(KeyFault fault)
+    {
+        const int Causes = 64;
+        int cause = (int)((uint)string.GetHashCode(fault.Message, StringComparison.Ordinal) % Causes);
+        string? sentence;
+        lock (_keyFaults)
+            sentence = _keyFaults.Tell(cause, Environment.TickCount64, $"{fault.Message}. {fault.Cure}");
+        if (Logger is NullLogger)
+            UnloggedKeyFault?.Invoke(fault);
+        else if (sentence is not null)
+            MessagingLog.KeyTrouble(Logger, sentence);
+    }
 }

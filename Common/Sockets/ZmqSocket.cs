@@ -61,6 +61,9 @@ public abstract class ZmqSocket : IDisposable
     /// <summary>Hears what becomes of the connections; null: nobody does.</summary>
     internal SocketMonitor? Monitor { get; set; }
 
+    /// <summary>Finds a wrong keyring from the monitor's events; null before the socket connects.</summary>
+    internal KeyDiagnosis? Diagnosis { get; private set; }
+
     /// <summary>Whether it is known which connection the monitor speaks of.</summary>
     internal bool IsWatched => Monitor is not null && _byName.Count == 1;
 
@@ -100,6 +103,7 @@ public abstract class ZmqSocket : IDisposable
     internal void Note(SocketEventKind happened)
     {
         _secured?.Note(happened);
+        Diagnosis?.Note(happened);
         if (_byName.Count == 1)
             _byName[0].Note(happened);
     }
@@ -163,6 +167,13 @@ public abstract class ZmqSocket : IDisposable
         throw ZmqException.Bind(endpoint, flag, errno);
     }
 
+    /// <summary>Listens at a further numeric address, with the same keys; false if that is not possible.</summary>
+    internal bool TryBindToo(Endpoint endpoint)
+    {
+        Options.IPv6 = endpoint.Host.Contains(':');
+        return TryBind(endpoint.Address);
+    }
+
     /// <summary>Stops listening, and closes every connection that came in there.</summary>
     /// <param name="address">As <see cref="SocketOptions.LastEndpoint"/> named it.</param>
     internal void Unbind(string address)
@@ -185,6 +196,8 @@ public abstract class ZmqSocket : IDisposable
     /// </summary>
     public void Connect(Endpoint endpoint)
     {
+        Diagnosis ??= new KeyDiagnosis(_context, endpoint);
+        Diagnosis.Address = endpoint.IsName ? null : endpoint;
         if (endpoint.IsName)
         {
             _byName.Add(new NamedConnection(this, endpoint));

@@ -66,7 +66,10 @@ public sealed class ClusterProbe : IAsyncDisposable
     {
         ClientResult answer = await client.AskStatusAsync(address, stop).ConfigureAwait(false);
         if (answer.Code == Code.BadRequest)
-            throw new ChorusException(ExitCodes.Unreachable, "wrong_port", answer.Message, answer.Cure);
+        {
+            throw new ChorusException(
+                ExitCodes.Unreachable, answer.IsKeyFault ? "key_refused" : "wrong_port", answer.Message, answer.Cure);
+        }
         return answer.Code == Code.Ok ? Status.Parser.ParseFrom(answer.Payload.Span) : null;
     }
 

@@ -12,6 +12,9 @@ namespace Chorus.Common.Recovery;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class Pump : IDisposable
 {
+    // A server notices a newly trusted key within this time.
+    private const long KeyPatienceMicros = 2_000_000;
+
     private readonly IClock _clock;
     private readonly Poller _poller = new();
     private readonly Wakeup _wakeup = new();
@@ -43,8 +46,18 @@ public sealed class Pump : IDisposable
         SourceSurvey survey = patienceMicros is { } patience
             ? new SourceSurvey(Transport, _clock, addresses, patience, patience)
             : new SourceSurvey(Transport, _clock, addresses);
-        WorkUntil(() => survey.IsOver, survey.DoWork, () => survey.NextWorkMicros);
-        return _surveyed = survey.Sources;
+        long keysUntilMicros = _clock.MonotonicMicros + KeyPatienceMicros;
+        bool IsLockedOut(string address) =>
+            Transport.KeyFaultAt(address) is { } fault && (fault.IsFinal || _clock.MonotonicMicros > keysUntilMicros);
+        WorkUntil(
+            () => survey.IsOver || (addresses.Count > 0 && addresses.All(IsLockedOut)), survey.DoWork,
+            () => survey.NextWorkMicros);
+        return _surveyed =
+        [
+            .. survey.Sources.Select(source => Transport.KeyFaultAt(source.Address) is { } fault
+                ? source with { KeyFault = (fault.Message, fault.Cure) }
+                : source),
+        ];
     }
 
     /// <summary>Works until something is over, and waits in between for messages.</summary>

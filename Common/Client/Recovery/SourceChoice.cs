@@ -38,6 +38,8 @@ public sealed record SourceChoice
         SurveyedSource[] answered = [.. survey.Where(source => source.Description is not null)];
         if (answered.Length == 0)
         {
+            if (survey.FirstOrDefault(source => source.KeyFault is not null)?.KeyFault is var (message, cure))
+                throw new ChorusException(ExitCodes.Unreachable, "key_refused", message, cure);
             if (survey.FirstOrDefault(source => source.Objection.Length > 0) is { } wrong)
                 throw new ChorusException(ExitCodes.Unreachable, "wrong_port", wrong.Objection);
             throw new ChorusException(

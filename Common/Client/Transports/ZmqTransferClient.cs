@@ -114,6 +114,10 @@ public sealed class ZmqTransferClient : ITransferClientTransport, IDisposable
             link.LookAfter();
     }
 
+    /// <summary>Why CURVE keys prevent a connection to an address; null if they do not.</summary>
+    internal KeyFault? KeyFaultAt(string address) =>
+        _links.Find(link => link.Address == address)?.Socket?.Diagnosis?.Fault;
+
     /// <summary>Closes all connections.</summary>
     public void Dispose()
     {

@@ -104,6 +104,9 @@ public sealed record SurveyedSource(string Address, LogDescription? Description)
     /// <summary>Why what listens there is no source, with the cure; empty: it is one, or has not answered.</summary>
     public string Objection { get; init; } = "";
 
+    /// <summary>Why CURVE keys prevent a connection to it; null if they do not.</summary>
+    internal (string Message, string Cure)? KeyFault { get; init; }
+
     /// <summary>Its cluster; empty without an answer.</summary>
     public Guid ClusterId => Description is { } text ? new Guid(text.ClusterId.Span) : Guid.Empty;
 

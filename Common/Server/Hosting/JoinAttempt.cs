@@ -47,6 +47,9 @@ internal sealed class JoinAttempt : IDisposable
     /// <summary>Why the key of this node is not trusted there; null: it was not refused.</summary>
     public ChorusException? Refusal { get; private set; }
 
+    /// <summary>Any fault with CURVE keys, also one that may be the other side's; null if there is none.</summary>
+    public ChorusException? KeyError { get; private set; }
+
     /// <summary>Goes on with it.</summary>
     /// <exception cref="ChorusException">What listens there is no join socket.</exception>
     public void Look()
@@ -60,6 +63,9 @@ internal sealed class JoinAttempt : IDisposable
             (Reply, IsOver) = (Read(answer), true);
             return;
         }
+        KeyFault? fault = _socket.Diagnosis?.Fault;
+        if (fault is not null && _keys is null)
+            throw ChorusException.Failed("key_refused", fault.Message, fault.Cure);
         if (Environment.TickCount64 < _untilMs)
             return;
         IsOver = true;
@@ -72,12 +78,16 @@ internal sealed class JoinAttempt : IDisposable
                     Refusal = ChorusException.Failed("key_refused", objection.Message, objection.Cure);
                 Trouble = $"{objection.Message}. {objection.Cure}";
             }
-            else if (happened.IsMismatch(before))
+            else if (fault is null && happened.IsMismatch(before))
             {
                 throw NotJoinSocket(_target, happened.Kind == SocketEventKind.HandshakeFailedProtocol);
             }
             before = happened.Kind;
         }
+        if (fault is null)
+            return;
+        Trouble = $"{fault.Message}. {fault.Cure}";
+        KeyError = ChorusException.Failed("key_refused", fault.Message, fault.Cure);
     }
 
     /// <inheritdoc/>

@@ -106,7 +106,7 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
         {
             attempt.Look();
             trouble = attempt.Trouble;
-            _refusal = attempt.Refusal;
+            _refusal = attempt.KeyError ?? attempt.Refusal;
             if (attempt.IsOver)
                 return attempt.Reply;
             poller.Wait(LookMs);
