@@ -115,7 +115,7 @@ internal sealed class WatchCommand
             if (cursor is { } start)
                 await FollowAsync(servers, start, from, request, output, stop).ConfigureAwait(false);
             else
-                Listen(clusterId, nodes, request, output, stop);
+                Listen(clusterId, nodes, servers, request, output, stop);
             // An empty result must not pass for a quiet log.
             return output.Outage is { } outage && !stop.IsCancellationRequested
                 ? answer.Fail(new ChorusException(ExitCodes.Unreachable, "unavailable", outage.Why, outage.Cure))
@@ -141,17 +141,33 @@ internal sealed class WatchCommand
     };
 
     private static void Listen(
-        Guid clusterId, List<NodeStatus> nodes, Request request, WatchOutput output, CancellationToken stop)
+        Guid clusterId, List<NodeStatus> nodes, IReadOnlyList<string> servers, Request request, WatchOutput output,
+        CancellationToken stop)
     {
+        long start = Stopwatch.GetTimestamp();
+        // Behind a tunnel or a load balancer only the named client ports can be reached. Relays serve watches there.
+        string[] named =
+            [.. nodes.Where(node => node.Status!.Relays && servers.Contains(node.Address)).Select(one => one.Address)];
         // Feeds refuse a CURVE key that may not read the whole log.
-        ClientPortWatch? limited =
-            nodes.Exists(node => node.Status!.LogRefusal.Length > 0) ? new(request.Prefix) : null;
-        string[] feeds = [.. nodes.Select(node => limited is null ? node.Status!.FeedAddress : node.Address)];
-        using var watch = new KeyWatch(clusterId, feeds, request.Prefix, null, limited)
+        bool isLimited = nodes.Exists(node => node.Status!.LogRefusal.Length > 0);
+        string[] first = isLimited
+            ? [.. named.Union(nodes.Select(node => node.Address))]
+            : [.. nodes.Select(node => node.Status!.FeedAddress)];
+        bool mayFallBack = !isLimited && named.Length > 0;
+        if (!TryListen(clusterId, first, isLimited, mayFallBack, start, request, output, stop))
+            TryListen(clusterId, named, atClientPorts: true, mayFallBack: false, start, request, output, stop);
+    }
+
+    /// <returns>False if it has given up early, because no feed was heard.</returns>
+    private static bool TryListen(
+        Guid clusterId, string[] feeds, bool atClientPorts, bool mayFallBack, long start, Request request,
+        WatchOutput output, CancellationToken stop)
+    {
+        using var watch = new KeyWatch(
+            clusterId, feeds, request.Prefix, null, atClientPorts ? new(request.Prefix) : null)
         {
             UnavailableAfter = request.OutageAfter,
         };
-        long start = Stopwatch.GetTimestamp();
         long told = 0;
         ulong transaction = 0;
         while (!stop.IsCancellationRequested && told < request.Count)
@@ -168,6 +184,8 @@ internal sealed class WatchCommand
                 transaction = watch.IsInTransaction && !request.IsExact ? change!.Index : 0;
             }
             output.Note(watch);
+            if (!output.HasHeard && mayFallBack && (passed > KeyWatch.Patience || passed > request.Timeout / 2))
+                return false;
             if (!output.HasHeard && passed > request.Timeout)
             {
                 throw new ChorusException(
@@ -179,6 +197,7 @@ internal sealed class WatchCommand
         }
         while (transaction > 0 && watch.TryReceive(RestOfTransaction, out var rest) && rest!.Index == transaction)
             output.Tell(rest);
+        return true;
     }
 
     // Out of the log, so that nothing is missing.
