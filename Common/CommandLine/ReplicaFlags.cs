@@ -14,11 +14,12 @@ public sealed class ReplicaFlags
     private readonly FlagOption<string?> _id = Flag.Text(
         "id", "NAME", "name of this replica, unique in its cluster");
     private readonly FlagOption<HostEndpoint?> _port = Flag.Endpoint("port",
-        "listen for clients at this address", ":11000");
+        "listen for clients at this address (default: port 11000, on the host of -raft and on loopback)");
     private readonly FlagOption<HostEndpoint?> _raft = Flag.Endpoint(
-        "raft", "listen for the other replicas at this address", ":12000");
+        "raft", "listen for the other replicas at this address (default: the node's own -peer, or :12000)");
     private readonly FlagOption<HostEndpoint?> _hjoin = Flag.Endpoint(
-        "hjoin", "accept new replicas at this address (default: off)");
+        "hjoin", "accept new replicas at this address (default: off; with -join, a -peer on the network and no -raft: "
+            + "that -peer's port + 1000)");
     private readonly FlagOption<HostEndpoint?> _join = Flag.Endpoint(
         "join", "join a cluster through the -hjoin address of any member; without -join, -peer and data, start a new "
             + "cluster");
@@ -169,11 +170,7 @@ public sealed class ReplicaFlags
             Snapshots = SnapshotsOf(parsed),
             Raft = TimesOf(parsed),
         };
-        host = host with
-        {
-            ClientEndpoint = parsed.GetValue(_port) ?? host.ClientEndpoint,
-            PeerEndpoint = parsed.GetValue(_raft) ?? host.PeerEndpoint,
-        };
+        host = NodeAddresses.OfMachine.Derive(host, parsed.GetValue(_raft), parsed.GetValue(_port));
         return new ReplicaProcessOptions
         {
             Host = complete(host),

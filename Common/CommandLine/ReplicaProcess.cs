@@ -27,6 +27,8 @@ public static class ReplicaProcess
             : open;
         return logging.Guard(() =>
         {
+            // A missing key ends the start before any port is opened.
+            _ = host.Keys ?? Keyring.OfProcess(host.Id);
             var view = new ReplicaView();
             using var manager = new ServiceManager(stop);
             using ServerTls? tls = ServerTls.Open(options.Tls, logging.Factory);
@@ -45,6 +47,7 @@ public static class ReplicaProcess
                 MakeState = makeState,
                 View = beside is null ? null : view,
                 Started = manager.Ready,
+                WaitsForFounders = manager.WaitsForFounders,
             }.Run(stop);
         });
     }

@@ -11,6 +11,7 @@ internal sealed class ServiceManager : IDisposable
 {
     private readonly string? _address;
     private readonly CancellationTokenRegistration _stopping;
+    private bool _isWaiting;
 
     /// <param name="stop">Cancelled when the server is asked to end.</param>
     /// <param name="address">Where systemd listens; null: it did not start the process.</param>
@@ -24,7 +25,19 @@ internal sealed class ServiceManager : IDisposable
     }
 
     /// <summary>The server takes requests.</summary>
-    public void Ready() => Tell("READY=1");
+    public void Ready()
+    {
+        Tell("READY=1");
+        if (_isWaiting)
+            Tell("STATUS=");
+    }
+
+    /// <summary>Counts as started: the operator starts the next founder only after this start has returned.</summary>
+    public void WaitsForFounders()
+    {
+        _isWaiting = true;
+        Tell("READY=1\nSTATUS=waiting for the other nodes of -peer");
+    }
 
     public void Dispose() => _stopping.Dispose();
 

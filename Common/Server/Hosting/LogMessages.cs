@@ -65,6 +65,15 @@ internal static partial class LogMessages
             + "process on it would destroy what this one acknowledges")]
     public static partial void DirectoryUnlocked(this ILogger logger, string folder);
 
+    [LoggerMessage(4101, LogLevel.Warning,
+        "clients on other machines cannot reach this node at {Address}, so their writes fail while it leads: leave "
+            + "out -port, or give it an address that they can reach")]
+    public static partial void ClientPortIsLocal(this ILogger logger, string address);
+
+    [LoggerMessage(4102, LogLevel.Warning,
+        "{Flag} listens on loopback ({Address}), but others are told to connect to {Announced}: give it that host")]
+    public static partial void AnnouncedButLocal(this ILogger logger, string flag, string address, string announced);
+
     [LoggerMessage(110, LogLevel.Critical,
         "stopped serving transfers after an unexpected error: restart this process and report this line")]
     public static partial void TransferStopped(this ILogger logger, Exception error);

@@ -66,6 +66,9 @@ public sealed class ReplicaHost(
     /// <summary>Called once, on the loop's thread, when the node takes requests; for tests and for scripts.</summary>
     public Action? Started { get; init; }
 
+    /// <summary>Called when the node listens, and cannot go on before other nodes are started.</summary>
+    internal Action? WaitsForFounders { get; init; }
+
     /// <summary>Where other threads see how the node is; null: nobody looks.</summary>
     public ReplicaView? View { get; init; }
 
@@ -126,7 +129,7 @@ public sealed class ReplicaHost(
         if (isNew)
         {
             if (Enter(context, sockets, node.Incarnation, out bootstrap, stop) is not { } clusterId)
-                return ExitCodes.Interrupted;
+                return ExitCodes.Ok;
             node = node with { ClusterId = clusterId };
             directory?.SetCluster(clusterId, options.StateBase, isFounder: bootstrap is not null);
         }
@@ -422,6 +425,7 @@ public sealed class ReplicaHost(
         CancellationToken stop)
     {
         bootstrap = null;
+        NodeAddresses.OfMachine.CheckEntry(options);
         if (options.JoinEndpoint is { } target && options.Peers.Count == 0)
         {
             JoinReply? welcome = new JoinClient(context, _logger).Join(
@@ -433,6 +437,8 @@ public sealed class ReplicaHost(
             _logger.Joined(joined, target.ToString());
             return joined;
         }
+        if (options.Peers.Any(peer => peer.Id.Value != options.Id))
+            WaitsForFounders?.Invoke();
         FoundingResult? result = new ClusterDiscovery(options, context, sockets, _clock, _logger).Enter(
             Self(incarnation), RequestFor(incarnation, Guid.Empty), stop);
         if (result is null)
@@ -506,6 +512,7 @@ public sealed class ReplicaHost(
             options.ClientEndpoint.ToString(), options.PeerEndpoint.ToString(),
             options.JoinListenEndpoint?.ToString() ?? "off",
             options.InMemory ? "(memory)" : options.DataDirectory);
+        NodeAddresses.Warn(options, _logger);
         if (options.InMemory)
             _logger.InMemory();
         foreach (string sentence in options.OpenPorts)

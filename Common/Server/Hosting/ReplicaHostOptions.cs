@@ -143,6 +143,9 @@ public sealed record ReplicaHostOptions
     /// <summary>The memory quota of a measured state; 0: none; null: derived from the heap limit.</summary>
     internal long? MemoryQuotaBytes { get; init; }
 
+    /// <summary>Whether clients may also connect on loopback, at the port of <see cref="ClientEndpoint"/>.</summary>
+    internal bool ServesLoopbackToo { get; init; }
+
     /// <summary>Address of the client socket as others connect to it.</summary>
     public HostEndpoint AdvertisedClientEndpoint => ClientEndpoint.At(AdvertisedHost);
 
@@ -216,8 +219,10 @@ public sealed record ReplicaHostOptions
                 endpoint.IsLoopback || UsesKeys || Insecure,
                 $"{flag}: {endpoint} can be reached from other machines, and connections are neither encrypted nor "
                     + "authenticated",
-                "Use CURVE keys (-keyring), add -insecure if the network is trusted, or listen on this machine only, "
-                    + $"as in {flag} :{endpoint.Port}");
+                ServesLoopbackToo
+                    ? "Use CURVE keys (-keyring), or add -insecure if the network is trusted"
+                    : "Use CURVE keys (-keyring), add -insecure if the network is trusted, or listen on this machine "
+                        + $"only, as in {flag} :{endpoint.Port}");
             Require(
                 !endpoint.IsWildcard || AdvertisedHost is not null || flag == "-hjoin",
                 $"{flag}: {endpoint} means every interface, so other machines cannot tell where to connect",

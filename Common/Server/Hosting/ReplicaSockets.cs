@@ -24,6 +24,9 @@ internal sealed class ReplicaSockets : IDisposable
             {
                 Signpost = SignpostAt(PortUse.Clients),
             });
+            // Best effort: another node on this machine may have that port, and the announced address works anyway.
+            if (options.ServesLoopbackToo && !options.ClientEndpoint.IsWildcard)
+                Clients.Socket.TryBindToo(new Endpoint(Endpoint.Loopback, options.ClientEndpoint.Port));
             Peers = Open(new ZmqPeerTransport(context, At(options.PeerEndpoint), "-raft", null, logger)
             {
                 Signpost = SignpostAt(PortUse.Replicas),
