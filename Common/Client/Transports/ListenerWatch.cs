@@ -19,6 +19,9 @@ internal sealed class ListenerWatch : IDisposable
     // A socket that never is empty is looked after, too, whenever each of its connections has had several turns.
     private const int MessagesBetweenLooks = 1_024;
 
+    private const int CallerLookups = 5;
+    private const int CallerLookupPauseMs = 200;
+
     private const int CutCause = -1;
     private const int ReplacedCause = -2;
     private const int SenderCause = -3;
@@ -190,12 +193,12 @@ internal sealed class ListenerWatch : IDisposable
             return;
         if (happened.Kind == SocketEventKind.Disconnected)
             _meter.Remove(happened.Value);
-        // Health checks connect and go, every few seconds and for ever.
         if (happened.Kind == SocketEventKind.HandshakeFailedProtocol)
         {
             if (_told.Tell((int)happened.Kind, nowMs, happened.Sentence(_endpoint)) is { } told)
-                LogWithCaller(told, _socket.Direct?.RefusedPeer);
+                LogWithCaller(told, _socket.Direct?.RefusedPeer, CallerLookups);
         }
+        // Health checks connect and go, every few seconds and for ever.
         else if (happened.IsTrouble && happened.Kind != SocketEventKind.HandshakeFailed)
         {
             if (_told.Tell((int)happened.Kind, nowMs, happened.Sentence(_endpoint)) is { } told)
@@ -207,12 +210,22 @@ internal sealed class ListenerWatch : IDisposable
         }
     }
 
-    // Not on the socket's thread: the system's table of connections may be long.
-    private void LogWithCaller(string sentence, string? peer) => ThreadPool.QueueUserWorkItem(_ =>
+    // Not on the socket's thread: the system's table may be long, and libzmq closes the connection after its event.
+    private void LogWithCaller(string sentence, string? peer, int lookups)
     {
-        string callers = peer ?? string.Join(" or ", PeerAddresses.RecentlyClosed(_endpoint.Port));
-        MessagingLog.ConnectionTrouble(_logger, callers.Length > 0 ? $"refused {callers}: {sentence}" : sentence);
-    });
+        if (peer is not null || lookups == 0)
+        {
+            MessagingLog.ConnectionTrouble(_logger, peer is null ? sentence : $"refused {peer}: {sentence}");
+            return;
+        }
+        _ = Task.Delay(CallerLookupPauseMs).ContinueWith(
+            _ =>
+            {
+                string[] hosts = PeerAddresses.RecentlyClosed(_endpoint.Port);
+                LogWithCaller(sentence, hosts.Length > 0 ? string.Join(" or ", hosts) : null, lookups - 1);
+            },
+            TaskScheduler.Default);
+    }
 
     private void NoteCut(string why)
     {

@@ -6,7 +6,7 @@ namespace Chorus.Common.Replica;
 internal sealed partial class AccessLog(ILogger logger, IClock clock)
 {
     private const long PauseMicros = 60_000_000;
-    private const int CausesMax = 256;
+    private const int CausesMax = 1_024;
     private const int ActionCharsMax = 1_000;
 
     private readonly Dictionary<string, (long Times, long SilentUntilMicros)> _causes = [];

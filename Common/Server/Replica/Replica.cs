@@ -149,7 +149,9 @@ public sealed class Replica
         _requests = new ClientRequestHandler(
             options, _node, proposals, Filter, stateMachine, clients, _responder, _applier, _operators, _survey, report,
             _link, clock, _time, Counters, logger)
-        { Watchers = watchers };
+        {
+            Watchers = watchers,
+        };
         _joins = new JoinRequestHandler(options, _node, ports.Joins, _forwarding, _membership, _link);
         _addresses = new AddressUpdater(options, _node, _membership, _forwarding, _link, logger);
         _intake = new PeerIntake(options, Processes, _link, _forwarding, Counters, logger);

@@ -20,7 +20,7 @@ internal static class TrustedFiles
         {
             try
             {
-                found[Path.GetFileName(path)] = File.ReadAllText(path);
+                found[Path.GetFileName(path)] = ReadText(path);
             }
             catch (Exception error) when (error is FileNotFoundException or DirectoryNotFoundException)
             {
@@ -33,5 +33,18 @@ internal static class TrustedFiles
             }
         }
         return found;
+    }
+
+    // Kubernetes swaps a link and removes its old target, which can make one attempt fail for a file that stays.
+    private static string ReadText(string path)
+    {
+        try
+        {
+            return File.ReadAllText(path);
+        }
+        catch (IOException)
+        {
+            return File.ReadAllText(path);
+        }
     }
 }

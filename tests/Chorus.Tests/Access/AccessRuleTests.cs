@@ -146,7 +146,7 @@ public sealed class AccessRuleTests : IDisposable
         Assert.EndsWith("from 10.0.0.9:7: no (5 times since it was last logged)", _log.Lines[1]);
         for (int host = 0; host < 10_000; host++)
             log.Refused(null, $"{host}:1", "a write", "no");
-        Assert.InRange(_log.Lines.Count, 200, 300);
+        Assert.InRange(_log.Lines.Count, 1_000, 1_100);
     }
 
     private string TokenPath => Path.Combine(_keys.TrustedPath, "alice" + TokenFile.End);

@@ -174,21 +174,22 @@ public sealed class AccessTableTests(GuardedServer server)
     private static Row Port(ZapDomain port, string roles, Limit limit, string address) =>
         new($"port {port}", roles, limit, (user, _) => Task.FromResult(user.CanConnect(address)));
 
-    private static Row Request(string name, string roles, Limit limit, Func<ByteString, Request> request) => new(
-        $"request {name}", roles, limit,
+    private static Row Request(string name, string roles, Limit limit, Func<ByteString, Request> request) =>
+        AtClientPort($"request {name}", roles, limit, request);
+
+    private static Row AtClientPort(string name, string roles, Limit limit, Func<ByteString, Request> request) => new(
+        name, roles, limit,
         (user, key) => Task.FromResult(!IsDenial(user.Ask(request(ByteString.CopyFromUtf8(key))).Message)));
 
     private static Row Query(Operation operation, string roles, Limit limit = Limit.OwnKeys) =>
-        Request("", roles, limit, key => new() { Read = Bytes(operation, key) })
-            with { Operation = $"command {operation}" };
+        AtClientPort($"command {operation}", roles, limit, key => new() { Read = Bytes(operation, key) });
 
     private static Row Command(Operation operation, string roles, Limit limit = Limit.OwnKeys) =>
-        Request("", roles, limit, key => new() { Write = Bytes(operation, key) })
-            with { Operation = $"command {operation}" };
+        AtClientPort($"command {operation}", roles, limit, key => new() { Write = Bytes(operation, key) });
 
     private static Row Edit(KvEdit edit, string roles) =>
-        Request("", roles, Limit.OwnKeys, key => new() { Write = Bytes(Operation.Edit, key, edit) })
-            with { Operation = $"edit {edit}" };
+        AtClientPort(
+            $"edit {edit}", roles, Limit.OwnKeys, key => new() { Write = Bytes(Operation.Edit, key, edit) });
 
     private static Row Text(TextCommandKind kind, string roles, string line) => new(
         $"text {kind}", roles, Limit.OwnKeys,

@@ -105,6 +105,7 @@ public sealed class RelayTests : IDisposable
             _keys.Make(name, KeyRole.Member);
         _keys.Make("client", KeyRole.Client);
         _keys.Make("reader", KeyRole.Reader);
+        _keys.Make("limited").Trust(_keys.TrustedFile("limited"), new Grant(KeyRole.Writer, ["own/"]));
         await StartAsync();
         await using KvClient client = new(Options(Address(1)) with { ListedServersOnly = true });
         Assert.True((await client.SetAsync("key", "first")).IsOk);
@@ -119,6 +120,8 @@ public sealed class RelayTests : IDisposable
             Assert.Contains("reader", reader.Ask(Wrap("", request)).Message, StringComparison.Ordinal);
         ByteString get = new KvCommand { Key = ByteString.CopyFromUtf8("key") }.ToByteString();
         Assert.Equal("first", reader.Ask(Wrap(Address(2), new() { Read = get })).Payload.ToStringUtf8());
+        using var limited = new RawClient(Address(1), _keys.Open("limited"));
+        Assert.Contains("is limited to keys", limited.Ask(Wrap(Address(2), new() { Read = get })).Message);
     }
 
     [Fact]
