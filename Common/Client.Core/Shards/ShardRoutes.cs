@@ -100,9 +100,10 @@ internal sealed class ShardRoutes(IShardNetwork network)
         lock (_lock)
         {
             // The versions and epochs of a restored store may be lower than those of the original.
-            bool isRestored = _layout is not null && _layout.Home.ClusterId != layout.Home.ClusterId;
-            if (layout.Map.Version <= _layout?.Map.Version && !(isRestored && isFromOwnServers))
+            bool isOtherStore = _layout is not null && _layout.Map.Store != layout.Map.Store;
+            if (isOtherStore ? !isFromOwnServers : _layout is not null && !layout.IsNewerThan(_layout))
                 return false;
+            bool isRestored = isOtherStore || layout.Map.Generation != (_layout?.Map.Generation ?? 0);
             var routes = new ShardRoute?[ShardSlots.Count];
             for (int slot = 0; slot < routes.Length; slot++)
             {

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Shards;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
 
@@ -18,14 +19,10 @@ public static class RestoredDirectory
     private const string UnfinishedSuffix = ".unfinished";
     private const int PieceBytes = 256 << 10;
 
-    // The year 2100. Versions stay below 2^52, so JSON numbers hold them exactly and no hash tag of HTTP equals one.
-    private const long ClockMicrosMax = 4_102_444_800_000_000;
-    private const ulong VersionsAhead = 1ul << 32;
-
     /// <summary>Makes it. A node can start from it only once all of it is durable.</summary>
     /// <param name="path">A new or an empty directory.</param>
     /// <param name="founder">The node that is to start from it: name and addresses.</param>
-    /// <param name="state">What the cluster begins with.</param>
+    /// <param name="state">What the cluster begins with. A group of a sharded store becomes unbound.</param>
     /// <returns>The new cluster's id.</returns>
     /// <exception cref="ChorusException">There is something, or it cannot be written.</exception>
     public static Guid Create(string path, Member founder, ReplayedState state)
@@ -36,6 +33,7 @@ public static class RestoredDirectory
         bool isInPlace = Directory.Exists(full);
         string unfinished = isInPlace ? Path.Combine(full, "restore" + UnfinishedSuffix) : full + UnfinishedSuffix;
         DataDirectoryWriter.RefuseUsed(unfinished, "-data");
+        state.Store.Shards.Unbind(state.Last.Index);
         var clusterId = Guid.NewGuid();
         RecordHeader last = SnapshotHeader.Mark(state.Last);
         last = last with { Index = FirstIndex(last.Index, new SystemClock().UnixMicros) };
@@ -79,18 +77,11 @@ public static class RestoredDirectory
     }
 
     /// <summary>The index at which the new cluster begins.</summary>
-    /// <remarks>
-    /// Versions are indexes. Clients may remember those of the old cluster after the backup, or of an earlier restore
-    /// of the same backup. A log grows by less than one entry a microsecond, so the clock is ahead of them all.
-    /// </remarks>
+    /// <remarks>Versions are indexes: see <see cref="VersionFloor"/>.</remarks>
     /// <param name="last">Last index of the backup.</param>
-    /// <param name="unixMicros">The wall clock. If it is evidently wrong, a fixed distance takes its place.</param>
-    internal static LogIndex FirstIndex(LogIndex last, long unixMicros)
-    {
-        ulong clock = unixMicros is > 0 and < ClockMicrosMax ? (ulong)unixMicros : 0;
-        bool isAhead = clock > last.Value && clock > VersionsAhead;
-        return isAhead ? new LogIndex(clock) : last + (VersionsAhead + (clock % VersionsAhead));
-    }
+    /// <param name="unixMicros">The wall clock.</param>
+    internal static LogIndex FirstIndex(LogIndex last, long unixMicros) =>
+        new(VersionFloor.Above(last.Value, unixMicros));
 
     private static void Write(IStorage storage, SnapshotHeader header, ReplayedState state)
     {

@@ -34,6 +34,10 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
         },
     };
 
+    /// <summary>The failure of a change while the home is prepared for a rebind.</summary>
+    public static ShardException Rebinding() =>
+        new(KeyValue.ShardRefusal.Rebinding.Message, KeyValue.ShardRefusal.Rebinding.Cure);
+
     /// <summary>Waits.</summary>
     public Task DelayAsync(long ms) => network.DelayAsync(ms, cancellation);
 
@@ -113,6 +117,8 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
         for (int attempt = 0; attempt < ChangeAttemptsMax; attempt++)
         {
             (ShardLayout layout, ShardReport report) = await MapAsync(home).ConfigureAwait(false);
+            if (report.State.PreparedGeneration != 0)
+                throw Rebinding();
             var planner = new ShardPlanner(layout);
             if (!change(planner, report.TimeMicros))
                 return layout;

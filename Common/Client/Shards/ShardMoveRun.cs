@@ -107,7 +107,7 @@ internal sealed class ShardMoveRun(ShardCalls calls, ShardMoverOptions options, 
             changedBytes += piece.Walked ? (ulong)piece.Entries.Length : 0;
             if (piece.Walked && (piece.BehindBytes <= options.BehindBytesMax || changedBytes > 2 * _move.Bytes))
             {
-                release = await ReleaseAsync().ConfigureAwait(false);
+                release = await ReleaseAsync(attempt).ConfigureAwait(false);
                 continue;
             }
             if (!piece.Walked)
@@ -120,13 +120,13 @@ internal sealed class ShardMoveRun(ShardCalls calls, ShardMoverOptions options, 
         }
     }
 
-    private async Task<ShardRelease> ReleaseAsync()
+    private async Task<ShardRelease> ReleaseAsync(ulong attempt)
     {
         _layout = await calls.ChangeAsync(_layout.Home, (planner, timeMicros) =>
         {
             CheckWanted(planner.Map, timeMicros);
             bool isNews = !planner.Map.Move.Decided;
-            planner.Map.Move.Decided = true;
+            (planner.Map.Move.Decided, planner.Map.Move.Attempt) = (true, attempt);
             return isNews;
         }).ConfigureAwait(false);
         ShardStep step = Step(Kind.Release);

@@ -53,6 +53,8 @@ internal sealed partial class ShardMover(IShardNetwork network, ShardMoverOption
     private async Task<bool> WorkAsync(ShardCalls calls, ShardCopies copies)
     {
         (ShardLayout layout, ShardReport home) = await calls.MapAsync().ConfigureAwait(false);
+        if (home.State.PreparedGeneration != 0)
+            throw ShardCalls.Rebinding();
         copies.Work(layout);
         if (copies.HasNews(layout) && new ShardPlanner(layout) is var planner && copies.Update(planner))
             return await calls.TrySetMapAsync(planner.ToLayout()).ConfigureAwait(false);

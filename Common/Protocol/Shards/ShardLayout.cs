@@ -58,6 +58,10 @@ internal sealed class ShardLayout
     public static string[] AddressesOf(ShardGroup group) =>
         [.. group.Members.Select(member => member.ClientAddress).Where(address => address.Length > 0)];
 
+    /// <summary>Whether this map replaces another of the same store.</summary>
+    public bool IsNewerThan(ShardLayout other) =>
+        (Map.Generation, Map.Version).CompareTo((other.Map.Generation, other.Map.Version)) > 0;
+
     /// <summary>The group with a number that the map names.</summary>
     public ShardGroup Group(uint number) => Map.Groups.First(group => group.Number == number);
 

@@ -18,6 +18,7 @@ internal sealed class MemoryGroups : IShardNetwork
     public MemoryGroups(params string[] names)
     {
         _groups.AddRange(names.Select((name, i) => new Group(name, i)));
+        Own = _groups[0];
         Admin = new ShardAdmin(new ShardCalls(this, default));
         Router = new ShardRouter(this, 5_000);
     }
@@ -31,9 +32,19 @@ internal sealed class MemoryGroups : IShardNetwork
     /// <summary>Runs before each step or export of the mover.</summary>
     public Action<ShardStep.Types.Kind> BeforeStep { get; set; } = _ => { };
 
-    public ShardLayout Layout => _groups[0].Machine.Shards.Table!.Layout;
+    /// <summary>The servers that clients were given: the home, unless a test has restored it.</summary>
+    public Group Own { get; set; }
+
+    public ShardLayout Layout => Own.Machine.Shards.Table!.Layout;
 
     public Group this[string name] => _groups.Single(group => group.Name == name);
+
+    /// <summary>Starts an empty cluster; its name is its address.</summary>
+    public Group Add(string name)
+    {
+        _groups.Add(new Group(name, _groups.Count));
+        return _groups[^1];
+    }
 
     /// <summary>Runs a mover until no move is wanted, or for a minute.</summary>
     public async Task SettleAsync(ShardMoverOptions? options = null)
@@ -98,15 +109,17 @@ internal sealed class MemoryGroups : IShardNetwork
 
     private ValueTask<ClientResult> Ask(ShardGroup? group, Func<Group, ClientResult> ask)
     {
-        Group? found = group is null ? _groups[0] : _groups.Find(one => one.Name == group.Members[0].ClientAddress);
+        Group? found = group is null ? Own : _groups.Find(one => one.Name == group.Members[0].ClientAddress);
+        // A client talks only to the cluster that it was made for.
         return new(found is { IsDown: false }
+            && (group is not { ClusterId.IsEmpty: false } || group.ClusterId == found.ClusterId)
             ? ask(found)
             : new ClientResult(Code.NotLeader, default, 0, "no server could be reached", ""));
     }
 
     internal sealed class Group(string name, int number)
     {
-        public string Name => name;
+        public string Name { get; set; } = name;
 
         public ByteString ClusterId { get; } = ByteString.CopyFrom([(byte)(number + 2), .. new byte[15]]);
 
@@ -123,8 +136,12 @@ internal sealed class MemoryGroups : IShardNetwork
 
         public ulong QuotaBytes { get; set; }
 
+        /// <summary>What was applied, for backups.</summary>
+        public List<(ulong Index, long TimeMs, byte[] Command)> Log { get; } = [];
+
         public ClientResult Apply(ReadOnlySpan<byte> command, long nowMs)
         {
+            Log.Add((Index + 1, nowMs, command.ToArray()));
             var answer = new ArrayBufferWriter<byte>();
             Code code = Machine.Apply(new LogIndex(++Index), (nowMs + ClockAheadMs) * 1_000, command, answer);
             Commands.Add(code == Code.Refused ? [] : command.ToArray());

@@ -137,7 +137,7 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
     /// <summary>Adds the command that indexes more keys, or that drops keys which other groups have.</summary>
     public void AddDue(List<byte[]> commands)
     {
-        if (Table is not { State.Unbound: false } table)
+        if (Table is not { State: { Unbound: false, PreparedGeneration: 0 } } table)
             return;
         if (!store.Slots!.IsComplete)
             commands.Add(ShardCommand.Encode(new ShardStep { Kind = Kind.Index }));
@@ -146,10 +146,11 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
     }
 
     /// <summary>The state becomes that of another cluster, which must serve nothing until it is rebound.</summary>
-    public void Unbind()
+    /// <param name="last">The last index that was applied.</param>
+    public void Unbind(LogIndex last)
     {
         if (Table is { } table)
-            store.UseShards(new ShardTable(table.Layout, table.State.ClusterId, table.State.Progress, isUnbound: true));
+            store.UseShards(table.Unbound(last.Value));
     }
 
     /// <summary>The store was replaced.</summary>

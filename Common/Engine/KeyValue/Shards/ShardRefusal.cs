@@ -37,6 +37,11 @@ internal sealed record ShardRefusal(Code Code, string Message, string Cure, byte
         Code.Refused, "this group of a sharded store was restored, and its slots may have moved since the backup",
         "Run Client shards rebind");
 
+    /// <summary>The group is prepared for a rebind, and takes no other step.</summary>
+    public static ShardRefusal Rebinding { get; } = new(
+        Code.Refused, "a rebind has begun and not ended, so the shard map cannot change",
+        "If it was interrupted, run the same Client shards rebind again");
+
     /// <summary>A transaction spans slots.</summary>
     public static ShardRefusal SpansSlots { get; } = new(
         Code.BadRequest, "the keys of a transaction must belong to one slot in a sharded store; nothing was done",

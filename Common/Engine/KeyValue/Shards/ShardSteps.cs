@@ -9,6 +9,7 @@ namespace Chorus.Common.KeyValue;
 internal sealed class ShardSteps(KvStore store)
 {
     private const string OtherMove = "the step belongs to a move that is not under way";
+    private const string OtherRebind = "another rebind has begun meanwhile";
 
     private ShardTable Table => store.Shards!;
 
@@ -19,14 +20,18 @@ internal sealed class ShardSteps(KvStore store)
     public string? Apply(LogIndex index, ShardStep step, ReadOnlySpan<byte> entries)
     {
         ShardLayout? layout = step.Map.IsEmpty ? null : ShardLayout.Parse(step.Map);
-        if (layout is null && step.Kind is Kind.Init or Kind.Join or Kind.SetMap or Kind.CopyMap)
+        if (layout is null && step.Kind is Kind.Init or Kind.Join or Kind.SetMap or Kind.CopyMap or Kind.Rebind)
             return "the shard map is malformed";
         if (step.Kind is Kind.Init or Kind.Join)
             return step.Kind == Kind.Init ? Init(index, step, layout!) : Join(step, layout!);
         if (store.Shards is null)
             return "the cluster is not sharded";
+        if (step.Kind is Kind.PrepareRebind or Kind.Rebind)
+            return step.Kind == Kind.Rebind ? Rebind(step, layout!) : PrepareRebind(index, step.Number);
         if (Table.State.Unbound)
             return ShardRefusal.Unbound.Message;
+        if (Table.State.PreparedGeneration != 0)
+            return ShardRefusal.Rebinding.Message;
         if (step.Kind is Kind.Index or Kind.Purge)
             return Maintain(entries);
         if (step.Home != Table.Layout.Home.ClusterId || (layout is not null && layout.Home.ClusterId != step.Home))
@@ -82,7 +87,34 @@ internal sealed class ShardSteps(KvStore store)
         return Adopt(layout);
     }
 
-    // Only RELEASE and SERVE change what is served. So no map, however it was made, drops keys or serves missing ones.
+    // An equal generation is refused too: two operators must not make two maps for it.
+    private string? PrepareRebind(LogIndex index, ulong generation)
+    {
+        if (generation <= Math.Max(Table.State.PreparedGeneration, Table.Layout.Map.Generation))
+            return OtherRebind;
+        store.UseShards(Table.Prepared(generation, index.Value));
+        return null;
+    }
+
+    private string? Rebind(ShardStep step, ShardLayout layout)
+    {
+        if (layout.Bytes == Table.Layout.Bytes && Table.State is { Unbound: false, PreparedGeneration: 0 })
+            return null;
+        if (Table.State.PreparedGeneration == 0 || Table.State.PreparedGeneration != layout.Map.Generation)
+            return OtherRebind;
+        if (layout.Map.Store != Table.Layout.Map.Store || layout.Map.Move is not null
+            || layout.Find(step.ClusterId) is null)
+            return "the map must be of this store, name this cluster, and have no move";
+        var next = new ShardTable(layout, step.ClusterId);
+        if (!Table.State.Unbound && Enumerable.Range(0, ShardSlots.Count).Any(
+            slot => Table.Serves(slot) && !(next.Serves(slot) && next.StampOf(slot) == Table.StampOf(slot))))
+            return "the map contradicts the slots that this group serves";
+        store.UseShards(next);
+        store.Slots!.Export = null;
+        return null;
+    }
+
+    // Only RELEASE, SERVE and REBIND change what is served. So no other map drops keys or serves missing ones.
     private string? Adopt(ShardLayout layout)
     {
         ShardTable next = Table.With(layout);

@@ -32,15 +32,18 @@ internal sealed class ShardTable
     /// <param name="layout">The map.</param>
     /// <param name="clusterId">This group's cluster; it serves nothing if the map does not name it.</param>
     /// <param name="progress">Its part in the map's move; null if it has taken no step.</param>
-    /// <param name="isUnbound">Whether the state was restored into another cluster.</param>
-    public ShardTable(ShardLayout layout, ByteString clusterId, ShardProgress? progress = null, bool isUnbound = false)
+    public ShardTable(ShardLayout layout, ByteString clusterId, ShardProgress? progress = null)
+        : this(layout, new ShardState { Map = layout.Bytes, ClusterId = clusterId, Progress = progress })
     {
-        State = new ShardState { Map = layout.Bytes, ClusterId = clusterId, Progress = progress, Unbound = isUnbound };
-        (Layout, Self, Bytes) = (layout, layout.Find(clusterId), State.ToByteArray());
-        (Digest, Group) = (KvDigest.OfEntry(default, Bytes), RouteStamp.GroupOf(clusterId.Span));
+    }
+
+    private ShardTable(ShardLayout layout, ShardState state)
+    {
+        (State, Layout, Self, Bytes) = (state, layout, layout.Find(state.ClusterId), state.ToByteArray());
+        (Digest, Group) = (KvDigest.OfEntry(default, Bytes), RouteStamp.GroupOf(state.ClusterId.Span));
         for (int slot = 0; slot < ShardSlots.Count; slot++)
             _uses[slot] = layout[slot].Owner == Self?.Number ? SlotUse.Served : SlotUse.Absent;
-        if (progress is not null && Move is { } move)
+        if (state.Progress is { } progress && Move is { } move)
         {
             SlotUse use = IsSource ? SlotUse.Frozen : progress.Release is null ? SlotUse.Arriving : SlotUse.Served;
             foreach (uint slot in move.Slots)
@@ -89,7 +92,7 @@ internal sealed class ShardTable
     /// <summary>The table of a state; null if that is malformed.</summary>
     public static ShardTable? Of(ShardState state) =>
         state.ClusterId.Length == ShardLayout.ClusterIdBytes && ShardLayout.Parse(state.Map) is { } layout
-            ? new ShardTable(layout, state.ClusterId, state.Progress, state.Unbound)
+            ? new ShardTable(layout, state)
             : null;
 
     /// <summary>The same after a step of the move.</summary>
@@ -98,6 +101,19 @@ internal sealed class ShardTable
     /// <summary>The same with a newer map. A move that it no longer names has ended.</summary>
     public ShardTable With(ShardLayout layout) =>
         new(layout, State.ClusterId, layout.Map.Move?.Number == Move?.Number ? State.Progress : null);
+
+    /// <summary>The same as the state of another cluster.</summary>
+    /// <param name="lastIndex">The last index that was applied.</param>
+    public ShardTable Unbound(ulong lastIndex) =>
+        new(Layout, new ShardState(State) { Unbound = true, VersionMax = VersionMaxAt(lastIndex) });
+
+    /// <summary>The same after a PREPARE_REBIND at an index.</summary>
+    public ShardTable Prepared(ulong generation, ulong index) => new(Layout, new ShardState(State)
+    {
+        PreparedGeneration = generation,
+        PreparedIndex = index,
+        VersionMax = VersionMaxAt(index),
+    });
 
     /// <summary>What is done with a slot.</summary>
     public SlotUse UseOf(int slot) => _uses[slot];
@@ -165,6 +181,12 @@ internal sealed class ShardTable
         }
         return null;
     }
+
+    // The indexes of an unbound state belong to another log than its version offsets.
+    private ulong VersionMaxAt(ulong index) => State.Unbound
+        ? State.VersionMax
+        : Enumerable.Range(0, ShardSlots.Count).Where(Serves).Select(slot => StampOf(slot).VersionAt(index))
+            .Append(State.Progress?.Release?.Version ?? 0).Max();
 
     private ShardRefusal Redirect(int slot, RouteStamp stamp) =>
         RouteOf(slot) is var route && stamp.Epoch > route.Epoch ? ShardRefusal.NotYet : ShardRefusal.Moved(route);

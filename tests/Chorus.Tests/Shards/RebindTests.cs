@@ -1,0 +1,376 @@
+using System.Text;
+using Chorus.Common.Backup;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
+using Chorus.Raft;
+using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.ShardStep.Types.Kind;
+using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
+using Records = System.Collections.Generic.List<(ulong Index, long TimeMs, byte[] Command)>;
+
+namespace Chorus.Tests.Shards;
+
+/// <summary>Groups that are restored from their logs. One router, a running client, lives through it all.</summary>
+public sealed class RebindTests
+{
+    private const int Keys = 48;
+    private static readonly ShardMoverOptions Large = new() { SlotsMax = 1024 };
+
+    private readonly MemoryGroups _groups = new("a", "b", "c");
+    private readonly List<MemoryGroups.Group> _all;
+    private readonly Dictionary<string, ulong> _versions = [];
+
+    public RebindTests() => _all = [_groups["a"], _groups["b"], _groups["c"]];
+
+    public static TheoryData<string, int> Failures
+    {
+        get
+        {
+            TheoryData<string, int> all = [];
+            foreach (string lost in (string[])["a", "b", "c", "bc", "abc"])
+            {
+                foreach (Kind before in (Kind[])[Kind.Piece, Kind.Release, Kind.Serve, Kind.SetMap])
+                    all.Add(lost, (int)before);
+            }
+            return all;
+        }
+    }
+
+    [Fact]
+    public async Task A_whole_store_is_restored_again_and_again_and_versions_never_fall()
+    {
+        await BeginAsync();
+        Records[] first = [BackUp("a"), BackUp("b")];
+        await JoinAsync("c");
+        await WriteAllAsync("lost");
+        _groups["c"].IsDown = true;
+        for (int round = 0; round < 3; round++)
+        {
+            _groups.Own = Restore("a", first[0]);
+            Restore("b", first[1]);
+            Assert.Contains("rebind", Query(_groups["a"], "k1").Message);
+
+            Assert.Empty((await RebindAsync()).Losses);
+
+            Assert.Equal(Keys, await CountAsync("old"));
+            await WriteAllAsync("lost");
+        }
+        // Only slots that have never moved are served to a client that does not route.
+        Assert.Equal(0ul, _groups.Layout[0].Epoch);
+    }
+
+    [Fact]
+    public async Task Versions_stay_small_when_slots_move_between_restored_groups_and_others()
+    {
+        await BeginAsync();
+        for (int round = 0; round < 3; round++)
+        {
+            Restore("b", BackUp("b"));
+            await RebindAsync();
+            await JoinAsync("c");
+            await WriteAllAsync("old");
+            Restore("c", BackUp("c"));
+            await RebindAsync();
+            await WriteAllAsync("old");
+            await _groups.Admin.LeaveAsync("c");
+            await _groups.SettleAsync(Large);
+            await WriteAllAsync("old");
+        }
+        Assert.InRange(_versions.Values.Max(), 1ul << 50, (ulong)_groups.NowMs * 1_000);
+    }
+
+    [Theory]
+    [MemberData(nameof(Failures))]
+    public async Task Groups_that_are_recovered_in_the_middle_of_a_move_lose_nothing(string lost, int before)
+    {
+        await BeginAsync();
+        await _groups.Admin.JoinAsync("c", ["c"]);
+        await StopMoveAsync((Kind)before, source: "b");
+        foreach (char name in lost)
+            Restore($"{name}", BackUp($"{name}"));
+        _groups.Own = _groups["a"];
+
+        RebindPlan plan = await RebindAsync(acceptsLoss: true, replacesHome: true);
+
+        // Until the release, the source cannot show that it has all that it has sent.
+        Assert.Equal(
+            lost.Contains('b') && (Kind)before is Kind.Piece or Kind.Release ? [LossKind.Dropped] : [],
+            plan.Losses.Select(loss => loss.Kind));
+        await AssertSettlesAsync();
+    }
+
+    [Fact]
+    public async Task A_decided_move_whose_source_has_only_an_old_backup_goes_to_its_target()
+    {
+        await BeginAsync();
+        Records old = BackUp("b");
+        await WriteAllAsync("new");
+        await _groups.Admin.JoinAsync("c", ["c"]);
+        await StopMoveAsync(Kind.Serve, source: "b");
+        uint[] moving = [.. _groups.Layout.Map.Move.Slots];
+        Restore("b", old);
+
+        Assert.Contains("-accept-loss", (await RefusalAsync(RebindAsync())).Cure);
+        SlotLoss loss = Assert.Single((await RebindAsync(acceptsLoss: true)).Losses);
+
+        Assert.Equal((LossKind.Unfinished, "c"), (loss.Kind, loss.Group));
+        Assert.Equal(moving, loss.Slots);
+        Assert.Equal(CountKeys(slot => slot < 512 || moving.Contains((uint)slot)), await CountAsync("new"));
+    }
+
+    [Fact]
+    public async Task A_home_from_before_later_moves_gives_up_the_slots_that_running_groups_have()
+    {
+        await _groups.Admin.InitAsync("a", force: false);
+        await WriteAllAsync("old");
+        Records alone = BackUp("a");
+        await JoinAsync("b");
+        await JoinAsync("c");
+        await WriteAllAsync("new");
+        int kept = CountKeys(slot => _groups.Layout[slot].Owner != 1);
+        _groups.Own = Restore("a", alone, address: "a2");
+
+        Assert.Contains("-replace-home", (await RefusalAsync(RebindAsync(named: ["b", "b"]))).Cure);
+        Assert.Empty((await RebindAsync(replacesHome: true, named: ["b", "b"])).Losses);
+
+        Assert.Equal((kept, Keys - kept), (await CountAsync("new"), await CountAsync("old")));
+        await WriteAllAsync("old");
+        await AssertSettlesAsync();
+    }
+
+    [Fact]
+    public async Task Slots_whose_data_is_gone_or_older_need_consent()
+    {
+        await BeginAsync();
+        Records[] before = [BackUp("b"), BackUp("c")];
+        await JoinAsync("c");
+        await WriteAllAsync("new");
+        ShardLayout layout = _groups.Layout;
+        Restore("b", before[0]);
+        Restore("c", before[1]);
+        ulong[] indexes = [.. _all.Select(group => group.Index)];
+
+        Assert.Contains("name an empty cluster", (await RefusalAsync(RebindAsync())).Cure);
+        Assert.Contains("is gone", (await RefusalAsync(RebindAsync(named: ["c", "c"]))).Message);
+        Assert.Equal(indexes, _all.Select(group => group.Index));
+        RebindPlan plan = await RebindAsync(acceptsLoss: true, named: ["c", "c"]);
+
+        Assert.Equal([(LossKind.Gone, "c"), (LossKind.Older, "b")], plan.Losses.Select(one => (one.Kind, one.Group)));
+        Assert.Equal(layout.SlotsOf(layout.Find("c")!), plan.Losses.SelectMany(loss => loss.Slots));
+        Assert.Equal(CountKeys(slot => slot >= 512), await CountAsync("old"));
+        await WriteAllAsync("old");
+        await AssertSettlesAsync();
+    }
+
+    [Fact]
+    public async Task A_copy_beside_the_original_takes_none_of_its_groups()
+    {
+        await BeginAsync();
+        Restore("a", BackUp("a"), address: "a2", stopsOld: false);
+        Restore("b", BackUp("b"), address: "b2", stopsOld: false);
+        (ulong, ulong) indexes = (_groups["a"].Index, _groups["b"].Index);
+
+        foreach (string[] named in (string[][])[["a", "a2"], ["b", "b2"]])
+            Assert.Contains("still runs", (await RefusalAsync(RebindAsync(true, true, named))).Message);
+        Assert.Contains("is group b, not a", (await RefusalAsync(RebindAsync(named: ["a", "b2"]))).Message);
+        Assert.Contains("twice", (await RefusalAsync(RebindAsync(named: ["b", "b2", "b", "b"]))).Message);
+        Assert.Contains("no group x", (await RefusalAsync(RebindAsync(named: ["x", "c"]))).Message);
+        Assert.False((await RebindAsync()).IsNeeded);
+        await new ShardRebind(new ShardCalls(_groups, default)).RunAsync(Named(["a", "a2", "b", "b2"]));
+
+        Assert.Contains("another copy", (await RefusalAsync(RebindAsync(true, true, ["b", "b2"]))).Message);
+        Assert.Equal(indexes, (_groups["a"].Index, _groups["b"].Index));
+        _groups.Own = _groups["a2"];
+        _groups["a"].IsDown = _groups["b"].IsDown = true;
+        Assert.Equal(Keys, await CountAsync("old"));
+    }
+
+    [Fact]
+    public async Task A_group_whose_addresses_have_all_changed_is_found_again()
+    {
+        await BeginAsync();
+        _groups["b"].Name = "elsewhere";
+
+        Assert.Contains("rebind b ADDRESSES", (await RefusalAsync(RebindAsync())).Cure);
+        await RebindAsync(named: ["b", "elsewhere"]);
+
+        Assert.Equal(Keys, await CountAsync("old"));
+    }
+
+    [Theory]
+    [InlineData("a")]
+    [InlineData("c")]
+    [InlineData("abc")]
+    public async Task A_rebind_that_breaks_off_at_any_step_is_run_again(string lost)
+    {
+        await BeginAsync();
+        await _groups.Admin.JoinAsync("c", ["c"]);
+        await StopMoveAsync(Kind.Serve, source: "b");
+        foreach (char name in lost)
+            Restore($"{name}", BackUp($"{name}"));
+        _groups.Own = _groups["a"];
+
+        for (int allowed = 1; allowed < 6; allowed++)
+        {
+            int steps = 0;
+            _groups.BeforeStep = _ =>
+            {
+                AssertOneServerAtMost();
+                if (steps++ == allowed)
+                    throw new ShardException("the operator's machine fails");
+            };
+            Assert.Contains("has not ended", (await RefusalAsync(RebindAsync(replacesHome: true))).Message);
+            _groups.BeforeStep = _ => { };
+            Assert.Contains("rebind", (await RefusalAsync(_groups.Admin.PauseAsync(true))).Cure);
+            await _groups.DelayAsync(1, default);
+        }
+        await RebindAsync(replacesHome: true);
+
+        await AssertSettlesAsync();
+    }
+
+    [Fact]
+    public async Task Steps_of_an_earlier_rebind_and_of_the_old_home_come_too_late()
+    {
+        await BeginAsync();
+        await _groups.Admin.JoinAsync("c", ["c"]);
+        await StopMoveAsync(Kind.Serve, source: "b");
+        ShardLayout old = _groups.Layout;
+        ShardRelease release = _groups["b"].Machine.Shards.Table!.State.Progress.Release;
+        _groups.Own = Restore("a", BackUp("a"));
+        await RebindAsync(replacesHome: true);
+        byte[] first = _groups["c"].Log[^1].Command;
+        Restore("b", BackUp("b"));
+        await RebindAsync();
+        var serve = new ShardStep
+        {
+            Kind = Kind.Serve,
+            Home = old.Home.ClusterId,
+            Map = old.Bytes,
+            Move = release.Move,
+            Release = release,
+        };
+
+        Assert.Equal(Code.ConditionFailed, _groups["c"].Apply(first, _groups.NowMs).Code);
+        Assert.Equal(Code.ConditionFailed, _groups["c"].Apply(ShardCommand.Encode(serve), _groups.NowMs).Code);
+        await AssertSettlesAsync();
+    }
+
+    private static Task<ShardException> RefusalAsync(Task command) => Assert.ThrowsAsync<ShardException>(() => command);
+
+    private static IEnumerable<ShardGroup> Named(string[] pairs) =>
+        pairs.Chunk(2).Select(pair => RebindSurvey.At(pair[0], [pair[1]]));
+
+    private static int CountKeys(Func<int, bool> inSlot) =>
+        Enumerable.Range(0, Keys).Count(i => inSlot(ShardSlots.Of(Encoding.UTF8.GetBytes($"k{i}"))));
+
+    private static byte[] Command(Operation operation, string key, string value = "") =>
+        KvClient.Encode(operation, Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes(value));
+
+    private ClientResult Query(MemoryGroups.Group group, string key) =>
+        _groups.ReadAsync(RebindSurvey.At("", [group.Name]), Command(Operation.Get, key), default).AsTask().Result;
+
+    private async Task BeginAsync()
+    {
+        await _groups.Admin.InitAsync("a", force: false);
+        await JoinAsync("b");
+        await WriteAllAsync("old");
+    }
+
+    private async Task JoinAsync(string name)
+    {
+        await _groups.Admin.JoinAsync(name, [name]);
+        await _groups.SettleAsync(Large);
+    }
+
+    // Stops the mover before a step of the move from a source: the second piece, or the change of the map that ends it.
+    private async Task StopMoveAsync(Kind before, string source)
+    {
+        _groups.BeforeStep = kind =>
+        {
+            if (kind == before && _groups.Layout.Map.Move is { } move
+                && _groups.Layout.Group(move.Source).Name == source
+                && _groups["c"].Machine.Shards.Table!.State.Progress is { } progress
+                && (before == Kind.SetMap ? progress.Release?.Move == move.Number : progress.Pieces > 0))
+                throw new OperationCanceledException();
+        };
+        await _groups.SettleAsync(Large with { PieceBytesMax = 32 });
+        _groups.BeforeStep = _ => { };
+        Assert.NotNull(_groups.Layout.Map.Move);
+    }
+
+    private Records BackUp(string name) => [.. _groups[name].Log];
+
+    // An empty command stands for an earlier restore.
+    private MemoryGroups.Group Restore(string name, Records backup, string? address = null, bool stopsOld = true)
+    {
+        if (stopsOld)
+            (_groups[name].IsDown, _groups[name].Name) = (true, $"lost{_all.Count}");
+        MemoryGroups.Group restored = _groups.Add(address ?? name);
+        _all.Add(restored);
+        _groups.NowMs += 1_000;
+        foreach ((ulong index, long timeMs, byte[] command) in backup.Append((0ul, 0L, [])))
+        {
+            if (command.Length > 0)
+            {
+                restored.Index = index - 1;
+                restored.Apply(command, timeMs);
+                continue;
+            }
+            restored.Machine.Shards.Unbind(new LogIndex(restored.Index));
+            restored.Log.Add((0, 0, []));
+        }
+        restored.Index = RestoredDirectory.FirstIndex(new LogIndex(restored.Index), _groups.NowMs * 1_000).Value;
+        return restored;
+    }
+
+    private async Task<RebindPlan> RebindAsync(
+        bool acceptsLoss = false, bool replacesHome = false, string[]? named = null)
+    {
+        _groups.NowMs++;
+        var calls = new ShardCalls(_groups, default);
+        RebindPlan plan = await new ShardRebind(calls) { AcceptsLoss = acceptsLoss, ReplacesHome = replacesHome }
+            .RunAsync(Named(named ?? []));
+        AssertOneServerAtMost();
+        return plan;
+    }
+
+    private void AssertOneServerAtMost() => Assert.DoesNotContain(
+        Enumerable.Range(0, ShardSlots.Count),
+        slot => _all.Count(group => group is { IsDown: false, Machine.Shards.Table: { State.Unbound: false } table }
+            && table.Serves(slot)) > 1);
+
+    private async Task AssertSettlesAsync()
+    {
+        Assert.Equal(Keys, await CountAsync("old"));
+        await WriteAllAsync("last");
+        await _groups.SettleAsync(Large);
+        Assert.False(_groups.Layout.HasMoves);
+        Assert.Equal(Keys, await CountAsync("last"));
+        Assert.Equal(Keys, _all.Where(group => !group.IsDown).Sum(group => group.Machine.Count));
+        await WriteAllAsync("last");
+    }
+
+    private async Task WriteAllAsync(string value)
+    {
+        for (int i = 0; i < Keys; i++)
+        {
+            ulong version = (await _groups.Router.WriteAsync(Command(Operation.Set, $"k{i}", value), default))
+                .EnsureAnswered().Index;
+            Assert.True(version > _versions.GetValueOrDefault($"k{i}"), $"the version of k{i} falls to {version}");
+            _versions[$"k{i}"] = version;
+        }
+    }
+
+    private async Task<int> CountAsync(string value)
+    {
+        int count = 0;
+        for (int i = 0; i < Keys; i++)
+        {
+            ClientResult result = await _groups.Router.ReadAsync(Command(Operation.Get, $"k{i}"), null, default);
+            count += ByteString.CopyFrom(result.EnsureAnswered().Payload.Span).ToStringUtf8() == value ? 1 : 0;
+        }
+        return count;
+    }
+}
