@@ -24,6 +24,8 @@ internal sealed class WatchCommand
     // Shorter outages are elections, or the time that connecting takes.
     private static readonly TimeSpan OutageMin = TimeSpan.FromSeconds(2);
 
+    private static readonly FeedCursor Now = new(Guid.Empty, new LogIndex(ulong.MaxValue), 0);
+
     private readonly CommandContext _context;
     private readonly Argument<string> _prefix = new("PREFIX")
     {
@@ -43,9 +45,10 @@ internal sealed class WatchCommand
         text => Flag.ParseNumber<ulong>("-from", text, 1, long.MaxValue), 0ul, null);
     private readonly FlagOption<FeedCursor?> _cursor = Flag.Value<FeedCursor?>(
         "cursor", "CURSOR",
-            "every change after this cursor of an earlier watch; fails if the cursor belongs to a different log",
-        text => FeedCursor.TryParse(text, out FeedCursor cursor) && cursor.Index.Value < long.MaxValue
-            ? cursor
+            "every change after this cursor of an earlier watch, or after 'now'; fails if it is of a different log",
+        text => text == "now" ? Now
+            : FeedCursor.TryParse(text, out FeedCursor cursor)
+                && cursor.Positions.All(position => position.Index.Value < long.MaxValue) ? cursor
             : throw ChorusException.Usage(
                 $"-cursor: '{text}' is not a cursor",
                 "Use CLUSTER/INDEX/CHAIN as watch -o json prints it, or -from for a bare index"),
@@ -106,7 +109,9 @@ internal sealed class WatchCommand
         {
             if (from > 0)
                 cursor = new FeedCursor(clusterId, new LogIndex(from - 1), 0);
-            if (cursor?.ClusterId == clusterId && status.Leader?.Status is { } leader
+            if (cursor == Now)
+                cursor = await EndAsync(servers, request, stop).ConfigureAwait(false);
+            else if (cursor?.ClusterId == clusterId && status.Leader?.Status is { } leader
                 && cursor.Value.Index.Value > leader.LastIndex)
             {
                 output.Warn(
@@ -121,14 +126,22 @@ internal sealed class WatchCommand
                 ? answer.Fail(new ChorusException(ExitCodes.Unreachable, "unavailable", outage.Why, outage.Cure))
                 : ExitCodes.Ok;
         }
-        catch (Exception error) when (Explain(error) is { } known)
+        catch (Exception error) when (Explain(error, nodes.Exists(node => node.Status!.Sharded)) is { } known)
         {
             return answer.Fail(known);
         }
     }
 
-    private static ChorusException? Explain(Exception error) => error switch
+    private static Task<FeedCursor> EndAsync(IReadOnlyList<string> servers, Request request, CancellationToken stop) =>
+        new KeyChangeLog(string.Join(',', servers)) { UnavailableAfter = request.OutageAfter }.ReadEndAsync(stop);
+
+    private static ChorusException? Explain(Exception error, bool isSharded) => error switch
     {
+        HistoryGapException gap when isSharded => ChorusException.Failed(
+            "gap", $"the log of group {gap.ClusterId} is no longer kept from index {gap.LostFrom} on",
+            "Watch with -cursor now, and read the keys for what is missing"),
+        WrongClusterException other when isSharded => ChorusException.Failed(
+            "other_log", other.Why, "Watch with a whole cursor of this store, or with -cursor now and read the keys"),
         HistoryGapException gap => ChorusException.Failed(
             "gap", $"the log is kept from index {gap.KeptFrom} on",
             $"Watch with -from {gap.KeptFrom}, and read the keys for what is missing"),
@@ -163,8 +176,7 @@ internal sealed class WatchCommand
         Guid clusterId, string[] feeds, bool atClientPorts, bool mayFallBack, long start, Request request,
         WatchOutput output, CancellationToken stop)
     {
-        using var watch = new KeyWatch(
-            clusterId, feeds, request.Prefix, null, atClientPorts ? new(request.Prefix) : null)
+        using var watch = new KeyWatch(clusterId, feeds, request.Prefix, null, atClientPorts)
         {
             UnavailableAfter = request.OutageAfter,
         };
@@ -189,7 +201,8 @@ internal sealed class WatchCommand
             if (!output.HasHeard && passed > request.Timeout)
             {
                 throw new ChorusException(
-                    ExitCodes.Unreachable, "no_feed", $"nothing was received from {string.Join(", ", feeds)}",
+                    ExitCodes.Unreachable, "no_feed",
+                    $"nothing was received from {string.Join(", ", watch.SilentFeeds)}",
                     "The feed of a replica is at the port of -raft + 4000 unless -feed says otherwise: it must be "
                         + "reachable from here.");
             }

@@ -27,8 +27,9 @@ internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text
     {
         if (!watch.IsHeard || watch.Feed == _feed)
             return;
-        string who = nodes.First(node => node.Status!.FeedAddress == watch.Feed || node.Address == watch.Feed)
-            .Id ?? "?";
+        string who = nodes
+            .FirstOrDefault(node => node.Status!.FeedAddress == watch.Feed || node.Address == watch.Feed)?.Id
+            ?? "another group";
         string role = watch.Role == FeedRole.Leader ? "the leader" : "a follower";
         terminal.Error.WriteLine(HasHeard
             ? $"listening to {who} at {watch.Feed}, {role}, from now on: changes in between may be missing"

@@ -157,6 +157,9 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
     /// <summary>The same; blocks for up to a fifth of a second.</summary>
     public void Dispose() => _owned?.Dispose();
 
+    /// <summary>The groups of a sharded store; null if the store was given its client.</summary>
+    internal IShardNetwork? Groups => _owned?.Routed.Groups;
+
     /// <summary>The index of the log at which a read within a prefix is answered now.</summary>
     internal async ValueTask<ulong> ReadIndexAsync(string prefix, CancellationToken cancellation) =>
         (await _requests.ReadAsync("watch", Encode(KvOperation.Get, prefix.Length > 0 ? prefix : "\0"), cancellation)

@@ -8,6 +8,10 @@ namespace Chorus.Doors;
 /// A stretch of the log as events, which one subscription fills and many streams read at their own pace. When it is
 /// full it drops its oldest commands, and closes the streams that still need them after a grace time. Thread-safe.
 /// </summary>
+/// <remarks>
+/// Two windows may merge the logs of a sharded store in different orders. So a reader with a cursor of several groups
+/// begins before the first command that it lacks, and passes over those that it has.
+/// </remarks>
 /// <param name="origin">The position after which it begins.</param>
 /// <param name="bytesMax">Its size; what a fetch under way brings comes on top.</param>
 /// <param name="graceMs">For how long after it was read a command is kept for slow streams.</param>
@@ -26,6 +30,8 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
     private readonly List<WatchReader> _found = [];
     private ulong _start = origin.Index.Value;
     private ulong _end = origin.Index.Value;
+    private ulong _announced = origin.Index.Value;
+    private FeedCursor _startCursor = origin;
     private FeedCursor _last = origin with { Chain = 0 };
     private long _bytes;
     private long _unchargedBytes;
@@ -33,7 +39,7 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
     private bool _isClosed;
 
     /// <summary>The position after which it began.</summary>
-    public FeedCursor Origin => origin;
+    public FeedCursor Origin { get; } = origin;
 
     /// <summary>The index up to which the log has been read.</summary>
     public ulong End => Volatile.Read(ref _end);
@@ -61,13 +67,28 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
     {
         lock (_gate)
         {
+            if (!Reaches(reader.Position))
+                return false;
+            if (reader.Cursor.Others is not null)
+                reader.Given = _commands.FindLast(command => reader.Cursor.Covers(command.Cursor))?.Index ?? _start;
             reader.Written = reader.Given;
-            return !_isClosed && reader.Given >= _start && _readers.Add(reader);
+            return _readers.Add(reader);
         }
     }
 
-    /// <summary>Whether a reader at this index could attach.</summary>
-    public bool Reaches(ulong index) => !IsClosed && index >= Volatile.Read(ref _start);
+    /// <summary>Whether a reader at this position could attach.</summary>
+    public bool Reaches(FeedCursor position)
+    {
+        lock (_gate)
+            return !_isClosed && position.Covers(_startCursor);
+    }
+
+    /// <summary>Whether it has been read as far as a position.</summary>
+    public bool HasRead(FeedCursor position)
+    {
+        lock (_gate)
+            return position.Others is null ? _end >= position.Index.Value : _last.Covers(position);
+    }
 
     /// <summary>Lets a reader go.</summary>
     public void Detach(WatchReader reader)
@@ -86,9 +107,10 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
     /// <param name="reader">The reader.</param>
     /// <param name="commands">Takes the commands.</param>
     /// <param name="cursor">The position after them.</param>
-    /// <param name="index">The index up to which the reader has been given everything.</param>
+    /// <param name="position">The position up to which the reader has been given everything.</param>
     /// <returns>Why the reader gets nothing more from this window; null if the log is only quiet.</returns>
-    public Exception? Read(WatchReader reader, List<WatchedCommand> commands, out FeedCursor cursor, out ulong index)
+    public Exception? Read(
+        WatchReader reader, List<WatchedCommand> commands, out FeedCursor cursor, out FeedCursor position)
     {
         lock (_gate)
         {
@@ -96,7 +118,7 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
             Exception? trouble = _readers.Contains(reader)
                 ? Verify(reader) ?? Give(reader, commands)
                 : new OperationCanceledException("the stream has lagged");
-            (cursor, index) = (reader.Cursor, reader.Given);
+            (cursor, position) = (reader.Cursor, reader.Position);
             return trouble;
         }
     }
@@ -108,6 +130,8 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
         {
             if (_isClosed)
                 return;
+            if (_last.Others is not null)
+                command.Index = _end + 1;
             _end = command.Index - 1;
             foreach (WatchEvent one in command.Events)
             {
@@ -134,8 +158,9 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
         {
             if (_isClosed)
                 return;
-            bool isNews = (wakesAll && index > _end) || (trouble is not null && _trouble is null);
-            (_end, _trouble) = (Math.Max(_end, index), trouble);
+            _end = Math.Max(_end, index);
+            bool isNews = (wakesAll && _end > _announced) || (trouble is not null && _trouble is null);
+            (_announced, _trouble) = (_end, trouble);
             if (isNews)
                 WakeAll();
         }
@@ -163,7 +188,7 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
                 if (oldest.Index > written && oldest.ReadAtMs > overdueMs)
                     break;
                 Release(oldest);
-                Volatile.Write(ref _start, oldest.Index);
+                (_start, _startCursor) = (oldest.Index, oldest.Cursor);
             }
             _commands.RemoveRange(0, count);
             if (written < _start)
@@ -202,8 +227,9 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
         for (; at < _commands.Count && commands.Count < CommandsPerReadMax; at++)
         {
             WatchedCommand command = _commands[at];
-            (reader.Given, reader.Cursor) = (command.Index, command.Cursor);
-            if (command.LastOf(reader.Prefix) >= 0)
+            bool isKnown = reader.Cursor.Covers(command.Own);
+            (reader.Given, reader.Cursor) = (command.Index, reader.Cursor.Merge(command.Cursor));
+            if (!isKnown && command.LastOf(reader.Prefix) >= 0)
                 commands.Add(command);
             else if (commands.Count == 0)
                 reader.Written = command.Index;
@@ -263,8 +289,7 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
         reader.IsIdle = false;
         _idle.Remove(reader);
         reader.Written = reader.Given = Math.Max(reader.Given, _end);
-        if (_last.Index > reader.Cursor.Index)
-            reader.Cursor = _last;
+        reader.Cursor = reader.Cursor.Merge(_last);
         return true;
     }
 

@@ -29,17 +29,18 @@ internal sealed class EventWriter(PipeWriter output, bool isEventSource, Cancell
         KeepAlive - Stopwatch.GetElapsedTime(_flushedAt) is { TotalSeconds: > 1 } left ? left : TimeSpan.Zero;
 
     /// <summary>Writes the events of a command for a prefix. Only the last has an id, so no resume splits it.</summary>
-    public async ValueTask WriteAsync(WatchedCommand command, byte[] prefix)
+    public async ValueTask WriteAsync(WatchedCommand command, byte[] prefix, FeedCursor after)
     {
+        string id = after.Others is null ? after.Index.ToString() : after.ToString();
         int last = command.LastOf(prefix);
         for (int i = 0; i <= last; i++)
         {
             if (command.Events[i].Key.Span.StartsWith(prefix))
-                await WriteAsync(command.Events[i], i == last ? command.Index : null).ConfigureAwait(false);
+                await WriteAsync(command.Events[i], i == last ? id : null).ConfigureAwait(false);
         }
     }
 
-    public async ValueTask WriteAsync(WatchEvent one, ulong? id = null)
+    public async ValueTask WriteAsync(WatchEvent one, string? id = null)
     {
         Write(id is null ? $"event: {one.Name}\ndata: " : $"event: {one.Name}\nid: {id}\ndata: ");
         for (int at = 0; at < one.Data.Length; at += PieceBytes)

@@ -21,16 +21,16 @@ internal sealed class SharedSnapshot
 
     /// <summary>Fetches a state that replaces a gap, and lends it to the caller.</summary>
     /// <param name="gap">What is missing.</param>
-    /// <param name="sources">Where to fetch it.</param>
+    /// <param name="fetch">Fetches it, unless another stream already does.</param>
     /// <param name="wait">Awaits a task that may take long.</param>
     /// <param name="use">Reads the state.</param>
     /// <param name="stop">Ends the wait.</param>
     /// <exception cref="ChangesUnavailableException">No source sends a snapshot.</exception>
     public async Task<FeedCursor> UseAsync(
-        HistoryGapException gap, FollowSource[] sources, Func<Task, Task> wait, Func<KeySnapshot, Task> use,
-        CancellationToken stop)
+        HistoryGapException gap, Func<CancellationToken, Task<KeySnapshot>> fetch, Func<Task, Task> wait,
+        Func<KeySnapshot, Task> use, CancellationToken stop)
     {
-        Fetched fetched = Join(gap, sources);
+        Fetched fetched = Join(gap, fetch);
         Task turn = Turns.WaitAsync(stop);
         try
         {
@@ -50,12 +50,13 @@ internal sealed class SharedSnapshot
         }
     }
 
-    private Fetched Join(HistoryGapException gap, FollowSource[] sources)
+    private Fetched Join(HistoryGapException gap, Func<CancellationToken, Task<KeySnapshot>> fetch)
     {
         lock (_gate)
         {
-            if (_newest is not { Users: > 0, State.IsFaulted: false } || _newest.KeptFrom < gap.KeptFrom)
-                _newest = new Fetched(gap, sources);
+            if (_newest is not { Users: > 0, State.IsFaulted: false }
+                || _newest.Gap.ClusterId != gap.ClusterId || _newest.Gap.KeptFrom < gap.KeptFrom)
+                _newest = new Fetched(gap, fetch);
             _newest.Users++;
             return _newest;
         }
@@ -75,14 +76,10 @@ internal sealed class SharedSnapshot
     {
         private readonly CancellationTokenSource _stop = new();
 
-        public Fetched(HistoryGapException gap, FollowSource[] sources)
-        {
-            KeptFrom = gap.KeptFrom;
-            State = Task.Factory.StartNew(
-                () => Fetch(gap, sources), _stop.Token, TaskCreationOptions.LongRunning, TaskScheduler.Default);
-        }
+        public Fetched(HistoryGapException gap, Func<CancellationToken, Task<KeySnapshot>> fetch) =>
+            (Gap, State) = (gap, FetchAsync(fetch));
 
-        public ulong KeptFrom { get; }
+        public HistoryGapException Gap { get; }
 
         public Task<KeySnapshot> State { get; }
 
@@ -101,11 +98,11 @@ internal sealed class SharedSnapshot
                 CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
         }
 
-        private KeySnapshot Fetch(HistoryGapException gap, FollowSource[] sources)
+        private async Task<KeySnapshot> FetchAsync(Func<CancellationToken, Task<KeySnapshot>> fetch)
         {
             try
             {
-                return KeySnapshot.Fetch(gap.ClusterId, gap.KeptFrom - 1, sources, null, _stop.Token);
+                return await fetch(_stop.Token).ConfigureAwait(false);
             }
             catch (Exception error) when (error is IOException or UnauthorizedAccessException)
             {

@@ -31,7 +31,7 @@ internal sealed class WatchHub
     private static readonly long LiveBytesMax = MemoryBudget.Share(32, 64 << 20);
 
     private readonly Lock _gate = new();
-    private readonly Dictionary<ChangeWindow, LogSubscription> _subscriptions = [];
+    private readonly Dictionary<ChangeWindow, StoreSubscription> _subscriptions = [];
     private readonly KvClient _store;
     private readonly ReplicaSurroundings _replica;
     private readonly ILogger _logger;
@@ -53,32 +53,37 @@ internal sealed class WatchHub
         [.. KeyChangeLog.SourcesOf(status).Select(source => source with { IsPreferred = source.Id == status.Id })];
 
     /// <summary>Attaches a reader to a window that reaches back to its position.</summary>
+    /// <param name="reader">The reader.</param>
+    /// <param name="sharded">The store a moment ago, if it is sharded.</param>
     /// <returns>Null if none can be opened now.</returns>
-    public ChangeWindow? TryAttach(WatchReader reader)
+    public ChangeWindow? TryAttach(WatchReader reader, ShardedStore? sharded)
     {
         lock (_gate)
         {
             if (Status is not { } status)
                 return null;
-            FeedCursor position = reader.Given == reader.Cursor.Index.Value
-                ? reader.Cursor
-                : new FeedCursor(reader.Cursor.ClusterId, new LogIndex(reader.Given), 0);
+            FeedCursor position = reader.Position;
             if (_live is not { IsClosed: false })
             {
                 EndIfUnused(_live, _live is { IsEmpty: true });
-                var commit = new FeedCursor(position.ClusterId, new LogIndex(status.CommitIndex), 0);
-                _live = Open(commit.Index == position.Index ? position : commit, status, isLive: true);
+                // Once it is sharded, a later index of this log may not be a position of the store.
+                FeedCursor end = sharded?.End
+                    ?? (status.Sharded ? position : new(position.ClusterId, new LogIndex(status.CommitIndex), 0));
+                _live = Open(end.Covers(position) && position.Covers(end) ? position : end, isLive: true);
             }
-            ChangeWindow? found = _live.TryAttach(reader) ? _live : TryAttachToHistory(reader, position, status);
+            ChangeWindow? found = _live.TryAttach(reader) ? _live : TryAttachToHistory(reader, Open);
             if (found is not null)
                 (_readers, _attachments) = (_readers + 1, _attachments + 1);
             return found;
+
+            ChangeWindow Open(FeedCursor origin, bool isLive) =>
+                OpenWindow(origin, status, sharded?.Layout, isLive, isLive ? null : reader);
         }
     }
 
     /// <summary>Whether a reader of a history window has come as far as the live one.</summary>
-    public bool HasCaughtUp(ChangeWindow window, ulong index) =>
-        _live is { } live && live != window && live.Reaches(index);
+    public bool HasCaughtUp(ChangeWindow window, FeedCursor position) =>
+        _live is { } live && live != window && live.Reaches(position);
 
     /// <summary>Lets a reader go, and ends what is no longer needed.</summary>
     public void Detach(ChangeWindow window, WatchReader reader)
@@ -94,14 +99,15 @@ internal sealed class WatchHub
         }
     }
 
-    private ChangeWindow? TryAttachToHistory(WatchReader reader, FeedCursor position, Status status)
+    private ChangeWindow? TryAttachToHistory(WatchReader reader, Func<FeedCursor, bool, ChangeWindow> open)
     {
+        FeedCursor position = reader.Position;
         ChangeWindow[] history = [.. _subscriptions.Keys.Where(window => window != _live && !window.IsClosed)];
         bool mayOpen = history.Length < HistoryWindowsMax;
         // A window that has yet to come to the position is the last choice: it may have far to go.
-        return history.Where(window => !mayOpen || window.End >= reader.Given).OrderByDescending(window => window.End)
+        return history.Where(window => !mayOpen || window.HasRead(position)).OrderByDescending(window => window.End)
             .FirstOrDefault(window => window.TryAttach(reader))
-            ?? (mayOpen ? Open(position, status, isLive: false, reader) : null);
+            ?? (mayOpen ? open(position, false) : null);
     }
 
     private void EndUnused(long attachments)
@@ -112,7 +118,7 @@ internal sealed class WatchHub
 
     private void EndIfUnused(ChangeWindow? window, bool isUnused)
     {
-        if (window is null || !isUnused || !_subscriptions.Remove(window, out LogSubscription? subscription))
+        if (window is null || !isUnused || !_subscriptions.Remove(window, out StoreSubscription? subscription))
             return;
         window.Close(new OperationCanceledException());
         window.Clear();
@@ -120,23 +126,26 @@ internal sealed class WatchHub
         _ = Task.Run(subscription.Dispose);
     }
 
-    private ChangeWindow Open(FeedCursor origin, Status status, bool isLive, WatchReader? first = null)
+    private ChangeWindow OpenWindow(
+        FeedCursor origin, Status status, ShardLayout? layout, bool isLive, WatchReader? first)
     {
         ChangeWindow window = isLive
             ? new(origin, LiveBytesMax, LiveGraceMs, MemoryBudget.Process)
             : new(origin, LiveBytesMax / 4, HistoryGraceMs, MemoryBudget.Process);
         if (first is not null)
             window.TryAttach(first);
+        ulong passed = 0;
         var options = new LogSubscriptionOptions
         {
-            Sources = SourcesOf(status),
+            Sources = layout?.Home is { } home && home.ClusterId != status.ClusterId
+                ? ShardedStore.SourcesOf(home)
+                : SourcesOf(status),
             Cursor = origin,
             HasRoom = () => MakeRoom(window),
-            AcceptsGap = gap => throw new HistoryGapException(origin.ClusterId, gap),
             // A history window would keep other streams from getting one.
             Unavailable = isLive ? null : outage => throw outage,
             UnavailableAfter = UnavailableAfter,
-            RoundEnded = (index, outage) => window.Advance(index.Value, outage, wakesAll: !isLive),
+            RoundEnded = outage => window.Advance(passed, outage, wakesAll: !isLive),
             Limits = limits => limits with
             {
                 HeldBytesMax = LiveBytesMax / 4,
@@ -146,8 +155,14 @@ internal sealed class WatchHub
             // An old position is the concern of its client, which gets an event.
             Loggers = isLive ? _replica.Loggers : NullLoggerFactory.Instance,
         };
-        LogSubscription subscription = LogSubscription.OfCommands(options, (changes, isCertain) => window.Append(new(
-            changes[^1].Cursor, [.. changes.Select(change => isCertain ? WatchEvent.Of(change) : Present(change))])));
+        var subscription = new StoreSubscription(options, layout, record =>
+        {
+            // An index cannot stand for a position in several logs, so each advance of those becomes a command.
+            if (record is { Changes: [], Cursor.Others: null })
+                passed = record.Cursor.Index.Value;
+            else
+                window.Append(CommandOf(record));
+        });
         window.Moved = subscription.GoOn;
         subscription.Completion.ContinueWith(
             ended => window.Close(ended.Exception!.InnerException!), CancellationToken.None,
@@ -155,6 +170,12 @@ internal sealed class WatchHub
         _subscriptions.Add(window, subscription);
         return window;
     }
+
+    private WatchedCommand CommandOf(ChangeRecord record) => new(
+        record.Cursor, [.. record.Changes.Select(change => record.IsCertain ? WatchEvent.Of(change) : Present(change))])
+    {
+        Own = record.Changes is [var change, ..] ? change.Behind : record.Cursor,
+    };
 
     private bool MakeRoom(ChangeWindow window)
     {

@@ -1,4 +1,5 @@
 using Chorus.Common.Feed;
+using Chorus.Raft;
 
 namespace Chorus.Doors;
 
@@ -20,14 +21,19 @@ internal sealed class WatchReader(byte[] prefix, FeedCursor start, Action lagged
     /// <summary>The position after the last command that it has been given or has passed.</summary>
     public FeedCursor Cursor { get; set; } = start;
 
-    /// <summary>It has been given, or has passed, everything up to this index.</summary>
+    /// <summary>The same, after the records that have followed without a change.</summary>
+    public FeedCursor Position => Cursor.Others is not null || Given == Cursor.Index.Value
+        ? Cursor
+        : new FeedCursor(Cursor.ClusterId, new LogIndex(Given), 0);
+
+    /// <summary>It has been given, or has passed, everything up to this <see cref="WatchedCommand.Index"/>.</summary>
     public ulong Given { get; set; } = start.Index.Value;
 
     /// <summary>It has written everything up to this index, and holds no reference to it.</summary>
     public ulong Written { get; set; } = start.Index.Value;
 
     /// <summary>Whether the chain of <see cref="Start"/> has yet to be compared with the log.</summary>
-    public bool IsUnverified { get; set; } = start.Chain != 0;
+    public bool IsUnverified { get; set; } = start is { Chain: not 0, Others: null };
 
     /// <summary>Whether it waits for a change of its keys. Other changes then pass it at no cost.</summary>
     public bool IsIdle { get; set; }

@@ -23,6 +23,7 @@ internal sealed class WatchStream(
 
     private readonly List<WatchedCommand> _commands = [];
     private FeedCursor _sent;
+    private ShardedStore? _sharded;
 
     private Status Status => hub.Status ?? throw new ChangesUnavailableException(
         "this replica is opening its data", "Reconnect, or use another replica");
@@ -59,6 +60,10 @@ internal sealed class WatchStream(
     // Before the first byte: a client that sees the stream open misses no later change, also after a break.
     private async Task<FeedCursor> FindStartAsync(FeedCursor? from)
     {
+        if (from is null or { Others: not null } || Status.Sharded)
+            await SurveyAsync().ConfigureAwait(false);
+        if (_sharded is { } sharded)
+            return await FindStartAsync(from, sharded).ConfigureAwait(false);
         ulong end = from is null ? await EndOfLogAsync().ConfigureAwait(false) : Status.CommitIndex;
         var clusterId = new Guid(Status.ClusterId.Span);
         FeedCursor start = from ?? new FeedCursor(clusterId, new LogIndex(end), 0);
@@ -67,12 +72,33 @@ internal sealed class WatchStream(
         // This replica may be behind the one that gave the position.
         if (start.ClusterId == clusterId && start.Index.Value > end)
             end = await EndOfLogAsync().ConfigureAwait(false);
+        bool isKnown = start.ClusterId == clusterId && start.Others is null && start.Index.Value <= end;
+        return await BeginAsync(start, isKnown, clusterId).ConfigureAwait(false);
+    }
+
+    private Task<FeedCursor> FindStartAsync(FeedCursor? from, ShardedStore sharded)
+    {
+        FeedCursor start = from ?? sharded.End;
+        if (start.ClusterId == Guid.Empty)
+            start = start with { ClusterId = sharded.Id };
+        // The end of a group that has left is not asked for.
+        bool isKnown = sharded.Objection(start) is null && sharded.Layout.Present
+            .Select(group => new Guid(group.ClusterId.Span))
+            .All(clusterId => !(start.In(clusterId)?.Index > sharded.End.In(clusterId)?.Index));
+        return BeginAsync(start, isKnown, sharded.Id);
+    }
+
+    private async Task<FeedCursor> BeginAsync(FeedCursor start, bool isKnown, Guid clusterId)
+    {
         writer.Write(": changes of keys\n");
-        if (start.ClusterId == clusterId && start.Index.Value <= end)
+        if (isKnown)
             return start;
         writer.Write("\n");
         return await ResetToBeginningAsync(clusterId).ConfigureAwait(false);
     }
+
+    private async Task SurveyAsync() =>
+        _sharded = await ShardedStore.FindAsync(store.Routed.Groups, stop).ConfigureAwait(false);
 
     private async Task<ulong> EndOfLogAsync()
     {
@@ -97,20 +123,22 @@ internal sealed class WatchStream(
             {
                 hub.Detach(window, reader);
             }
+            if (reader.Cursor.Others is not null || Status.Sharded)
+                await SurveyAsync().ConfigureAwait(false);
             // The window may have failed at a position before that of this stream.
             switch (trouble)
             {
                 case null:
-                case HistoryGapException gap when reader.Given >= gap.KeptFrom - 1:
+                case HistoryGapException gap when HasPassed(reader, gap):
                 case ChangesUnavailableException { Gap: { } missing }
-                    when window.IsClosed && reader.Given >= missing.KeptFrom - 1:
+                    when window.IsClosed && HasPassed(reader, missing):
                 case WrongClusterException
-                    when window is { IsClosed: true, Origin.Chain: not 0 } && window.Origin != reader.Cursor:
+                    when window.IsClosed && HasChain(window.Origin) && window.Origin != reader.Cursor:
                     continue;
                 case HistoryGapException gap:
-                    return await ResetToStateAsync(gap, reader.Given + 1).ConfigureAwait(false);
-                case WrongClusterException when reader.Cursor.Chain != 0:
-                    return await ResetToBeginningAsync(position.ClusterId).ConfigureAwait(false);
+                    return await ResetToStateAsync(gap, reader.Position.Index.Value + 1).ConfigureAwait(false);
+                case WrongClusterException when HasChain(reader.Cursor) || _sharded?.Objection(reader.Cursor) != null:
+                    return await ResetToBeginningAsync(_sharded?.Id ?? position.ClusterId).ConfigureAwait(false);
                 case WrongClusterException other:
                     throw new ChangesUnavailableException(other.Why, "Check the addresses of this replica");
                 default:
@@ -119,12 +147,17 @@ internal sealed class WatchStream(
         }
     }
 
+    private static bool HasPassed(WatchReader reader, HistoryGapException gap) =>
+        reader.Position.In(gap.ClusterId)?.Index.Value >= gap.KeptFrom - 1;
+
+    private static bool HasChain(FeedCursor cursor) => cursor.Positions.Any(position => position.Chain != 0);
+
     private async Task<ChangeWindow> AttachAsync(WatchReader reader)
     {
         long start = Stopwatch.GetTimestamp();
         while (true)
         {
-            if (hub.TryAttach(reader) is { } window)
+            if (hub.TryAttach(reader, _sharded) is { } window)
                 return window;
             if (Stopwatch.GetElapsedTime(start) > WatchHub.UnavailableAfter)
             {
@@ -139,13 +172,13 @@ internal sealed class WatchStream(
     // Returns null when the live window can take over.
     private async Task<Exception?> CopyAsync(ChangeWindow window, WatchReader reader)
     {
-        while (true)
+        for (FeedCursor written = reader.Cursor; ;)
         {
-            if (window.Read(reader, _commands, out FeedCursor cursor, out ulong index) is { } trouble)
+            if (window.Read(reader, _commands, out FeedCursor cursor, out FeedCursor position) is { } trouble)
                 return trouble;
             bool hasCommands = _commands.Count > 0;
             foreach (WatchedCommand command in _commands)
-                await writer.WriteAsync(command, prefix).ConfigureAwait(false);
+                await writer.WriteAsync(command, prefix, written = written.Merge(command.Cursor)).ConfigureAwait(false);
             _commands.Clear();
             if (hasCommands || writer.UntilKeepAlive == TimeSpan.Zero)
             {
@@ -155,7 +188,7 @@ internal sealed class WatchStream(
                     writer.WritePosition(_sent = cursor);
                 await writer.FlushAsync().ConfigureAwait(false);
             }
-            if (hub.HasCaughtUp(window, index) && !reader.IsUnverified)
+            if (hub.HasCaughtUp(window, position) && !reader.IsUnverified)
                 return null;
             if (!hasCommands)
                 await reader.WaitAsync(writer.UntilKeepAlive, stop).ConfigureAwait(false);
@@ -171,8 +204,15 @@ internal sealed class WatchStream(
 
     private async Task<FeedCursor> ResetToStateAsync(HistoryGapException gap, ulong from)
     {
-        return await snapshot.UseAsync(gap, WatchHub.SourcesOf(Status), KeepAliveUntilAsync, WriteStateAsync, stop)
+        FollowSource[] sources = WatchHub.SourcesOf(Status);
+        return await snapshot.UseAsync(gap, FetchAsync, KeepAliveUntilAsync, WriteStateAsync, stop)
             .ConfigureAwait(false);
+
+        Task<KeySnapshot> FetchAsync(CancellationToken abandoned) => _sharded is not null
+            ? KeySnapshot.ListAsync(store, null, abandoned)
+            : Task.Factory.StartNew(
+                () => KeySnapshot.Fetch(gap.ClusterId, gap.KeptFrom - 1, sources, null, abandoned), abandoned,
+                TaskCreationOptions.LongRunning, TaskScheduler.Default);
 
         async Task WriteStateAsync(KeySnapshot state)
         {

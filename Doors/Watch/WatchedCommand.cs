@@ -10,15 +10,21 @@ namespace Chorus.Doors;
 internal sealed class WatchedCommand(FeedCursor cursor, WatchEvent[] events)
 {
     private const int ObjectBytes = 112;
+    private const int PositionBytes = 40;
 
-    public FeedCursor Cursor => cursor;
+    public FeedCursor Cursor { get; } = cursor;
 
-    public ulong Index => cursor.Index.Value;
+    /// <summary>Its place in its window: the log index, or a running number once the cursor spans groups.</summary>
+    public ulong Index { get; set; } = cursor.Index.Value;
+
+    /// <summary>The position after it in the log of its own group.</summary>
+    public FeedCursor Own { get; init; } = cursor;
 
     public WatchEvent[] Events => events;
 
     /// <summary>The memory that it holds.</summary>
-    public long Bytes { get; } = ObjectBytes + events.Sum(one => (long)ObjectBytes + one.Key.Length + one.Data.Length);
+    public long Bytes { get; } = ObjectBytes + ((cursor.Others?.Length ?? 0) * PositionBytes)
+        + events.Sum(one => (long)ObjectBytes + one.Key.Length + one.Data.Length);
 
     /// <summary>When it was read, as <see cref="Environment.TickCount64"/>.</summary>
     public long ReadAtMs { get; } = Environment.TickCount64;

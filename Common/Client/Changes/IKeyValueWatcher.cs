@@ -32,6 +32,7 @@ public sealed record WatchOptions
 
     /// <summary>
     /// Called once, after the existing keys, with an index of the log: every change after that index will be yielded.
+    /// In a sharded store it is an index of the home, and says nothing about versions.
     /// </summary>
     public Action<ulong>? Started { get; init; }
 }
@@ -45,7 +46,7 @@ public sealed record KeyValueChange<T>(string Key, T? Value)
     [MemberNotNullWhen(false, nameof(Value))]
     public bool IsDelete { get; init; }
 
-    /// <summary>The index of the write in the log; 0 for a key from the initial listing.</summary>
+    /// <summary>As <see cref="KeyChange.Index"/>; 0 for a key from the initial listing.</summary>
     public ulong Index { get; init; }
 
     /// <summary>

@@ -19,7 +19,8 @@ namespace Chorus.Common.Client;
 /// </summary>
 /// <remarks>
 /// For exactly-once processing, store <see cref="KeyChange.Cursor"/> in the same transaction as the data derived from
-/// the change, and resume from it.
+/// the change, and resume from it. A sharded store counts as one cluster: any of its groups may be named, the changes
+/// of each key are in order, and the last cursor is enough to resume.
 /// </remarks>
 public sealed class KeyChangeLog
 {
@@ -48,8 +49,8 @@ public sealed class KeyChangeLog
 
     static KeyChangeLog() => Meter.CreateObservableGauge(
         "chorus.changes.lag",
-        () => Readings.Keys.Select(reading => new Measurement<long>(
-            reading.Lag, new KeyValuePair<string, object?>("cluster", reading.ClusterId.ToString()))),
+        () => Readings.Keys.SelectMany(reading => reading.Lags).Select(lag => new Measurement<long>(
+            lag.Records, new KeyValuePair<string, object?>("cluster", lag.ClusterId.ToString()))),
         "{record}", "Committed records that a change reader has not read yet.");
 
     /// <summary>The changes of one cluster.</summary>
@@ -122,14 +123,33 @@ public sealed class KeyChangeLog
         ReadAsync([.. cursors], LogIndex.Zero, cancellation);
 
     /// <summary>Reads the changes from a log index on, and waits for new ones until cancelled.</summary>
-    /// <param name="index">The first index to read.</param>
+    /// <param name="index">
+    /// The first index to read. In a sharded store it must be an index of the home from before the first move.
+    /// </param>
     /// <param name="cancellation">Ends the read with an <see cref="OperationCanceledException"/>.</param>
     public IAsyncEnumerable<KeyChange> ReadFromAsync(ulong index, CancellationToken cancellation = default) =>
         ReadAsync([], new LogIndex(index), cancellation);
 
+    /// <summary>The cursor of the present moment: reading from it yields every later change.</summary>
+    /// <param name="cancellation">Cancels the request.</param>
+    /// <exception cref="InvalidOperationException">Several clusters were named.</exception>
+    /// <exception cref="ChorusClientException">The cluster, or one of its groups, does not answer.</exception>
+    public async Task<FeedCursor> ReadEndAsync(CancellationToken cancellation = default)
+    {
+        if (await FindAllAsync(cancellation).ConfigureAwait(false) is not [var cluster])
+            throw new InvalidOperationException("each cluster has an end of its own: name one cluster or store");
+        if (cluster.Store is { } known)
+            return known.End;
+        await using KvClient client = Connect(cluster);
+        ClientResult now = await client.ReadAsync("0"u8.ToArray(), ReadMode.Index, cancellation).ConfigureAwait(false);
+        // The replicas that were asked first may have been behind.
+        return (await ShardedStore.FindAsync(client.Routed.Groups, cancellation).ConfigureAwait(false))?.End
+            ?? new FeedCursor(cluster.Id, new LogIndex(now.EnsureAnswered().Index), 0);
+    }
+
     /// <summary>
     /// Fetches a snapshot of all keys and values, for a reader whose next changes are no longer kept. Replace the data
-    /// derived from earlier changes with it, then resume from its cursor.
+    /// derived from earlier changes with it, then resume from its cursor. It has the keys of all groups of a store.
     /// </summary>
     /// <param name="gap">The gap that the read reported.</param>
     /// <param name="cancellation">Cancels the scan.</param>
@@ -137,8 +157,13 @@ public sealed class KeyChangeLog
     public async Task<KeySnapshot> ReadStateAsync(HistoryGapException gap, CancellationToken cancellation = default)
     {
         Cluster[] clusters = await FindAllAsync(cancellation).ConfigureAwait(false);
-        Cluster cluster = clusters.FirstOrDefault(cluster => cluster.Id == gap.ClusterId)
+        Cluster cluster = clusters.FirstOrDefault(cluster => cluster.Has(gap.ClusterId))
             ?? throw new WrongClusterException(gap.ClusterId);
+        if (cluster.Store is not null)
+        {
+            await using KvClient client = Connect(cluster);
+            return await KeySnapshot.ListAsync(client, Keys, cancellation).ConfigureAwait(false);
+        }
         return await Task.Factory.StartNew(
             () => KeySnapshot.Fetch(cluster.Id, gap.KeptFrom - 1, cluster.Sources, Keys, cancellation), cancellation,
             TaskCreationOptions.LongRunning, TaskScheduler.Default).ConfigureAwait(false);
@@ -150,8 +175,10 @@ public sealed class KeyChangeLog
         Cluster[] clusters = await FindAllAsync(cancellation).ConfigureAwait(false);
         foreach (FeedCursor cursor in cursors)
         {
-            if (!clusters.Any(cluster => cluster.Id == cursor.ClusterId))
-                throw new WrongClusterException(cursor.ClusterId);
+            Cluster cluster = clusters.FirstOrDefault(cluster => cluster.Has(cursor.ClusterId))
+                ?? throw new WrongClusterException(cursor.ClusterId);
+            if (cluster.Store?.Objection(cursor) is { } objection)
+                throw objection;
         }
         var queue = Channel.CreateUnbounded<Arrival>(new UnboundedChannelOptions { SingleReader = true });
         Reading[] readings = [.. clusters.Select(cluster => new Reading(cluster, queue.Writer))];
@@ -160,7 +187,7 @@ public sealed class KeyChangeLog
             foreach (Reading reading in readings)
             {
                 int at = Array.FindIndex(cursors, cursor => cursor.ClusterId == reading.ClusterId);
-                reading.Begin(at < 0 ? null : cursors[at], from, this);
+                reading.Begin(at < 0 ? reading.Before(from) : cursors[at], this);
                 Readings[reading] = reading;
             }
             while (true)
@@ -214,20 +241,36 @@ public sealed class KeyChangeLog
             ];
             if (Array.Find(found, status => status.LogRefusal.Length > 0) is { } refused)
                 throw new ChangesUnavailableException(refused.LogRefusal, LogRefusalCure);
+            ChangesUnavailableException? outage = null;
             if (found.Length > 0)
             {
                 var id = new Guid(found[0].ClusterId.Span);
                 if (found.Any(status => new Guid(status.ClusterId.Span) != id))
                     throw new ArgumentException(
                         $"{servers} belong to different clusters: list servers of one cluster only");
-                return new Cluster(id, SourcesOf(found));
+                if (!found.Any(status => status.Sharded))
+                    return new Cluster(id, servers, SourcesOf(found));
+                try
+                {
+                    IShardNetwork groups = client.Routed.Groups;
+                    if (await ShardedStore.FindAsync(groups, cancellation).ConfigureAwait(false) is { } store)
+                        return new Cluster(store.Id, servers, ShardedStore.SourcesOf(store.Layout.Home), store);
+                }
+                catch (ChorusClientException error)
+                {
+                    outage = error as ChangesUnavailableException
+                        ?? new ChangesUnavailableException(error.Message, "Client status shows the members");
+                }
             }
             if (isReported || Stopwatch.GetElapsedTime(start) < UnavailableAfter)
                 continue;
             isReported = true;
-            Report(Explain(servers, answers));
+            Report(outage ?? Explain(servers, answers));
         }
     }
+
+    private KvClient Connect(Cluster cluster) =>
+        new(new ChorusClientOptions { Servers = [cluster.Servers], Keys = Keys });
 
     // A failed handshake says more than silence does.
     private static ChangesUnavailableException Explain(string servers, ClientResult[] answers) =>
@@ -249,7 +292,10 @@ public sealed class KeyChangeLog
             .DistinctBy(source => source.FeedAddress),
     ];
 
-    private sealed record Cluster(Guid Id, FollowSource[] Sources);
+    private sealed record Cluster(Guid Id, string Servers, FollowSource[] Sources, ShardedStore? Store = null)
+    {
+        public bool Has(Guid clusterId) => Store?.Has(clusterId) ?? clusterId == Id;
+    }
 
     private readonly record struct Arrival(Reading Reading, KeyChange[]? Changes, Exception? Error);
 
@@ -258,46 +304,42 @@ public sealed class KeyChangeLog
     {
         private const int BytesBeside = 256;
 
-        private LogSubscription? _subscription;
+        private StoreSubscription? _subscription;
         private long _waitingBytes;
-        private ulong _arrived;
-        private ulong _taken;
+        private FeedCursor _start;
+        private volatile KeyChange? _taken;
 
         public Guid ClusterId => cluster.Id;
 
-        public long Lag
+        public IEnumerable<(Guid ClusterId, long Records)> Lags => _subscription!.Statuses.Select(log =>
         {
-            get
-            {
-                if (_subscription?.Status is not { } status)
-                    return 0;
-                ulong taken = Volatile.Read(ref _taken);
-                ulong read = taken == Volatile.Read(ref _arrived) ? Math.Max(taken, status.Position.Value) : taken;
-                return Math.Max(0, (long)(status.Commit.Value - read));
-            }
+            LogIndex read = Volatile.Read(ref _waitingBytes) == 0
+                ? log.Status.Position
+                : (_taken?.Cursor ?? _start).In(log.ClusterId)?.Index ?? LogIndex.Zero;
+            return (log.ClusterId, Math.Max(0, (long)(log.Status.Commit.Value - read.Value)));
+        });
+
+        public FeedCursor Before(LogIndex from)
+        {
+            var cursor = new FeedCursor(cluster.Id, from == LogIndex.Zero ? from : from.Previous, 0);
+            return cluster.Store?.Objection(cursor) is { } objection ? throw objection : cursor;
         }
 
-        public void Begin(FeedCursor? cursor, LogIndex from, KeyChangeLog log)
+        public void Begin(FeedCursor cursor, KeyChangeLog log)
         {
             var options = new LogSubscriptionOptions
             {
                 Sources = cluster.Sources,
-                Cursor = cursor ?? new FeedCursor(cluster.Id, LogIndex.Zero, 0),
-                From = from,
-                AcceptsGap = gap =>
-                {
-                    End(new HistoryGapException(cluster.Id, gap));
-                    return false;
-                },
+                Cursor = _start = cursor,
                 Keys = log.Keys,
                 Unavailable = log.Report,
                 UnavailableAfter = log.UnavailableAfter,
-                RoundEnded = (_, outage) => log.RoundEnded?.Invoke(outage),
+                RoundEnded = log.RoundEnded,
                 HasRoom = () => Volatile.Read(ref _waitingBytes) < WaitingBytesMax,
                 Name = "changes",
                 Loggers = log._loggers,
             };
-            _subscription = LogSubscription.OfCommands(options, Arrived);
+            _subscription = new StoreSubscription(options, cluster.Store?.Layout, Arrived);
             _subscription.Completion.ContinueWith(
                 ended => End(ended.Exception!.InnerException!), CancellationToken.None,
                 TaskContinuationOptions.OnlyOnFaulted, TaskScheduler.Default);
@@ -305,7 +347,7 @@ public sealed class KeyChangeLog
 
         public void Taken(KeyChange change)
         {
-            Volatile.Write(ref _taken, change.Index);
+            _taken = change;
             long left = Interlocked.Add(ref _waitingBytes, -BytesOf(change));
             if (left < WaitingBytesMax && left + BytesOf(change) >= WaitingBytesMax)
                 _subscription!.GoOn();
@@ -315,15 +357,16 @@ public sealed class KeyChangeLog
 
         private static long BytesOf(KeyChange change) => BytesBeside + change.Key.Length + change.Value.Length;
 
-        private void Arrived(KeyChange[] changes, bool isCertain)
+        private void Arrived(ChangeRecord record)
         {
-            if (!isCertain)
+            if (record.Changes is not [_, ..] changes)
+                return;
+            if (!record.IsCertain)
             {
                 End(new UnknownOutcomeException(changes[^1]) { Changes = changes });
                 return;
             }
             Interlocked.Add(ref _waitingBytes, changes.Sum(BytesOf));
-            Volatile.Write(ref _arrived, changes[0].Index);
             queue.TryWrite(new Arrival(this, changes, null));
         }
 

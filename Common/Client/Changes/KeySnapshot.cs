@@ -10,13 +10,16 @@ using Chorus.Raft;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// All keys and values of a cluster as of one index of its log, in a temporary file. Disposing of it removes the file.
+/// All keys and values of a cluster or a sharded store as of one cursor, in a temporary file. Disposing of it removes
+/// the file.
 /// </summary>
 public sealed class KeySnapshot : IDisposable
 {
     private readonly PosixStorage _storage;
+    private readonly StoreListing? _listing;
 
-    private KeySnapshot(PosixStorage storage, FeedCursor cursor) => (_storage, Cursor) = (storage, cursor);
+    private KeySnapshot(PosixStorage storage, FeedCursor cursor, StoreListing? listing = null) =>
+        (_storage, Cursor, _listing) = (storage, cursor, listing);
 
     /// <summary>The position after the last change in the snapshot; resume reading from it.</summary>
     public FeedCursor Cursor { get; }
@@ -29,7 +32,29 @@ public sealed class KeySnapshot : IDisposable
     /// Reads the keys with their values and metadata, in no order; without those that had expired. Each call starts
     /// from the beginning.
     /// </summary>
-    public IEnumerable<KeyEntry> ReadAll()
+    public IEnumerable<KeyEntry> ReadAll() => _listing?.ReadAll() ?? ReadFetched();
+
+    /// <summary>Lists the keys of a sharded store.</summary>
+    /// <exception cref="IOException">A group does not answer, or the disk failed.</exception>
+    internal static async Task<KeySnapshot> ListAsync(KvClient client, Keyring? keys, CancellationToken stop)
+    {
+        var storage = new PosixStorage(Directory.CreateTempSubdirectory("chorus-state-").FullName);
+        try
+        {
+            var listing = new StoreListing(Path.Combine(storage.Location, "keys"));
+            await listing.FillAsync(client, keys, stop).ConfigureAwait(false);
+            return new KeySnapshot(storage, listing.Cursor, listing);
+        }
+        catch (Exception error)
+        {
+            Directory.Delete(storage.Location, recursive: true);
+            if (error is ChorusClientException)
+                throw new IOException($"the keys of the store cannot be listed; try again: {error.Message}", error);
+            throw;
+        }
+    }
+
+    private IEnumerable<KeyEntry> ReadFetched()
     {
         using SnapshotReader reader = SnapshotReader.Open(_storage, SnapshotNames.Fetched);
         var restore = new SnapshotRestore(reader);
@@ -133,7 +158,12 @@ public sealed class KeySnapshot : IDisposable
         {
             bool isSound = KvPieces.TryRead(
                 ref piece, out ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, out KvAttributes attributes);
-            if (isSound && key.IsEmpty)
+            if (isSound && KvPieces.IsShards(key, attributes))
+            {
+                if (ShardTable.Parse(value) is not { ServesAll: true })
+                    throw new IOException("the store was sharded meanwhile, and the snapshot has one group; try again");
+            }
+            else if (isSound && key.IsEmpty)
                 isSound = KvPieces.TryReadBegin(value, out versions.From, out versions.TimeMicros);
             else if (isSound && !attributes.IsDue(versions.TimeMicros))
                 entries.Add(EntryOf(key, value, attributes, versions));

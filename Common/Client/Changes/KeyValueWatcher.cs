@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// Watches the keys of a cluster. Each watch opens its own connections and closes them when it ends. It receives the
-/// whole log and filters it in this process.
+/// Watches the keys of a cluster or a sharded store. Each watch opens its own connections and closes them when it ends.
+/// It receives the whole log and filters it in this process.
 /// </summary>
 /// <param name="client">The servers at least. A watch always reads linearizably.</param>
 /// <param name="loggers">Gets events about connections.</param>
@@ -39,14 +39,16 @@ public sealed class KeyValueWatcher(ChorusClientOptions client, ILoggerFactory? 
         };
         ulong start = options.After?.Index.Value
             ?? await store.ReadIndexAsync(prefix, cancellation).ConfigureAwait(false);
+        FeedCursor? after = options.After
+            ?? (await ShardedStore.FindAsync(store.Groups!, cancellation).ConfigureAwait(false))?.End;
         if (options is { After: null, SkipExisting: false })
         {
             await foreach ((string key, T value) in
                 store.ListAsync<T>(prefix, null, cancellation).ConfigureAwait(false))
                 yield return new KeyValueChange<T>(key, value);
         }
-        options.Started?.Invoke(start);
-        await foreach (Command command in ReadCommandsAsync(options.After, start, cancellation).ConfigureAwait(false))
+        options.Started?.Invoke(after?.Index.Value ?? start);
+        await foreach (Command command in ReadCommandsAsync(after, start, cancellation).ConfigureAwait(false))
         {
             KeyChange[] matching = [.. command.Changes.Where(change => change.Key.Span.StartsWith(wanted))];
             for (int i = 0; i < matching.Length; i++)

@@ -1,7 +1,5 @@
 using System.Diagnostics;
 using Chorus.Common.Feed;
-using Chorus.Common.KeyValue;
-using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 
@@ -12,6 +10,10 @@ namespace Chorus.Common.Client;
 /// effort: it misses changes that the feed drops and changes made during a switch. Each change arrives at most once, in
 /// log order. Not thread-safe. To receive every change, use a <see cref="Hosting.LogSubscription"/>.
 /// </summary>
+/// <remarks>
+/// In a sharded store it also connects to the other groups, as they come and go. Then the changes of each key are in
+/// order, and have no usable cursor; <see cref="KeyChangeLog"/> has every change.
+/// </remarks>
 public sealed class KeyWatch : IDisposable
 {
     /// <summary>
@@ -19,28 +21,17 @@ public sealed class KeyWatch : IDisposable
     /// </summary>
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
 
-    private const long FrameSizeBytesMax = 8 << 20;
-    private const int ReconnectIntervalMaxMs = 1_000;
     private const int LookMs = 200;
 
     private readonly ZmqContext _context;
-    private readonly FeedSurvey? _survey;
-    private readonly ClientPortWatch? _clientPorts;
-    private readonly ZmqMessage _topic = new();
-    private readonly ZmqMessage _header = new();
-    private readonly ZmqMessage _records = new();
-    private readonly IReadOnlyList<string> _feeds;
+    private readonly Poller _poller = new();
+    private readonly KeyListener _first;
+    private readonly List<KeyListener> _listeners;
     private readonly byte[] _prefix;
-    private readonly byte[] _wanted;
-    private readonly Guid _clusterId;
-    private ZmqSocket _socket;
-    private SocketMonitor? _monitor;
+    private readonly bool _usesClientPorts;
     private int _at;
-    private long _heardTimestamp = Stopwatch.GetTimestamp();
-    private long _anyTimestamp = Stopwatch.GetTimestamp();
-    private long _movedTimestamp = Stopwatch.GetTimestamp();
-    private readonly List<byte[]> _lastKeys = [];
-    private ulong _lastIndex;
+    private ShardMap? _map;
+    private ulong[]? _versions;
 
     /// <summary>Connects in the background.</summary>
     /// <param name="clusterId">The cluster; messages of others are dropped.</param>
@@ -59,25 +50,19 @@ public sealed class KeyWatch : IDisposable
     /// <param name="keys">Null uses the keyring of the process, if any.</param>
     /// <exception cref="FormatException">An address is invalid; the message says why.</exception>
     public KeyWatch(Guid clusterId, IReadOnlyList<string> feeds, ReadOnlySpan<byte> prefix, Keyring? keys)
-        : this(clusterId, feeds, prefix, keys, null)
+        : this(clusterId, feeds, prefix, keys, usesClientPorts: false)
     {
     }
 
-    /// <summary>Uses client ports instead of feeds, unless <paramref name="clientPorts"/> is null.</summary>
+    /// <summary>Uses feeds or client ports.</summary>
     internal KeyWatch(
-        Guid clusterId, IReadOnlyList<string> feeds, ReadOnlySpan<byte> prefix, Keyring? keys,
-        ClientPortWatch? clientPorts)
+        Guid clusterId, IReadOnlyList<string> feeds, ReadOnlySpan<byte> prefix, Keyring? keys, bool usesClientPorts)
     {
-        _clientPorts = clientPorts;
+        (_prefix, _usesClientPorts) = (prefix.ToArray(), usesClientPorts);
         _context = SharedContext.Take(keys);
-        (_clusterId, _feeds) = (clusterId, feeds);
-        _prefix = prefix.ToArray();
-        // Publishers take no longer ones; the rest of it is compared here.
-        _wanted = [.. FeedTopics.Key, .. prefix[..Math.Min(prefix.Length, FeedSubscriptions.KeyPrefixBytesMax)]];
         try
         {
-            _socket = Open(feeds[0]);
-            _survey = clientPorts is null ? new FeedSurvey(_context, clusterId, feeds) : null;
+            _listeners = [_first = new KeyListener(_context, _poller, clusterId, feeds, _prefix, usesClientPorts)];
         }
         catch
         {
@@ -86,17 +71,17 @@ public sealed class KeyWatch : IDisposable
         }
     }
 
-    /// <summary>The current feed.</summary>
-    public string Feed => _feeds[_at];
+    /// <summary>The current feed; in a sharded store, that of one group.</summary>
+    public string Feed => _listeners[0].Feed;
 
-    /// <summary>Whether the current feed has sent anything yet; from then on it reports every write.</summary>
-    public bool IsHeard { get; private set; }
+    /// <summary>Whether the feed of each group has sent anything yet; from then on it reports every write.</summary>
+    public bool IsHeard => _listeners.TrueForAll(listener => listener.IsHeard);
 
     /// <summary>The role that the feed reports.</summary>
-    public FeedRole Role { get; private set; }
+    public FeedRole Role => _listeners[0].Role;
 
     /// <summary>Messages that were malformed, or came from another cluster.</summary>
-    public long GarbageTotal { get; private set; }
+    public long GarbageTotal => _listeners.Sum(listener => listener.GarbageTotal);
 
     /// <summary>How long an outage lasts before <see cref="Outage"/> shows it. Default 20 s.</summary>
     public TimeSpan UnavailableAfter { get; init; } = ChangesUnavailableException.DefaultAfter;
@@ -106,6 +91,10 @@ public sealed class KeyWatch : IDisposable
     /// with a leader. Updated by <see cref="TryReceive"/>, which keeps trying.
     /// </summary>
     public ChangesUnavailableException? Outage { get; private set; }
+
+    /// <summary>The feeds of the groups from which nothing is received.</summary>
+    internal IEnumerable<string> SilentFeeds =>
+        _listeners.Where(listener => !listener.IsHeard).SelectMany(listener => listener.Feeds);
 
     /// <summary>Whether the last change belongs to a command that asks for several.</summary>
     internal bool IsInTransaction { get; private set; }
@@ -121,7 +110,7 @@ public sealed class KeyWatch : IDisposable
     /// <exception cref="FormatException">An address is invalid; the message says why.</exception>
     public static KeyWatch AtClientPorts(
         Guid clusterId, IReadOnlyList<string> servers, ReadOnlySpan<byte> prefix, Keyring? keys) =>
-        new(clusterId, servers, prefix, keys, new ClientPortWatch(prefix.ToArray()));
+        new(clusterId, servers, prefix, keys, usesClientPorts: true);
 
     /// <summary>Waits for the next change.</summary>
     /// <param name="wait">The timeout, in whole milliseconds.</param>
@@ -132,152 +121,85 @@ public sealed class KeyWatch : IDisposable
     /// <exception cref="ClientException">At client ports: the CURVE key may not watch this prefix.</exception>
     public bool TryReceive(TimeSpan wait, out KeyChange? change)
     {
-        change = null;
         long start = Stopwatch.GetTimestamp();
         while (true)
         {
             TimeSpan left = wait - Stopwatch.GetElapsedTime(start);
-            _socket.Options.ReceiveTimeoutMs = (int)Math.Clamp(left.TotalMilliseconds, 0, LookMs);
-            _survey?.Work();
-            _clientPorts?.Renew(_socket);
-            Outage = _survey is null ? Silence() : _survey.Judge(UnavailableAfter);
-            if (_socket.ReceiveFrame(_topic))
+            FollowGroups();
+            Outage = null;
+            foreach (KeyListener listener in _listeners)
             {
-                change = _clientPorts is null ? ReadFeed() : ReadClientPort();
-                if (change is not null)
-                    return true;
+                listener.Work(UnavailableAfter);
+                Outage ??= listener.Outage;
             }
-            if (Stopwatch.GetElapsedTime(_heardTimestamp) > Patience
-                || (Stopwatch.GetElapsedTime(_movedTimestamp) > Patience && _survey?.IsBehind(Feed) == true))
-                Move();
+            change = Receive();
+            if (change is not null)
+                return true;
             if (left <= TimeSpan.Zero)
                 return false;
+            _poller.Wait((int)Math.Clamp(left.TotalMilliseconds, 1, LookMs));
         }
     }
 
     /// <inheritdoc/>
     public void Dispose()
     {
-        _survey?.Dispose();
-        _monitor?.Dispose();
-        _socket.Dispose();
-        _topic.Dispose();
-        _header.Dispose();
-        _records.Dispose();
+        _listeners.ForEach(listener => listener.Dispose());
         SharedContext.Return(_context);
     }
 
-    private ChangesUnavailableException? Silence() => Stopwatch.GetElapsedTime(_anyTimestamp) < UnavailableAfter
-        ? null
-        : Outage ?? new ChangesUnavailableException(
-            $"nothing is received from {string.Join(", ", _feeds)}",
-            "Check that the replicas are running, and that they trust this client's CURVE key");
-
-    private KeyChange? ReadFeed() => TryReceiveRest(out bool hasRecords)
-        ? Read(_topic.Span[Math.Min(_topic.Length, FeedTopics.Key.Length)..], _header.Span,
-            hasRecords ? _records.Span : default)
-        : Garbage();
-
-    private KeyChange? ReadClientPort() => ClientPortWatch.Read(_topic.Span) is { } change
-        && Read(change.Key.Span, change.Header.Span, change.Record.Span) is { } read
-            ? read with { Cursor = default }
-            : null;
-
-    private KeyChange? Read(ReadOnlySpan<byte> key, ReadOnlySpan<byte> headerBytes, ReadOnlySpan<byte> records)
+    private KeyChange? Receive()
     {
-        if (!FeedHeader.TryDecode(headerBytes, out FeedHeader header) || header.ClusterId != _clusterId)
-            return Garbage();
-        IsHeard = true;
-        Role = header.Role;
-        _heardTimestamp = _anyTimestamp = Stopwatch.GetTimestamp();
-        if (header.Kind != FeedMessageKind.Key)
-            return null;
-        var reader = new RecordReader(records, header.First, verify: true);
-        if (!reader.Read())
-            return Garbage();
-        if (reader.Header.CommandVersion > KvStateMachine.CommandVersionMax)
-            throw new UnknownCommandException(reader.Header.Index.Value, reader.Header.CommandVersion);
-        if (!CommandPayload.TryRead(reader.Header.Kind, reader.Payload, out ReadOnlySpan<byte> payload)
-            || !KvCommandView.TryRead(payload, out KvCommandView command))
-            return Garbage();
-        // One command may have changed several keys, and comes for each of them.
-        if (!key.StartsWith(_prefix) || !IsNews(header.First.Value, key))
-            return null;
-        KeyChange[] changes = KeyChange.AllOf(_clusterId, reader.Header, payload, command, default);
-        // At a client port each record has one step, so more may always follow.
-        IsInTransaction = changes.Length > 1
-            || (_clientPorts is not null && command.Operation == KvCommand.Types.Operation.Edit);
-        foreach (KeyChange change in changes)
+        // The changes of a transaction come together.
+        for (int turns = 0, at = _at + (IsInTransaction ? 0 : 1); turns < _listeners.Count; turns++, at++)
         {
-            if (change.Key.Span.SequenceEqual(key))
-                return change with { HasMore = false, Cursor = FeedCursor.Behind(_clusterId, reader.Header) };
+            KeyListener listener = _listeners[at % _listeners.Count];
+            if (listener.Receive() is { } change && IsInOrder(change))
+            {
+                (_at, IsInTransaction) = (at % _listeners.Count, listener.IsInTransaction);
+                return _map is { Groups.Count: > 1 } ? change with { Cursor = default } : change;
+            }
         }
-        return Garbage();
-    }
-
-    // A feed that is behind the last one tells of what is known already.
-    private bool IsNews(ulong index, ReadOnlySpan<byte> key)
-    {
-        if (index < _lastIndex)
-            return false;
-        if (index > _lastIndex)
-            _lastKeys.Clear();
-        _lastIndex = index;
-        foreach (byte[] known in _lastKeys)
-        {
-            if (key.SequenceEqual(known))
-                return false;
-        }
-        _lastKeys.Add(key.ToArray());
-        return true;
-    }
-
-    // A header, and records or nothing; no more.
-    private bool TryReceiveRest(out bool hasRecords)
-    {
-        hasRecords = false;
-        if (!_topic.More || !_socket.TryReceiveFrame(_header))
-            return false;
-        if (!_header.More)
-            return true;
-        hasRecords = _socket.TryReceiveFrame(_records);
-        bool isComplete = hasRecords && !_records.More;
-        _socket.SkipRest(_records);
-        return isComplete;
-    }
-
-    private KeyChange? Garbage()
-    {
-        GarbageTotal++;
         return null;
     }
 
-    private void Move()
+    // After a move, the feed of the former group may be behind that of the new one.
+    private bool IsInOrder(KeyChange change)
     {
-        int next = (_at + 1) % _feeds.Count;
-        (ZmqSocket old, SocketMonitor? oldMonitor) = (_socket, _monitor);
-        ZmqSocket socket = Open(_feeds[next]);
-        oldMonitor?.Dispose();
-        old.Dispose();
-        (_socket, _at, IsHeard) = (socket, next, false);
-        _heardTimestamp = _movedTimestamp = Stopwatch.GetTimestamp();
+        if (_versions is null)
+            return true;
+        ref ulong last = ref _versions[ShardSlots.Of(change.Key.Span)];
+        last = Math.Max(last, change.Index);
+        return change.Index == last;
     }
 
-    private ZmqSocket Open(string feed)
+    private void FollowGroups()
     {
-        Endpoint endpoint = Endpoint.Parse(feed);
-        ZmqSocket socket = _clientPorts is null ? new SubscriberSocket(_context) : new DealerSocket(_context);
-        // Tells which of a name's addresses answers.
-        _monitor = new SocketMonitor(socket, endpoint.IsName);
-        socket.Options.MaxMessageSizeBytes = FrameSizeBytesMax;
-        socket.Options.ReconnectIntervalMaxMs = ReconnectIntervalMaxMs;
-        if (socket is SubscriberSocket subscriber)
+        ShardMap? map = _map;
+        foreach (KeyListener listener in _listeners)
+            map = listener.Map?.Version > (map?.Version ?? 0) ? listener.Map : map;
+        if (map is null || ReferenceEquals(map, _map))
+            return;
+        foreach (ShardGroup former in _map?.Groups.Where(group => !group.Gone) ?? [])
         {
-            // In this order: whoever hears a heartbeat is known to watch.
-            subscriber.Subscribe(_wanted);
-            subscriber.Subscribe(FeedTopics.Heartbeat);
+            if (!map.Groups.Any(group => group.ClusterId == former.ClusterId))
+                throw new WrongClusterException(new Guid(former.ClusterId.Span), $"group {former.Name} was replaced");
         }
-        socket.Connect(endpoint);
-        return socket;
+        _map = map;
+        _versions ??= new ulong[ShardSlots.Count];
+        foreach (ShardGroup group in map.Groups.OrderBy(group => group.Gone))
+        {
+            var clusterId = new Guid(group.ClusterId.Span);
+            string[] feeds = _usesClientPorts
+                ? ShardLayout.AddressesOf(group)
+                : [.. ShardedStore.SourcesOf(group).Select(source => source.FeedAddress)];
+            KeyListener? known = _listeners.Find(listener => listener.ClusterId == clusterId);
+            bool isOutdated = known is not null && known != _first && !known.Feeds.SequenceEqual(feeds)
+                && !(known.IsHeard && feeds.Contains(known.Feed));
+            if (!group.Gone && (known is null || isOutdated))
+                _listeners.Add(new KeyListener(_context, _poller, clusterId, feeds, _prefix, _usesClientPorts));
+            if (known is not null && (group.Gone || isOutdated) && _listeners.Remove(known))
+                known.Dispose();
+        }
     }
 }

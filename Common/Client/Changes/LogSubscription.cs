@@ -35,7 +35,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
 
     private readonly LogSubscriptionOptions _options;
     private readonly RecordHandler? _handler;
-    private readonly Action<KeyChange[], bool>? _commandHandler;
+    private readonly Action<ChangeRecord>? _commandHandler;
     private readonly ILogger _logger;
     private readonly SystemClock _clock = new();
     private readonly Outage _outage = new();
@@ -54,13 +54,14 @@ public sealed class LogSubscription : ILogSink, IDisposable
     private bool _membersChanged;
 
     /// <summary>Starts following the key changes of a Kvstore or DiskStorage cluster.</summary>
+    /// <remarks>In a sharded store that is one group; <see cref="KeyChangeLog"/> follows all.</remarks>
     /// <param name="options">The sources and the start position.</param>
     /// <param name="handler">
     /// Receives each change that took place, once, in order. Compare-and-sets and increments that were refused are left
     /// out.
     /// </param>
     public LogSubscription(LogSubscriptionOptions options, Action<KeyChange> handler)
-        : this(options, null, (changes, isCertain) => Deliver(options, handler, changes, isCertain))
+        : this(options, null, record => Deliver(options, handler, record.Changes, record.IsCertain))
     {
     }
 
@@ -73,7 +74,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
     }
 
     private LogSubscription(
-        LogSubscriptionOptions options, RecordHandler? handler, Action<KeyChange[], bool>? commandHandler)
+        LogSubscriptionOptions options, RecordHandler? handler, Action<ChangeRecord>? commandHandler)
     {
         options.Validate();
         (_options, _handler, _commandHandler, _sources) = (options, handler, commandHandler, options.Sources);
@@ -108,8 +109,8 @@ public sealed class LogSubscription : ILogSink, IDisposable
 
     /// <summary>Starts to follow the changes of keys, a whole command at a time.</summary>
     /// <param name="options">The sources and the start position.</param>
-    /// <param name="handler">Takes the changes of a command, and whether it is certain that they took place.</param>
-    internal static LogSubscription OfCommands(LogSubscriptionOptions options, Action<KeyChange[], bool> handler) =>
+    /// <param name="handler">Takes each command and step of sharding, and the position after each round.</param>
+    internal static LogSubscription OfRecords(LogSubscriptionOptions options, Action<ChangeRecord> handler) =>
         new(options, null, handler);
 
     bool ILogSink.HasRoom(long bytes) => _options.HasRoom?.Invoke() ?? true;
@@ -144,10 +145,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
     {
         _changes!.Add(header, payload);
         while (_changes.TryTakeRecord(out ChangeRecord record))
-        {
-            if (record.Step is null)
-                _commandHandler!(record.Changes, record.IsCertain);
-        }
+            _commandHandler!(record);
     }
 
     private void Run()
@@ -258,9 +256,8 @@ public sealed class LogSubscription : ILogSink, IDisposable
                 Report();
             }
             Show();
-            _options.RoundEnded?.Invoke(
-                _changes.WaitsFor is { } held ? held.Behind.Index.Previous : _follower.Position.Index,
-                _outage.Reported);
+            _commandHandler?.Invoke(new ChangeRecord(_changes.Position!.Value, []));
+            _options.RoundEnded?.Invoke(_outage.Reported);
             Wait(poller, _follower.NextWorkMicros);
         }
     }

@@ -67,8 +67,8 @@ public sealed record LogSubscriptionOptions
     /// <summary>How long an outage lasts before <see cref="Unavailable"/> is called. Default 20 s.</summary>
     public TimeSpan UnavailableAfter { get; init; } = ChangesUnavailableException.DefaultAfter;
 
-    /// <summary>Called after each round with the index up to which all was delivered, and the outage if any.</summary>
-    internal Action<LogIndex, ChangesUnavailableException?>? RoundEnded { get; init; }
+    /// <summary>Called after each round with the outage, if any.</summary>
+    internal Action<ChangesUnavailableException?>? RoundEnded { get; init; }
 
     /// <summary>Changes the limits of the follower.</summary>
     internal Func<LogFollowerOptions, LogFollowerOptions>? Limits { get; init; }

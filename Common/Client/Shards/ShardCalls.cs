@@ -27,6 +27,7 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
                 {
                     Id = member.Id,
                     Kind = member.Kind,
+                    PeerAddress = member.PeerAddress,
                     ClientAddress = member.ClientAddress,
                     TransferAddress = member.TransferAddress,
                     FeedAddress = member.FeedAddress,

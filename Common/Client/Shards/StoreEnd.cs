@@ -15,7 +15,8 @@ internal static class StoreEnd
     {
         Dictionary<ByteString, ulong> ends = layout.Map.Groups.ToDictionary(
             group => group.ClusterId, group => Math.Max(group.JoinIndex, group.ReleaseIndex));
-        bool isSplit = layout.Map.FirstReleaseIndex > 0;
+        bool isSplit = layout.Map.FirstReleaseIndex > 0
+            || layout.Map.Ranges.Any(range => range.Owner != layout.Home.Number);
         foreach ((ShardState state, ulong index) in readings)
         {
             Raise(state.ClusterId, index);

@@ -117,4 +117,7 @@ public static class FeedTopics
 
     /// <summary>Stands before a key: commands on keys, for those who watch one or a prefix.</summary>
     public static ReadOnlySpan<byte> Key => "key/"u8;
+
+    /// <summary>In a sharded store, a copy of each heartbeat with the groups, while keys are watched.</summary>
+    internal static ReadOnlySpan<byte> Shards => "shards"u8;
 }

@@ -82,6 +82,9 @@ public sealed class FeedPublisher
     /// <summary>Subscriptions to keys that were not taken, because there were too many or they were too long.</summary>
     public long SubscriptionsRefused => _subscriptions.Refused;
 
+    /// <summary>Gives <see cref="Protocol.ShardLayout.Groups"/>; null, or a null result: it is not sharded.</summary>
+    internal Func<byte[]?>? Groups { get; init; }
+
     /// <summary>Publishes what is new.</summary>
     /// <param name="log">Holds the records.</param>
     /// <param name="commit">Last index that may be published: committed; a logger's: durable.</param>
@@ -121,6 +124,9 @@ public sealed class FeedPublisher
         {
             LogIndex told = Mutants.HeartbeatWithoutCommit ? LogIndex.Zero : commit;
             Encode(FeedMessageKind.Heartbeat, role, term, told.Next, 0, told, ChainOf(log, told), TimeOf(log, told));
+            // First, so that a watcher which has received a heartbeat knows the other groups.
+            if (_subscriptions.WantsKeys && Groups?.Invoke() is { } groups)
+                _outlet.Send(FeedTopics.Shards, _header, groups);
             _outlet.Send(FeedTopics.Heartbeat, _header, default);
         }
     }

@@ -22,6 +22,9 @@ internal sealed class ShardLayout
     /// <summary>The map, serialized.</summary>
     public ByteString Bytes { get; }
 
+    /// <summary>A serialized <see cref="ShardMap"/> with only version and groups, for watchers of keys.</summary>
+    public byte[] Groups => field ??= new ShardMap { Version = Map.Version, Groups = { Map.Groups } }.ToByteArray();
+
     /// <summary>The group that has the original of the map.</summary>
     public ShardGroup Home => Map.Groups[0];
 

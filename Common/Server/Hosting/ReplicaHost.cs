@@ -321,6 +321,8 @@ public sealed class ReplicaHost(
         ClientAddress = options.AdvertisedClientEndpoint.ToString(),
         TransferAddress = options.AdvertisedTransferEndpoint.ToString(),
         FeedAddress = options.AdvertisedFeedEndpoint.ToString(),
+        JoinAddress = options.JoinListenEndpoint is not { } join ? ""
+            : join.At(join.IsWildcard ? options.AdvertisedPeerEndpoint.Host : options.AdvertisedHost).ToString(),
         Bootstrap = bootstrap,
         IsRestored = options.Restored && !_hasStarted,
         Raft = options.Raft,

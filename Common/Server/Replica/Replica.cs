@@ -113,7 +113,10 @@ public sealed class Replica
         _applier.Outcomes = _outcomes;
         _applier.Due = _due = new DueCommands(_node, log, proposals, stateMachine, clock, _time);
         ClientWatchers? watchers = ports.Feed is null ? null : new(ports.Feed, clients, _responder, clock);
-        _feed = watchers is null ? null : new FeedPublisher(watchers, options.ClusterId, _outcomes.Recent);
+        _feed = watchers is null ? null : new FeedPublisher(watchers, options.ClusterId, _outcomes.Recent)
+        {
+            Groups = () => (stateMachine as KeyValue.IShardedState)?.Shards?.Table?.Layout.Groups,
+        };
         if (ports.Snapshots is not null)
         {
             _snapshots = new SnapshotCoordinator(

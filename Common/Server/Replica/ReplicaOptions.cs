@@ -30,6 +30,9 @@ public sealed record ReplicaOptions
     /// <summary><c>host:port</c> by which others reach this node's feed; empty: at the usual port.</summary>
     public string FeedAddress { get; init; } = "";
 
+    /// <summary>Where it accepts joins; empty: it does not.</summary>
+    internal string JoinAddress { get; init; } = "";
+
     /// <summary>
     /// The first configuration of a new cluster, written when the log is empty; null for a node that joins.
     /// </summary>

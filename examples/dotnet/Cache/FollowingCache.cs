@@ -20,6 +20,7 @@ public sealed class FollowingCache(IKeyValueWatcher watcher) : BackgroundService
     public string? this[string key] => _values.GetValueOrDefault(key);
 
     /// <summary>Waits until the cache holds a write.</summary>
+    /// <remarks>Not for a sharded store, whose writes have no common order.</remarks>
     /// <param name="index">What the write returned.</param>
     /// <param name="stop">Ends the wait.</param>
     public async Task WaitForAsync(ulong index, CancellationToken stop = default)

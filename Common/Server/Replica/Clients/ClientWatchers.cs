@@ -59,7 +59,8 @@ internal sealed class ClientWatchers(IFeedOutlet feed, IClientTransport clients,
     {
         feed.Send(topic, header, records);
         bool isKey = topic.StartsWith(FeedTopics.Key);
-        if (_watchers.Count == 0 || !(isKey || topic.SequenceEqual(FeedTopics.Heartbeat)))
+        bool isShards = topic.SequenceEqual(FeedTopics.Shards);
+        if (_watchers.Count == 0 || !(isKey || isShards || topic.SequenceEqual(FeedTopics.Heartbeat)))
             return;
         ReadOnlySpan<byte> key = isKey ? topic[FeedTopics.Key.Length..] : default;
         long now = clock.MonotonicMicros;
@@ -79,6 +80,7 @@ internal sealed class ClientWatchers(IFeedOutlet feed, IClientTransport clients,
                     Key = ByteString.CopyFrom(key),
                     Header = ByteString.CopyFrom(header),
                     Record = isKey ? RecordOf(key, records) : ByteString.Empty,
+                    Shards = isShards ? ByteString.CopyFrom(records) : ByteString.Empty,
                 }.ToByteArray();
                 _frame.ResetWrittenCount();
                 WireWriter.AppendResponse(_frame, watcher.Target.RequestId, Code.Ok, payload, "", "", "", 0);
@@ -100,7 +102,10 @@ internal sealed class ClientWatchers(IFeedOutlet feed, IClientTransport clients,
                 if (steps.Step.Edit != KvEdit.Check && steps.Step.Key.SequenceEqual(key))
                     own = steps.Step;
             }
+            var stamp = RouteStamp.Read(command);
             command = own.ToCommand().ToByteArray();
+            if (stamp != default)
+                command = stamp.AddTo(command);
         }
         byte[] copy = new byte[RecordHeader.SizeBytes + command.Length];
         RecordCodec.Encode(

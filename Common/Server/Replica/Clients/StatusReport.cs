@@ -57,6 +57,8 @@ internal sealed class StatusReport(
             DiskFull = log.IsDiskFull,
             TransferAddress = options.TransferAddress,
             FeedAddress = options.FeedAddress,
+            JoinAddress = options.JoinAddress,
+            Sharded = (applier.State.Machine as KeyValue.IShardedState)?.Shards?.Table is not null,
             StateBase = options.StateBase,
             Reads = options.Reads,
             Lease = node.LeaseEndMicros > _clock.MonotonicMicros,
