@@ -33,6 +33,8 @@ internal sealed class LoggerCommand
         ParseSize, null, KeepAll);
     private readonly FlagOption<bool> _newRecord = Flag.Switch(
         "newrecord", "at a gap that no source can fill, keep the old log in a subfolder and begin a new one");
+    private readonly FlagOption<bool> _shards = Flag.Switch(
+        "shards", "also record the other groups of a sharded store as they join, at the ports after those given");
     private readonly FlagOption<IReadOnlyList<string>> _upstream = Flag.CommaList(
         "upstream", "NAME,...", "member to follow in each cluster as long as it answers, such as another observer",
         text => text);
@@ -78,6 +80,7 @@ internal sealed class LoggerCommand
     [
         _id, _raft, _join, _hrecov, _feed, _logFolder, _format, _keep, _newRecord, _upstream, _advertise, _insecure,
         _nice, _chaos, _http, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet, .. _tls.Options, _auth,
+        _shards,
     ];
 
     private LoggerOptions Read(ParseResult parsed) => new()
@@ -86,6 +89,7 @@ internal sealed class LoggerCommand
         Format = parsed.GetValue(_format),
         KeepBytes = parsed.GetValue(_keep),
         NewRecord = parsed.GetValue(_newRecord),
+        FollowsShards = parsed.GetValue(_shards),
         AdvertisedHost = parsed.GetValue(_advertise),
         Insecure = parsed.GetValue(_insecure),
         Nice = parsed.GetValue(_nice),

@@ -24,6 +24,9 @@ internal sealed record LoggerOptions
     /// <summary>Whether a record that has a gap is kept in a subfolder, and a new one begins.</summary>
     public bool NewRecord { get; init; }
 
+    /// <summary>Whether the other groups of the cluster's sharded store are recorded too.</summary>
+    public bool FollowsShards { get; init; }
+
     /// <summary>
     /// Host name by which others reach this machine; null: the hosts of the endpoints. Needed where those stand for
     /// every interface.
@@ -74,6 +77,9 @@ internal sealed record LoggerOptions
             Attachments.Count <= AttachmentsMax,
             $"-id: {Attachments.Count} clusters are too many for one process",
             $"One Logger observes at most {AttachmentsMax}; start another for the rest");
+        Require(
+            !FollowsShards || Attachments.Count == 1, "-shards needs exactly one name in -id",
+            "Name only the home of the store; the other groups are found through its map");
         foreach (LoggerAttachment attachment in Attachments)
             ValidateNames(attachment);
         Distinct("-id", attachment => attachment.Id, "Each cluster needs a different observer name");

@@ -39,6 +39,7 @@ internal static class LoggerProcess
         AdvertisedHost = options.AdvertisedHost,
         KeepBytes = options.KeepBytes,
         BeginsAnewAtGap = options.NewRecord,
+        FollowsShards = options.FollowsShards,
         Chaos = options.Chaos,
         Clusters =
         [

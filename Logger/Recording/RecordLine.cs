@@ -35,6 +35,9 @@ internal static class RecordLine
                 if (command.Operation == KvCommand.Types.Operation.Increment)
                     return $"{head} {CommandText.DeltaOf(command)}";
                 return command.HasValue ? $"{head} {Bytes(command.Value)}" : head;
+            case RecordKind.Command or RecordKind.SessionCommand
+                when ShardStepText.Read(header.Kind, payload) is { } step:
+                return $"{head} command shards {step.Text}";
             default:
                 return $"{head} {ToolFlags.NameOf(header.Kind)} {Bytes(payload)}";
         }

@@ -58,11 +58,13 @@ internal sealed class Scribe : IDisposable
         while (!Round() && Second < until)
         {
         }
-        foreach ((RecordedLog record, ThroughputFile? throughput, TextRecord? text) in _records)
-        {
-            Guard(record, () => throughput?.Close(Second, record.Commands));
-            Guard(record, () => text?.Dispose());
-        }
+        _records.ForEach(Close);
+    }
+
+    private void Close((RecordedLog Record, ThroughputFile? Throughput, TextRecord? Text) files)
+    {
+        Guard(files.Record, () => files.Throughput?.Close(Second, files.Record.Commands));
+        Guard(files.Record, () => files.Text?.Dispose());
     }
 
     /// <summary>Whether everything is written that can be.</summary>
@@ -84,6 +86,9 @@ internal sealed class Scribe : IDisposable
         {
             foreach (RecordedLog record in _arriving)
             {
+                // A group that joins again continues its files.
+                _records.FindAll(known => known.Record.Id == record.Id).ForEach(Close);
+                _records.RemoveAll(known => known.Record.Id == record.Id);
                 ThroughputFile? throughput = null;
                 Guard(record, () => throughput = new ThroughputFile(record.Folder, record.Id, Second, _keepBytes));
                 _records.Add((record, throughput, _writesText ? new TextRecord(record, _logger, _keepBytes) : null));

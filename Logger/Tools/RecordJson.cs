@@ -32,6 +32,8 @@ internal static class RecordJson
         if (commit is { } known)
             json.WriteBoolean("known_committed", header.Index <= known);
         WritePayload(json, header.Kind, payload);
+        if (ShardStepText.VersionOf(header, payload) is { } version)
+            json.WriteNumber("version", version);
         json.WriteEndObject();
     }
 
@@ -61,6 +63,12 @@ internal static class RecordJson
                 json.WriteNumber("session", envelope.Session);
                 json.WriteNumber("sequence", envelope.Sequence);
             }
+        }
+        else if (ShardStepText.Read(kind, payload) is { } shards)
+        {
+            json.WriteString("operation", "shards");
+            json.WriteString("step", ShardStepText.NameOf(shards.Step.Kind));
+            json.WriteString("text", shards.Text);
         }
         else if (payload.Length > 0)
         {

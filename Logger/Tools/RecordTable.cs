@@ -28,6 +28,8 @@ internal sealed class RecordTable(LogIndex last, LogIndex? commit, int width)
             header.Index.ToString(), header.Term.ToString(), ToolText.Time(header.TimeMicros),
             ToolFlags.NameOf(header.Kind), header.RecordLength.ToString(CultureInfo.InvariantCulture));
         string mark = commit is { } known && header.Index > known ? "(uncommitted?) " : "";
+        if (ShardStepText.VersionOf(header, payload) is { } version)
+            mark += string.Create(CultureInfo.InvariantCulture, $"(version {version}) ");
         int left = Math.Clamp(width - line.Length - 2 - mark.Length, ValueWidthMin, ValueWidthMax);
         return $"{line}  {mark}{Content(header.Kind, payload, left)}".TrimEnd();
     }
@@ -43,6 +45,8 @@ internal sealed class RecordTable(LogIndex last, LogIndex? commit, int width)
             return ToolText.Members(configuration);
         if (kind == RecordKind.Session && SessionRecord.TryDecode(payload, out SessionRecord session))
             return session.ToText();
+        if (ShardStepText.Read(kind, payload) is { } step)
+            return $"shards {step.Text}";
         if (!CommandPayload.TryRead(kind, payload, out ReadOnlySpan<byte> bytes)
             || !KvCommandView.TryRead(bytes, out KvCommandView command))
             return ToolText.OneLine(payload, widthMax);

@@ -88,7 +88,7 @@ public sealed class Recorder : ILogSink
         }
         _membership = new RecorderMembership(options, configurations, now);
         _baseFetch = ports.Base is null ? null : new RecordBaseFetch(options, ports.Base, ports.Transfer, logger);
-        _publisher = ports.Feed is null ? null : new FeedPublisher(ports.Feed, clusterId);
+        _publisher = ports.Feed is null ? null : new FeedPublisher(ports.Feed, clusterId) { Groups = ports.Groups };
         if (options.KeepBytes is { } keep)
             _retention = new LogRetention(log, keep, ports.LowestPinned, ports.Reports);
         _follower = new LogFollower(

@@ -19,6 +19,9 @@ public sealed record RecorderPorts
     /// <summary>Its own feed: what it has made durable; null when it publishes none.</summary>
     public IFeedOutlet? Feed { get; init; }
 
+    /// <summary>See <see cref="FeedPublisher.Groups"/>.</summary>
+    internal Func<byte[]?>? Groups { get; init; }
+
     /// <summary>Where other threads see what they may read of its record; null when nobody does.</summary>
     public LogView? View { get; init; }
 

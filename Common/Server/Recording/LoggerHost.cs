@@ -41,29 +41,32 @@ public sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers
         var poller = new Poller();
         poller.Add(wakeup);
         var sockets = new Dictionary<object, RecordedCluster>();
-        RecordedCluster[] clusters =
-        [
-            .. options.Clusters.Select(cluster => new RecordedCluster(
-                cluster, options, context, poller, sockets, _clock, loggers, wakeup.Signal)),
-        ];
-        View?.Show(clusters);
+        List<RecordedCluster> clusters = [.. options.Clusters.Select(Make)];
+        View?.Show([.. clusters]);
+        RecordedGroups? groups = options.FollowsShards
+            ? new RecordedGroups(clusters, Make, cluster => Open([cluster]), View, context.Keys, loggers, stop)
+            : null;
         try
         {
             using var transfer = new TransferThread(Open(clusters), _clock, loggers.CreateLogger("transfer"));
             foreach (RecordedCluster cluster in clusters.Where(cluster => cluster.Failure is null))
                 cluster.Enter(stop);
-            Loop(clusters, poller, sockets, wakeup, stop);
+            Loop(clusters, groups, poller, sockets, wakeup, stop);
             Drain(clusters, wakeup);
             return ExitCodeOf(clusters);
         }
         finally
         {
+            groups?.Dispose();
             foreach (RecordedCluster cluster in clusters)
                 cluster.Dispose();
         }
+
+        RecordedCluster Make(LoggerCluster cluster) =>
+            new(cluster, options, context, poller, sockets, _clock, loggers, wakeup.Signal);
     }
 
-    private List<TransferService> Open(RecordedCluster[] clusters)
+    private List<TransferService> Open(List<RecordedCluster> clusters)
     {
         var services = new List<TransferService>();
         foreach (RecordedCluster cluster in clusters)
@@ -84,13 +87,13 @@ public sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers
     }
 
     private void Loop(
-        RecordedCluster[] clusters, Poller poller, Dictionary<object, RecordedCluster> sockets, Wakeup wakeup,
-        CancellationToken stop)
+        List<RecordedCluster> clusters, RecordedGroups? groups, Poller poller,
+        Dictionary<object, RecordedCluster> sockets, Wakeup wakeup, CancellationToken stop)
     {
         var ready = new List<object>();
         var busy = new HashSet<RecordedCluster>();
         new IoRetry(() => !stop.IsCancellationRequested).Enter();
-        while (!stop.IsCancellationRequested && !Array.TrueForAll(clusters, cluster => cluster.Failure is not null))
+        while (!stop.IsCancellationRequested && clusters.Exists(cluster => cluster.Failure is null))
         {
             wakeup.Clear();
             ready.Clear();
@@ -112,12 +115,13 @@ public sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers
                     cluster.DoWork();
                 next = Math.Min(next, cluster.NextWorkMicros);
             }
+            next = Math.Min(next, groups?.Work(now) ?? long.MaxValue);
             View?.Turned(now, _clock.MonotonicMicros);
             poller.WaitMicros(MicrosUntil(next));
         }
     }
 
-    private void Drain(RecordedCluster[] clusters, Wakeup wakeup)
+    private void Drain(List<RecordedCluster> clusters, Wakeup wakeup)
     {
         foreach (RecordedCluster cluster in clusters)
             cluster.EndOpening();
@@ -139,14 +143,14 @@ public sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers
             cluster.SayEnd(cluster.Drain(), DrainSecondsMax);
     }
 
-    private static int ExitCodeOf(RecordedCluster[] clusters)
+    private static int ExitCodeOf(List<RecordedCluster> clusters)
     {
         foreach (RecordedCluster cluster in clusters)
         {
             if (cluster.Failure is { } failure)
                 return failure.ExitCode;
         }
-        return Array.TrueForAll(clusters, cluster => cluster.HasEntered) ? ExitCodes.Ok : ExitCodes.Unreachable;
+        return clusters.TrueForAll(cluster => cluster.HasEntered) ? ExitCodes.Ok : ExitCodes.Unreachable;
     }
 
     private long MicrosUntil(long micros) => Math.Clamp(micros - _clock.MonotonicMicros, 0, WaitMicrosMax);

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>Lines of a logger's process. Event ids 120 to 129 and 820 to 829.</summary>
+/// <summary>Lines of a logger's process. Event ids 120 to 129, 820 to 829 and 4240 to 4249.</summary>
 internal static partial class LoggerHostLog
 {
     [LoggerMessage(120, LogLevel.Information, "{Name}: feed at {Feed}, transfers at {Transfer}, log in {Folder}")]
@@ -25,4 +25,13 @@ internal static partial class LoggerHostLog
     [LoggerMessage(820, LogLevel.Warning,
         "{Name} begins a new log at index {First}. The previous log, which ends at a gap, is kept in {Folder}")]
     public static partial void RecordArchived(this ILogger logger, string name, ulong first, string folder);
+
+    [LoggerMessage(4240, LogLevel.Information, "group {Group} of the store is recorded as {Name}")]
+    public static partial void GroupFound(this ILogger logger, string group, string name);
+
+    [LoggerMessage(4241, LogLevel.Information, "{Name} is closed: its group {Why}. Its log stays in {Folder}")]
+    public static partial void GroupEnded(this ILogger logger, string name, string why, string folder);
+
+    [LoggerMessage(4242, LogLevel.Warning, "a group of the store may not be recorded: {Why}")]
+    public static partial void GroupsUnknown(this ILogger logger, string why);
 }

@@ -34,6 +34,9 @@ public sealed record LoggerHostOptions
     /// <summary>Whether a record that has a gap is moved to a subfolder, and a new one begins.</summary>
     internal bool BeginsAnewAtGap { get; init; }
 
+    /// <summary>Whether the other groups of the first cluster's sharded store are recorded too.</summary>
+    internal bool FollowsShards { get; init; }
+
     /// <summary>
     /// Settings of each record. A payload as long as a frame may be must fit: what the cluster has committed cannot be
     /// refused.

@@ -43,6 +43,9 @@ public sealed class LoggerView
     /// <summary>Shows one more record.</summary>
     public void Add(RecordedLog record) => _records = [.. _records, record];
 
+    /// <summary>No longer shows a record.</summary>
+    internal void Remove(string id) => _records = [.. _records.Where(record => record.Id != id)];
+
     /// <summary>A round has ended.</summary>
     /// <param name="beganMicros">Monotonic time at its beginning.</param>
     /// <param name="endedMicros">Monotonic time at its end.</param>

@@ -77,6 +77,23 @@ internal sealed class RecordedCluster : IDisposable
     /// <summary>Whether the cluster has let it in.</summary>
     public bool HasEntered { get; private set; }
 
+    /// <summary>What it records.</summary>
+    public LoggerCluster Options => _options;
+
+    /// <summary>The cluster; empty until it has been let in.</summary>
+    public Guid ClusterId => HasEntered ? _directory!.ClusterId : Guid.Empty;
+
+    /// <summary>The members, as far as they are known.</summary>
+    public IReadOnlyList<Member> Members => _recorder is null ? [] : _recorder.Members.Members is [_, ..] known
+        ? known
+        : [.. _opened!.Members, .. MembersFile.Load(_directory!.Storage)];
+
+    /// <summary>The last index on its disk.</summary>
+    public ulong DurableIndex => _recorder?.DurableIndex.Value ?? 0;
+
+    /// <summary>See <see cref="FeedPublisher.Groups"/>.</summary>
+    public Func<byte[]?>? Groups { get; set; }
+
     /// <summary>When it wants to work again.</summary>
     public long NextWorkMicros =>
         Math.Min(_recorder?.NextWorkMicros ?? long.MaxValue, _faults?.NextWorkMicros ?? long.MaxValue);
@@ -328,6 +345,7 @@ internal sealed class RecordedCluster : IDisposable
                 Inlet = faults is null ? _inlet : new FaultyFeedInlet(_inlet, faults, _clock),
                 Transfer = faults is null ? _fetch : new FaultyFetch(_fetch, faults, _clock),
                 Feed = _outlet,
+                Groups = () => Groups?.Invoke(),
                 View = _view,
                 Following = _following,
                 LowestPinned = () => _server!.LowestPinned,

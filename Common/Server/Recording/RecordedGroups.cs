@@ -1,0 +1,197 @@
+using Chorus.Common.Log;
+using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>
+/// Adds the groups of a sharded store to a logger's clusters when they join, and removes them when they have left and
+/// their last change is recorded. Used by the loop's thread.
+/// </summary>
+/// <param name="clusters">The clusters of the process; the first belongs to the store.</param>
+/// <param name="make">Makes another.</param>
+/// <param name="open">Opens it; no service if that has failed.</param>
+/// <param name="view">Shows them to other threads.</param>
+/// <param name="keys">The CURVE keys; null: none.</param>
+/// <param name="loggers">Where lines go.</param>
+/// <param name="stop">Ends joining.</param>
+internal sealed class RecordedGroups(
+    List<RecordedCluster> clusters, Func<LoggerCluster, RecordedCluster> make,
+    Func<RecordedCluster, List<TransferService>> open, LoggerView? view, Keyring? keys, ILoggerFactory loggers,
+    CancellationToken stop) : IDisposable
+{
+    private const long AskMicros = 500_000;
+    private const long PollMicros = 50_000;
+
+    private readonly RecordedCluster _first = clusters[0];
+    private readonly GroupSurvey _survey = new(keys);
+    private readonly ILogger _logger = loggers.CreateLogger("logger");
+    private readonly Dictionary<Guid, OpenGroup> _open = [];
+    private List<FoundGroup>? _found;
+    private Task<GroupSurvey.Findings>? _asking;
+    private ShardLayout? _layout;
+    private long _dueMicros;
+    private string _trouble = "";
+
+    /// <summary>Does what is due, and returns when it wants to be called again.</summary>
+    /// <exception cref="ChorusException">The file of the groups is malformed.</exception>
+    public long Work(long nowMicros)
+    {
+        if (nowMicros < _dueMicros)
+            return _dueMicros;
+        if (_found is null)
+            Resume();
+        if (_asking is { IsCompleted: true } asked)
+        {
+            _asking = null;
+            Take(asked.Result);
+            return _dueMicros = nowMicros + AskMicros;
+        }
+        if (_asking is null
+            && _first.Members.Select(member => member.ClientAddress).Where(address => address.Length > 0).Distinct()
+                .ToArray() is [_, ..] servers)
+        {
+            Guid clusterId = _first.ClusterId;
+            HashSet<Guid> recorded = [clusterId, .. _open.Keys];
+            _asking = Task.Run(() => _survey.AskAsync(servers, clusterId, recorded));
+        }
+        return _dueMicros = nowMicros + PollMicros;
+    }
+
+    /// <summary>Ends what it has started besides the clusters, which the caller disposes afterwards.</summary>
+    public void Dispose()
+    {
+        foreach (OpenGroup group in _open.Values)
+            group.Dispose();
+        _asking?.Wait();
+        _survey.Dispose();
+    }
+
+    private static HostEndpoint Shifted(HostEndpoint endpoint, int by) => endpoint with { Port = endpoint.Port + by };
+
+    private void Resume()
+    {
+        _first.Groups = () => _layout?.Groups;
+        _found = GroupsFile.Load(_first.Options.Folder);
+        // One that has no log yet needs a join address, which the next survey finds.
+        foreach (FoundGroup group in _found.Where(group => !group.IsClosed && HasLog(group)))
+            Open(group, join: null);
+    }
+
+    private bool HasLog(FoundGroup group)
+    {
+        try
+        {
+            using NodeDirectory directory = NodeDirectory.Open(FolderOf(group), IdOf(group), isObserver: true);
+            return !directory.IsLogEmpty;
+        }
+        catch (Exception error) when (RecordedCluster.IsOfThisCluster(error))
+        {
+            // Opening the cluster reports it.
+            return true;
+        }
+    }
+
+    private void Take(GroupSurvey.Findings findings)
+    {
+        string trouble = findings.Trouble;
+        try
+        {
+            if (findings.Layout is { } layout && !(_layout?.Map.Version > layout.Map.Version))
+            {
+                _layout = layout;
+                foreach ((ShardGroup group, HostEndpoint join) in findings.Joins)
+                    Add(group, join);
+                CloseEnded(layout);
+            }
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            trouble = $"the list of groups cannot be written: {error.Message}";
+        }
+        if (trouble.Length > 0 && trouble != _trouble)
+            _logger.GroupsUnknown(trouble);
+        _trouble = trouble;
+    }
+
+    private void Add(ShardGroup group, HostEndpoint join)
+    {
+        Guid clusterId = GroupSurvey.IdOf(group);
+        FoundGroup found = _found!.Find(known => known.ClusterId == clusterId)
+            ?? new FoundGroup(_found.Select(known => known.Number).DefaultIfEmpty(1).Max() + 1, clusterId, "", false);
+        Store(found = found with { Name = group.Name, IsClosed = false });
+        _logger.GroupFound(group.Name, IdOf(found));
+        Open(found, join);
+    }
+
+    private void CloseEnded(ShardLayout layout)
+    {
+        foreach (FoundGroup found in _found!.Where(found => _open.ContainsKey(found.ClusterId)).ToArray())
+        {
+            OpenGroup running = _open[found.ClusterId];
+            ShardGroup? group = layout.Find(ByteString.CopyFrom(found.ClusterId.ToByteArray()));
+            // A replica that has just restarted may have an older map than this logger had before its own restart.
+            bool isReplaced = group is null && layout.Find(found.Name) is { } successor
+                && _open.ContainsKey(GroupSurvey.IdOf(successor));
+            if (!isReplaced && !(group is { Gone: true } && running.Cluster.DurableIndex >= group.ReleaseIndex))
+                continue;
+            Store(found with { IsClosed = true });
+            _open.Remove(found.ClusterId);
+            clusters.Remove(running.Cluster);
+            view?.Show([.. clusters]);
+            view?.Remove(IdOf(found));
+            running.Dispose();
+            running.Cluster.Dispose();
+            _logger.GroupEnded(IdOf(found), isReplaced ? "was replaced" : "has left", FolderOf(found));
+        }
+    }
+
+    private void Store(FoundGroup group)
+    {
+        List<FoundGroup> all =
+            [.. _found!.Where(known => known.Number != group.Number).Append(group).OrderBy(known => known.Number)];
+        GroupsFile.Store(_first.Options.Folder, all);
+        _found = all;
+    }
+
+    private void Open(FoundGroup group, HostEndpoint? join)
+    {
+        LoggerCluster first = _first.Options;
+        RecordedCluster cluster = make(new LoggerCluster
+        {
+            Id = IdOf(group),
+            Folder = FolderOf(group),
+            JoinEndpoint = join,
+            PeerEndpoint = Shifted(first.PeerEndpoint, group.Number - 1),
+            TransferEndpoint = Shifted(first.TransferEndpoint, group.Number - 1),
+            FeedEndpoint = Shifted(first.FeedEndpoint, group.Number - 1),
+        });
+        cluster.Groups = _first.Groups;
+        clusters.Add(cluster);
+        view?.Show([.. clusters]);
+        var transfer = new TransferThread(open(cluster), new SystemClock(), loggers.CreateLogger("transfer"));
+        var running = new OpenGroup(cluster, transfer, CancellationTokenSource.CreateLinkedTokenSource(stop));
+        _open.Add(group.ClusterId, running);
+        if (cluster.Failure is null)
+            cluster.Enter(running.Stop.Token);
+    }
+
+    private string IdOf(FoundGroup group) => $"{_first.Options.Id}-{group.Number}";
+
+    private string FolderOf(FoundGroup group) =>
+        $"{Path.TrimEndingDirectorySeparator(Path.GetFullPath(_first.Options.Folder))}-{group.Number}";
+
+    private sealed record OpenGroup(RecordedCluster Cluster, TransferThread Transfer, CancellationTokenSource Stop)
+        : IDisposable
+    {
+        public void Dispose()
+        {
+            Stop.Cancel();
+            Cluster.EndOpening();
+            Transfer.Dispose();
+            Stop.Dispose();
+        }
+    }
+}

@@ -1,0 +1,72 @@
+using System.Text;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
+using Chorus.Tests.Log;
+using Chorus.Tests.LoggerProgram;
+
+namespace Chorus.Tests.Shards;
+
+public sealed class ShardedLoggerTests
+{
+    [Fact]
+    public async Task One_logger_follows_groups_as_they_come_and_go_and_finds_them_again_while_the_home_is_down()
+    {
+        using var store = new RunningStore();
+        using var folder = new TemporaryDirectory();
+        HostEndpoint.TryParse(store.Home.JoinAddress, out HostEndpoint join, out _);
+        LoggerCluster home = RunningLogger.Cluster("log", Path.Combine(folder.Path, "log"), join);
+        home = home with
+        {
+            PeerEndpoint = home.PeerEndpoint with { Port = ThreePorts() },
+            TransferEndpoint = home.TransferEndpoint with { Port = ThreePorts() },
+            FeedEndpoint = home.FeedEndpoint with { Port = ThreePorts() },
+        };
+        var options = new LoggerHostOptions { Clusters = [home], FollowsShards = true };
+        await using var client = new KvClient(store.Home.ClientAddress);
+        string atC;
+        using (var logger = new RunningLogger(options))
+        {
+            store.Init();
+            store.Join("b");
+            Waiting.Until(() => logger.Durable("log-2") > 0, "b is recorded");
+            store.Join("c");
+            store.Run("shards", "leave", "b");
+            store.Wait();
+            Waiting.Until(
+                () => logger.View.Statuses.Select(status => status.Id).SequenceEqual(["log", "log-3"]),
+                "b is closed, and c is recorded");
+            (ShardLayout layout, _) = await new ShardCalls(client.Routed.Groups, default).MapAsync();
+            atC = Enumerable.Range(0, 100).Select(i => $"key{i}")
+                .First(key => layout[ShardSlots.Of(Encoding.UTF8.GetBytes(key))].Owner != layout.Home.Number);
+            (await client.SetAsync(atC, "before")).EnsureAnswered();
+            Assert.Equal(ExitCodes.Ok, logger.Stop());
+        }
+        store.Home.Stop();
+
+        using (var logger = new RunningLogger(options))
+        {
+            (await client.SetAsync(atC, "after")).EnsureAnswered();
+            Waiting.Until(() => TextOf("log-3").Contains("after", StringComparison.Ordinal), "c is recorded again");
+        }
+
+        Assert.Matches(@"command shards release slots [-\d, ]+ from a to b in move \d+\n", TextOf("log"));
+        Assert.Contains("command shards set-map version 2: b joins", TextOf("log"));
+        Assert.Matches(@"shards serve slots [-\d, ]+ from \w to c in move \d+, released at index \d+", TextOf("log-3"));
+
+        string TextOf(string id) => string.Concat(
+            Directory.GetFiles(Path.Combine(folder.Path, id), "*.txt", SearchOption.AllDirectories)
+                .Select(File.ReadAllText));
+    }
+
+    // The first of three free ports in a row.
+    private static int ThreePorts()
+    {
+        while (true)
+        {
+            if (RunningCluster.FreePorts(3) is [var first, _, var last] && last == first + 2)
+                return first;
+        }
+    }
+}
