@@ -45,7 +45,7 @@ internal sealed class ShardedChanges(FeedCursor start)
     /// <exception cref="WrongClusterException">It lacks a group whose log was not read to its end.</exception>
     public void Learn(ShardLayout layout)
     {
-        if (layout.Home.ClusterId != _home || layout.Map.Version <= Layout?.Map.Version)
+        if (layout.Home.ClusterId != _home || (Layout is not null && !layout.IsNewerThan(Layout)))
             return;
         GroupLog[] finished = [.. _logs.Where(IsFinished)];
         Layout = layout;

@@ -32,7 +32,8 @@ internal sealed record ShardedStore(ShardLayout Layout, FeedCursor End, ulong Sp
         [
             home, .. await Task.WhenAll(home.Layout.Present.Skip(1).Select(ReadGroupAsync)).ConfigureAwait(false),
         ];
-        ShardLayout layout = all.MaxBy(reading => reading.Layout.Map.Version)!.Layout;
+        ShardLayout layout = all.Select(reading => reading.Layout).MaxBy(
+            known => (known.Map.Generation, known.Map.Version))!;
         FeedCursor end = StoreEnd.Of(layout, all.Select(reading => (reading.State, reading.Index)));
         ulong split = end.Others is null ? ulong.MaxValue
             : layout.Map.FirstReleaseIndex > 0 ? layout.Map.FirstReleaseIndex

@@ -8,7 +8,7 @@ namespace Chorus.Common.Hosting;
 /// <param name="ClusterId">Its cluster.</param>
 /// <param name="Name">Its name in the map.</param>
 /// <param name="IsClosed">Whether it has left, or was replaced.</param>
-internal sealed record FoundGroup(int Number, Guid ClusterId, string Name, bool IsClosed);
+internal sealed record KnownGroup(int Number, Guid ClusterId, string Name, bool IsClosed);
 
 /// <summary>
 /// The file <c>groups</c> beside the home's log, so that a logger finds its other logs while the home is down. A line
@@ -20,7 +20,7 @@ internal static class GroupsFile
 
     /// <summary>Reads it; without one, no group is known.</summary>
     /// <exception cref="ChorusException">It is malformed.</exception>
-    public static List<FoundGroup> Load(string folder)
+    public static List<KnownGroup> Load(string folder)
     {
         string path = Path.Combine(folder, Name);
         return !File.Exists(path) ? [] :
@@ -29,7 +29,7 @@ internal static class GroupsFile
                 line.Split(' ') is [var number, var cluster, var name, var state and ("open" or "closed")]
                 && int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out int parsed)
                 && Guid.TryParse(cluster, out Guid clusterId)
-                    ? new FoundGroup(parsed, clusterId, name, state == "closed")
+                    ? new KnownGroup(parsed, clusterId, name, state == "closed")
                     : throw ChorusException.Failed(
                         "damaged", $"{path} has a malformed line",
                         "Each line must be: NUMBER CLUSTER_ID NAME open|closed")),
@@ -37,12 +37,12 @@ internal static class GroupsFile
     }
 
     /// <summary>Replaces it; durable when the call returns.</summary>
-    public static void Store(string folder, IEnumerable<FoundGroup> groups)
+    public static void Store(string folder, IEnumerable<KnownGroup> groups)
     {
         string path = Path.Combine(folder, Name);
         using (FileStream file = File.Create(path + ".tmp"))
         {
-            foreach (FoundGroup group in groups)
+            foreach (KnownGroup group in groups)
             {
                 file.Write(Encoding.UTF8.GetBytes(string.Create(
                     CultureInfo.InvariantCulture,

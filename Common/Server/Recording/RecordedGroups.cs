@@ -29,7 +29,7 @@ internal sealed class RecordedGroups(
     private readonly GroupSurvey _survey = new(keys);
     private readonly ILogger _logger = loggers.CreateLogger("logger");
     private readonly Dictionary<Guid, OpenGroup> _open = [];
-    private List<FoundGroup>? _found;
+    private List<KnownGroup>? _found;
     private Task<GroupSurvey.Findings>? _asking;
     private ShardLayout? _layout;
     private long _dueMicros;
@@ -76,11 +76,11 @@ internal sealed class RecordedGroups(
         _first.Groups = () => _layout?.Groups;
         _found = GroupsFile.Load(_first.Options.Folder);
         // One that has no log yet needs a join address, which the next survey finds.
-        foreach (FoundGroup group in _found.Where(group => !group.IsClosed && HasLog(group)))
+        foreach (KnownGroup group in _found.Where(group => !group.IsClosed && HasLog(group)))
             Open(group, join: null);
     }
 
-    private bool HasLog(FoundGroup group)
+    private bool HasLog(KnownGroup group)
     {
         try
         {
@@ -99,7 +99,7 @@ internal sealed class RecordedGroups(
         string trouble = findings.Trouble;
         try
         {
-            if (findings.Layout is { } layout && !(_layout?.Map.Version > layout.Map.Version))
+            if (findings.Layout is { } layout && _layout?.IsNewerThan(layout) != true)
             {
                 _layout = layout;
                 foreach ((ShardGroup group, HostEndpoint join) in findings.Joins)
@@ -119,8 +119,8 @@ internal sealed class RecordedGroups(
     private void Add(ShardGroup group, HostEndpoint join)
     {
         Guid clusterId = GroupSurvey.IdOf(group);
-        FoundGroup found = _found!.Find(known => known.ClusterId == clusterId)
-            ?? new FoundGroup(_found.Select(known => known.Number).DefaultIfEmpty(1).Max() + 1, clusterId, "", false);
+        KnownGroup found = _found!.Find(known => known.ClusterId == clusterId)
+            ?? new KnownGroup(_found.Select(known => known.Number).DefaultIfEmpty(1).Max() + 1, clusterId, "", false);
         Store(found = found with { Name = group.Name, IsClosed = false });
         _logger.GroupFound(group.Name, IdOf(found));
         Open(found, join);
@@ -128,7 +128,7 @@ internal sealed class RecordedGroups(
 
     private void CloseEnded(ShardLayout layout)
     {
-        foreach (FoundGroup found in _found!.Where(found => _open.ContainsKey(found.ClusterId)).ToArray())
+        foreach (KnownGroup found in _found!.Where(found => _open.ContainsKey(found.ClusterId)).ToArray())
         {
             OpenGroup running = _open[found.ClusterId];
             ShardGroup? group = layout.Find(ByteString.CopyFrom(found.ClusterId.ToByteArray()));
@@ -148,15 +148,15 @@ internal sealed class RecordedGroups(
         }
     }
 
-    private void Store(FoundGroup group)
+    private void Store(KnownGroup group)
     {
-        List<FoundGroup> all =
+        List<KnownGroup> all =
             [.. _found!.Where(known => known.Number != group.Number).Append(group).OrderBy(known => known.Number)];
         GroupsFile.Store(_first.Options.Folder, all);
         _found = all;
     }
 
-    private void Open(FoundGroup group, HostEndpoint? join)
+    private void Open(KnownGroup group, HostEndpoint? join)
     {
         LoggerCluster first = _first.Options;
         RecordedCluster cluster = make(new LoggerCluster
@@ -178,9 +178,9 @@ internal sealed class RecordedGroups(
             cluster.Enter(running.Stop.Token);
     }
 
-    private string IdOf(FoundGroup group) => $"{_first.Options.Id}-{group.Number}";
+    private string IdOf(KnownGroup group) => $"{_first.Options.Id}-{group.Number}";
 
-    private string FolderOf(FoundGroup group) =>
+    private string FolderOf(KnownGroup group) =>
         $"{Path.TrimEndingDirectorySeparator(Path.GetFullPath(_first.Options.Folder))}-{group.Number}";
 
     private sealed record OpenGroup(RecordedCluster Cluster, TransferThread Transfer, CancellationTokenSource Stop)
