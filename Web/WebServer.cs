@@ -1,12 +1,14 @@
 using System.Net;
 using System.Net.Sockets;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -65,6 +67,7 @@ public sealed class WebServer : IDisposable
         builder.WebHost.UseSockets(sockets => sockets.MaxWriteBufferSize = WriteBufferBytes);
         // By default each connection may buffer 1 MiB that no route has asked for, outside the memory budget.
         builder.WebHost.UseSockets(sockets => sockets.MaxReadBufferSize = 128 << 10);
+        builder.WebHost.UseSockets(sockets => sockets.CreateBoundListenSocket = Listen);
         builder.Services.AddRoutingCore();
         // The usual one listens for SIGTERM too, and would end HTTP before the leadership is handed over.
         builder.Services.AddSingleton<IHostLifetime, NoLifetime>();
@@ -123,6 +126,13 @@ public sealed class WebServer : IDisposable
         else
             foreach (IPAddress address in AddressesOf(endpoint))
                 kestrel.Listen(address, endpoint.Port);
+    }
+
+    private static Socket Listen(EndPoint endpoint)
+    {
+        Socket listener = SocketTransportOptions.CreateDefaultBoundListenSocket(endpoint);
+        TcpLiveness.Default.Apply(listener);
+        return listener;
     }
 
     private static IPAddress[] AddressesOf(HostEndpoint endpoint)

@@ -99,8 +99,6 @@ internal sealed class Connections : IDisposable
 internal sealed class Connection : IDisposable
 {
     private const int SendQueueFrames = 1_000;
-    private const int HeartbeatIntervalMs = 1_000;
-    private const int HeartbeatTimeoutMs = 3_000;
     private const long AnswerSizeBytesMax = 64 << 20;
 
     // Of a relayed route: its target, as the envelope names it.
@@ -127,10 +125,12 @@ internal sealed class Connection : IDisposable
         {
             Socket.Options.Immediate = true;
             Socket.Options.SendHighWatermark = SendQueueFrames;
-            Socket.Options.ReceiveHighWatermark = receiveQueueFrames;
+            // libzmq must not ping with a full queue (docs/design/sockets.md). A client's queue needs no limit, because
+            // it holds only responses to its own requests; a relay asks for a short one.
+            bool isShort = receiveQueueFrames < SendQueueFrames;
+            Socket.Options.ReceiveHighWatermark = context.IsNative && !isShort ? 0 : receiveQueueFrames;
             Socket.Options.MaxMessageSizeBytes = AnswerSizeBytesMax;
-            Socket.Options.HeartbeatIntervalMs = HeartbeatIntervalMs;
-            Socket.Options.HeartbeatTimeoutMs = HeartbeatTimeoutMs;
+            Socket.Options.DetectDeadServer(queueMayFill: isShort);
             // ClusterChoice does not wait for a named server that refuses the connection.
             Monitor = new SocketMonitor(Socket, endpoint.IsName || configured);
             if (connects)

@@ -8,8 +8,8 @@ namespace Chorus.Common.Messaging;
 /// </summary>
 internal sealed class DealerLink : IDisposable
 {
-    private const int HeartbeatIntervalMs = 1_000;
-    private const int HeartbeatTimeoutMs = 3_000;
+    /// <summary>The receive queue of a link whose server never sends a message.</summary>
+    internal const int SendOnly = 1;
 
     private readonly ZmqContext _context;
     private readonly ZmqTransportOptions _options;
@@ -74,8 +74,7 @@ internal sealed class DealerLink : IDisposable
             Socket.Options.SendHighWatermark = _options.SendQueueFrames;
             Socket.Options.ReceiveHighWatermark = _receiveQueueFrames;
             Socket.Options.MaxMessageSizeBytes = _options.FrameSizeBytesMax;
-            Socket.Options.HeartbeatIntervalMs = HeartbeatIntervalMs;
-            Socket.Options.HeartbeatTimeoutMs = HeartbeatTimeoutMs;
+            Socket.Options.DetectDeadServer(queueMayFill: _receiveQueueFrames > SendOnly);
             _monitor = new SocketMonitor(Socket, _endpoint.IsName);
             Socket.Connect(_endpoint);
             _poller?.Add(Socket);

@@ -47,6 +47,8 @@ public sealed class SocketMonitor : IDisposable
         _events = new PairSocket(watched.Context);
         _events.Options.ReceiveHighWatermark = 0;
         _events.Connect(address);
+        if (_events.Driver is ManagedSocket events)
+            events.Watched = (ManagedSocket)watched.Driver;
         watched.Monitor = this;
     }
 

@@ -73,6 +73,32 @@ public sealed class SocketOptions
         }
     }
 
+    /// <summary>Has TCP end a connection whose peer has vanished, or does not read.</summary>
+    internal TcpLiveness Liveness
+    {
+        set
+        {
+            Set(SocketOption.TcpKeepAlive, 1);
+            Set(SocketOption.TcpKeepAliveIdle, value.IdleSeconds);
+            Set(SocketOption.TcpKeepAliveInterval, value.IntervalSeconds);
+            Set(SocketOption.TcpKeepAliveCount, TcpLiveness.Probes);
+            if (OperatingSystem.IsLinux())
+                Set(SocketOption.TcpUserTimeout, value.TimeoutSeconds * 1_000);
+        }
+    }
+
+    /// <summary>Ends a connection to a Chorus server within about four seconds after that has vanished.</summary>
+    /// <param name="queueMayFill">
+    /// Whether the receive queue can fill up. libzmq may then abort if it sends pings (docs/design/sockets.md).
+    /// </param>
+    internal void DetectDeadServer(bool queueMayFill)
+    {
+        if (queueMayFill && _socket.Context.IsNative)
+            Liveness = TcpLiveness.Quick;
+        else
+            (HeartbeatIntervalMs, HeartbeatTimeoutMs) = (1_000, 3_000);
+    }
+
     /// <summary>
     /// Refuses peers that speak ZMTP 1 or 2, as arbitrary bytes seem to. libzmq 4.3 ends the process when
     /// such a peer arrives at a ROUTER while that is being closed. (It refuses them on sockets with a ZAP
@@ -167,5 +193,6 @@ internal enum SocketOption
     HeartbeatInterval = 75,
     HeartbeatTimeout = 77,
     ConnectTimeout = 79,
+    TcpUserTimeout = 80,
     ZapEnforceDomain = 93,
 }

@@ -3,8 +3,10 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Storage;
 using Microsoft.Extensions.Logging;
+using SocketType = System.Net.Sockets.SocketType;
 
 namespace Chorus.Doors;
 
@@ -54,6 +56,7 @@ internal sealed class DoorServer : IDisposable
             {
                 var listener = new Socket(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
                 listeners.Add(listener);
+                TcpLiveness.Default.Apply(listener);
                 listener.Bind(new IPEndPoint(address, endpoint.Port));
                 listener.Listen(Backlog);
             }

@@ -25,6 +25,11 @@ internal sealed class ListenerWatch : IDisposable
     private const int CutCause = -1;
     private const int ReplacedCause = -2;
     private const int SenderCause = -3;
+    private const int BacklogCause = -10;
+
+    // A frame's header on the wire, and what CURVE adds to it.
+    private const int FrameHeaderBytes = 2;
+    private const int CurveBytes = 33;
 
     private readonly ZmqSocket _socket;
     private readonly SocketMonitor _monitor;
@@ -33,6 +38,7 @@ internal sealed class ListenerWatch : IDisposable
     private readonly SocketCounters _counters;
     private readonly ConnectionMeter _meter;
     private readonly LogThrottle _told = new();
+    private BacklogGuard? _backlog;
     private long _lookAtMs;
     private int _messages;
     private int _removals;
@@ -73,15 +79,23 @@ internal sealed class ListenerWatch : IDisposable
             socket.Options.RouterHandover = true;
             socket.Options.MaxMessageSizeBytes = options.FrameSizeBytesMax;
             socket.Options.SendHighWatermark = options.SendQueueFrames;
-            socket.Options.ReceiveHighWatermark = options.ReceiveQueueFrames;
+            // The guard needs Linux to count bytes.
+            bool guardsBacklog = context.IsNative && OperatingSystem.IsLinux();
+            socket.Options.ReceiveHighWatermark = guardsBacklog ? 0 : options.ReceiveQueueFrames;
             socket.Options.Backlog = Backlog;
-            socket.Options.TcpKeepAlive = true;
+            socket.Options.Liveness = TcpLiveness.Default;
             socket.Options.RefuseOldVersions = true;
             socket.Options.Door = options.Door;
             configure?.Invoke(socket.Options);
             Endpoint local = socket.Bind(endpoint, flag);
             // Behind the bind: a monitored bind that fails leaves another error number behind.
             watch = new ListenerWatch(socket, local, limits, logger);
+            if (guardsBacklog)
+            {
+                watch._backlog = new BacklogGuard(
+                    new SystemGauge(local.Port), options.ReceiveQueueFrames,
+                    FrameHeaderBytes + (context.Gate is null ? 0 : CurveBytes));
+            }
             return socket;
         }
         catch
@@ -106,10 +120,36 @@ internal sealed class ListenerWatch : IDisposable
         return traffic;
     }
 
+    /// <summary>Whether a message must be dropped, because too many more of its connection wait.</summary>
+    /// <param name="traffic">What <see cref="Taken"/> returned for it.</param>
+    /// <param name="frame">Its first frame after the routing id and the envelope.</param>
+    /// <param name="moreBytes">The length of its other frames.</param>
+    internal bool Sheds(ConnectionTraffic traffic, ZmqMessage frame, int moreBytes = 0)
+    {
+        if (_backlog is null || !traffic.IsKnown
+            || !_backlog.Drops(traffic.Backlog, frame.Descriptor, frame.Length + moreBytes))
+        {
+            return false;
+        }
+        // Once for each measurement, so that dropping stays cheap.
+        if (traffic.Backlog.MessagesTaken == 0 && _told.Tell(
+            BacklogCause, Environment.TickCount64,
+            $"dropping messages of a connection on {_endpoint}, because more than {_backlog.BytesMax >> 20} MiB of "
+                + "them wait: its sender must wait for responses") is { } told)
+        {
+            MessagingLog.ConnectionTrouble(_logger, told);
+        }
+        return true;
+    }
+
     /// <summary>
     /// Looks what has happened since. To be called when the socket is found empty; cheap to call often.
     /// </summary>
-    internal void Look() => Look(hadTurns: false);
+    internal void Look()
+    {
+        _backlog?.NoteEmpty();
+        Look(hadTurns: false);
+    }
 
     private void Look(bool hadTurns)
     {

@@ -100,6 +100,8 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
                 continue;
             }
 
+            if (_watch.Sheds(traffic, _frame))
+                continue;
             if (!_watch.Admits(_frame, out TrustedKey? holder))
                 continue;
             if (Signpost?.Redirect(_frame.Span) is { } answer)

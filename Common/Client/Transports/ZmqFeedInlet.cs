@@ -21,12 +21,7 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
     public const long FrameSizeBytesMax = 8 << 20;
 
     private const int ReceiveQueueFrames = 512;
-
-    // libzmq may abort if a connection ends while its queue is full (docs/design/sockets.md).
-    private const int NativeReceiveQueueFrames = 8_192;
     private const int GarbagePerCallMax = 64;
-    private const int HeartbeatIntervalMs = 1_000;
-    private const int HeartbeatTimeoutMs = 3_000;
     private const int ReconnectIntervalMaxMs = 1_000;
 
     private readonly ILogger _logger = logger ?? NullLogger.Instance;
@@ -147,10 +142,9 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
         var socket = new SubscriberSocket(context);
         try
         {
-            socket.Options.ReceiveHighWatermark = context.IsNative ? NativeReceiveQueueFrames : ReceiveQueueFrames;
+            socket.Options.ReceiveHighWatermark = ReceiveQueueFrames;
             socket.Options.MaxMessageSizeBytes = FrameSizeBytesMax;
-            socket.Options.HeartbeatIntervalMs = HeartbeatIntervalMs;
-            socket.Options.HeartbeatTimeoutMs = HeartbeatTimeoutMs;
+            socket.Options.DetectDeadServer(queueMayFill: true);
             socket.Options.ReconnectIntervalMaxMs = ReconnectIntervalMaxMs;
             monitor = new SocketMonitor(socket, endpoint.IsName);
             socket.Connect(endpoint);

@@ -8,7 +8,7 @@ namespace Chorus.Common.Messaging;
 
 /// <summary>
 /// The feed's socket: an XPUB. A subscriber that does not keep up loses messages beyond the high-water mark, one that
-/// does not even answer pings loses its connection, and with it what was queued for it. libzmq remembers topics without
+/// reads nothing for 5 s loses its connection, and with it what was queued for it. libzmq remembers topics without
 /// a limit; at one of its own the outlet closes all connections. Owned by one thread.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -32,8 +32,6 @@ public sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
     public const int MessageBytesMax = 4 << 20;
 
     private const int SubscriptionBytesMax = 1 << 10;
-    private const int HeartbeatIntervalMs = 1_000;
-    private const int HeartbeatTimeoutMs = 3_000;
 
     private readonly XPublisherSocket _socket;
     private readonly ListenerWatch _watch;
@@ -63,10 +61,11 @@ public sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
         {
             _socket.Options.SendHighWatermark = SendQueueFrames;
             _socket.Options.MaxMessageSizeBytes = SubscriptionBytesMax;
-            _socket.Options.HeartbeatIntervalMs = HeartbeatIntervalMs;
-            _socket.Options.HeartbeatTimeoutMs = HeartbeatTimeoutMs;
+            _socket.Options.Liveness = TcpLiveness.Quick;
             _socket.Options.Backlog = ListenerWatch.Backlog;
-            _socket.Options.TcpKeepAlive = true;
+            // libzmq's queue must never be full (docs/design/sockets.md); the limits on topics bound it.
+            if (context.IsNative)
+                _socket.Options.ReceiveHighWatermark = 0;
             _socket.Options.RefuseOldVersions = true;
             _socket.Options.Door = ZapDomain.Log;
             if (context.Keys is not null)

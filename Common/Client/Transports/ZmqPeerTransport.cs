@@ -54,10 +54,7 @@ public sealed class ZmqPeerTransport : IPeerTransport, IDisposable
             // A header, and records beside it.
             MessageBytesMax = (2 * _options.FrameSizeBytesMax) + ConnectionLimits.MessageOverheadBytes,
         };
-        // libzmq may abort if a connection ends while its queue is full, as during a long start
-        // (docs/design/sockets.md). The leader's window limits the bytes.
-        ZmqTransportOptions queues = context.IsNative ? _options with { ReceiveQueueFrames = 65_536 } : _options;
-        _socket = ListenerWatch.OpenRouter(context, endpoint, flag, queues, limits, _logger, out _watch);
+        _socket = ListenerWatch.OpenRouter(context, endpoint, flag, _options, limits, _logger, out _watch);
     }
 
     /// <summary>Where it listens, with the port that the system chose when 0 was asked for.</summary>
@@ -88,7 +85,7 @@ public sealed class ZmqPeerTransport : IPeerTransport, IDisposable
             }
 
             bool hasHeader = _identity.More && _socket.TryReceiveFrame(_header);
-            _watch.Taken(_header);
+            ConnectionTraffic traffic = _watch.Taken(_header);
             if (!hasHeader)
             {
                 GarbageTotal++;
@@ -99,6 +96,8 @@ public sealed class ZmqPeerTransport : IPeerTransport, IDisposable
             bool two = _header.More && _socket.TryReceiveFrame(_records);
             if (_header.Length > 0 && !(two && _records.More))
             {
+                if (_watch.Sheds(traffic, _header, two ? _records.Length : 0))
+                    continue;
                 if (!_watch.Admits(_header, out TrustedKey? holder))
                     continue;
                 if (holder is not null && PeerCodec.HasMagic(_header.Span) && !holder.SpeaksFor(_header.Span))
@@ -186,7 +185,7 @@ public sealed class ZmqPeerTransport : IPeerTransport, IDisposable
             return null;
         }
 
-        DealerLink link = new(_context, address, _options, receiveQueueFrames: 1, poller: null, _logger);
+        DealerLink link = new(_context, address, _options, DealerLink.SendOnly, poller: null, _logger);
         _links.Add(address, link);
         return link;
     }

@@ -19,8 +19,6 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
 {
     // So many bad messages in a row end a call, so that a flood of them cannot hold the thread.
     private const int GarbagePerCallMax = 64;
-    private const int HeartbeatIntervalMs = 2_000;
-    private const int HeartbeatTimeoutMs = 6_000;
 
     private readonly RouterSocket _socket;
     private readonly ListenerWatch _watch;
@@ -55,12 +53,8 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
         };
         _socket = ListenerWatch.OpenRouter(
             context, endpoint, flag, options with { Door = ZapDomain.Transfer }, limits, logger, out _watch,
-            configure: static socket =>
-            {
-                // A receiver that is stopped is cut off, and what waited for it is let go.
-                socket.HeartbeatIntervalMs = HeartbeatIntervalMs;
-                socket.HeartbeatTimeoutMs = HeartbeatTimeoutMs;
-            });
+            // A receiver may pause for its disk; the server gives up its streams after the same time.
+            configure: static socket => socket.Liveness = new TcpLiveness(60));
         _receivers = new RouterClients(options.ConnectionsMax, _watch, logger);
         _access = new AccessLog(logger, new SystemClock());
     }
@@ -115,6 +109,8 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
                 continue;
             }
 
+            if (_watch.Sheds(traffic, _header, two ? _body.Length : 0))
+                continue;
             if (!_watch.Admits(_header, out TrustedKey? holder))
                 continue;
             if (Signpost?.Redirect(_header.Span) is { } answer)

@@ -52,6 +52,9 @@ internal sealed class ConnectionTraffic
     /// <summary>Whole messages taken from it.</summary>
     public long MessagesTaken { get; set; }
 
+    /// <summary>What waits to be taken from it; only over libzmq.</summary>
+    public ConnectionBacklog Backlog => field ??= new();
+
     /// <summary>Bytes handed over to be sent on it.</summary>
     public long BytesSent { get; set; }
 
@@ -60,4 +63,26 @@ internal sealed class ConnectionTraffic
     /// nobody.
     /// </summary>
     public bool IsReplaced { get; set; }
+}
+
+/// <summary>The estimate of how much a connection has received that was not taken yet.</summary>
+internal sealed class ConnectionBacklog
+{
+    /// <summary>The backlog at the last measurement, in bytes on the wire.</summary>
+    public long Bytes { get; set; }
+
+    /// <summary>Whether that was too much.</summary>
+    public bool IsOverLimit { get; set; }
+
+    /// <summary>All bytes that the socket had read from the connection by then.</summary>
+    public long BytesRead { get; set; }
+
+    /// <summary>How often the socket had been found empty by then.</summary>
+    public long TimesEmpty { get; set; }
+
+    /// <summary>Messages taken since then.</summary>
+    public int MessagesTaken { get; set; }
+
+    /// <summary>Their bytes on the wire.</summary>
+    public long BytesTaken { get; set; }
 }

@@ -96,6 +96,7 @@ internal static unsafe partial class LinuxSockets
         Set(descriptor, TcpLevel, 4, settings.TcpKeepAliveIdle);
         Set(descriptor, TcpLevel, 5, settings.TcpKeepAliveInterval);
         Set(descriptor, TcpLevel, 6, settings.TcpKeepAliveCount);
+        Set(descriptor, TcpLevel, 18, settings.TcpUserTimeoutMs);
     }
 
     /// <summary>Reads.</summary>

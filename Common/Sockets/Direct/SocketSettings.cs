@@ -33,6 +33,8 @@ internal sealed class SocketSettings
 
     internal int TcpKeepAliveInterval { get; private set; } = 75;
 
+    internal int TcpUserTimeoutMs { get; private set; }
+
     internal bool Immediate { get; private set; }
 
     internal bool XPublisherVerbose { get; private set; }
@@ -98,6 +100,9 @@ internal sealed class SocketSettings
                 break;
             case SocketOption.TcpKeepAliveInterval:
                 TcpKeepAliveInterval = number;
+                break;
+            case SocketOption.TcpUserTimeout:
+                TcpUserTimeoutMs = number;
                 break;
             case SocketOption.Immediate:
                 Immediate = isOn;

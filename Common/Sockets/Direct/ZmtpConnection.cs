@@ -30,6 +30,9 @@ internal sealed class ZmtpConnection : IWatched
     private long _silenceMaxMs = long.MaxValue;
     private bool _isDeaf;
 
+    // An owner that does not read is disconnected again and again. It must not collect a full buffer each time.
+    private ReceiveBuffer? _earlierInlet;
+
     /// <summary>A connection that has not begun.</summary>
     /// <param name="socket">Whose.</param>
     /// <param name="address">Where it comes in, or leads to.</param>
@@ -133,10 +136,12 @@ internal sealed class ZmtpConnection : IWatched
         if (nowMs >= _untilMs)
         {
             _untilMs = long.MaxValue;
-            if (_state == WireState.Waiting)
-                Connect();
-            else
+            if (_state != WireState.Waiting)
                 Lose(-Errno.Again);
+            else if (Inlet.IsFull && _earlierInlet is { IsFull: true })
+                Retry();
+            else
+                Connect();
         }
 
         return _state == WireState.Standing ? Ping(nowMs) : _untilMs;
@@ -195,6 +200,8 @@ internal sealed class ZmtpConnection : IWatched
     {
         _descriptor = descriptor;
         (_awaited, _isDeaf, _askedAtMs, _silenceMaxMs) = (0, false, 0, long.MaxValue);
+        if (Inlet.IsFull)
+            _earlierInlet = Inlet;
         Inlet = new ReceiveBuffer(descriptor) { Wire = this };
         LinuxSockets.Prepare(descriptor, _socket.Settings);
     }

@@ -27,6 +27,7 @@ internal sealed class ManagedSocket : ISocketDriver
     private readonly List<string> _listening = [];
     private long _receiveTimeoutMs = -1;
     private long _sendTimeoutMs = -1;
+    private int _userTimeoutMs;
     private byte[] _publicKey = [];
     private NetMQMonitor? _monitor;
     private SocketEvent _event;
@@ -60,6 +61,9 @@ internal sealed class ManagedSocket : ISocketDriver
     public bool HasMessage => _socket.HasIn;
 
     public string LastEndpoint { get; private set; } = "";
+
+    /// <summary>The socket whose events this one receives.</summary>
+    internal ManagedSocket? Watched { get; set; }
 
     public void Set(SocketOption option, long value)
     {
@@ -115,6 +119,9 @@ internal sealed class ManagedSocket : ISocketDriver
                 break;
             case SocketOption.TcpKeepAliveInterval:
                 options.TcpKeepaliveInterval = TimeSpan.FromSeconds(value);
+                break;
+            case SocketOption.TcpUserTimeout:
+                _userTimeoutMs = (int)value;
                 break;
             case SocketOption.Immediate:
                 options.DelayAttachOnConnect = value != 0;
@@ -323,6 +330,7 @@ internal sealed class ManagedSocket : ISocketDriver
         {
             _monitor = new NetMQMonitor(_socket, endpoint: "");
             _monitor.EventReceived += (_, news) => _event = Translate(news);
+            _monitor.Accepted += (_, news) => Watched?.SetUserTimeout(news.Socket);
         }
 
         if (!HasMessage)
@@ -344,6 +352,20 @@ internal sealed class ManagedSocket : ISocketDriver
         foreach (string address in _listening)
             ClosingPorts.Add(address);
         _socket.Dispose();
+    }
+
+    // NetMQ has no such option, but its monitor hands over each accepted connection.
+    private void SetUserTimeout(AsyncIO.AsyncSocket? accepted)
+    {
+        try
+        {
+            if (_userTimeoutMs > 0 && accepted is not null)
+                TcpLiveness.SetUserTimeout(SystemSocketOf(accepted), _userTimeoutMs);
+        }
+        catch (Exception error) when (error is ObjectDisposedException or SocketException)
+        {
+            // It has ended already.
+        }
     }
 
     private static NetMQSocket Open(SocketType type) => type switch
@@ -436,6 +458,10 @@ internal sealed class ManagedSocket : ISocketDriver
 
     private static ZmqException Missing(SocketOption option) => new(
         $"NetMQ has no socket option {option}: install libzmq (package libzmq5 or zeromq)", Errno.Invalid);
+
+    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "m_socket")]
+    private static extern ref Socket SystemSocketOf(
+        [UnsafeAccessorType("AsyncIO.DotNet.NativeSocket, AsyncIO")] object socket);
 
     [UnsafeAccessor(UnsafeAccessorKind.Method, Name = "get_SocketHandle")]
     [return: UnsafeAccessorType("NetMQ.Core.SocketBase, NetMQ")]

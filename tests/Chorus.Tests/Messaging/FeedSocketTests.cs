@@ -111,8 +111,24 @@ public sealed class FeedSocketTests : IDisposable
         Assert.InRange(ResidentBytes() - before, long.MinValue, 250 << 20);
         _inlet.Follow(Address, FeedInterest.Everything);
         Waiting.Until(() => Publishes("log"), "a batch for somebody else");
-        // It answers no pings either.
-        Assert.True(stalled.IsClosedByPublisher);
+        if (OperatingSystem.IsLinux())
+        {
+            Waiting.Until(
+                () => Publishes("log") && AcceptedConnections.At(_outlet.LocalEndpoint.Port).Count == 1,
+                "the stalled subscriber is disconnected");
+        }
+    }
+
+    [Fact]
+    public void A_subscriber_of_ZMTP_3_0_gets_no_PING()
+    {
+        using RawSubscriber subscriber = new(_outlet.LocalEndpoint);
+        subscriber.Subscribe("hb");
+        Waiting.Until(() => Drain() > 0, "the subscription");
+        // Version 0.2.0 sent one after a second.
+        SpinWait.SpinUntil(() => Drain() > 0, TimeSpan.FromSeconds(1.2));
+        _outlet.Send(FeedTopics.Heartbeat, [1], default);
+        Assert.False(subscriber.ReadsCommand());
     }
 
     [Fact]

@@ -135,6 +135,24 @@ internal sealed class RawSubscriber : IDisposable
         return answered;
     }
 
+    public void SendRaw(ReadOnlySpan<byte> frames)
+    {
+        _tcp.NoDelay = true;
+        _stream.Write(frames);
+    }
+
+    /// <summary>Ends the connection as a killed process with unread input does.</summary>
+    public void Reset() => _tcp.Client.Close(timeout: 0);
+
+    /// <summary>Reads a frame, and tells whether it is a command such as PING.</summary>
+    public bool ReadsCommand()
+    {
+        int flags = _stream.ReadByte();
+        Assert.Equal(0, flags & Long);
+        _stream.ReadExactly(new byte[_stream.ReadByte()]);
+        return (flags & Command) != 0;
+    }
+
     public void Dispose() => _tcp.Dispose();
 
     private void Send(byte flags, ReadOnlySpan<byte> body)

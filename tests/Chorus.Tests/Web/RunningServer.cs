@@ -22,7 +22,7 @@ internal sealed class RunningServer : IDisposable
 
     public RunningServer(string httpHost, IEnumerable<string> more)
     {
-        int[] ports = RunningCluster.FreePorts(6);
+        int[] ports = Ports;
         ClientAddress = $"127.0.0.1:{ports[0]}";
         JoinAddress = $"127.0.0.1:{ports[4]}";
         Http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{ports[5]}/") };
@@ -35,6 +35,9 @@ internal sealed class RunningServer : IDisposable
         _thread = new Thread(() => _failure = Record.Exception(() => Run(args)));
         _thread.Start();
     }
+
+    /// <summary>Clients, peers, transfer, feed, joins and HTTP.</summary>
+    public int[] Ports { get; } = RunningCluster.FreePorts(6);
 
     public HttpClient Http { get; }
 
