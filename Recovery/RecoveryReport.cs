@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 
 namespace Chorus.Recovery;
@@ -24,7 +25,7 @@ internal static class RecoveryReport
             Row("install", $"{Seconds(result.Install)} spent applying"
                 + (options.LogFolder is null ? ", overlapping with the transfer" : "")),
             Row("both together", Seconds(result.Wall)),
-            Row("received", $"{Count(result.Bytes)} bytes, {Count(result.Records)} records, "
+            Row("received", $"{Count(result.Bytes)} bytes, {Plural.Grouped(result.Records, "record")}, "
                 + $"{Count(result.Commands)} of them commands"
                 + (result.ImageBytes > 0 ? $"; {Count(result.ImageBytes)} bytes are slots" : "")),
             Row("index", result.Snapshot is { } snapshot

@@ -141,7 +141,7 @@ internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress prog
         Sources = AddressesOf(sources),
         ClusterId = sources.ClusterId,
         From = from,
-        Until = last.Next,
+        Until = sources.UntilAfter(last),
     };
 
     private Comparison Compare(LogIndex limit, ReplicaDigests digests)

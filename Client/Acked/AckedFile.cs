@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
+using Chorus.Client.Commands;
 
 namespace Chorus.Client.Acked;
 
@@ -19,7 +20,7 @@ internal static class AckedFile
     public static bool Write(string path, AckedRun run)
     {
         string temporary = path + ".part";
-        using (StreamWriter writer = new(temporary))
+        using (StreamWriter writer = new(WholeFile.Create(path, temporary)))
         {
             writer.NewLine = "\n";
             writer.WriteLine(JsonSerializer.Serialize(Head.Of(run)));

@@ -88,8 +88,8 @@ internal sealed class ChaosTest(CommandContext commands, LaunchContext context, 
     {
         await using ClusterAccess control = commands.Connect(servers, ControlTimeout, false, false, default, default);
         int count = launcher?.Plan.Groups[0].Count ?? await InspectAsync(control, servers).ConfigureAwait(false);
-        string title = $"{(options.IsDynamic ? "dynamic" : "static")} test: {count} servers, "
-            + $"{options.Load.Callers} clients";
+        string title = $"{(options.IsDynamic ? "dynamic" : "static")} test: {Plural.Of(count, "server")}, "
+            + $"{Plural.Of(options.Load.Callers, "client")}";
         context.Report($"{title}, seed {options.Load.Seed}");
         var faults = new FaultSchedule(control, servers, launcher, options.Load.Seed.GetHashCode(), context.Report);
         RecordedHistory history = await RecordAsync(servers, faults).ConfigureAwait(false);
@@ -159,7 +159,7 @@ internal sealed class ChaosTest(CommandContext commands, LaunchContext context, 
         if (run.Failures.Values.Sum() == run.Entries.Count)
         {
             throw ChorusException.Failed(
-                "no_answers", $"all {run.Entries.Count} operations failed, so there is nothing to check",
+                "no_answers", "every operation failed, so there is nothing to check",
                 "Check that the cluster has a leader, and that rpc_timeout is long enough in milliseconds");
         }
         string path = context.Folder.PathOf("history" + HistoryLines.Extension);

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Chaos;
 
@@ -26,7 +27,7 @@ internal static class MatrixText
         if (!sizes.Contains(rows.Length))
         {
             throw ChorusException.Usage(
-                $"{name} has {rows.Length} rows, the cluster has {expected} members",
+                $"{name} has {Plural.Of(rows.Length, "row")}, the cluster has {expected} members",
                 $"Write {expected} rows of as many numbers: row = from, column = to, as 'Client chaos get' shows them");
         }
         foreach ((int number, string[] cells) in rows)
@@ -34,7 +35,8 @@ internal static class MatrixText
             if (cells.Length != rows.Length)
             {
                 throw ChorusException.Usage(
-                    $"{name}, line {number}: {cells.Length} numbers, but the matrix has {rows.Length} rows",
+                    $"{name}, line {number}: {Plural.Of(cells.Length, "number")}, "
+                        + $"but the matrix has {Plural.Of(rows.Length, "row")}",
                     $"Write {rows.Length} numbers with spaces between them");
             }
         }

@@ -7,6 +7,7 @@ using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 using Status = Chorus.Common.Protocol.Status;
@@ -94,7 +95,7 @@ internal static class BackupCommand
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{directory}: {what}{records}, {Units.Count(result.Bytes)} bytes\n"
-                + $"index {result.Last}, {Units.Count(result.State.Store.Count)} keys, digest {result.Digest}\n"
+                + $"index {result.Last}, {Plural.Grouped(result.State.Store.Count, "key")}, digest {result.Digest}\n"
                 + $"{verdict}");
     }
 

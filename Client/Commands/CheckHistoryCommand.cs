@@ -5,6 +5,7 @@ using Chorus.Client.CommandLine;
 using Chorus.Client.Report;
 using Chorus.Common.History;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
 
@@ -123,11 +124,11 @@ internal static class CheckHistoryCommand
         if (verdict.Bad.Count > 0)
         {
             return answer.Fail(new ChorusException(
-                ExitCodes.CheckFailed, "not_linearizable", $"{verdict.Bad.Count} keys are not linearizable",
+                ExitCodes.CheckFailed, "not_linearizable", $"{Plural.Are(verdict.Bad.Count, "key")} not linearizable",
                 $"Open {page} in a browser."));
         }
         return verdict.Undecided == 0 ? ExitCodes.Ok : answer.Fail(ChorusException.Failed(
-            "undecided", $"{verdict.Undecided} keys have too many possible orders",
+            "undecided", $"too many possible orders for {Plural.Of(verdict.Undecided, "key")}",
             "Let fewer clients use the same key at the same time, or spread them over more keys."));
     }
 

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
 
@@ -41,7 +42,7 @@ internal static class DoctorCommand
         });
 
     private static string Text(ClusterStatus status, IReadOnlyList<Finding> findings) => findings.Count == 0
-        ? $"nothing found: {status.Answered.Count()} members checked"
+        ? $"nothing found: {Plural.Of(status.Answered.Count(), "member")} checked"
         : string.Join('\n', findings.Select(finding => $"{finding.About}: {finding.Message}\n    {finding.Cure}"));
 }
 

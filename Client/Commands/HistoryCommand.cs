@@ -89,7 +89,9 @@ internal sealed class HistoryCommand
         answer.Tell(Text(run), () => Node(run));
         int failures = run.Failures.Values.Sum();
         return failures == 0 ? ExitCodes.Ok : answer.Fail(ChorusException.Failed(
-            "errors_seen", $"{failures} operations failed, {run.Unread} keys could not be read at the end",
+            "errors_seen",
+                $"{Plural.Of(failures, "operation")} failed, "
+                    + $"{Plural.Of(run.Unread, "key")} could not be read at the end",
             "The history is still complete"));
     }
 
@@ -109,7 +111,7 @@ internal sealed class HistoryCommand
         ", ", run.Failures.OrderBy(one => one.Key).Select(one => $"{Units.Count(one.Value)} {CodeNames.Of(one.Key)}"));
 
     private static string Text(HistoryRun run) =>
-        $"{Units.Count(run.Entries.Count)} operations on {Units.Count(run.KeyCount)} keys, "
+        $"{Plural.Grouped(run.Entries.Count, "operation")} on {Plural.Grouped(run.KeyCount, "key")}, "
             + (run.Failures.Count == 0 ? "no errors" : Errors(run));
 
     private static JsonObject Node(HistoryRun run) => new()

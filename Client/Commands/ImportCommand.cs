@@ -4,6 +4,7 @@ using Chorus.Client.CommandLine;
 using Chorus.Client.Import;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
 
@@ -60,10 +61,10 @@ internal sealed class ImportCommand(CommandContext context)
         if (wrong is not null)
         {
             throw ChorusException.Failed(
-                "wrong_line", $"{wrong.Message}; {batch?.Done ?? 0} keys were set", wrong.Cure, wrong);
+                "wrong_line", $"{wrong.Message}; {Plural.Of(batch?.Done ?? 0, "key")} set", wrong.Cure, wrong);
         }
         context.AnswerFor(parsed).Tell(
-            batch is null ? $"{keys} keys read, none set" : $"{keys} keys set",
+            batch is null ? $"{Plural.Of(keys, "key")} read, none set" : $"{Plural.Of(keys, "key")} set",
             () => new JsonObject { ["keys"] = keys });
         return ExitCodes.Ok;
     }

@@ -179,14 +179,17 @@ internal sealed class LoadCommand
                 ExitCodes.Unreachable, "no_leader", errors.LastMessage, errors.LastCure));
         if (result.GaveUp)
             return answer.Fail(ChorusException.Failed(
-                "load_failed", $"the load was stopped because every operation failed for {settings.Plan.GiveUpSec:0} s"
-                    + $"; the last error: {errors.LastMessage}", errors.LastCure));
+                "load_failed",
+            $"the load was stopped because every operation failed for {settings.Plan.GiveUpSec:0} s"
+                    + $"; the last error: {errors.LastMessage}",
+            errors.LastCure));
         if (result.Stuck > 0)
             return answer.Fail(ChorusException.Failed(
-                "never_answered", $"{result.Stuck} operations neither completed nor timed out",
+                "never_answered", $"{Plural.Of(result.Stuck, "operation")} neither completed nor timed out",
                 "This is a bug in the client library: report it."));
         long untolerated = settings.Untolerated(errors);
         return untolerated == 0 ? ExitCodes.Ok : answer.Fail(ChorusException.Failed(
-            "load_failed", $"{untolerated} operations failed; the last one: {errors.LastMessage}", errors.LastCure));
+            "load_failed", $"{Plural.Of(untolerated, "operation")} failed; the last one: {errors.LastMessage}",
+            errors.LastCure));
     }
 }

@@ -1,6 +1,7 @@
 using System.Text;
 using Chorus.Client.Load;
 using Chorus.Client.Report;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
 
@@ -45,8 +46,8 @@ internal sealed class ProgressLine(TextWriter writer, bool redraw, int width = i
     private static string Text(LoadProgress progress)
     {
         string phase = progress.Phase == LoadPhase.WarmUp ? "warm-up " : "";
-        string errors = progress.Errors == 0 ? "" : $", {Units.Count(progress.Errors)} errors";
-        return $"{phase}{progress.Share * 100,3:0} %  {Units.Count(progress.Operations)} operations, "
+        string errors = progress.Errors == 0 ? "" : $", {Plural.Grouped(progress.Errors, "error")}";
+        return $"{phase}{progress.Share * 100,3:0} %  {Plural.Grouped(progress.Operations, "operation")}, "
             + $"{Units.Rate(progress.Sample.OperationsPerSec)}/s, p50 {Units.Duration(progress.Sample.P50Us)}, "
             + $"p99 {Units.Duration(progress.Sample.P99Us)}{errors}";
     }

@@ -2,11 +2,11 @@ using System.CommandLine;
 using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
-using Chorus.Client.Report;
 using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Raft;
+using Plural = Chorus.Common.Protocol.Plural;
 
 namespace Chorus.Client.Commands;
 
@@ -179,11 +179,11 @@ internal sealed class RestoreCommands
     private static string Text(ReplayedState state, Member founder, string data, Guid? clusterId)
     {
         string begin = state.Snapshot > LogIndex.Zero
-            ? $"snapshot of index {state.Snapshot} and {Units.Count(state.Records)} records after it"
-            : $"{Units.Count(state.Records)} records";
+            ? $"snapshot of index {state.Snapshot} and {Plural.Grouped(state.Records, "record")} after it"
+            : Plural.Grouped(state.Records, "record");
         string notes = string.Concat(state.Notes.Select(note => $"skipped: {note}\n"));
         string left = state.LeftOut > 0
-            ? $"{Units.Count(state.LeftOut)} records after it were left out\n"
+            ? $"{Plural.Grouped(state.LeftOut, "record")} after it left out\n"
             : "";
         string made = clusterId is { } id
             ? $"{data}: cluster {id}, member {founder.Id}\nstart it: Kvstore -id {founder.Id} "
@@ -195,7 +195,7 @@ internal sealed class RestoreCommands
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{notes}state of cluster {state.ClusterId} at index {state.Last.Index}: {begin}, verified\n{left}"
-                + $"{Units.Count(state.Store.Count)} keys, digest {state.Store.Digest:x16}\n{made}");
+                + $"{Plural.Grouped(state.Store.Count, "key")}, digest {state.Store.Digest:x16}\n{made}");
     }
 
     private static JsonObject Node(ReplayedState state, Member founder, Guid? clusterId) => new()

@@ -4,6 +4,7 @@ using Chorus.Client.Acked;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Report;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
 
@@ -39,10 +40,10 @@ internal static class VerifyCommand
         if (verdict.Lost + verdict.Wrong > 0)
             return answer.Fail(new ChorusException(
                 ExitCodes.CheckFailed, "writes_lost",
-                $"{verdict.Lost} acknowledged writes are lost, {verdict.Wrong} keys hold a wrong value",
+                $"{Plural.Are(verdict.Lost, "acknowledged write")} lost, {Plural.Are(verdict.Wrong, "value")} wrong",
                 "Keep the data directories of all replicas, and report it."));
         return verdict.Unread == 0 ? ExitCodes.Ok : answer.Fail(new ChorusException(
-            ExitCodes.Unreachable, "not_read", $"{verdict.Unread} keys could not be read",
+            ExitCodes.Unreachable, "not_read", $"{Plural.Of(verdict.Unread, "key")} could not be read",
             "Verify again when the cluster has a leader."));
     }
 
@@ -65,7 +66,7 @@ internal static class VerifyCommand
         string unknown = verdict.UnknownApplied + verdict.UnknownNotApplied == 0 ? "" :
             $" ({verdict.UnknownApplied} unknown writes were applied, {verdict.UnknownNotApplied} were not)";
         string unread = verdict.Unread == 0 ? "" : $", {Units.Count(verdict.Unread)} not read";
-        return $"{examples}{Units.Count(verdict.Keys)} keys: {Units.Count(verdict.Lost)} lost, "
+        return $"{examples}{Plural.Grouped(verdict.Keys, "key")}: {Units.Count(verdict.Lost)} lost, "
             + $"{Units.Count(verdict.Wrong)} wrong{unread}{unknown}";
     }
 

@@ -5,6 +5,7 @@ using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
 
@@ -89,8 +90,7 @@ internal static class WaitCommand
             else if (node.LagEntries is null)
                 yield return $"the lag of {node.Id} is unknown";
             else if (node.LagEntries > 0 && !(node.LagSeconds <= secondsMax))
-                yield return string.Create(
-                    CultureInfo.InvariantCulture, $"{node.Id} is {node.LagEntries} entries behind");
+                yield return $"{node.Id} is {Plural.Of(node.LagEntries.Value, "entry")} behind";
         }
     }
 

@@ -1,3 +1,5 @@
+using Chorus.Common.Hosting;
+
 namespace Chorus.Client.Commands;
 
 /// <summary>A text file that takes the place of the old one only once it is complete.</summary>
@@ -17,14 +19,34 @@ internal sealed class WholeFile : IDisposable
         // Devices and pipes look like empty files. They and links, such as /dev/stdout, must stay what they are.
         _mustBeEmptied = old is { LinkTarget: null, Exists: true, Length: 0 };
         _temporary = old.LinkTarget is null && !_mustBeEmptied ? $"{path}.{Random.Shared.Next():x8}.part" : null;
-        // Only the writer buffers, so closing the file cannot fail on a full disk.
-        _file = new FileStream(_temporary ?? path, FileMode.Create, FileAccess.Write, FileShare.Read, bufferSize: 0);
+        _file = Create(path, _temporary ?? path);
         Writer = new StreamWriter(_file, bufferSize: BufferChars) { NewLine = "\n" };
         if (_temporary is not null && old.Exists && !OperatingSystem.IsWindows())
             File.SetUnixFileMode(_temporary, old.UnixFileMode);
     }
 
     public StreamWriter Writer { get; }
+
+    /// <summary>Creates the temporary file for a path. An error names the path, which is what the user knows.</summary>
+    public static FileStream Create(string path, string temporary)
+    {
+        try
+        {
+            // Only the writer buffers, so closing the file cannot fail on a full disk.
+            return new FileStream(temporary, FileMode.Create, FileAccess.Write, FileShare.Read, bufferSize: 0);
+        }
+        catch (DirectoryNotFoundException error)
+        {
+            throw ChorusException.Failed(
+                "not_found", $"cannot write {path}: its folder does not exist", "Create the folder first", error);
+        }
+        catch (UnauthorizedAccessException error)
+        {
+            throw ChorusException.Failed(
+                "access_denied", $"cannot write {path}: permission denied",
+                "Check the owner and permissions of the file and its folder", error);
+        }
+    }
 
     /// <summary>All is written: the file gets its name.</summary>
     public void Complete()

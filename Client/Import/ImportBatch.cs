@@ -57,8 +57,8 @@ internal sealed class ImportBatch(ClusterAccess cluster)
         {
             throw new ChorusException(
                 error.ExitCode, error.Code,
-                $"line {at}: {error.Message.TrimEnd('.')}; {Done} keys were set and {failed} failed, up to line "
-                    + $"{lastLine}",
+                $"line {at}: {error.Message.TrimEnd('.')}; {Plural.Of(Done, "key")} set and {failed} failed, "
+                    + $"up to line {lastLine}",
                 error.Cure);
         }
     }

@@ -1,4 +1,5 @@
 using Chorus.Common.History;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Report;
 
@@ -23,7 +24,8 @@ internal sealed class HistoryVerdict(IReadOnlyList<HistoryOperation> operations,
 
     /// <summary>One line.</summary>
     public string Summary =>
-        $"{Units.Count(Operations)} operations on {Units.Count(Keys)} keys, {Units.Count(Unknown)} of unknown outcome, "
+        $"{Plural.Grouped(Operations, "operation")} on {Plural.Grouped(Keys, "key")}, "
+            + $"{Units.Count(Unknown)} of unknown outcome, "
             + $"{Units.Count(Refused)} refused: {Word}";
 
     /// <summary>The verdict for people who do not know the word.</summary>
@@ -31,7 +33,7 @@ internal sealed class HistoryVerdict(IReadOnlyList<HistoryOperation> operations,
     {
         "linearizable" => "Every response was correct: the history is linearizable.",
         "undecided" => "No wrong response was found, but not every key could be decided.",
-        _ => $"Some responses were wrong: the history of {Units.Count(Bad.Count)} keys is not linearizable.",
+        _ => $"Some responses were wrong: the history of {Plural.Grouped(Bad.Count, "key")} is not linearizable.",
     };
 
     /// <summary>How the operations ended.</summary>

@@ -6,6 +6,7 @@ using Chorus.Client.Load;
 using Chorus.Client.Measure;
 using Chorus.Client.Settings;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Report;
 
@@ -30,8 +31,9 @@ internal sealed class LoadReport(LoadSettings settings, LoadResult result)
                 double share => string.Create(CultureInfo.InvariantCulture, $"{share * 100:0.##} % reads"),
             };
             string loop = plan.IsOpenLoop ? $"open loop, {Units.Rate(plan.RatePerSec)}/s due" : "closed loop";
-            return $"{Plural(plan.Clients, "caller")} on {Plural(settings.Connections, "connection")}, {loop}, {mix}, "
-                + $"values of {Units.Count(plan.ValueBytes)} B, {Plural(plan.Keys, "key")}";
+            return $"{Plural.Grouped(plan.Clients, "caller")} on "
+                + $"{Plural.Grouped(settings.Connections, "connection")}, {loop}, {mix}, "
+                + $"values of {Units.Count(plan.ValueBytes)} B, {Plural.Grouped(plan.Keys, "key")}";
         }
     }
 
@@ -40,7 +42,7 @@ internal sealed class LoadReport(LoadSettings settings, LoadResult result)
     {
         long reads = result.Totals.Reads;
         string split = reads == 0 || reads == result.Operations ? ""
-            : $" ({Units.Count(result.Operations - reads)} writes, {Units.Count(reads)} reads)";
+            : $" ({Plural.Grouped(result.Operations - reads, "write")}, {Plural.Grouped(reads, "read")})";
         yield return ("operations", Units.Count(result.Operations) + split);
         if (result.Totals.ReadsNotFound is > 0 and var notFound)
             yield return ("reads that found no value", $"{Units.Count(notFound)} of {Units.Count(reads)}");
@@ -171,6 +173,4 @@ internal sealed class LoadReport(LoadSettings settings, LoadResult result)
         },
         ["from"] = value.Origin == SettingOrigin.Default ? "default" : value.Place,
     };
-
-    private static string Plural(long count, string what) => $"{Units.Count(count)} {what}{(count == 1 ? "" : "s")}";
 }

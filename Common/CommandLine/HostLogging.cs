@@ -1,4 +1,3 @@
-using System.Globalization;
 using Chorus.Common.Messaging;
 using Microsoft.Extensions.Logging;
 using Serilog;
@@ -6,7 +5,6 @@ using Serilog.Core;
 using Serilog.Events;
 using Serilog.Extensions.Logging;
 using Serilog.Formatting;
-using Serilog.Formatting.Display;
 
 namespace Chorus.Common.Hosting;
 
@@ -18,9 +16,8 @@ public sealed class HostLogging : IDisposable
 {
     private const long FileBytesMax = 8 << 20;
     private const int FilesMax = 10;
-    private const string ConsoleLine = "{Timestamp:HH:mm:ss.fff} {Level:u3} {Node} {Message:l}{NewLine}{Exception}";
-    private const string FileLine =
-        "{Timestamp:yyyy-MM-ddTHH:mm:ss.ffffffzzz} {Level:u3} {Node} {Message:l}{NewLine}{Exception}";
+    private const string ConsoleTime = "HH:mm:ss.fff";
+    private const string FileTime = "yyyy-MM-ddTHH:mm:ss.ffffffzzz";
 
     private readonly string? _folder;
 
@@ -52,17 +49,18 @@ public sealed class HostLogging : IDisposable
         LogEventLevel level = verbose ? LogEventLevel.Debug : LogEventLevel.Information;
         LogEventLevel consoleLevel = quiet ? LogEventLevel.Warning : level;
         bool isJson = form == LogForm.Json;
-        ITextFormatter FormatterOf(string line) =>
-            isJson ? new JsonLine() : new MessageTemplateTextFormatter(line, CultureInfo.InvariantCulture);
+        ITextFormatter FormatterOf(string time) => isJson ? new JsonLine() : new TextLogLine(node, time);
         LoggerConfiguration configuration = new LoggerConfiguration()
             .MinimumLevel.Is(level)
             .Enrich.WithProperty("Node", node)
             .WriteTo.Async(sinks => sinks.Console(
-                FormatterOf(ConsoleLine), consoleLevel, standardErrorFromLevel: LogEventLevel.Verbose));
+                FormatterOf(ConsoleTime), consoleLevel, standardErrorFromLevel: LogEventLevel.Verbose));
+        if (!isJson)
+            configuration.Enrich.With<EnumWords>();
         if (folder is not null)
         {
             configuration.WriteTo.Async(sinks => sinks.File(
-                FormatterOf(FileLine),
+                FormatterOf(FileTime),
                 Path.Combine(folder, $"{node}-{(isJson ? ".json" : ".txt")}"),
                 rollingInterval: RollingInterval.Day,
                 rollOnFileSizeLimit: true,

@@ -42,8 +42,8 @@ internal sealed class JsonLine : ITextFormatter
             json.WriteStartObject("fields");
             foreach ((string name, LogEventPropertyValue value) in logEvent.Properties)
             {
-                // At is an optional part of a sentence; its value is in the field index.
-                if (name is not ("Node" or "SourceContext" or "EventId" or "At"))
+                // At and Text are parts of a sentence; their values are in the fields index and what.
+                if (name is not ("Node" or "SourceContext" or "EventId" or "At" or "Text"))
                     Write(json, JsonNamingPolicy.SnakeCaseLower.ConvertName(name), value);
             }
             json.WriteEndObject();

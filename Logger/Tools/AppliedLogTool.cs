@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Raft;
 
 namespace Chorus.Logger.Tools;
@@ -97,7 +98,7 @@ internal sealed class AppliedLogTool(ToolContext context, string path, Cancellat
         if (json is null)
         {
             string verdict = damage is null ? "ok" : "DAMAGED";
-            string text = $"{Path.GetFullPath(path)}: {verdict}\n  {ToolText.Number(counted.Records)} commands, "
+            string text = $"{Path.GetFullPath(path)}: {verdict}\n  {Plural.Grouped(counted.Records, "command")}, "
                 + $"{counted.First.Index} to {counted.Last.Index}, {ToolText.Bytes(counted.Bytes)}";
             context.Tell(damage is null ? text : $"{text}\n  {damage.Message}");
             return damage is null;

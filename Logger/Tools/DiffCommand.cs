@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Text.Json;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Raft;
 
 namespace Chorus.Logger.Tools;
@@ -90,7 +91,7 @@ internal sealed class DiffCommand
     private static string Equal(LogFolder a, LogFolder b, LogIndex from, LogIndex until)
     {
         string text = until > from
-            ? $"equal from {from} to {until.Previous}: {ToolText.Number(until - from)} records"
+            ? $"equal from {from} to {until.Previous}: {Plural.Grouped(until - from, "record")}"
             : "equal: both are empty";
         foreach (LogFolder folder in (LogFolder[])[a, b])
         {

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using System.Text.Json;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
 
@@ -31,13 +32,14 @@ internal sealed class FolderVerdict(LogFolder folder)
         LogExtent extent = folder.Extent;
         var text = new StringBuilder(folder.Location);
         text.Append(Damage is null ? ": ok\n" : ": DAMAGED\n");
-        text.Append(CultureInfo.InvariantCulture, $"  {ToolText.Number(Records)} records");
+        text.Append(CultureInfo.InvariantCulture, $"  {Plural.Grouped(Records, "record")}");
         if (Records > 0)
             text.Append(
                 CultureInfo.InvariantCulture,
                 $" ({extent.First} to {Last.Index}), {ToolText.Bytes(Bytes)}, chain {Last.Chain:x16}");
         text.Append(
-            CultureInfo.InvariantCulture, $"\n  {extent.Segments.Count} segments of cluster {extent.ClusterId}");
+            CultureInfo.InvariantCulture,
+                $"\n  {Plural.Of(extent.Segments.Count, "segment")} of cluster {extent.ClusterId}");
         if (folder.Identity is { } identity)
             text.Append(CultureInfo.InvariantCulture, $", folder of {identity.NodeId}");
         if (Snapshot is { } snapshot)

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Globalization;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 
 namespace Chorus.Web;
@@ -43,7 +44,7 @@ internal sealed class LoggerHealth(LoggerView view, IClock clock, CancellationTo
         if (logger.Description is not { Following: { } following } log)
             return "has recorded nothing yet";
         ulong lag = following.CommitIndex > log.LastIndex ? following.CommitIndex - log.LastIndex : 0;
-        note = string.Create(CultureInfo.InvariantCulture, $"{following.State}, {lag} entries behind");
+        note = $"{following.State}, {Plural.Of(lag, "entry")} behind";
         // Before it has a source, all that it knows to be committed is its own record.
         if (following.CommitIndex == 0 || (following.State == "searching" && !_goals.ContainsKey(log.Id)))
             return following.State;

@@ -132,7 +132,7 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
         ],
         ClusterId = sources.ClusterId,
         From = previous.Index.Next,
-        Until = last.Next,
+        Until = sources.UntilAfter(last),
         Previous = previous.Index == LogIndex.Zero ? null : previous,
     };
 

@@ -3,7 +3,6 @@ using System.Diagnostics;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Replica;
-using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 
 namespace Chorus.Common.Recovery;
@@ -20,7 +19,6 @@ public sealed class Pump : IDisposable
     private readonly Wakeup _wakeup = new();
     private readonly CancellationToken _stop;
     private readonly CancellationTokenRegistration _registration;
-    private IReadOnlyList<SurveyedSource> _surveyed = [];
 
     /// <summary>Makes a socket for each source that is asked.</summary>
     /// <param name="context">Outlives the pump.</param>
@@ -52,7 +50,7 @@ public sealed class Pump : IDisposable
         WorkUntil(
             () => survey.IsOver || (addresses.Count > 0 && addresses.All(IsLockedOut)), survey.DoWork,
             () => survey.NextWorkMicros);
-        return _surveyed =
+        return
         [
             .. survey.Sources.Select(source => Transport.KeyFaultAt(source.Address) is { } fault
                 ? source with { KeyFault = (fault.Message, fault.Cure) }
@@ -103,7 +101,7 @@ public sealed class Pump : IDisposable
         if (installer.Error is { } error)
             throw Failures.Explain(error);
         if (fetch.Failure is { } failure)
-            throw StoppedLogger(failure) ?? FetchErrors.Explain(failure);
+            throw FetchErrors.Explain(failure);
         return new Pumped(
             // Where there was nothing to fetch, nothing was received at any time.
             TimeSpan.FromMicroseconds(Math.Max(0, fetch.ReceivedMicros - fetch.BegunMicros)), installer.Time,
@@ -116,20 +114,6 @@ public sealed class Pump : IDisposable
         Transport.Dispose();
         _registration.Dispose();
         _wakeup.Dispose();
-    }
-
-    // A logger that does not record still answers, but never sends the newer records.
-    private ChorusException? StoppedLogger(FetchFailure failure)
-    {
-        SurveyedSource[] answered = [.. _surveyed.Where(source => source.Description is not null)];
-        if (answered.Length == 0 || answered.Any(
-            source => source.Last >= failure.At || source.Description!.Following is not { Why.Length: > 0 }))
-            return null;
-        (SurveyedSource logger, Following following) = (answered[0], answered[0].Description!.Following);
-        return ChorusException.Failed(
-            "not_recording",
-            $"the logger at {logger.Address} ends at index {logger.Last} and does not record: {following.Why}",
-            $"Name a replica as the source, or repair the logger. {following.Cure}");
     }
 
     private void Wait(long untilMicros)

@@ -75,6 +75,21 @@ public sealed record SourceChoice
         }
     }
 
+    /// <summary>The end of a fetch. A logger that does not record answers, but never gets the newer records.</summary>
+    /// <param name="last">The last index to fetch.</param>
+    /// <exception cref="ChorusException">All sources are such loggers, and end before it.</exception>
+    internal LogIndex UntilAfter(LogIndex last)
+    {
+        if (Sources.Any(source => source.Last >= last || source.Description!.Following is not { Why.Length: > 0 }))
+            return last.Next;
+        SurveyedSource logger = Sources[0];
+        throw ChorusException.Failed(
+            "not_recording",
+            $"the logger at {logger.Address} ends at index {logger.Last} and does not record: "
+                + logger.Description!.Following.Why,
+            $"Name a replica as the source, or repair the logger. {logger.Description.Following.Cure}");
+    }
+
     /// <summary>What a fresh state machine must be filled with.</summary>
     /// <param name="given">What the user says; null: nothing.</param>
     /// <param name="stateBase">What the cluster says.</param>

@@ -85,7 +85,7 @@ public sealed class LogRepair : IDisposable
     public string Description =>
         $"records {_hole.From} to {_hole.Until.Previous} are damaged ({_hole.Damage.File}, offset "
         + $"{_hole.Damage.Offset})"
-        + (_damaged.Holes.Count > 1 ? $", and {_damaged.Holes.Count - 1} more places" : "")
+        + (_damaged.Holes.Count > 1 ? $", and {Protocol.Plural.Of(_damaged.Holes.Count - 1, "more place")}" : "")
         + (_isOpen
             ? $"; fetching from {_stream.Address}, next {_stream.Next}"
             : $"; waiting for a node that has them{_sources.Troubles}");

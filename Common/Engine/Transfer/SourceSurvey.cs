@@ -77,7 +77,8 @@ public sealed class SourceSurvey
                 _endMicros = Math.Min(_endMicros, now + _graceMicros);
             _sources[at] = new SurveyedSource(address, description);
         }
-        IsOver = now >= _endMicros || _sources.All(source => source.Description is not null);
+        IsOver = now >= _endMicros
+            || _sources.All(source => source.Description is not null || source.Objection.Length > 0);
         NextWorkMicros = Math.Min(_endMicros, now + AgainMicros / 10);
         for (int i = 0; i < _sources.Length && !IsOver; i++)
         {

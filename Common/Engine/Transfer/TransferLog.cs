@@ -13,7 +13,7 @@ internal static partial class TransferLog
     public static partial void Refused(this ILogger logger, string node, string why);
 
     [LoggerMessage(3110, LogLevel.Error,
-        "{Node} has a damaged log: records {First} to {Last} are missing, {Holes} place(s) in all. It stays out of its "
+        "{Node} has a damaged log: records {First} to {Last} are missing, holes in all: {Holes}. It stays out of its "
             + "cluster until it has fetched them from other members. {Why}")]
     public static partial void RepairBegins(
         this ILogger logger, NodeId node, LogIndex first, LogIndex last, int holes, string why);

@@ -29,9 +29,9 @@ internal sealed class EventLines(NodeId node, IClock clock, ILogger logger)
         // Most events concern no entry.
         string at = e.Index == LogIndex.Zero ? "" : $", index {e.Index}";
         if (cure.Length == 0)
-            logger.RaftEvent(level, node, e.Kind, e.Node, e.Term, at, e.Index.Value);
+            logger.RaftEvent(level, node, e.Kind, e.Node, e.Term, at, e.Index.Value, TextOf(e));
         else
-            logger.RaftEventToActOn(level, node, e.Kind, e.Node, e.Term, at, e.Index.Value, cure);
+            logger.RaftEventToActOn(level, node, e.Kind, e.Node, e.Term, at, e.Index.Value, TextOf(e), cure);
     }
 
     /// <summary>What the disk's work waits for; null: nothing.</summary>
@@ -57,6 +57,31 @@ internal sealed class EventLines(NodeId node, IClock clock, ILogger logger)
         else
             logger.DiskHasRoom(node);
     }
+
+    private static string TextOf(in RaftEvent e) => e.Kind switch
+    {
+        RaftEventKind.BecameFollower => "became a follower",
+        RaftEventKind.BecamePreCandidate => "has no leader and asks for pre-votes",
+        RaftEventKind.BecameCandidate => "started an election",
+        RaftEventKind.BecameLeader => "became the leader",
+        RaftEventKind.LeaderKnown => $"follows the leader {e.Node}",
+        RaftEventKind.LostQuorum => "lost its quorum",
+        RaftEventKind.DiskStalled => "has a stalled disk",
+        RaftEventKind.Truncated => "dropped uncommitted entries that conflict with the leader's log",
+        RaftEventKind.ConfigurationActive => "uses a new configuration",
+        RaftEventKind.ConfigurationCommitted => "committed a configuration",
+        RaftEventKind.ConfigurationRolledBack => "rolled back an uncommitted configuration",
+        RaftEventKind.PromotingLearner => $"promotes the learner {e.Node} to voter",
+        RaftEventKind.WrongIncarnation => $"refuses the messages of {e.Node}",
+        RaftEventKind.LogLossProven => "has lost entries of its log",
+        RaftEventKind.TransferBegun => $"transfers the leadership to {e.Node}",
+        RaftEventKind.TransferAborted => $"stays the leader, because {e.Node} did not take over in time",
+        RaftEventKind.AskedToLead => $"was asked by {e.Node} to take over the leadership",
+        RaftEventKind.WholeAgain => "has caught up after losing entries, and votes again",
+        RaftEventKind.AwaitsFounder => $"waits for the founder {e.Node}",
+        RaftEventKind.TermTooFar => $"received an impossible term from {e.Node}",
+        _ => $"{e.Kind}: {e.Node}",
+    };
 
     private static (LogLevel Level, string Cure) Explain(in RaftEvent e) => e.Kind switch
     {

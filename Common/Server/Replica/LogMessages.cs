@@ -7,15 +7,15 @@ namespace Chorus.Common.Replica;
 #pragma warning disable SYSLIB1015 // the node is a field of every event; the line shows it already, before the message
 internal static partial class LogMessages
 {
-    [LoggerMessage(EventId = 1, Message = "{What}: {About}, term {Term}{At}")]
+    [LoggerMessage(EventId = 1, Message = "{Text} (term {Term}{At})")]
     public static partial void RaftEvent(
         this ILogger logger, LogLevel level, NodeId node, RaftEventKind what, NodeId about, Term term, string at,
-        ulong index);
+        ulong index, string text);
 
-    [LoggerMessage(EventId = 14, Message = "{What}: {About}, term {Term}{At}. {Cure}")]
+    [LoggerMessage(EventId = 14, Message = "{Text} (term {Term}{At}). {Cure}")]
     public static partial void RaftEventToActOn(
         this ILogger logger, LogLevel level, NodeId node, RaftEventKind what, NodeId about, Term term, string at,
-        ulong index, string cure);
+        ulong index, string text, string cure);
 
     [LoggerMessage(15, LogLevel.Warning,
         "has had no leader for {Seconds} s: too few voters respond or grant their vote. Check the voters and the "
@@ -75,7 +75,7 @@ internal static partial class LogMessages
     public static partial void CatchUpFails(this ILogger logger, NodeId node, string source, string why);
 
     [LoggerMessage(13, LogLevel.Information,
-        "stopped fetching: {Records} records received, its log ends at {Last}, its leader has committed {Commit}")]
+        "stopped fetching: records received: {Records}, its log ends at {Last}, its leader has committed {Commit}")]
     public static partial void CatchUpEnds(
         this ILogger logger, NodeId node, ulong records, LogIndex last, LogIndex commit);
 

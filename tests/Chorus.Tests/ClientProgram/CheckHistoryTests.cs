@@ -19,7 +19,7 @@ public sealed class CheckHistoryTests : IDisposable
     {
         WriteFile(Write, """{"process":2,"type":"ok","op":"read","value":"a & b","time":40}""");
         Assert.Equal(0, _program.Run("check-history", "h.ndjson"));
-        Assert.Equal("2 operations on 1 keys, 0 of unknown outcome, 0 refused: linearizable\n", _program.Out);
+        Assert.Equal("2 operations on 1 key, 0 of unknown outcome, 0 refused: linearizable\n", _program.Out);
         Assert.False(File.Exists(Path.Combine(_program.Folder, "h.ndjson.html")));
     }
 

@@ -53,7 +53,7 @@ public sealed class ImportTests : IDisposable
         File.WriteAllText(Path.Combine(_program.Folder, "keys"), First + line, Encoding.Latin1);
         Assert.Equal(1, _program.Run("import", "-file", "keys"));
         Assert.Contains($"line 2: {cause}", _program.Error, StringComparison.Ordinal);
-        Assert.Contains("1 keys were set", _program.Error, StringComparison.Ordinal);
+        Assert.Contains("1 key set", _program.Error, StringComparison.Ordinal);
         Assert.Equal(["first"], _program.Cluster.Values.Keys);
     }
 
@@ -66,7 +66,7 @@ public sealed class ImportTests : IDisposable
         };
         string dump = First + First.Replace("first", "b") + First.Replace("first", "c");
         Assert.Equal(1, program.RunWithInput(dump, "import"));
-        Assert.Contains("line 2: refused with TooLarge; 2 keys were set", program.Error, StringComparison.Ordinal);
+        Assert.Contains("line 2: refused with TooLarge; 2 keys set", program.Error, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -103,7 +103,7 @@ public sealed class LoadCommandTests : IDisposable
         _program.Cluster.Values.TryRemove(_program.Cluster.Values.Keys.First(), out _);
         Assert.Equal(4, _program.Run("verify", "acked.txt"));
         Assert.Contains("is gone; write", _program.Out, StringComparison.Ordinal);
-        Assert.Contains("1 acknowledged writes are lost", _program.Error, StringComparison.Ordinal);
+        Assert.Contains("1 acknowledged write is lost", _program.Error, StringComparison.Ordinal);
         Assert.Equal(4, _program.Run("verify", "acked.txt", "-o", "json"));
         Assert.Equal(1, JsonNode.Parse(_program.Out)!["lost"]!.GetValue<int>());
         Assert.Equal(1, _program.Run("verify", "nothing.txt"));

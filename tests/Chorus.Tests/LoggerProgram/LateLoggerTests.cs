@@ -63,6 +63,10 @@ public sealed class LateLoggerTests : IDisposable
             Waiting.Until(() => stuck.View.Statuses is [{ State: "gap" }], "the gap is found");
             Assert.Contains("-newrecord", stuck.View.Statuses[0].Following!.Cure);
             AssertNotRecording(stuck, "log0", "are lost");
+            using var context = new ZmqContext();
+            var backup = new BackupOptions { Sources = [log0.TransferEndpoint], Directory = Folder("backup") };
+            ChorusException refused = Assert.Throws<ChorusException>(() => new BackupRun(backup, default).Run(context));
+            Assert.Equal(("not_recording", true), (refused.Code, refused.Message.Contains("are lost")));
 
             // A new logger gets the old records from it, and must not stop at the same gap.
             using var other = new RunningLogger(RunningLogger.Cluster("log1", Folder("log1"), cluster.JoinEndpoint));

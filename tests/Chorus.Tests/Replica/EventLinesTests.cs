@@ -26,7 +26,7 @@ public sealed class EventLinesTests
             _clock.MonotonicMicros += 250_000;
         }
         Assert.Equal(11, _heard.Lines.Count);
-        Assert.Contains("BecamePreCandidate", _heard.Lines[0], StringComparison.Ordinal);
+        Assert.Contains("asks for pre-votes", _heard.Lines[0], StringComparison.Ordinal);
         Assert.All(
             _heard.Lines.Skip(2),
             line => Assert.Contains("had no leader for", line, StringComparison.Ordinal));
@@ -60,7 +60,7 @@ public sealed class EventLinesTests
     {
         Note(kind);
         string line = Assert.Single(_heard.Lines);
-        Assert.Contains(kind.ToString(), line, StringComparison.Ordinal);
+        Assert.DoesNotContain(kind.ToString(), line, StringComparison.Ordinal);
         Assert.Contains(cure, line, StringComparison.Ordinal);
     }
 
@@ -69,8 +69,8 @@ public sealed class EventLinesTests
     {
         Note(RaftEventKind.LeaderKnown);
         _lines.Note(new RaftEvent(RaftEventKind.LeaderKnown, new NodeId("b"), new Term(3), LogIndex.Zero));
-        Assert.EndsWith("term 3, index 7", _heard.Lines[0], StringComparison.Ordinal);
-        Assert.EndsWith("term 3", _heard.Lines[1], StringComparison.Ordinal);
+        Assert.EndsWith("(term 3, index 7)", _heard.Lines[0], StringComparison.Ordinal);
+        Assert.EndsWith("(term 3)", _heard.Lines[1], StringComparison.Ordinal);
     }
 
     [Fact]

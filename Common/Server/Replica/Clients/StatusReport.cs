@@ -130,7 +130,8 @@ internal sealed class StatusReport(
         PromotionWait.Answer => "does not answer",
         PromotionWait.Entries => string.Create(
             CultureInfo.InvariantCulture,
-            $"{node.LastIndex.Value - peer.Match.Value} entries behind, votes at {options.Raft.PromotionLagEntries}"),
+            $"{Plural.Of(node.LastIndex.Value - peer.Match.Value, "entry")} behind, "
+                    + $"votes at {options.Raft.PromotionLagEntries}"),
         PromotionWait.OtherChange => "another membership change is in progress",
         _ => "",
     };
