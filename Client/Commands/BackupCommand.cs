@@ -10,7 +10,6 @@ using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
-using Status = Chorus.Common.Protocol.Status;
 
 namespace Chorus.Client.Commands;
 

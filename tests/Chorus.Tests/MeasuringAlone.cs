@@ -1,3 +1,6 @@
+// Most of the time of these tests is spent waiting for servers, so more of them run at once than two cores suggest.
+[assembly: CollectionBehavior(MaxParallelThreads = 4)]
+
 namespace Chorus.Tests;
 
 /// <summary>Tests that measure this process: nothing else runs beside them.</summary>

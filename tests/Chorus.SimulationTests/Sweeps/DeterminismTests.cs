@@ -13,7 +13,7 @@ public sealed class DeterminismTests
     [InlineData(10_007)]
     public void A_seed_means_the_same_run_in_every_process(int seed)
     {
-        SimulationResult first = SimulatedRun.Run((ulong)seed, new SimulationOptions());
+        SimulationResult first = Seeds.ResultOf(seed);
         SimulationResult second = SimulatedRun.Run((ulong)seed, new SimulationOptions());
         List<string> lines = [];
         MutantHunt.RunChild(["--seeds", seed.ToString(CultureInfo.InvariantCulture), "--hash"], lines.Add);
@@ -25,8 +25,7 @@ public sealed class DeterminismTests
     [Fact]
     public void Runs_are_not_idle()
     {
-        RunSummary[] runs =
-            [.. Enumerable.Range(1, 30).Select(seed => SimulatedRun.Run((ulong)seed, new SimulationOptions()).Summary)];
+        RunSummary[] runs = [.. Enumerable.Range(1, 30).Select(seed => Seeds.ResultOf(seed).Summary)];
 
         Assert.True(runs.Sum(run => run.Writes) > 2_000, "writes are acknowledged");
         Assert.True(runs.Sum(run => run.Reads) > 1_000, "reads are answered");

@@ -4,6 +4,7 @@ namespace Chorus.SimulationTests.Sweeps;
 /// A sweep that finds nothing proves little unless it finds what is broken on purpose. The other half of the mutants
 /// is in a class of its own, so that two are hunted at a time.
 /// </summary>
+[Trait("Run", "long")]
 public sealed class MutantTests
 {
     public static TheoryData<string> Names => Mutants.FirstHalf;

@@ -1,6 +1,7 @@
 namespace Chorus.SimulationTests.Sweeps;
 
 /// <summary>The other half of the mutants.</summary>
+[Trait("Run", "long")]
 public sealed class SecondMutantTests
 {
     public static TheoryData<string> Names => Mutants.SecondHalf;

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Chorus.Simulation;
 
 namespace Chorus.SimulationTests.Sweeps;
@@ -7,18 +8,26 @@ public static class Seeds
 {
     private const int PerTest = 25;
 
-    public static TheoryData<int, int> FirstHalf => Ranges(1, 250);
+    private static readonly ConcurrentDictionary<int, Lazy<SimulationResult>> Results = [];
 
-    public static TheoryData<int, int> SecondHalf => Ranges(251, 400);
+    public static TheoryData<int, int> FirstHalf => Ranges(1, 100);
+
+    public static TheoryData<int, int> SecondHalf => Ranges(101, 150);
+
+    public static TheoryData<int, int> Further => Ranges(151, 400);
 
     /// <summary>Seeds with all faults, more voters, batches that wait, segments made in steps, quotas.</summary>
     public static TheoryData<int, int> Newest => Ranges(40_001, 40_025);
+
+    /// <summary>Runs a seed once, however many tests look at it.</summary>
+    internal static SimulationResult ResultOf(int seed) =>
+        Results.GetOrAdd(seed, _ => new(() => SimulatedRun.Run((ulong)seed, new SimulationOptions()))).Value;
 
     public static void AssertClean(int first, int last)
     {
         for (int seed = first; seed <= last; seed++)
         {
-            SimulationResult result = SimulatedRun.Run((ulong)seed, new SimulationOptions());
+            SimulationResult result = ResultOf(seed);
             Assert.True(
                 result.IsClean,
                 $"seed {seed}: {result.Failure}\nreplay: scripts/simulate --seeds {seed} -v\n"

@@ -1,6 +1,6 @@
 namespace Chorus.SimulationTests.Sweeps;
 
-/// <summary>Seeds 1 to 150; the other half is in a class of its own, so that two run at a time.</summary>
+/// <summary>The first seeds; the others are in a class of its own, so that two run at a time.</summary>
 public sealed class SweepTests
 {
     [Theory]
