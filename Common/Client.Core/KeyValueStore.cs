@@ -161,8 +161,9 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
     internal IShardNetwork? Groups => _owned?.Routed.Groups;
 
     /// <summary>The index of the log at which a read within a prefix is answered now.</summary>
+    /// <remarks>Without a prefix it reads a number, because DiskStorage has no other keys.</remarks>
     internal async ValueTask<ulong> ReadIndexAsync(string prefix, CancellationToken cancellation) =>
-        (await _requests.ReadAsync("watch", Encode(KvOperation.Get, prefix.Length > 0 ? prefix : "\0"), cancellation)
+        (await _requests.ReadAsync("watch", Encode(KvOperation.Get, prefix.Length > 0 ? prefix : "0"), cancellation)
             .ConfigureAwait(false)).Index;
 
     private static byte[] Encode(KvOperation operation, string key) =>

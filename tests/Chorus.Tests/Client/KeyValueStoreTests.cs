@@ -192,6 +192,23 @@ public sealed class KeyValueStoreTests
     }
 
     [Fact]
+    public async Task All_keys_of_DiskStorage_are_watched_without_a_listing()
+    {
+        using var folder = new TemporaryDirectory();
+        using var replica = new Recovery.RunningReplica("a", folder.Path, slots: new SlotGeometry(16, 512));
+        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(60));
+        var client = new ChorusClientOptions { Servers = [$"{replica.Client}"], Timeout = TimeSpan.FromSeconds(60) };
+        await using var store = new KeyValueStore(client);
+        Task? write = null;
+        WatchOptions options =
+            new() { SkipExisting = true, Started = _ => write = store.SetAsync("7", "x").AsTask() };
+        KeyValueChange<string> change =
+            await new KeyValueWatcher(client).WatchAsync<string>("", options, deadline.Token).FirstAsync();
+        await write!;
+        Assert.Equal(("7", "x"), (change.Key, change.Value));
+    }
+
+    [Fact]
     public async Task A_watch_starts_at_a_cluster_that_has_cut_its_log()
     {
         using var folder = new TemporaryDirectory();
