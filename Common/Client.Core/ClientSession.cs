@@ -29,6 +29,9 @@ internal sealed class ClientSession(ClientThread owner, bool isWanted, TimeSpan 
     /// <summary>The session; 0 while there is none.</summary>
     internal ulong Id { get; private set; }
 
+    /// <summary>Shows that this client opened the session; 0 if the servers give no proof.</summary>
+    internal ulong Proof { get; private set; }
+
     /// <summary>All sequences below are answered or given up.</summary>
     internal ulong AcknowledgedBelow { get; private set; } = 1;
 
@@ -118,12 +121,16 @@ internal sealed class ClientSession(ClientThread owner, bool isWanted, TimeSpan 
             return;
         var reader = new WireReader(result.Payload.Span);
         (ulong timeoutMs, ulong sequencesMax) = (0, 0);
+        Proof = 0;
         while (reader.Read())
         {
             switch (reader.Field)
             {
                 case SessionOpened.SessionFieldNumber:
                     Id = reader.Number;
+                    break;
+                case SessionOpened.ProofFieldNumber:
+                    Proof = reader.Number;
                     break;
                 case SessionOpened.TimeoutMsFieldNumber:
                     timeoutMs = reader.Number;

@@ -441,13 +441,10 @@ internal sealed class Dispatcher(
     {
         // Of a session that is gone nothing is acknowledged any more.
         ulong below = operation.Session == session.Id ? session.AcknowledgedBelow : 0;
-        if (operation.Session == 0)
-            _frame.Add(operation.Id, (int)operation.Kind, operation.Body.Span, reads: operation.Reads);
-        else
-        {
-            _frame.Add(
-                operation.Id, (int)operation.Kind, operation.Body.Span, operation.Session, operation.Sequence, below);
-        }
+        ulong proof = operation.Session != 0 || operation.Kind == OperationKind.ChangeSession ? session.Proof : 0;
+        _frame.Add(
+            operation.Id, (int)operation.Kind, operation.Body.Span, operation.Session, operation.Sequence,
+            operation.Session == 0 ? 0 : below, operation.Reads, proof);
     }
 
     private void Retry(Operation operation)

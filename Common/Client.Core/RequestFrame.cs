@@ -11,8 +11,8 @@ internal sealed class RequestFrame
     /// <summary>Bytes of one frame at most, unless a single request is larger.</summary>
     internal const int SizeBytesMax = 1 << 20;
 
-    // Six tags, two lengths and five numbers, each as long as it can get.
-    private const int OverheadBytesMax = 72;
+    // Eight tags, two lengths and six numbers, each as long as it can get.
+    private const int OverheadBytesMax = 80;
     private const int RequestsField = 1;
     private const int IdField = 1;
     private const int ReadsField = Request.ReadsFieldNumber;
@@ -41,16 +41,18 @@ internal sealed class RequestFrame
     /// <param name="sequence">Its sequence in it.</param>
     /// <param name="acknowledgedBelow">The client has the answers to all sequences below.</param>
     /// <param name="reads">How a read is answered.</param>
+    /// <param name="proof">The proof of its session.</param>
     internal void Add(
         ulong id, int field, ReadOnlySpan<byte> body, ulong session = 0, ulong sequence = 0,
-        ulong acknowledgedBelow = 0, ReadMode reads = ReadMode.Server)
+        ulong acknowledgedBelow = 0, ReadMode reads = ReadMode.Server, ulong proof = 0)
     {
         int needed = _length + body.Length + OverheadBytesMax;
         if (needed > _buffer.Length)
             Array.Resize(ref _buffer, Math.Max(needed, _buffer.Length * 2));
         int request = WireWriter.FieldLength(id) + 1 + WireWriter.VarintLength((ulong)body.Length) + body.Length
             + WireWriter.FieldLength(session) + WireWriter.FieldLength(sequence)
-            + WireWriter.FieldLength(acknowledgedBelow) + WireWriter.FieldLength((ulong)reads);
+            + WireWriter.FieldLength(acknowledgedBelow) + WireWriter.FieldLength((ulong)reads)
+            + WireWriter.FieldLength(proof);
         Span<byte> into = _buffer.AsSpan(_length);
         int at = WireWriter.WriteDelimiter(into, RequestsField, request);
         at += WireWriter.WriteField(into[at..], IdField, id);
@@ -61,6 +63,7 @@ internal sealed class RequestFrame
         body.CopyTo(into[at..]);
         at += body.Length;
         at += WireWriter.WriteField(into[at..], ReadsField, (ulong)reads);
+        at += WireWriter.WriteField(into[at..], Request.SessionProofFieldNumber, proof);
         _length += at;
         Count++;
     }

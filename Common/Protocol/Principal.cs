@@ -84,4 +84,8 @@ internal sealed class Principal
 }
 
 /// <summary>Why a caller may not do something, and what to do about it.</summary>
-internal sealed record Denial(string Message, string Cure);
+internal sealed record Denial(string Message, string Cure)
+{
+    /// <summary>Its code at the client port. Released clients know the default for what their role excludes.</summary>
+    public Code Code { get; init; } = Code.BadRequest;
+}

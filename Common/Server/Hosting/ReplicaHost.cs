@@ -40,6 +40,7 @@ public sealed class ReplicaHost(
     private readonly SystemClock _clock = new();
     private FileWatcher? _files;
     private ClientRelay? _relay;
+    private SessionProofs? _proofs;
     private Identity? _node;
     private bool _hasStarted;
     private SnapshotInfo? _installed;
@@ -164,7 +165,9 @@ public sealed class ReplicaHost(
         TransferSource source = SourceOf(storage, view, reports, port);
         using TransferThread transfer = Serve(sockets.Transfer, source, port);
         using var disk = new DiskThread("disk", wakeup.Signal);
-        ReplicaOptions own = OptionsOf(node, bootstrap) with { KnownSources = SourcesIn(storage) };
+        _proofs ??= sockets.Context.Keys is { } keys ? new SessionProofs(keys.ReadServerSecret()) : null;
+        ReplicaOptions own =
+            OptionsOf(node, bootstrap) with { KnownSources = SourcesIn(storage), SessionProofs = _proofs };
         own = MemoryLimits.Fit(own, options);
         using RecordLog? opened = new ReplicaRepair(own, options, sockets, view, _clock, _logger)
             .Open(storage, disk, snapshots, wakeup, stop);

@@ -126,6 +126,10 @@ internal sealed class ClientRelay(
                 _replies.Fail(caller, Code.NotLeader, $"{options.Id} cannot relay to {address}: {failure}",
                     "Ask for the status to learn the members", RelayFormat.NotSent);
             }
+            else if (options.SessionProofs?.Check(connection.Caller, link.Cluster, request) is { } unproven)
+            {
+                _replies.Fail(caller, unproven.Code, unproven.Message, unproven.Cure);
+            }
             else if (request.Length > RequestBytesMax)
             {
                 _replies.Fail(caller, Code.TooLarge, $"a relayed request has at most {RequestBytesMax} bytes",

@@ -45,6 +45,9 @@ internal sealed class RelayLink : IDisposable
         poller.Add(_connection.Monitor.Socket);
     }
 
+    /// <summary>The cluster that the replica must belong to.</summary>
+    public Guid Cluster => _cluster;
+
     /// <summary>Requests that wait for a response.</summary>
     public int Count => _pending.Count;
 

@@ -111,6 +111,8 @@ public sealed class Replica
             ports.Apply, log, state, writes, reads, changes, Filter, _responder, Counters, clock);
         _outcomes = new OutcomeNotes(_node, log, proposals, clock, _time, state.RestoredIndex);
         _applier.Outcomes = _outcomes;
+        if (options.SessionProofs is { } proofs)
+            _applier.ProveSession = (opened, session) => proofs.AddTo(opened, options.ClusterId, session);
         _applier.Due = _due = new DueCommands(_node, log, proposals, stateMachine, clock, _time);
         ClientWatchers? watchers = ports.Feed is null ? null : new(ports.Feed, clients, _responder, clock);
         _feed = watchers is null ? null : new FeedPublisher(watchers, options.ClusterId, _outcomes.Recent)

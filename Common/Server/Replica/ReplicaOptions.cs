@@ -156,6 +156,9 @@ public sealed record ReplicaOptions
     /// <summary>Name and version of the ZeroMQ library, for status.</summary>
     public string Zmq { get; init; } = "";
 
+    /// <summary>Binds sessions to the callers that opened them; null without a keyring.</summary>
+    internal SessionProofs? SessionProofs { get; init; }
+
     /// <summary>As <see cref="Status.OpenPorts"/>.</summary>
     internal IReadOnlyList<string> OpenPorts { get; init; } = [];
 

@@ -120,6 +120,9 @@ public sealed class Keyring
         options.Set(SocketOption.CurveSecretKey, held.Own.SecretKey);
     }
 
+    /// <summary>The secret key of the cluster, which only servers have.</summary>
+    internal byte[] ReadServerSecret() => [.. KeyFile.Read(SecretFileOf(ServerName)).Keys.SecretKey!];
+
     /// <summary>Has a socket listen for who has a key that opens a door.</summary>
     internal void SecureServer(SocketOptions options, ZapDomain door)
     {

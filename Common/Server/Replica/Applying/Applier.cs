@@ -46,6 +46,9 @@ internal abstract class Applier(
     /// <summary>Looks for what the state machine wants written; null: nobody does.</summary>
     public DueCommands? Due { get; set; }
 
+    /// <summary>Adds its proof to the response that opens a session; null: sessions have none.</summary>
+    public Func<ReadOnlySpan<byte>, ulong, byte[]>? ProveSession { get; set; }
+
     /// <summary>What a leader lets in by.</summary>
     protected DuplicateFilter? Filter => filter;
 
@@ -107,6 +110,8 @@ internal abstract class Applier(
             return;
         if (outcome.Code == Code.SessionExpired)
             responder.Fail(target, outcome.Code, SessionMessages.Expired, SessionMessages.ExpiredCure);
+        else if (kind == RecordKind.Session && !answer.IsEmpty && ProveSession is { } prove)
+            responder.Reply(target, outcome.Code, prove(answer, index.Value), index.Value);
         else
             responder.Reply(target, outcome.Code, answer, outcome.Index.Value);
     }

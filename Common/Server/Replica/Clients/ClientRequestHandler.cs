@@ -201,6 +201,8 @@ internal sealed class ClientRequestHandler(
             responder.Fail(target, Code.BadRequest, "the request is malformed", "See docs/wire-protocol.md");
         else if (field != 0 && !Admits(target, field, body))
             return;
+        else if (options.SessionProofs?.Check(connection.Caller, options.ClusterId, request) is { } unproven)
+            responder.Fail(target, unproven.Code, unproven.Message, unproven.Cure);
         else if (field == WriteField)
             Write(target, envelope, body);
         else if (field == ReadField)
@@ -222,8 +224,7 @@ internal sealed class ClientRequestHandler(
     {
         if (_guard.Check(target.Connection, field, body) is not { } denial)
             return true;
-        // Released clients know this code for a request that their role does not allow.
-        responder.Fail(target, Code.BadRequest, denial.Message, denial.Cure);
+        responder.Fail(target, denial.Code, denial.Message, denial.Cure);
         return false;
     }
 

@@ -1,0 +1,81 @@
+using System.Buffers.Binary;
+using System.Security.Cryptography;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Replica;
+
+/// <summary>
+/// Keeps a caller with a prefix limit out of the sessions of others, whose numbers are easy to guess: in one of them it
+/// could read stored responses, or make writes count as done. Only the caller that opens a session learns its proof.
+/// </summary>
+/// <remarks>
+/// A proof is an HMAC under a key that all servers derive alike, so it holds over a failover and is stored nowhere.
+/// Callers without a limit need none: they may read and change every key anyway.
+/// </remarks>
+/// <param name="serverSecret">The secret CURVE key of the cluster.</param>
+internal sealed class SessionProofs(byte[] serverSecret)
+{
+    private static readonly Denial Missing = new(
+        "a CURVE key with a prefix limit must send session_proof with its session",
+        "Use a client of version 0.3.0 or later, or write without a session");
+
+    // As for any unknown session, a client opens a new one. That also happens once when the cluster's key is replaced.
+    private static readonly Denial Wrong = new(SessionMessages.Expired, SessionMessages.ExpiredCure)
+    {
+        Code = Code.SessionExpired,
+    };
+
+    private readonly byte[] _key = HKDF.DeriveKey(
+        HashAlgorithmName.SHA256, serverSecret, SHA256.HashSizeInBytes, info: "chorus session proof"u8.ToArray());
+
+    /// <summary>A serialized <see cref="SessionOpened"/> with the proof added.</summary>
+    public byte[] AddTo(ReadOnlySpan<byte> opened, Guid cluster, ulong session)
+    {
+        Span<byte> field = stackalloc byte[11];
+        int length = WireWriter.WriteField(field, SessionOpened.ProofFieldNumber, Of(cluster, session));
+        return [.. opened, .. field[..length]];
+    }
+
+    /// <summary>Why a caller may not use the session that a serialized request names; null if it may.</summary>
+    /// <param name="caller">Who sent it.</param>
+    /// <param name="cluster">The cluster that it goes to.</param>
+    /// <param name="request">The request.</param>
+    public Denial? Check(Principal? caller, Guid cluster, ReadOnlySpan<byte> request)
+    {
+        if (caller is null || caller.Has(Rights.AllKeys))
+            return null;
+        ulong proof = 0;
+        for (var fields = new WireReader(request); fields.Read();)
+            proof = fields is { Field: Request.SessionProofFieldNumber, WireType: 0 } ? fields.Number : proof;
+        return Check(cluster, request, proof, isRequest: true);
+    }
+
+    // The session has the same field number in ChangeSession as in Request. Every occurrence must be the same one.
+    private Denial? Check(Guid cluster, ReadOnlySpan<byte> message, ulong proof, bool isRequest)
+    {
+        ulong proven = 0;
+        for (var fields = new WireReader(message); fields.Read();)
+        {
+            if (fields is { Field: Request.SessionFieldNumber, IsDelimited: false } && fields.Number != proven)
+            {
+                if (proof == 0 || Of(cluster, fields.Number) != proof)
+                    return proof == 0 ? Missing : Wrong;
+                proven = fields.Number;
+            }
+            else if (isRequest && fields.Field == Request.ChangeSessionFieldNumber
+                && Check(cluster, fields.Bytes, proof, isRequest: false) is { } denial)
+                return denial;
+        }
+        return null;
+    }
+
+    private ulong Of(Guid cluster, ulong session)
+    {
+        Span<byte> named = stackalloc byte[24];
+        cluster.TryWriteBytes(named);
+        BinaryPrimitives.WriteUInt64LittleEndian(named[16..], session);
+        Span<byte> mac = stackalloc byte[HMACSHA256.HashSizeInBytes];
+        HMACSHA256.HashData(_key, named, mac);
+        return Math.Max(1, BinaryPrimitives.ReadUInt64LittleEndian(mac));
+    }
+}
