@@ -22,8 +22,10 @@ isolate() {
   cd "$folder" || exit 1
   unset "${!CHORUS_@}"
   echo '127.0.0.1 localhost' >hosts
-  printf 'passwd: files\ngroup: files\nhosts: files\n' >nsswitch.conf
-  { mount --bind hosts /etc/hosts && mount --bind nsswitch.conf /etc/nsswitch.conf && mount -t tmpfs -o mode=755 run /run &&
+  # /etc is an overlay, because a mount on one of its files would vanish when a package replaces that file.
+  { mount -t tmpfs -o mode=755 run /run && mkdir /run/etc /run/work &&
+    mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work etc /etc && mount --bind hosts /etc/hosts &&
+    printf 'passwd: files\ngroup: files\nhosts: files\n' >nsswitch.conf && mount --bind nsswitch.conf /etc/nsswitch.conf &&
     ip link set lo up && ip link add name switch address 02:00:00:00:00:01 type bridge &&
     ip address add 10.0.0.254/24 dev switch && ip link set switch up; } || fail "cannot set up the namespaces"
 }
