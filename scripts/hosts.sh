@@ -77,3 +77,18 @@ end_counting() {
 
 # leader_was_last FILE: in the output of an upgrade of one group. After an election, no node may have been restarted as the leader.
 leader_was_last() { ! grep restarting "$1" | sed '$d' | grep ', the leader' || fail "the leader was not the last one: $(cat "$1")"; }
+
+# write_keys SERVERS: 200 keys, which spread over all groups. keys_are_kept SERVERS reads them back.
+write_keys() { seq 200 | sed 's/.*/set key& &/' | Client repl -servers "$1" -timeout 60 >/dev/null || fail "cannot write"; }
+keys_are_kept() {
+  [ "$(seq 200 | sed 's/^/get key/' | Client repl -servers "$1" -timeout 60)" = "$(seq 200)" ] || fail "keys are missing at $1"
+}
+
+# groups_share_keys COUNT: after all moves, that many groups hold keys.
+groups_share_keys() {
+  local servers table
+  servers=$(Client cluster client-url)
+  Client shards wait -servers "$servers" -time 200 -timeout 60 || fail "the slots do not move"
+  table=$(Client shards status -servers "$servers" -timeout 60)
+  [ "$(awk '/^g[0-9]/ && $5 > 0' <<<"$table" | wc -l)" = "$1" ] || fail "not $1 groups hold keys: $table"
+}

@@ -31,9 +31,14 @@ POLL_SECONDS = 0.3
 # A kubelet takes up to two minutes for these; here they are only long enough to be noticed.
 SECRET_SECONDS = 6
 RESTART_SECONDS = 3
-# All pods share this machine, so they get a longer election timeout.
+# A container runtime always sets HOME. All pods share this machine, so they get a longer election timeout.
 IMAGE_VARIABLES = {
-    "PATH": "/chorus:/usr/bin:/bin", "DOTNET_ROOT": "/dotnet", "DOTNET_EnableDiagnostics": "0", "CHORUS_ELECTION": "2000"}
+    "PATH": "/chorus:/usr/bin:/bin", "HOME": "/", "DOTNET_ROOT": "/dotnet", "DOTNET_EnableDiagnostics": "0",
+    "CHORUS_ELECTION": "2000"}
+# A kubelet does not verify the certificate of a pod either.
+PROBE_TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+PROBE_TLS.check_hostname = False
+PROBE_TLS.verify_mode = ssl.CERT_NONE
 
 
 class Api:
@@ -155,7 +160,8 @@ class Pod(threading.Thread):
             return True
         get = self.container[probe]["httpGet"]
         [port] = [one["containerPort"] for one in self.container["ports"] if one["name"] == get["port"]]
-        connection = http.client.HTTPConnection(self.address, port, timeout=5)
+        connection = (http.client.HTTPSConnection(self.address, port, timeout=5, context=PROBE_TLS)
+                      if get["scheme"] == "HTTPS" else http.client.HTTPConnection(self.address, port, timeout=5))
         try:
             connection.request("GET", get["path"])
             return connection.getresponse().status == 200

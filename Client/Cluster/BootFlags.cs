@@ -15,6 +15,8 @@ internal sealed class BootFlags
         "program", "Kvstore|DiskStorage", "the server (default Kvstore)");
     private readonly FlagOption<string?> _programs = Flag.Text(
         "programs", "FOLDER", "where the server programs are (default: beside Client, or on the PATH)");
+    private readonly FlagOption<string?> _groups = Flag.Text(
+        "groups", "G", "start a sharded store of G groups with N nodes each (default 1: not sharded)");
     private readonly FlagOption<string?> _loggers = Flag.Text("loggers", "N", "also start N Loggers (default 0)");
     private readonly FlagOption<string?> _port = Flag.Text(
         "port", "PORT", $"client port of node0; all other ports follow from it (default {ClusterPlan.PortDefault})");
@@ -40,7 +42,9 @@ internal sealed class BootFlags
     };
 
     public IEnumerable<Option> All =>
-        [_on, _program, _programs, _loggers, _port, _rsh, _context, _namespace, _image, _components, _manifests];
+    [
+        _on, _program, _programs, _groups, _loggers, _port, _rsh, _context, _namespace, _image, _components, _manifests,
+    ];
 
     /// <summary>Reads and checks each option by itself.</summary>
     /// <param name="parsed">The command line.</param>
@@ -64,9 +68,10 @@ internal sealed class BootFlags
         return new BootRequest(ExplicitFlags.Integer(parsed.GetRequiredValue(Count), "N", 1, ClusterPlan.NodesMax))
         {
             On = on,
-            Hosts = hostFile is null ? [] : HostFile.Parse(SettingsFile.Read(Full(hostFile)!), hostFile, context.Warn),
+            Hosts = hostFile is null ? [] : HostFile.Read(hostFile, folder, context.Warn),
             Program = parsed.Given(_program),
             Programs = Full(parsed.Given(_programs)),
+            Groups = parsed.Given(_groups, 1, ClusterPlan.GroupsMax),
             Loggers = parsed.Given(_loggers, 0, ClusterPlan.NodesMax),
             Port = parsed.Given(_port, 1024, 59_999),
             Rsh = parsed.Given(_rsh) is { } rsh ? Anchored(rsh, folder) : null,

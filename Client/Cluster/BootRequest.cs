@@ -15,6 +15,8 @@ internal sealed record BootRequest(int Count)
 
     public string? Programs { get; init; }
 
+    public int? Groups { get; init; }
+
     public int? Loggers { get; init; }
 
     public int? Port { get; init; }
@@ -41,11 +43,17 @@ internal sealed record BootRequest(int Count)
 
     public IReadOnlyList<string>? Components { get; init; }
 
-    /// <summary>Refuses a plan whose ports do not exist or would collide.</summary>
+    /// <summary>Refuses a plan whose ports do not exist or would collide, or whose groups cannot be a store.</summary>
     public static void CheckSize(ClusterPlan plan)
     {
         if (plan.Groups[0].Count > ClusterPlan.NodesMax)
             throw ChorusException.Usage($"a cluster has at most {ClusterPlan.NodesMax} nodes");
+        if (plan.Groups.Count > ClusterPlan.GroupsMax)
+            throw ChorusException.Usage($"the tool starts at most {ClusterPlan.GroupsMax} groups");
+        if (plan.Groups.Count > 1 && plan.Groups.Any(group => group.Count > ClusterPlan.GroupPorts))
+            throw ChorusException.Usage($"a group of a sharded store has at most {ClusterPlan.GroupPorts} nodes");
+        if (plan.Groups.Count > 1 && plan.Program != ClusterPlan.Kvstore)
+            throw ChorusException.Usage($"{plan.Program} cannot be sharded: only Kvstore can have several groups");
         int highest = plan.Processes.SelectMany(process => plan.PortsOf(process).All).Max();
         if (highest > IPEndPoint.MaxPort)
             throw ChorusException.Usage($"-port: {plan.Port} needs ports up to {highest}", "Choose a lower one");
@@ -72,6 +80,8 @@ internal sealed record BootRequest(int Count)
             Components = Components ?? [],
         };
         plan = plan.WithGroup(Count, Hosts);
+        while (plan.Groups.Count < Groups)
+            plan = plan.WithGroup(Count, []);
         CheckTarget(plan);
         CheckSize(plan);
         ServerFlags.RefuseReserved(plan.Flags);
@@ -94,6 +104,7 @@ internal sealed record BootRequest(int Count)
             ("-on", On is not null && (Hosts.Count > 0 ? !Hosts.SequenceEqual(first.Hosts) : On != plan.On)),
             ("-program", (Program ?? plan.Program) != plan.Program),
             ("-programs", (Programs ?? plan.Programs) != plan.Programs),
+            ("-groups", (Groups ?? plan.Groups.Count) != plan.Groups.Count),
             ("-loggers", (Loggers ?? plan.Loggers) != plan.Loggers),
             ("-port", (Port ?? plan.Port) != plan.Port),
             ("-rsh", (Rsh ?? plan.Rsh) != plan.Rsh),

@@ -123,6 +123,8 @@ internal sealed record ClusterPlan
     /// <summary>Whether the tool makes CURVE keys: beyond this machine, unless the nodes run with -insecure.</summary>
     public bool MakesKeys => Target != TargetKind.Local && !ServerFlags.IsOn(Flags, "insecure");
 
+    public bool HasUnjoinedGroup => JoinedGroups < Groups.Count - 1;
+
     public IEnumerable<int> GroupNumbers => Enumerable.Range(0, Groups.Count);
 
     public IEnumerable<ServerProcess> Nodes => GroupNumbers.SelectMany(NodesOf);

@@ -10,6 +10,8 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
 {
     public string? Leader => (string?)json?["leader"];
 
+    public string? ClusterId => (string?)NodeOf(Leader)?["cluster_id"];
+
     public ulong? CommitIndex => (ulong?)NodeOf(Leader)?["commit_index"];
 
     /// <summary>The voters as the leader knows them.</summary>

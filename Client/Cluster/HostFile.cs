@@ -9,6 +9,10 @@ internal static partial class HostFile
 {
     private const string Form = "Write one machine on each line: HOST or USER@HOST, then its address if that differs";
 
+    /// <summary>Reads the file that a flag names, relative to a folder.</summary>
+    public static List<ClusterHost> Read(string name, string folder, Action<string> warn) =>
+        Parse(SettingsFile.Read(Path.GetFullPath(name, folder)), name, warn);
+
     /// <summary>Reads the text of a file.</summary>
     /// <param name="text">The content.</param>
     /// <param name="name">The file, for messages.</param>

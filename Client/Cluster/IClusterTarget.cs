@@ -103,7 +103,7 @@ internal interface IClusterTarget : IAsyncDisposable
     Task StopAllAsync(ClusterPlan plan);
 
     /// <summary>Moves away what a failed first boot has stored, where that is possible. Deletes nothing.</summary>
-    Task SetDataAsideAsync(ClusterPlan plan);
+    Task SetDataAsideAsync(ClusterPlan plan, IEnumerable<ServerProcess> processes);
 
     /// <summary>The last lines that a process wrote, as one line.</summary>
     Task<string> LastOutputAsync(ClusterPlan plan, ServerProcess process);

@@ -94,7 +94,7 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
         {
             // A new pod runs what its peers run, even if the manifests have changed since.
             string set = KubernetesManifests.SetOf(group);
-            context.Report(await (sets.ContainsKey(set)
+            context.Report(await (ReplicasOf(sets, set) > 0
                 ? ScaleAsync(plan, set, plan.Groups[group].Count)
                 : Of(plan).RunAsync("apply", "-k", FolderOf(group))).ConfigureAwait(false));
         }
@@ -167,7 +167,7 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
         await WaitUntilGoneAsync(plan, (_, set) => own.Contains(set)).ConfigureAwait(false);
     }
 
-    public Task SetDataAsideAsync(ClusterPlan plan)
+    public Task SetDataAsideAsync(ClusterPlan plan, IEnumerable<ServerProcess> processes)
     {
         context.Warn($"{DataPlace(plan)} keep what the failed boot stored");
         return Task.CompletedTask;

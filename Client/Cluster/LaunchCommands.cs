@@ -14,6 +14,8 @@ internal sealed class LaunchCommands
     private readonly CommandContext _context;
     private readonly FlagOption<string?> _folder = Flag.Path(
         "dir", "FOLDER", $"holds the plan, and the data and output of local nodes (default {FolderDefault})");
+    private readonly FlagOption<string?> _group = Flag.Text(
+        "group", "NAME", "the group of a sharded store, such as g1 (default g0)");
     private readonly FlagOption<double> _wait = Flag.Number<double>(
         "wait", "SECONDS", "how long to wait for servers that run but are not ready",
         LaunchContext.WaitSecondsDefault, 0, 1e6);
@@ -28,7 +30,7 @@ internal sealed class LaunchCommands
                 + "only processes that it started.")
         {
             commands.Boot(), commands.List(), commands.Kill(), commands.Launch(), commands.Remove(),
-            commands.Upgrade(), commands.ClientUrl(), commands.Shutdown(),
+            commands.AddGroup(), commands.Upgrade(), commands.ClientUrl(), commands.Shutdown(),
         }.WithExamples(
             new("Client cluster boot 3", "three nodes on this machine"),
             new("Client cluster kill 2", "crash node2"),
@@ -67,6 +69,7 @@ internal sealed class LaunchCommands
             [.. flags.All, _wait]).WithExamples(
                 new("Client cluster boot 3", "node0 to node2 on this machine"),
                 new("Client cluster boot 5 -loggers 1 -- -snapshot 4G", "with a Logger, and a flag for every node"),
+                new("Client cluster boot 3 -groups 2", "a sharded store of two groups"),
                 new("Client cluster boot 3 -on ssh:hosts.txt", "on three machines, encrypted"),
                 new("Client cluster boot 3 -on k8s -components one-machine", "on kind or minikube"));
     }
@@ -88,7 +91,7 @@ internal sealed class LaunchCommands
             {
                 await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
                 int exitCode = ExitCodes.Ok;
-                foreach (ServerProcess node in NodesOf(parsed.GetRequiredValue(numbers), launcher.Plan))
+                foreach (ServerProcess node in NodesOf(parsed, parsed.GetRequiredValue(numbers), launcher.Plan))
                 {
                     string name = launcher.Target.NameOf(node);
                     try
@@ -106,7 +109,8 @@ internal sealed class LaunchCommands
                     }
                 }
                 return exitCode;
-            }).WithExamples(new CommandExample("Client cluster kill 1 2", "crash two nodes"));
+            },
+            _group).WithExamples(new CommandExample("Client cluster kill 1 2", "crash two nodes"));
     }
 
     private Command Launch()
@@ -116,7 +120,8 @@ internal sealed class LaunchCommands
             new Command("launch", "Starts a node again. The next free number adds a node to the cluster.") { number },
             async (parsed, context, answer) =>
             {
-                var node = ServerProcess.Node(NumberOf(parsed.GetRequiredValue(number)));
+                var node = ServerProcess.Node(
+                    NumberOf(parsed.GetRequiredValue(number)), GroupOf(parsed, Launcher.PlanOf(context.Folder)));
                 await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
                 bool started = await launcher.LaunchAsync(node).ConfigureAwait(false);
                 string name = launcher.Target.NameOf(node);
@@ -126,7 +131,7 @@ internal sealed class LaunchCommands
                     () => new JsonObject { ["node"] = name, ["address"] = address, ["started"] = started });
                 return ExitCodes.Ok;
             },
-            _wait).WithExamples(new CommandExample("Client cluster launch 2", "restart node2"));
+            _group, _wait).WithExamples(new CommandExample("Client cluster launch 2", "restart node2"));
     }
 
     private Command Remove()
@@ -137,7 +142,7 @@ internal sealed class LaunchCommands
             async (parsed, context, answer) =>
             {
                 await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
-                ServerProcess node = NodesOf([parsed.GetRequiredValue(number)], launcher.Plan)[0];
+                ServerProcess node = NodesOf(parsed, [parsed.GetRequiredValue(number)], launcher.Plan)[0];
                 await launcher.RemoveAsync(node).ConfigureAwait(false);
                 string name = launcher.Target.NameOf(node);
                 answer.Tell(
@@ -145,7 +150,48 @@ internal sealed class LaunchCommands
                     () => new JsonObject { ["node"] = name, ["removed"] = true });
                 return ExitCodes.Ok;
             },
-            _wait).WithExamples(new CommandExample("Client cluster remove 4", "shrink a cluster of five to four"));
+            _group, _wait).WithExamples(new CommandExample("Client cluster remove 4", "from five nodes to four"));
+    }
+
+    private Command AddGroup()
+    {
+        var count = new Argument<string?>("N")
+        {
+            Description = "number of nodes (default: as many as the first group has)",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        FlagOption<string?> hosts = Flag.Text(
+            "hosts", "FILE", "the machines of the new group, by ssh (default: those of the first group)");
+        return Define(
+            new Command(
+                "add-group", "Starts another group, and joins it to the store. A cluster that is not sharded yet "
+                    + "becomes the first group. After a failure, the same command continues.")
+            {
+                count,
+            },
+            async (parsed, context, answer) =>
+            {
+                int? nodes = parsed.GetValue(count) is { } text
+                    ? ExplicitFlags.Integer(text, "N", 1, ClusterPlan.GroupPorts)
+                    : null;
+                List<ClusterHost> machines =
+                    parsed.Given(hosts) is { } file ? HostFile.Read(file, _context.Terminal.Folder, context.Warn) : [];
+                await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
+                int group = await new GroupLauncher(context, launcher).AddAsync(nodes, machines).ConfigureAwait(false);
+                string name = GroupPlan.NameOf(group);
+                string[] servers = new GroupClient(launcher.Target, launcher.Plan, group).Servers.Split(',');
+                answer.Tell(
+                    $"slots are moving to {name}; Client shards wait shows the progress",
+                    () => new JsonObject
+                    {
+                        ["group"] = name,
+                        ["servers"] = new JsonArray([.. servers.Select(one => (JsonNode)one)]),
+                    });
+                return ExitCodes.Ok;
+            },
+            hosts, _wait).WithExamples(
+                new("Client cluster add-group", "one more group, as large as the first"),
+                new("Client cluster add-group 3 -hosts more.txt", "on three other machines"));
     }
 
     private Command Upgrade()
@@ -197,14 +243,16 @@ internal sealed class LaunchCommands
             {
                 ClusterPlan plan = Launcher.PlanOf(context.Folder);
                 await using IClusterTarget target = context.TargetOf(plan);
-                ServerProcess[] named = NodesOf(parsed.GetValue(numbers) ?? [], plan);
-                string[] addresses =
-                    [.. (named.Length > 0 ? named : plan.Nodes).Select(node => target.AddressOf(plan, node))];
+                ServerProcess[] named = NodesOf(parsed, parsed.GetValue(numbers) ?? [], plan);
+                IEnumerable<ServerProcess> nodes = named.Length > 0 ? named : plan.NodesOf(GroupOf(parsed, plan));
+                string[] addresses = [.. nodes.Select(node => target.AddressOf(plan, node))];
                 answer.Tell(
                     string.Join(named.Length > 0 ? '\n' : ',', addresses),
                     () => new JsonObject { ["servers"] = new JsonArray([.. addresses.Select(one => (JsonNode)one)]) });
                 return ExitCodes.Ok;
-            }).WithExamples(new CommandExample("Client status -servers $(Client cluster client-url)", "ask all nodes"));
+            },
+            _group).WithExamples(
+                new CommandExample("Client status -servers $(Client cluster client-url)", "ask all nodes"));
     }
 
     private Command Shutdown() => Define(
@@ -242,6 +290,7 @@ internal sealed class LaunchCommands
             ["nodes"] = new JsonArray([.. seen.Select(one => new JsonObject
             {
                 ["node"] = launcher.Target.NameOf(one.Process),
+                ["group"] = GroupPlan.NameOf(one.Process.Group),
                 ["address"] = launcher.Target.AddressOf(launcher.Plan, one.Process),
                 ["state"] = one.State.ToString().ToLowerInvariant(),
                 ["ready"] = one.IsReady,
@@ -259,10 +308,22 @@ internal sealed class LaunchCommands
 
     private static int NumberOf(string text) => ExplicitFlags.Integer(text, "N", 0, ClusterPlan.NodesMax);
 
-    private static ServerProcess[] NodesOf(string[] numbers, ClusterPlan plan) =>
-    [
-        .. numbers.Select(NumberOf).Select(number => number < plan.Groups[0].Count
-            ? ServerProcess.Node(number)
-            : throw ChorusException.Usage($"there is no node{number}", "The 'list' command shows the nodes")),
-    ];
+    private int GroupOf(ParseResult parsed, ClusterPlan plan)
+    {
+        string name = parsed.Given(_group) ?? GroupPlan.NameOf(0);
+        return plan.GroupNumbers.Cast<int?>()
+            .FirstOrDefault(group => name == GroupPlan.NameOf(group!.Value) || name == $"{group}")
+            ?? throw ChorusException.Usage(
+                $"-group: there is no group '{name}'",
+                $"The groups are {string.Join(", ", plan.GroupNumbers.Select(GroupPlan.NameOf))}");
+    }
+
+    private ServerProcess[] NodesOf(ParseResult parsed, string[] numbers, ClusterPlan plan)
+    {
+        int group = GroupOf(parsed, plan);
+        ServerProcess[] nodes = [.. numbers.Select(number => ServerProcess.Node(NumberOf(number), group))];
+        foreach (ServerProcess unknown in nodes.Except(plan.Nodes))
+            throw ChorusException.Usage($"there is no {unknown.Name}", "The 'list' command shows the nodes");
+        return nodes;
+    }
 }

@@ -22,6 +22,9 @@ internal sealed class Launcher : IAsyncDisposable
     public static ClusterPlan PlanOf(ClusterFolder folder) => folder.Read() ?? throw ChorusException.Failed(
         "no_cluster", $"nothing was started in {folder.Path}", "Start a cluster with boot 3, or name another -dir");
 
+    public static bool HasLeader(IEnumerable<Observation> seen, int group) =>
+        seen.Any(one => one.ShowsLeader && one.Process.Group == group);
+
     /// <summary>Opens the cluster of a folder.</summary>
     public static async Task<Launcher> OpenAsync(LaunchContext context)
     {
@@ -69,6 +72,11 @@ internal sealed class Launcher : IAsyncDisposable
             throw;
         }
         await launcher.MarkFormedAsync().ConfigureAwait(false);
+        if (launcher.Plan.HasUnjoinedGroup)
+        {
+            using IDisposable held = await launcher.LockAsync().ConfigureAwait(false);
+            await new GroupLauncher(context, launcher).JoinAllAsync().ConfigureAwait(false);
+        }
         return launcher;
     }
 
@@ -95,7 +103,7 @@ internal sealed class Launcher : IAsyncDisposable
         Observation? known = seen.FirstOrDefault(one => one.Process == node);
         if (known is { State: ProcessState.Unreachable })
             throw ChorusException.Failed("machine_unreachable", $"{name} was not started: {known.Reason}");
-        if (known is null && !seen.Any(one => one.ShowsLeader && one.Process.Group == node.Group))
+        if (known is null && !HasLeader(seen, node.Group))
         {
             throw new ChorusException(
                 ExitCodes.Unreachable, "no_leader", $"the cluster has no leader that could add {name}",
@@ -140,7 +148,7 @@ internal sealed class Launcher : IAsyncDisposable
         }
         // A node that restarted in between has been readmitted.
         await group.RemoveMemberAsync(name).ConfigureAwait(false);
-        Folder.Write(Plan = Plan.WithCount(node.Group, count - 1));
+        Store(Plan.WithCount(node.Group, count - 1));
     }
 
     /// <summary>Stores a changed plan, and restarts all processes with it. Needs exclusive access.</summary>
@@ -151,12 +159,24 @@ internal sealed class Launcher : IAsyncDisposable
         await upgrade.CheckAsync().ConfigureAwait(false);
         await Target.PrepareAsync(plan, null).ConfigureAwait(false);
         await Target.BeginUpgradeAsync(plan).ConfigureAwait(false);
-        Folder.Write(Plan = plan with { IsAbandoned = false });
+        Store(plan with { IsAbandoned = false });
         IReadOnlyList<RestartedProcess> restarted = await upgrade.RunAsync().ConfigureAwait(false);
         await MarkFormedAsync().ConfigureAwait(false);
         await Target.EndUpgradeAsync(Plan).ConfigureAwait(false);
         return restarted;
     }
+
+    /// <summary>Stores a plan, and starts some of its processes. Needs exclusive access.</summary>
+    public async Task StartAsync(ClusterPlan plan, IReadOnlyList<ServerProcess> processes)
+    {
+        BootRequest.CheckSize(plan);
+        await Target.PrepareAsync(plan, processes).ConfigureAwait(false);
+        Store(plan);
+        await Target.StartAsync(Plan, processes).ConfigureAwait(false);
+    }
+
+    /// <summary>Replaces the plan. Needs exclusive access.</summary>
+    public void Store(ClusterPlan plan) => Folder.Write(Plan = plan);
 
     /// <summary>Stops all processes and keeps their data.</summary>
     public async Task ShutdownAsync()
@@ -189,7 +209,7 @@ internal sealed class Launcher : IAsyncDisposable
                 continue;
             const string Cure = "Nothing was stopped: see list and the servers' output, or wait longer with -wait";
             state = $"after {waiter.Passed}, {state}";
-            throw needsLeader && !seen.Any(one => one.ShowsLeader)
+            throw needsLeader && open.Any(one => !HasLeader(seen, one.Process.Group))
                 ? new ChorusException(ExitCodes.Unreachable, "no_leader", $"the nodes have no leader {state}", Cure)
                 : ChorusException.Failed("not_ready", state, Cure);
         }
@@ -231,7 +251,7 @@ internal sealed class Launcher : IAsyncDisposable
             {
                 await target.StopAllAsync(plan).ConfigureAwait(false);
                 if (!plan.FoundData)
-                    await target.SetDataAsideAsync(plan).ConfigureAwait(false);
+                    await target.SetDataAsideAsync(plan, plan.Processes).ConfigureAwait(false);
                 context.Folder.DeletePlan();
                 return null;
             }
@@ -259,15 +279,6 @@ internal sealed class Launcher : IAsyncDisposable
             held.Dispose();
             throw;
         }
-    }
-
-    // The caller holds the lock.
-    private async Task StartAsync(ClusterPlan plan, IReadOnlyList<ServerProcess> processes)
-    {
-        BootRequest.CheckSize(plan);
-        await Target.PrepareAsync(plan, processes).ConfigureAwait(false);
-        Folder.Write(Plan = plan);
-        await Target.StartAsync(Plan, processes).ConfigureAwait(false);
     }
 
     private async Task StartAllAsync(bool isNew)

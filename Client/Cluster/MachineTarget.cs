@@ -162,10 +162,10 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
             throw ChorusException.Failed("not_stopped", string.Join("; ", failures), "Fix that and repeat the command");
     }
 
-    public async Task SetDataAsideAsync(ClusterPlan plan)
+    public async Task SetDataAsideAsync(ClusterPlan plan, IEnumerable<ServerProcess> processes)
     {
         string suffix = string.Create(CultureInfo.InvariantCulture, $".failed-{DateTime.UtcNow:yyyyMMdd-HHmmss.fff}");
-        foreach (ServerProcess process in plan.Processes)
+        foreach (ServerProcess process in processes)
         {
             string[] result = await ShellOf(plan, plan.HostOf(process))
                 .RunAsync(ProcessScripts.Rename(DataOf(process), suffix), 1, context.Stop).ConfigureAwait(false);

@@ -85,6 +85,26 @@ public sealed class ClusterFileTests : IDisposable
             "-id log0 -logfolder log0 -join a:13000 -raft c:12500 -http c:18500 -insecure", string.Join(' ', line));
     }
 
+    [Fact]
+    public void Groups_take_the_machines_in_turn_and_share_neither_names_nor_ports()
+    {
+        var folder = new ClusterFolder(_program.Folder);
+        var request = new BootRequest(2) { On = "ssh:hosts", Hosts = [new("a", "a"), new("b", "b"), new("c", "c")] };
+        folder.Write((request with { Groups = 2 }).NewPlan().WithGroup(1, [new("d", "d")]).WithCount(0, 3));
+        ClusterPlan plan = folder.Read()!;
+        Assert.Equal("a b c c a d", string.Join(' ', plan.Nodes.Select(plan.AddressOf)));
+        Assert.Equal(
+            "-id g1-node1 -data x -port a:11021 -join c:13020 -peer g1-node0=c:12020 -peer g1-node1=a:12021 "
+                + "-raft a:12021 -hjoin a:13021 -http a:18021",
+            string.Join(' ', ServerFlags.Of(plan, ServerProcess.Node(1, 1), "x", "", ServerProcess.Node(0, 1))));
+        Assert.Equal(0, _program.Run("cluster", "client-url", "-dir", ".", "-group", "g1"));
+        Assert.Equal("c:11020,a:11021\n", _program.Out);
+
+        ClusterPlan largest = new BootRequest(20) { Groups = 25, Loggers = 500 }.NewPlan();
+        Assert.Distinct(largest.Processes.Select(process => process.Name));
+        Assert.Distinct(largest.Processes.SelectMany(process => largest.PortsOf(process).All));
+    }
+
     [Theory]
     [InlineData("boot 0", "N must be an integer")]
     [InlineData("boot 3 4", "unexpected argument")]
@@ -93,6 +113,9 @@ public sealed class ClusterFileTests : IDisposable
     [InlineData("boot 3 -on k8s -port 12000", "-port does not apply")]
     [InlineData("boot 3 -port 59000", "needs ports up to 66002")]
     [InlineData("boot 3 -- -data here", "-data cannot follow --")]
+    [InlineData("boot 3 -groups 26", "-groups must be an integer from 1 to 25")]
+    [InlineData("boot 21 -groups 2", "at most 20 nodes")]
+    [InlineData("boot 3 -groups 2 -program DiskStorage", "cannot be sharded")]
     [InlineData("boot 3 -on ssh:missing", "cannot read")]
     public void An_option_that_cannot_be_applied_is_refused(string line, string message)
     {
@@ -111,6 +134,8 @@ public sealed class ClusterFileTests : IDisposable
     [InlineData("upgrade -namespace test", "need -on k8s")]
     [InlineData("upgrade 2", "unexpected argument")]
     [InlineData("remove 1", "Remove the highest number first")]
+    [InlineData("kill 0 -group g1", "there is no group 'g1'")]
+    [InlineData("add-group", "cannot be sharded")]
     [InlineData("remove 3", "there is no node3")]
     public void A_change_that_cannot_be_made_is_refused_before_any_machine_is_asked(string line, string message)
     {
