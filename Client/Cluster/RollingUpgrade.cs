@@ -64,10 +64,10 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
                 last[group] = status;
                 if (next is not { } process)
                     break;
-                if (status.Voters.Count() is < 3 and var voters && status.Voters.Contains(Target.NameOf(process)))
-                    context.Warn($"with {voters} voters, clients must wait until {Target.NameOf(process)} is back");
-                await RestartAsync(process, Target.NameOf(process) == status.Leader ? ", the leader" : "")
-                    .ConfigureAwait(false);
+                string name = Target.NameOf(process);
+                if (status.Voters.Count() < 3 && status.Voters.Contains(name))
+                    context.Warn($"with fewer than three voters, clients must wait until {name} is back");
+                await RestartAsync(process, name == status.Leader ? ", the leader" : "").ConfigureAwait(false);
                 done.Add(process);
             }
             foreach (string other in last[group].Voters.Except(Plan.Nodes.Select(Target.NameOf)))
