@@ -92,3 +92,8 @@ groups_share_keys() {
   table=$(Client shards status -servers "$servers" -timeout 60)
   [ "$(awk '/^g[0-9]/ && $5 > 0' <<<"$table" | wc -l)" = "$1" ] || fail "not $1 groups hold keys: $table"
 }
+
+# is_recorded GROUP COUNT: that many Loggers follow the group.
+is_recorded() {
+  [ "$(Client members list -servers "$(Client cluster client-url -group "$1")" | grep -c ' observer  *yes ')" = "$2" ]
+}

@@ -50,9 +50,12 @@ internal sealed record BootRequest(int Count)
             throw ChorusException.Usage($"a cluster has at most {ClusterPlan.NodesMax} nodes");
         if (plan.Groups.Count > ClusterPlan.GroupsMax)
             throw ChorusException.Usage($"the tool starts at most {ClusterPlan.GroupsMax} groups");
-        if (plan.Groups.Count > 1 && plan.Groups.Any(group => group.Count > ClusterPlan.GroupPorts))
-            throw ChorusException.Usage($"a group of a sharded store has at most {ClusterPlan.GroupPorts} nodes");
-        if (plan.Groups.Count > 1 && plan.Program != ClusterPlan.Kvstore)
+        if (plan.IsSharded && Math.Max(plan.Loggers, plan.Groups.Max(group => group.Count)) > ClusterPlan.GroupPorts)
+        {
+            throw ChorusException.Usage(
+                $"a sharded store has at most {ClusterPlan.GroupPorts} nodes in a group, and as many Loggers");
+        }
+        if (plan.IsSharded && plan.Program != ClusterPlan.Kvstore)
             throw ChorusException.Usage($"{plan.Program} cannot be sharded: only Kvstore can have several groups");
         int highest = plan.Processes.SelectMany(process => plan.PortsOf(process).All).Max();
         if (highest > IPEndPoint.MaxPort)

@@ -15,7 +15,7 @@ internal enum TargetKind
 /// <param name="Address">Where peers and clients reach the machine.</param>
 internal sealed record ClusterHost(string Host, string Address);
 
-/// <summary>A replica or a Logger of a plan. Loggers belong to the first group.</summary>
+/// <summary>A replica or a Logger of a plan. A Logger joins the first group, and finds the others.</summary>
 internal readonly record struct ServerProcess(bool IsLogger, int Number, int Group = 0)
 {
     /// <summary>Unique across groups, because they share one keyring.</summary>
@@ -123,6 +123,9 @@ internal sealed record ClusterPlan
     /// <summary>Whether the tool makes CURVE keys: beyond this machine, unless the nodes run with -insecure.</summary>
     public bool MakesKeys => Target != TargetKind.Local && !ServerFlags.IsOn(Flags, "insecure");
 
+    /// <summary>Whether it has several groups, joined or not.</summary>
+    public bool IsSharded => Groups.Count > 1;
+
     public bool HasUnjoinedGroup => JoinedGroups < Groups.Count - 1;
 
     public IEnumerable<int> GroupNumbers => Enumerable.Range(0, Groups.Count);
@@ -178,7 +181,9 @@ internal sealed record ClusterPlan
 
     public ServerPorts PortsOf(ServerProcess process)
     {
-        int first = Port + (process.Group * GroupPorts) + process.Number;
+        // A Logger of a sharded store takes the next ports for each further group.
+        int step = process.IsLogger && IsSharded ? GroupsMax : 1;
+        int first = Port + (process.Group * GroupPorts) + (process.Number * step);
         if (HasCompactPorts)
             return new(first, first + 20, process.Number == 0 ? Port + 80 : null, first + 40, first + 60, null);
         return process.IsLogger

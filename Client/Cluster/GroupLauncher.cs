@@ -48,6 +48,8 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         ServerProcess[] nodes = [.. plan.NodesOf(group)];
         await launcher.StartAsync(plan with { HasFormed = true }, nodes).ConfigureAwait(false);
         await launcher.WaitAsync(nodes, one => one.IsReady).ConfigureAwait(false);
+        if (Plan is { JoinedGroups: 0, Loggers: > 0 })
+            await RestartLoggersAsync().ConfigureAwait(false);
         await JoinAllAsync().ConfigureAwait(false);
         return group;
     }
@@ -80,6 +82,19 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
             launcher.Store(Plan with { JoinedGroups = group });
             context.Report($"{GroupPlan.NameOf(group)} has joined the store");
         }
+    }
+
+    // They were started for a single group, and would miss the keys that move to others.
+    private async Task RestartLoggersAsync()
+    {
+        ServerProcess[] loggers = [.. Plan.Processes.Where(process => process.IsLogger)];
+        await launcher.Target.BeginUpgradeAsync(Plan).ConfigureAwait(false);
+        foreach (ServerProcess logger in loggers)
+        {
+            context.Report($"restarting {launcher.Target.NameOf(logger)}, so that it records all groups");
+            await launcher.Target.RestartAsync(Plan, logger).ConfigureAwait(false);
+        }
+        await launcher.WaitAsync(loggers, one => one.IsReady).ConfigureAwait(false);
     }
 
     // May be repeated after a failure at any step.

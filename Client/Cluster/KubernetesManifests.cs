@@ -117,7 +117,7 @@ internal sealed partial class KubernetesManifests
         }
         JsonArray patches = [Patch(NodeSet, nodes)];
         if (Components(group).Contains("loggers"))
-            patches.Add(Patch(LoggerSet, Changes(_plan.Loggers, [.. ServerFlags.ForLoggers(_plan.Flags)])));
+            patches.Add(Patch(LoggerSet, Changes(_plan.Loggers, [.. ServerFlags.ForLoggers(_plan)])));
         var overlay = new JsonObject
         {
             ["apiVersion"] = "kustomize.config.k8s.io/v1beta1",

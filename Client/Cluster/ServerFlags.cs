@@ -48,7 +48,7 @@ internal static class ServerFlags
         Add("-http", process, ports.Http);
         if (keyring.Length > 0 && !Has(plan.Flags, "keyring"))
             line.AddRange("-keyring", keyring);
-        line.AddRange(process.IsLogger ? ForLoggers(plan.Flags) : plan.Flags);
+        line.AddRange(process.IsLogger ? ForLoggers(plan) : plan.Flags);
         return line;
     }
 
@@ -72,11 +72,15 @@ internal static class ServerFlags
             throw ChorusException.Usage($"-{name} cannot follow --: it is set for each node", "Leave it out");
     }
 
-    /// <summary>The flags of the nodes that a Logger needs too.</summary>
-    public static IEnumerable<string> ForLoggers(IReadOnlyList<string> flags) =>
+    /// <summary>The flags of a Logger, most of which it shares with the nodes.</summary>
+    public static IEnumerable<string> ForLoggers(ClusterPlan plan) =>
     [
-        .. LoggerSwitches.Where(name => IsOn(flags, name)).Select(name => $"-{name}"),
-        .. from name in LoggerValues let value = ValueOf(flags, name) where value is not null select $"-{name}={value}",
+        .. LoggerSwitches.Where(name => IsOn(plan.Flags, name)).Select(name => $"-{name}"),
+        .. from name in LoggerValues
+           let value = ValueOf(plan.Flags, name)
+           where value is not null
+           select $"-{name}={value}",
+        .. plan.IsSharded ? ["-shards"] : (string[])[],
     ];
 
     /// <summary>The scheme of the servers' HTTP ports.</summary>

@@ -100,7 +100,7 @@ public sealed class ClusterFileTests : IDisposable
         Assert.Equal(0, _program.Run("cluster", "client-url", "-dir", ".", "-group", "g1"));
         Assert.Equal("c:11020,a:11021\n", _program.Out);
 
-        ClusterPlan largest = new BootRequest(20) { Groups = 25, Loggers = 500 }.NewPlan();
+        ClusterPlan largest = new BootRequest(20) { Groups = 25, Loggers = 20 }.NewPlan();
         Assert.Distinct(largest.Processes.Select(process => process.Name));
         Assert.Distinct(largest.Processes.SelectMany(process => largest.PortsOf(process).All));
     }
