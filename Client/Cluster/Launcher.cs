@@ -352,6 +352,7 @@ internal sealed class Launcher : IAsyncDisposable
     private string Describe(Observation seen) => $"{Target.NameOf(seen.Process)} " + seen switch
     {
         { Reason.Length: > 0 } => $"is not ready ({seen.Reason})",
+        _ when Plan.Target == TargetKind.Kubernetes => "has not passed its readiness probe",
         { Process.IsLogger: true } => "has not joined",
         { Responds: false } => $"does not respond at {Target.AddressOf(Plan, seen.Process)}",
         { IsReady: false } => "has no leader",
