@@ -1,9 +1,12 @@
 using System.Globalization;
 using Chorus.SystemTest;
 
-// scripts/system-test checks the arguments: ROOT FOLDER SEED SECONDS FAULTS PYTHON.
+// scripts/system-test checks the arguments: ROOT FOLDER SEED SECONDS FAULTS PYTHON SHARDED.
 var run = new Run(
     root: args[0], folder: args[1], seed: int.Parse(args[2], CultureInfo.InvariantCulture),
     time: TimeSpan.FromSeconds(int.Parse(args[3], CultureInfo.InvariantCulture)),
-    onlyFaults: args[4].Split(',', StringSplitOptions.RemoveEmptyEntries), python: args[5]);
+    onlyFaults: args[4].Split(',', StringSplitOptions.RemoveEmptyEntries), python: args[5])
+{
+    IsSharded = args[6] == "1",
+};
 return await Scenario.RunAsync(run) ? 0 : 4;

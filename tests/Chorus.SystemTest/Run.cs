@@ -32,6 +32,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>A Python that has pyzmq; empty if there is none.</summary>
     public string Python => python;
 
+    /// <summary>Whether the store has three groups, between which slots move.</summary>
+    public bool IsSharded { get; init; }
+
     public TimeSpan Now => _clock.Elapsed;
 
     /// <summary>Cancelled at the first violation and at the end.</summary>

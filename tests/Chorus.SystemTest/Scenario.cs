@@ -19,7 +19,9 @@ internal sealed class Scenario(Run run, World world)
     {
         using (var world = new World(run))
         {
-            await run.Spawn("the scenario", new Scenario(run, world).PlayAsync);
+            await run.Spawn(
+                "the scenario",
+                run.IsSharded ? new ShardedScenario(run, world).PlayAsync : new Scenario(run, world).PlayAsync);
             run.End();
         }
         run.Say(string.Join(", ", run.Counts.OrderBy(count => count.Key).Select(c => $"{c.Value} {c.Key}")));

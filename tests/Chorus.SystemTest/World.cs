@@ -10,6 +10,9 @@ internal sealed class World : IDisposable
         PortAccess.Open(run);
         Programs = new Programs(run);
         Kv = new Cluster(run, Programs, "kv", "Kvstore");
+        Groups = run.IsSharded
+            ? [Kv, new Cluster(run, Programs, "ga", "Kvstore"), new Cluster(run, Programs, "gb", "Kvstore")]
+            : [Kv];
         Slots = new Cluster(
             run, Programs, "slots", "DiskStorage", "-slots", $"{Store.ModelSlots + 16}", "-slotsize", $"{SlotBytes}");
         Logger = new LateLogger(run, Programs, Clusters);
@@ -20,6 +23,9 @@ internal sealed class World : IDisposable
     public Programs Programs { get; }
 
     public Cluster Kv { get; }
+
+    /// <summary>The groups of a sharded run, the home first.</summary>
+    public Cluster[] Groups { get; }
 
     public Cluster Slots { get; }
 
@@ -34,7 +40,7 @@ internal sealed class World : IDisposable
     public void Dispose()
     {
         Programs.Dispose();
-        Kv.Dispose();
+        Array.ForEach(Groups, group => group.Dispose());
         Slots.Dispose();
     }
 }

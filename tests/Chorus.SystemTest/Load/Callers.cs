@@ -6,6 +6,7 @@ internal sealed class Callers(Run run) : IAsyncDisposable
     private static int _lastValue;
 
     private readonly List<Task> _tasks = [];
+    private readonly List<IDisposable> _owned = [];
     private volatile bool _isStopping;
 
     /// <summary>Starts one writer and one reader.</summary>
@@ -24,10 +25,19 @@ internal sealed class Callers(Run run) : IAsyncDisposable
         }
     }));
 
+    /// <summary>Closes a client after the callers have ended.</summary>
+    public T Own<T>(T client)
+        where T : IDisposable
+    {
+        _owned.Add(client);
+        return client;
+    }
+
     public async ValueTask DisposeAsync()
     {
         _isStopping = true;
         await Task.WhenAll(_tasks);
+        _owned.ForEach(client => client.Dispose());
     }
 
     /// <summary>Reads a register and checks it against the model; false if there was no answer.</summary>

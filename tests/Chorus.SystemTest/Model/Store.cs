@@ -30,8 +30,8 @@ internal sealed class Store(Run run, bool hasSlots)
         {
             int number = _registers.Count;
             Run.Expect(!hasSlots || number < ModelSlots, "the test has run out of slots");
-            string[] keys = hasSlots ? [$"{number}"]
-                : isPair ? [$"{Prefix}{number:d5}/a", $"{Prefix}{number:d5}/b"] : [$"{Prefix}{number:d5}"];
+            string name = run.IsSharded ? $"{Prefix}{{{number:d5}}}" : $"{Prefix}{number:d5}";
+            string[] keys = hasSlots ? [$"{number}"] : isPair ? [$"{name}/a", $"{name}/b"] : [name];
             var register = new Register(run, keys);
             _registers.Add(register);
             foreach (string key in keys)

@@ -23,7 +23,8 @@ internal sealed class Node
         _flags =
         [
             .. Identity, "-hjoin", Join, "-http", Http, "-chaos", "-election", "500", "-heartbeat", "100",
-            "-snapshot", "1M", "-keep", "1M", "-keepfor", "0", .. PortAccess.Flags, .. flags,
+            // A sharded run keeps its logs, so that watchers must see every change instead of starting over.
+            "-snapshot", "1M", "-keep", run.IsSharded ? "2G" : "1M", "-keepfor", "0", .. PortAccess.Flags, .. flags,
             .. program == "Kvstore" ? ["-memcached", Memcached] : Array.Empty<string>(),
         ];
     }

@@ -39,6 +39,14 @@ internal sealed class Programs(Run run) : IDisposable
         }
     }
 
+    /// <summary>The first of some consecutive ports.</summary>
+    public string NewAddresses(int count)
+    {
+        string first = NewAddress();
+        _port += count;
+        return first;
+    }
+
     public Process Start(string file, IEnumerable<string> arguments, long heapBytes = 0)
     {
         var start = new ProcessStartInfo(file, arguments)

@@ -12,11 +12,8 @@ internal sealed class Watchers
         _all =
         [
             new LibraryWatcher(run, world.Kv, world.KvModel, "KeyChangeLog"),
-            new LibraryWatcher(run, world.Slots, world.SlotModel, "KeyChangeLog of DiskStorage"),
             new HttpWatcher(run, world.Kv, world.KvModel),
-            new ClientWatcher(run, world, fromLog: true),
-            new ClientWatcher(run, world, fromLog: false),
-            .. run.Python.Length > 0 ? [new PythonWatcher(run, world, run.Python)] : Array.Empty<Watcher>(),
+            .. run.IsSharded ? [] : OfOneLog(run, world),
         ];
         foreach (Watcher watcher in _all)
             _ = run.Spawn(watcher.Mirror.Name, watcher.FollowAsync);
@@ -33,4 +30,12 @@ internal sealed class Watchers
 
     public Task ToldOfAnotherLogAsync() => _run.UntilClearAsync("all watchers are told of the restore", () =>
         Task.FromResult(_all.FirstOrDefault(one => one.ExpectsAnotherLog)?.Mirror.Name));
+
+    private static Watcher[] OfOneLog(Run run, World world) =>
+    [
+        new LibraryWatcher(run, world.Slots, world.SlotModel, "KeyChangeLog of DiskStorage"),
+        new ClientWatcher(run, world, fromLog: true),
+        new ClientWatcher(run, world, fromLog: false),
+        .. run.Python.Length > 0 ? [new PythonWatcher(run, world, run.Python)] : Array.Empty<Watcher>(),
+    ];
 }
