@@ -4,6 +4,7 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
 using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
 using Chorus.Raft;
 using Chorus.Tests.Web;
 
@@ -203,8 +204,15 @@ public sealed class ShardedWatchTests : IDisposable
             change();
             _store.Wait();
         });
-        while (!moved.IsCompleted)
-            await Task.WhenAll(WriteAllAsync(), Task.Delay(30));
+        // One batch for each version of the map, so that a slow machine does not write more.
+        var calls = new ShardCalls(_client.Routed.Groups, _stop.Token);
+        for (ulong written = 0; !moved.IsCompleted;)
+        {
+            ulong version = (await calls.MapAsync()).Layout.Map.Version;
+            if (version > written)
+                await WriteAllAsync();
+            written = version;
+        }
         await moved;
     }
 
