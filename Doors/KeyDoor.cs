@@ -31,8 +31,9 @@ public sealed class KeyDoor : IDisposable
     /// </summary>
     internal async ValueTask<bool> HasVersionsAsync()
     {
+        // A sharded store always has them, and the group that would be asked may be down.
         if (!_hasVersions)
-            _hasVersions = (await Store.BeginVersionsAsync().ConfigureAwait(false)).IsOk;
+            _hasVersions = Store.Routed.IsSharded || (await Store.BeginVersionsAsync().ConfigureAwait(false)).IsOk;
         return _hasVersions;
     }
 

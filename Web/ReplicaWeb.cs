@@ -34,7 +34,10 @@ public static class ReplicaWeb
         var probe = new ClusterProbe(() => [replica.Options.Host.AdvertisedClientEndpoint.ToString()]);
         var watch = new ClusterWatch(
             replica.Options.Host.Id, async () => With(await probe.AskAsync().ConfigureAwait(false), Own(replica)),
-            replica.Loggers.CreateLogger("web"));
+            replica.Loggers.CreateLogger("web"))
+        {
+            AskShards = probe.AskShardsAsync,
+        };
         var meter = new ChorusMeter(Collect, [new("id", replica.Options.Host.Id)]);
         return OwnedWebServer.Start(endpoint, replica.Tls, replica.Tokens, replica.Loggers,
             [

@@ -18,6 +18,7 @@ PUT, REMOVE, CHECK, APPEND, PREPEND, ADD, SUBTRACT, TOUCH, EXPIRE = range(9)  # 
 COMMAND, NO_OPERATION, SESSION_COMMAND = 1, 3, 5  # kinds of records
 OPEN, CREDIT, DESCRIBE, CHUNK, END, REFUSED, DESCRIPTION = 1, 2, 4, 16, 17, 18, 19  # messages of state transfer
 COMMAND_VERSION = 1  # the newest commands that this program can read
+SHARDING_VERSION = 2
 TIMEOUT_S = 10
 FULL = (1 << 64) - 1
 
@@ -31,7 +32,7 @@ class Record:
     chain: int
     time_ms: int
     steps: list[Message]
-    outcome: str  # "applied", "refused", "unknown", "unreadable", or "" while the log has not said
+    outcome: str  # "applied", "refused", "unknown", "unreadable", "sharded", or "" while the log has not said
     number: int = 0  # the sum of an increment, or a bit for each key that has expired
 
 
@@ -61,6 +62,8 @@ def is_leaderless(description: bytes) -> bool:
 def read(data: bytes) -> Record:
     _, _, index, _, chain, micros, kind, version = struct.unpack_from("<IIQQQqBB", data)
     record = Record(index, chain, micros // 1000, [], "unreadable" if version > COMMAND_VERSION else "applied")
+    if version == SHARDING_VERSION:
+        record.outcome = "sharded"
     if kind in (COMMAND, SESSION_COMMAND) and version <= COMMAND_VERSION:
         payload = data[72 if kind == SESSION_COMMAND else 48:]
         command = dict(fields(payload))
@@ -156,6 +159,8 @@ class Follower:
             records = records[length:]
         while self.held and self.held[0].outcome:
             record = self.held.popleft()
+            if record.outcome == "sharded":
+                sys.exit(f"from index {record.index} on, this log is one of several of a sharded store. Use Client watch")
             if record.outcome == "unreadable":
                 sys.exit(f"the command at index {record.index} is of a newer version. Update this program")
             print("".join(f"{record.index} {key!r} {what!s}\n" for key, what in changes(record)), end="", flush=True)

@@ -127,3 +127,19 @@ tests:
           {labels: '{alertname="ChorusObserverLags",severity="warning"}', value: 1},
           {labels: '{alertname="ChorusLoggerDoesNotRecord",severity="warning"}', value: 1},
           {labels: '{alertname="ChorusClockDiffers",severity="warning"}', value: 1}]}
+  - name: moves of slots succeed, then one is stuck, and a write is misrouted
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_is_leader{job="chorus",instance="a"}', values: '1+0x40'}
+      - {series: 'chorus_shard_decided_move{job="chorus",instance="a"}', values: '3+3x5 21+0x30'}
+      - {series: 'chorus_shard_moves_obstructed{job="chorus",instance="a"}', values: '0+0x5 1+0x30'}
+      - {series: 'chorus_shard_misrouted_writes_total{job="chorus",instance="a"}', values: '0+0x20 1+0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: []}
+      - {expr: *firing, eval_time: 8m, exp_samples: [
+          {labels: '{alertname="ChorusShardMoveStuck",severity="critical"}', value: 1}]}
+      - {expr: *firing, eval_time: 25m, exp_samples: [
+          {labels: '{alertname="ChorusShardMoveStuck",severity="critical"}', value: 1},
+          {labels: '{alertname="ChorusShardMovesObstructed",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusShardMisroutedWrites",severity="critical"}', value: 1}]}

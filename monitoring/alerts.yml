@@ -89,6 +89,27 @@ groups:
         annotations:
           summary: "The state of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of the memory quota"
           description: At the quota, writes that grow the state are refused. Delete keys, or raise -maxmemory.
+      - alert: ChorusShardMoveStuck
+        expr: >-
+          chorus_shard_decided_move > 0 and chorus_shard_decided_move == chorus_shard_decided_move offset 1m
+          and chorus_is_leader == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "A move of slots has been switching over for a minute, as seen by {{ $labels.instance }}"
+          description: Its slots may not be served. Client shards status names the group that must return.
+      - alert: ChorusShardMovesObstructed
+        expr: chorus_shard_moves_obstructed == 1 and chorus_is_leader == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Slots cannot move, as seen by {{ $labels.instance }}"
+          description: Client shards status names the obstacle.
+      - alert: ChorusShardMisroutedWrites
+        expr: chorus_shard_misrouted_writes_total > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The log of {{ $labels.instance }} has writes for the slots of another group"
+          description: They were not applied, but subscribers may have taken them for changes. Keep the log, and report it.
       - alert: ChorusDown
         expr: up{job="chorus"} == 0
         for: 20m

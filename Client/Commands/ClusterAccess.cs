@@ -51,6 +51,12 @@ internal sealed record ClusterAccess : IAsyncDisposable
     /// <summary>The groups, if the store is sharded; null for a cluster in memory.</summary>
     public GroupClients? Groups { get; init; }
 
+    /// <summary>Whether the store has shown that it is sharded.</summary>
+    public Func<bool> IsSharded { get; init; } = () => false;
+
+    /// <summary>The servers whose members are meant; set by <see cref="CommandContext.OpenGroupAsync"/>.</summary>
+    public IReadOnlyList<string> Servers { get; init; } = [];
+
     public required Func<ValueTask> Close { get; init; }
 
     /// <summary>Opens a connection with the client library.</summary>
@@ -75,12 +81,29 @@ internal sealed record ClusterAccess : IAsyncDisposable
         {
             Send = (write, command) => write ? routed.WriteAsync(command, stop) : routed.ReadAsync(command, stop),
             Groups = routed.Groups,
+            IsSharded = () => routed.IsSharded,
             Status = address => ClusterProbe.AskStatusAsync(client, address, stop),
             Describe = addresses => Task.Run(() => AskSources(addresses, timeout, stop), stop),
             ChangeMembers = changes => client.ChangeMembersAsync(changes, stop),
             TransferLeadership = target => client.TransferLeadershipAsync(target, stop),
             ChangeFaults = (address, faults) => client.ChangeFaultsAsync(address, faults, stop),
             Close = client.DisposeAsync,
+        };
+    }
+
+    /// <summary>The same connection, but the requests about members go to a group. It replaces this one.</summary>
+    /// <exception cref="ChorusException">The group has no valid address.</exception>
+    public ClusterAccess For(ShardGroup group, CancellationToken stop)
+    {
+        ChorusClient client = Groups!.Connect(group)
+            ?? throw ChorusException.Failed("refused", $"group {group.Name} has no valid client address");
+        return this with
+        {
+            Servers = ShardLayout.AddressesOf(group),
+            Status = address => ClusterProbe.AskStatusAsync(client, address, stop),
+            ChangeMembers = changes => client.ChangeMembersAsync(changes, stop),
+            TransferLeadership = target => client.TransferLeadershipAsync(target, stop),
+            Close = () => new ValueTask(Task.WhenAll(client.DisposeAsync().AsTask(), Close().AsTask())),
         };
     }
 

@@ -27,7 +27,7 @@ internal static class ClusterCommands
                 + "exit code is 4. LOG 'in memory' means that nothing survives a restart. A second table shows "
                 + "for each logger the member that it follows and, since its start, the gaps in the live feed, "
                 + "the records fetched, and the failovers to another source.")
-            .WithFlags([.. context.ClusterFlags, loggers, only, check])
+            .WithFlags([.. context.MemberFlags, loggers, only, check])
             .WithExamples(
                 new("Client status", "one table of all members"),
                 new("Client status -servers :11001 -o json", "everything that the members report"),
@@ -37,13 +37,13 @@ internal static class ClusterCommands
             .Does(async (parsed, stop) =>
             {
                 Answer answer = context.AnswerFor(parsed);
-                await using ClusterAccess cluster = context.Open(parsed, stop);
+                await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
                 if (parsed.GetValue(loggers) is { Count: > 0 } named)
                     return await LoggerReport.RunAsync(
                         cluster, answer, [.. named.Select(at => at.ToString())], parsed.GetValue(check))
                         .ConfigureAwait(false);
                 return await StatusReport.RunAsync(
-                    cluster, answer, context.ServersOf(parsed), parsed.GetValue(only), parsed.GetValue(check))
+                    cluster, answer, cluster.Servers, parsed.GetValue(only), parsed.GetValue(check))
                     .ConfigureAwait(false);
             });
     }
@@ -61,14 +61,14 @@ internal static class ClusterCommands
         {
             id,
         }
-            .WithFlags(context.ClusterFlags)
+            .WithFlags(context.MemberFlags)
             .WithExamples(
                 new("Client transfer-leader node1", "make node1 the leader"),
                 new("Client transfer-leader", "make any other voter the leader"))
             .Does(async (parsed, stop) =>
             {
                 Answer answer = context.AnswerFor(parsed);
-                await using ClusterAccess cluster = context.Open(parsed, stop);
+                await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
                 ClientResult result = await cluster.TransferLeadership(parsed.GetValue(id) ?? "").ConfigureAwait(false);
                 if (!result.IsSuccess)
                     return answer.Fail(result);

@@ -1,6 +1,9 @@
 using System.CommandLine;
 using Chorus.Client.Settings;
+using Chorus.Client.Shards;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
 using Chorus.Common.Toml;
 
 namespace Chorus.Client.Commands;
@@ -30,6 +33,9 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
 
     public FlagOption<bool> Hex { get; } = Flag.Switch("hex", "keys and values in hexadecimal");
 
+    public FlagOption<string?> Group { get; } = Flag.Text(
+        "group", "NAME", "the group of a sharded store (default: that of the servers)").WithoutVariable();
+
     public ReadFlags Reads { get; } = new();
 
     /// <summary>How ports of members are tried from here.</summary>
@@ -37,6 +43,9 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
 
     /// <summary>Flags of every command that asks a cluster.</summary>
     public IEnumerable<Option> ClusterFlags => [Servers, Timeout, Output, Configuration];
+
+    /// <summary>Flags of every command about the members of a cluster.</summary>
+    public IEnumerable<Option> MemberFlags => [.. ClusterFlags, Group];
 
     public Answer AnswerFor(ParseResult parsed) => new(Terminal, parsed.GetValue(Output) == AnswerForm.Json);
 
@@ -48,6 +57,33 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
     public ClusterAccess Open(ParseResult parsed, CancellationToken stop) =>
         Connect(
             ServersOf(parsed), TimeoutOf(parsed), completeInline: false, session: true, Reads.ChoiceOf(parsed), stop);
+
+    /// <summary>The same for a command about members, which may be those of the group that a flag names.</summary>
+    public async Task<ClusterAccess> OpenGroupAsync(ParseResult parsed, CancellationToken stop)
+    {
+        ClusterAccess cluster = Open(parsed, stop) with { Servers = ServersOf(parsed) };
+        if (parsed.GetValue(Group) is not { } name)
+            return cluster;
+        ClusterAccess? ofGroup = null;
+        try
+        {
+            var calls = new ShardCalls(cluster.Groups!, stop);
+            ShardLayout layout = await calls.CopyOfMapAsync().ConfigureAwait(false);
+            // The copy may be older than the group.
+            if (layout.Find(name) is null)
+                layout = (await calls.MapAsync(layout.Home).ConfigureAwait(false)).Layout;
+            return ofGroup = cluster.For(new ShardPlanner(layout).Named(name), stop);
+        }
+        catch (ShardException error)
+        {
+            throw ShardCommands.Explain(error);
+        }
+        finally
+        {
+            if (ofGroup is null)
+                await cluster.DisposeAsync().ConfigureAwait(false);
+        }
+    }
 
     public IReadOnlyList<string> ServersOf(ParseResult parsed)
     {

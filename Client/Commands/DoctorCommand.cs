@@ -4,6 +4,7 @@ using Chorus.Client.CommandLine;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
 
 namespace Chorus.Client.Commands;
 
@@ -15,20 +16,23 @@ internal static class DoctorCommand
         "doctor", "Checks for problems that make a cluster slow or fragile, and suggests a fix for each: slow disks, "
             + "clock skew, unreachable ports, host names that do not resolve, mixed versions and missing members. The "
             + "exit code is 4 if a problem is found.")
-        .WithFlags(context.ClusterFlags)
+        .WithFlags(context.MemberFlags)
         .WithExamples(
             new("Client doctor", "all members of the cluster in client-config.toml, or at :11000"),
             new("Client doctor -servers node7:11000 -o json", "machine-readable output"))
         .Does(async (parsed, stop) =>
         {
             Answer answer = context.AnswerFor(parsed);
-            await using ClusterAccess cluster = context.Open(parsed, stop);
+            await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
             ClusterStatus status =
-                await TopCommand.AskAsync(cluster, context.ServersOf(parsed)).ConfigureAwait(false);
+                await TopCommand.AskAsync(cluster, cluster.Servers).ConfigureAwait(false);
             if (!status.Answered.Any())
                 return answer.Fail(status.Silence);
             IReadOnlyList<Finding> findings =
-                [.. Diagnosis.Of(status), .. await context.Reach.LookAsync(status, stop).ConfigureAwait(false)];
+            [
+                .. Diagnosis.Of(status), .. await context.Reach.LookAsync(status, stop).ConfigureAwait(false),
+                .. status.Shards is null ? [] : await OfShardsAsync(cluster, stop).ConfigureAwait(false),
+            ];
             answer.Tell(Text(status, findings), () => new JsonObject
             {
                 ["findings"] = new JsonArray([.. findings.Select(finding => new JsonObject
@@ -41,8 +45,16 @@ internal static class DoctorCommand
             return findings.Count == 0 ? ExitCodes.Ok : ExitCodes.CheckFailed;
         });
 
+    private static async Task<IEnumerable<Finding>> OfShardsAsync(ClusterAccess cluster, CancellationToken stop) =>
+        (await new ShardProbe(cluster.Groups!, stop).LatestAsync().ConfigureAwait(false) is { } overview
+            ? ShardText.Problems(overview)
+            : ["the shard map cannot be read"])
+        .Select(problem => new Finding(
+            "shards", KeyText.Printable(problem), "See Client shards status, and Client doctor -group NAME"));
+
     private static string Text(ClusterStatus status, IReadOnlyList<Finding> findings) => findings.Count == 0
         ? $"nothing found: {Plural.Of(status.Answered.Count(), "member")} checked"
+            + (status.Shards is null ? "" : "; -group NAME checks those of another group")
         : string.Join('\n', findings.Select(finding => $"{finding.About}: {finding.Message}\n    {finding.Cure}"));
 }
 

@@ -39,7 +39,7 @@ internal static class MemberCommands
     private static Command List(CommandContext context) => new Command(
         "list", "Lists the members as the leader sees them: kind, reachability, lag, and why a learner is not yet a "
             + "voter.")
-        .WithFlags(context.ClusterFlags)
+        .WithFlags(context.MemberFlags)
         .WithExamples(
             new("Client members list", "one table"),
             new("Client members list -servers :11001 -o json", "the same through another member"))
@@ -56,7 +56,7 @@ internal static class MemberCommands
         {
             id, address,
         }
-            .WithFlags(context.ClusterFlags)
+            .WithFlags(context.MemberFlags)
             .WithExamples(new CommandExample("Client members add node3 127.0.0.1:12003", "then start node3 with -join"))
             .Does((parsed, stop) =>
             {
@@ -75,7 +75,7 @@ internal static class MemberCommands
         {
             Description = "name of the member; separate several with commas to change them atomically",
         };
-        return new Command(name, summary) { ids }.WithFlags(context.ClusterFlags).WithExamples(examples).Does(
+        return new Command(name, summary) { ids }.WithFlags(context.MemberFlags).WithExamples(examples).Does(
             (parsed, stop) => ChangeAsync(
                 context, parsed, stop,
                 parsed.GetRequiredValue(ids).Split(',', StringSplitOptions.TrimEntries)
@@ -86,7 +86,7 @@ internal static class MemberCommands
         CommandContext context, ParseResult parsed, CancellationToken stop, IEnumerable<MemberChange> changes)
     {
         Answer answer = context.AnswerFor(parsed);
-        await using ClusterAccess cluster = context.Open(parsed, stop);
+        await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
         ClientResult result = await cluster.ChangeMembers([.. changes]).ConfigureAwait(false);
         if (result.Code != Code.Ok)
             return answer.FailUnlessOk(result);
@@ -98,8 +98,8 @@ internal static class MemberCommands
     private static async Task<int> ListAsync(CommandContext context, ParseResult parsed, CancellationToken stop)
     {
         Answer answer = context.AnswerFor(parsed);
-        await using ClusterAccess cluster = context.Open(parsed, stop);
-        IReadOnlyList<string> servers = context.ServersOf(parsed);
+        await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
+        IReadOnlyList<string> servers = cluster.Servers;
         ClusterStatus status = await ClusterStatus.AskAsync(cluster.Status, servers, only: false).ConfigureAwait(false);
         if (!status.Answered.Any())
             return answer.Fail(status.Silence);

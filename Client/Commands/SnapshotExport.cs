@@ -24,6 +24,12 @@ internal sealed record SnapshotExport(KvStateMachine Store, ulong Index)
             using var zeroMq = new ZmqContext();
             var options = new BackupOptions { Sources = sources, Directory = folder.FullName };
             BackupResult backup = new BackupRun(options, stop).Run(zeroMq);
+            if (backup.State.Store.Shards.Table is { ServesAll: false })
+            {
+                throw ChorusException.Failed(
+                    "refused", "the groups of a sharded store have no common point in time",
+                    "Export without -consistent, or use Client backup");
+            }
             return backup.IsEqual is not false
                 ? new SnapshotExport(backup.State.Store, backup.Last.Value)
                 : throw new ChorusException(

@@ -77,11 +77,21 @@ internal static class StatusReport
         return string.Join(
             '\n',
             [
-                table.ToString(), .. Waiting(status), .. Deaf(status), .. Repairs(status), .. Digests(status),
+                table.ToString(), .. Group(status),
+                .. Waiting(status), .. Deaf(status), .. Repairs(status), .. Digests(status),
                 .. Clocks(status),
                 .. Libraries(status), .. LoggerReport.Lines(status.Loggers),
             ]);
     }
+
+    private static IEnumerable<string> Group(ClusterStatus status) => status.Shards switch
+    {
+        null => [],
+        { Home.IsEmpty: true } => ["a restored group of a sharded store: it serves nothing until Client shards rebind"],
+        var own => [KeyText.Printable(
+            $"group {own.Group} of a sharded store, with {own.Slots} of {ShardSlots.Count} slots; Client shards status "
+                + "shows all groups")],
+    };
 
     private static IEnumerable<string> Waiting(ClusterStatus status) =>
         from member in status.Leader?.Status?.Members ?? []

@@ -2,8 +2,10 @@ using System.CommandLine;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
+using Chorus.Client.Shards;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
+using Chorus.Common.Shards;
 
 namespace Chorus.Client.Commands;
 
@@ -31,16 +33,16 @@ internal static class TopCommand
         return new Command(
             "top", "Shows the cluster live: the leader, the source and lag of each member, write throughput and "
                 + "latency, and recent events. It runs until Ctrl-C, or for -count refreshes.")
-            .WithFlags([.. context.ClusterFlags, every, count])
+            .WithFlags([.. context.MemberFlags, every, count])
             .WithExamples(
                 new("Client top", "the cluster, every second"),
                 new("Client top -every 10 -o json >>history.ndjson", "a line of JSON every ten seconds"))
             .Does(async (parsed, stop) =>
             {
                 Answer answer = context.AnswerFor(parsed);
-                await using ClusterAccess cluster = context.Open(parsed, stop);
+                await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
                 return await RunAsync(
-                    context.Terminal, answer, cluster, context.ServersOf(parsed),
+                    context.Terminal, answer, cluster, cluster.Servers,
                     TimeSpan.FromSeconds(parsed.GetValue(every)), parsed.GetValue(count), stop).ConfigureAwait(false);
             });
     }
@@ -51,6 +53,7 @@ internal static class TopCommand
     {
         ClusterPicture? picture = null;
         List<PictureEvent> events = [];
+        ShardProbe? probe = null;
         for (int shown = 1; !stop.IsCancellationRequested; shown++)
         {
             ClusterStatus status = await AskAsync(cluster, servers).ConfigureAwait(false);
@@ -59,11 +62,20 @@ internal static class TopCommand
             picture = ClusterPicture.Of(status, picture, DateTimeOffset.UtcNow);
             events.AddRange(picture.Events);
             events.RemoveRange(0, Math.Max(0, events.Count - EventsMax));
-            string text = answer.IsJson ? "" : PictureText.Of(picture, events);
+            if (status.Shards is not null)
+                probe ??= new ShardProbe(cluster.Groups!, stop);
+            ShardOverview? shards = await LatestAsync(probe, stop).ConfigureAwait(false);
+            string text = answer.IsJson ? "" : TextOf(shards, status) + PictureText.Of(picture, events);
             if (answer.IsJson || !terminal.IsOutputTerminal)
             {
                 ClusterPicture told = picture;
-                answer.Tell(text, () => JsonSerializer.SerializeToNode(told, Names) ?? new JsonObject());
+                answer.Tell(text, () =>
+                {
+                    JsonNode node = JsonSerializer.SerializeToNode(told, Names) ?? new JsonObject();
+                    if (shards is not null)
+                        node["shards"] = ShardText.Json(shards);
+                    return node;
+                });
             }
             else
             {
@@ -76,6 +88,23 @@ internal static class TopCommand
         }
         return ExitCodes.Ok;
     }
+
+    private static async Task<ShardOverview?> LatestAsync(ShardProbe? probe, CancellationToken stop)
+    {
+        try
+        {
+            return probe is null ? null : await probe.LatestAsync().ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (stop.IsCancellationRequested)
+        {
+            return null;
+        }
+    }
+
+    private static string TextOf(ShardOverview? shards, ClusterStatus status) => shards is null
+        ? ""
+        : $"{ShardViews.Text(shards)}\n\n"
+            + (status.Shards is { } own ? KeyText.Printable($"Group {own.Group}: ") : "");
 
     /// <summary>Asks members and loggers.</summary>
     internal static async Task<ClusterStatus> AskAsync(ClusterAccess cluster, IReadOnlyList<string> servers)

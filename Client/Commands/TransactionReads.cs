@@ -1,5 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
@@ -30,6 +31,12 @@ internal static class TransactionReads
         {
             KeyReads reads = await cluster.Queries().ReadManyAsync([.. checks.Select(check => check.Key)])
                 .ConfigureAwait(false);
+            // Each slot of a sharded store is read at a moment of its own.
+            if (cluster.IsSharded() && steps.DistinctBy(step => ShardSlots.Of(step.Key.Span)).Count() > 1)
+            {
+                ShardRefusal refusal = ShardRefusal.SpansSlots;
+                return (new ClientResult(refusal.Code, default, 0, refusal.Message, refusal.Cure), []);
+            }
             if (needsVersions && reads.Entries.Any(entry => entry is { Version: 0 }))
             {
                 ClientResult begun = await cluster.EditAsync(new KeyEdit(checks[0].Key, KvEdit.Check))

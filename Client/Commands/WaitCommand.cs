@@ -28,7 +28,7 @@ internal static class WaitCommand
         return new Command(
             "wait", "Waits until all members respond, there is a leader, and no disk is full or damaged; or, with "
                 + "-lag, until every member and logger has caught up with the leader. The exit code is 4 on timeout.")
-            .WithFlags([.. context.ClusterFlags, healthy, lag, time])
+            .WithFlags([.. context.MemberFlags, healthy, lag, time])
             .WithExamples(
                 new("Client wait", "continue when the cluster is healthy"),
                 new("Client wait -lag 5s -time 600 && ./next-step", "let a new member catch up first"))
@@ -37,9 +37,9 @@ internal static class WaitCommand
                 double? lagMax = parsed.GetValue(lag);
                 bool wantsHealth = parsed.GetValue(healthy) || lagMax is null;
                 Answer answer = context.AnswerFor(parsed);
-                await using ClusterAccess cluster = context.Open(parsed, stop);
+                await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
                 return await RunAsync(
-                    answer, cluster, context.ServersOf(parsed), wantsHealth, lagMax,
+                    answer, cluster, cluster.Servers, wantsHealth, lagMax,
                     TimeSpan.FromSeconds(parsed.GetValue(time)), stop).ConfigureAwait(false);
             });
     }

@@ -45,7 +45,8 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             throw new ArgumentException("a client needs the address of at least one server", nameof(options));
         (Options, Logger, _reads) = (options, logger, options.Reads);
         _readFrom = options.ReadFrom is { } server ? Endpoint.Parse(server) : null;
-        _thread = new ClientThread(options, EndpointsOf(options.Servers), logger ?? NullLogger.Instance);
+        _thread = new ClientThread(
+            options, EndpointsOf(options.Servers), EndpointsOf(options.Gateways), logger ?? NullLogger.Instance);
         Routed = new RoutedClient(this);
     }
 
@@ -54,6 +55,10 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
 
     /// <summary>The cluster to which requests go; null until the servers have named one.</summary>
     public Guid? ClusterId => _thread.ClusterId;
+
+    /// <summary>Whether a server has said, when it was connected, that the cluster is a group of a sharded store.
+    /// </summary>
+    internal bool IsSharded => _thread.IsSharded;
 
     /// <summary>Its settings.</summary>
     internal ChorusClientOptions Options { get; }
@@ -162,6 +167,11 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             ? _thread.Submit(kind, body, _readFrom, call.Cancellation, call.Reads ?? _reads, call.DeadlineMs)
             : _thread.Submit(kind, body, null, call.Cancellation, ReadMode.Server, call.DeadlineMs);
     }
+
+    /// <summary>Sends a stale read to each listed server; they answer it even without a leader.</summary>
+    internal IEnumerable<Task<ClientResult>> ReadAtEach(ReadOnlyMemory<byte> query, ShardCall call) =>
+        EndpointsOf(Options.Servers).Select(server => _thread
+            .Submit(OperationKind.Read, query, server, call.Cancellation, ReadMode.Stale, call.DeadlineMs).AsTask());
 
     private static Endpoint[] EndpointsOf(IEnumerable<string> servers) =>
         [.. servers.SelectMany(static some => some.Split(',')).Select(Endpoint.Parse)];

@@ -60,6 +60,9 @@ public sealed record ChorusClientOptions
     /// <summary>The cluster that the servers must belong to; empty: the one that they name.</summary>
     internal Guid Cluster { get; init; }
 
+    /// <summary>Servers of other groups of a sharded store, which relay when this group is out of reach.</summary>
+    internal IReadOnlyList<string> Gateways { get; init; } = [];
+
     /// <summary>
     /// Whether requests fail at once if only one side uses CURVE keys, instead of at their deadline. For commands.
     /// </summary>

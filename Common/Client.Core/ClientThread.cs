@@ -37,7 +37,8 @@ internal sealed class ClientThread
     private int _threadId;
     private volatile bool _closing;
 
-    internal ClientThread(ChorusClientOptions options, IReadOnlyList<Endpoint> servers, ILogger logger)
+    internal ClientThread(
+        ChorusClientOptions options, IReadOnlyList<Endpoint> servers, IReadOnlyList<Endpoint> gateways, ILogger logger)
     {
         _options = options;
         _submissions = new SubmissionQueue(new Operation(this));
@@ -45,7 +46,7 @@ internal sealed class ClientThread
         BackOff backOff = new(options.BackOffMin, options.BackOffMax);
         ZmqContext context = _context = SharedContext.Take(options.Keys);
         _poller.Add(_wakeup);
-        _connections = new Connections(context, _poller, servers, options.ListedServersOnly);
+        _connections = new Connections(context, _poller, servers, gateways, options.ListedServersOnly);
         _cluster = new ClusterChoice(_connections, options, logger);
         Relays relays = new(_connections, _cluster);
         _search = new LeaderSearch(_connections, _cluster, relays, backOff, logger);
@@ -60,6 +61,8 @@ internal sealed class ClientThread
     internal string? LeaderAddress => _search.LeaderAddress;
 
     internal Guid? ClusterId => _cluster.Shown;
+
+    internal bool IsSharded => _cluster.IsSharded;
 
     /// <summary>Whether a cancelled operation ends with an exception rather than a result.</summary>
     internal bool ThrowsWhenCancelled => _options.ThrowsWhenCancelled;
@@ -123,6 +126,7 @@ internal sealed class ClientThread
             _wakeup.Clear();
             long nowMs = Environment.TickCount64;
             TakeSubmissions();
+            _connections.OpenGateways();
             Look(nowMs);
 
             // What was asked by those who have just got an answer goes out in this round.

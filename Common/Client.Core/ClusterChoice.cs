@@ -10,7 +10,8 @@ namespace Chorus.Common.Client;
 /// </summary>
 /// <remarks>
 /// The client chooses once, when the named servers have answered and agree. It changes only to a cluster that has
-/// replaced its own at an address, as a restored one does, and only if its own no longer answers.
+/// replaced its own at an address, as a restored one does, and only if its own no longer answers. Of several groups of
+/// a sharded store it takes the first that has a leader.
 /// </remarks>
 internal sealed class ClusterChoice(Connections connections, ChorusClientOptions options, ILogger logger)
 {
@@ -23,9 +24,23 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
     private long _surveyUntilMs = long.MaxValue;
     private bool _seesOther;
     private volatile object? _shown;
+    private volatile bool _isSharded;
+    private Guid _store;
 
     /// <summary>The cluster; null before it is chosen. Any thread.</summary>
     internal Guid? Shown => (Guid?)_shown;
+
+    /// <summary>Whether the cluster is a group of a sharded store, as far as it has said. Any thread.</summary>
+    internal bool IsSharded => _isSharded;
+
+    /// <summary>Why requests about the members are refused; null unless servers of several groups are named.</summary>
+    internal ClientResult? TwoGroups =>
+        connections.All.Exists(connection => connection.Configured && IsForeign(connection) && IsSibling(connection))
+            && !connections.HasGateways
+            ? new ClientResult(
+                Code.Refused, default, 0, "the servers belong to several groups of a sharded store; nothing was done",
+                "List servers of one group only, or give Client -group NAME")
+            : null;
 
     /// <summary>Why requests are refused; null if they are not.</summary>
     internal ClientResult? Conflict { get; private set; }
@@ -42,6 +57,10 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
     internal bool IsForeign(Connection connection) =>
         Id != Guid.Empty && connection.Cluster is { } id && id != Id && id != Guid.Empty;
 
+    /// <summary>The same, except for the other groups of a sharded store.</summary>
+    internal bool IsStranger(Connection connection) =>
+        IsForeign(connection) && !connection.IsGateway && !IsSibling(connection);
+
     /// <summary>The result of a request that only a server of another cluster could answer.</summary>
     internal ClientResult Foreign(Connection connection, Code code) => new(
         code, default, 0,
@@ -53,10 +72,12 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
     internal void Told(Connection connection, ByteString clusterId)
     {
         Guid id = clusterId.Length == ClusterIdBytes ? new Guid(clusterId.Span) : Guid.Empty;
+        if (id == Id && id != Guid.Empty && connection.Store != Guid.Empty)
+            (_store, _isSharded) = (connection.Store, true);
         if (connection.Cluster == id)
             return;
         connection.Cluster = id;
-        if (IsForeign(connection))
+        if (IsStranger(connection))
             logger.OtherCluster(connection.Endpoint, id, Id);
     }
 
@@ -93,7 +114,7 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
             else if (IsForeign(connection))
             {
                 _seesOther = true;
-                named = connection.Configured ? connection : named;
+                named = connection.Configured && !IsSibling(connection) ? connection : named;
                 if (connection.Configured && connection.EarlierCluster == Id
                     && !_rivals.Contains(connection.Cluster!.Value))
                     successor = connection;
@@ -105,7 +126,7 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
         if (own is not null || successor is null || !options.FollowsRestoredCluster)
             return false;
         logger.ClusterReplaced(successor.Endpoint, successor.Cluster!.Value, Id);
-        Take(successor.Cluster.Value);
+        Take(successor);
         return true;
     }
 
@@ -121,20 +142,27 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
                 continue;
             // The named servers come first in the list.
             first ??= connection;
-            if (connection.Configured && id != first.Cluster)
+            if (!connection.Configured || id == first.Cluster)
+                continue;
+            if (connection.Store == Guid.Empty || connection.Store != first.Store)
                 other = connection;
+            else if (!first.KnowsLeader && connection.KnowsLeader && other is null)
+                first = connection;
         }
         if (other is not null && Conflict is null)
             logger.TwoClusters(first!.Endpoint, first.Cluster!.Value, other.Endpoint, other.Cluster!.Value);
         Conflict = other is null ? null : Conflict ?? TwoClusters(first!, other);
         _surveyUntilMs = first is null ? long.MaxValue : Math.Min(_surveyUntilMs, nowMs + SurveyMs);
         if (first is not null && other is null && (isComplete || nowMs >= _surveyUntilMs))
-            Take(first.Cluster!.Value);
+            Take(first);
     }
 
-    private void Take(Guid id)
+    private bool IsSibling(Connection connection) => _store != Guid.Empty && connection.Store == _store;
+
+    private void Take(Connection chosen)
     {
-        (Id, _shown) = (id, id);
+        Guid id = chosen.Cluster!.Value;
+        (Id, _shown, _store, _isSharded) = (id, id, chosen.Store, chosen.Store != Guid.Empty);
         _rivals.Clear();
         foreach (Connection connection in connections.All.Where(connection => connection.Cluster == id))
             connection.EarlierCluster = id;

@@ -15,9 +15,13 @@ internal sealed class Connections : IDisposable
     private readonly ZmqContext _context;
     private readonly Poller _poller;
     private readonly bool _isListedOnly;
+    private readonly IReadOnlyList<Endpoint> _gateways;
 
-    internal Connections(ZmqContext context, Poller poller, IEnumerable<Endpoint> configured, bool isListedOnly)
+    internal Connections(
+        ZmqContext context, Poller poller, IEnumerable<Endpoint> configured, IReadOnlyList<Endpoint> gateways,
+        bool isListedOnly)
     {
+        (_gateways, HasUnopenedGateways) = (gateways, gateways.Count > 0);
         _isListedOnly = isListedOnly;
         _context = context;
         _poller = poller;
@@ -30,7 +34,28 @@ internal sealed class Connections : IDisposable
     /// <summary>The connection that is being read, which therefore cannot be given up.</summary>
     internal Connection? Current { get; set; }
 
-    internal int ConnectedCount => All.Count(static connection => connection.IsConnected);
+    /// <summary>All but those that only serve as gateways.</summary>
+    internal List<Connection> ToServers => All.FindAll(static one => one.Configured || !one.IsGateway);
+
+    /// <summary>Whether servers of other groups can relay for this client.</summary>
+    internal bool HasGateways => _gateways.Count > 0;
+
+    /// <summary>Whether they have not been needed yet.</summary>
+    internal bool HasUnopenedGateways { get; private set; }
+
+    /// <summary>Set when a server is out of reach.</summary>
+    internal bool NeedsGateways { get; set; }
+
+    /// <summary>Connects to the gateways once they are needed. Not while <see cref="All"/> is enumerated.</summary>
+    internal void OpenGateways()
+    {
+        if (NeedsGateways && HasUnopenedGateways)
+        {
+            HasUnopenedGateways = false;
+            foreach (Endpoint gateway in _gateways)
+                GetOrOpen(gateway, keep: null);
+        }
+    }
 
     /// <summary>
     /// The connection with a server, opened when it is new; null when there are too many, or no socket can be made now.
@@ -67,7 +92,10 @@ internal sealed class Connections : IDisposable
 
     private Connection Open(Endpoint endpoint, bool configured)
     {
-        Connection connection = new(_context, endpoint, configured, connects: configured || !_isListedOnly);
+        bool isGateway = _gateways.Contains(endpoint);
+        bool isListed = HasGateways ? isGateway : configured;
+        Connection connection =
+            new(_context, endpoint, configured, connects: isListed || !_isListedOnly) { IsGateway = isGateway };
         connection.UsedAtMs = connection.DownSinceMs = Environment.TickCount64;
         All.Add(connection);
         _poller.Add(connection.Socket);
@@ -80,7 +108,7 @@ internal sealed class Connections : IDisposable
     {
         Connection? oldest = All
             .Where(connection => !connection.Configured && connection != keep?.Direct && connection != Current)
-            .Where(static connection => connection.Relayed is not { Unanswered: > 0 })
+            .Where(static connection => !connection.IsGateway && connection.Relayed is not { Unanswered: > 0 })
             .Where(connection => !All.Exists(other => other.Relayed?.Via == connection))
             .Where(static connection => connection.Unanswered == 0 && connection.Own.Count == 0)
             .Where(static connection => connection.NodeRequests.Count == 0)
@@ -159,6 +187,15 @@ internal sealed class Connection : IDisposable
 
     /// <summary>Whether the server has said that it relays.</summary>
     internal bool IsRelay { get; set; }
+
+    /// <summary>Whether the server may relay although it belongs to another cluster.</summary>
+    internal bool IsGateway { get; init; }
+
+    /// <summary>The sharded store that the server has named; empty if none.</summary>
+    internal Guid Store { get; set; }
+
+    /// <summary>Whether the server knew a leader when it was last asked.</summary>
+    internal bool KnowsLeader { get; set; }
 
     /// <summary>Whether the server announces another client address than this one.</summary>
     internal bool HasOtherAddress { get; set; }

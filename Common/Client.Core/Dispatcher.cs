@@ -151,15 +151,20 @@ internal sealed class Dispatcher(
 
     private void Probed(Connection relay, in ResponseView response, long nowMs)
     {
-        if (relays.Find(response.Id) is not { IsConnected: false } route)
+        if (relays.Find(response.Id) is not { } route || (route.IsConnected && route.Via != relay))
             return;
         if (response.Code != Code.Ok)
         {
             route.Objection = (response.ToResult().Message, "");
+            if (route.IsConnected && RelayFormat.IsFailure(response.Code, response.Payload))
+                _broken.Add(route);
             return;
         }
-        (route.Via, route.IsConnected, route.Objection) = (relay, true, null);
-        search.Connected(route, nowMs);
+        if (!route.IsConnected)
+        {
+            (route.Via, route.IsConnected, route.Objection) = (relay, true, null);
+            search.Connected(route, nowMs);
+        }
         if (search.Told(route, response.Payload) is { } given)
             TakeBackReads(given);
     }
@@ -407,6 +412,11 @@ internal sealed class Dispatcher(
                 {
                     ClientResult refusal = Outcomes.TooLarge(operation.Body.Length, bytesMax);
                     End(operation, operation.MayBeApplied ? Outcomes.RefusedLater(refusal) : refusal);
+                }
+                else if (operation.Kind is OperationKind.ChangeMembers or OperationKind.RemoveMember
+                    or OperationKind.TransferLeadership && cluster.TwoGroups is { } ambiguous)
+                {
+                    End(operation, operation.MayBeApplied ? Outcomes.RefusedLater(ambiguous) : ambiguous);
                 }
                 else if (TryAssign(operation))
                 {

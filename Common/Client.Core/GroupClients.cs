@@ -16,13 +16,14 @@ internal sealed class GroupClients(ChorusClient first) : IShardNetwork, IAsyncDi
 
     /// <inheritdoc/>
     public ValueTask<ClientResult> WriteAsync(ShardGroup? group, ReadOnlyMemory<byte> command, ShardCall call) =>
-        ClientOf(group) is { } client
-            ? client.SendAsync(OperationKind.Write, command, call)
-            : new(NoClient(group!));
+        SendAsync(group, OperationKind.Write, command, call);
 
     /// <inheritdoc/>
     public ValueTask<ClientResult> ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call) =>
-        ClientOf(group) is { } client ? client.SendAsync(OperationKind.Read, query, call) : new(NoClient(group!));
+        call.Reads == ReadMode.Stale && ShardCommand.IsShardOperation(query.Span)
+        && ClientOf(group) is { Leader: null, Options.ReadFrom: null } client
+            ? new(ReadAnywhereAsync(group, client, query, call))
+            : SendAsync(group, OperationKind.Read, query, call);
 
     /// <inheritdoc/>
     public async ValueTask<ClientResult> StatusAsync(ShardGroup? group, ShardCall call)
@@ -101,13 +102,61 @@ internal sealed class GroupClients(ChorusClient first) : IShardNetwork, IAsyncDi
         Code.Refused, default, 0, $"the client is closed, or group {group.Name} has no valid address; nothing was done",
         "Client shards status shows the addresses");
 
-    private ChorusClient? Connect(ShardGroup group)
+    private ValueTask<ClientResult> SendAsync(
+        ShardGroup? group, OperationKind kind, ReadOnlyMemory<byte> body, ShardCall call)
+    {
+        if (ClientOf(group) is not { } client)
+            return new(NoClient(group!));
+        try
+        {
+            return client.SendAsync(kind, body, call);
+        }
+        catch (ObjectDisposedException) when (client != first)
+        {
+            // Learn has just closed it.
+            return new(NoClient(group!) with { Code = Code.NotLeader });
+        }
+    }
+
+    // A group without a majority still knows where the other groups are.
+    private async Task<ClientResult> ReadAnywhereAsync(
+        ShardGroup? group, ChorusClient client, ReadOnlyMemory<byte> query, ShardCall call)
+    {
+        using var enough = CancellationTokenSource.CreateLinkedTokenSource(call.Cancellation);
+        call = call with { Cancellation = enough.Token };
+        Task<ClientResult> atLeader = SendAsync(group, OperationKind.Read, query, call).AsTask();
+        try
+        {
+            await foreach (Task<ClientResult> asked in Task.WhenEach([atLeader, .. client.ReadAtEach(query, call)])
+                .ConfigureAwait(false))
+            {
+                ClientResult result = await asked.ConfigureAwait(false);
+                if (result.IsOk || asked == atLeader)
+                    return result;
+            }
+        }
+        catch (ObjectDisposedException)
+        {
+            // The read at the leader has ended, too, and says why.
+        }
+        finally
+        {
+            await enough.CancelAsync().ConfigureAwait(false);
+        }
+        return await atLeader.ConfigureAwait(false);
+    }
+
+    /// <summary>A new client of a group, which the caller disposes; null if the group has no valid address.</summary>
+    public ChorusClient? Connect(ShardGroup group)
     {
         ChorusClientOptions options = first.Options with
         {
             Servers = ShardLayout.AddressesOf(group),
             Cluster = group.ClusterId.IsEmpty ? Guid.Empty : new Guid(group.ClusterId.Span),
+            // A replica relays only to the addresses in the map.
+            Gateways = group.ClusterId.IsEmpty ? [] : first.Options.Servers,
             FollowsRestoredCluster = false,
+            RefusesSecondCluster = first.Options.RefusesSecondCluster && group.ClusterId.IsEmpty,
             ReadFrom = null,
         };
         try

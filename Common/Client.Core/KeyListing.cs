@@ -25,12 +25,15 @@ public sealed record KeyListing
 /// <summary>Entries in byte order of their keys, all read at one index of the log.</summary>
 /// <param name="Entries">The entries.</param>
 /// <param name="Index">
-/// The index of the log whose state they show. 0 from a server of version 0.2.0, which cannot read a page at one index.
+/// The index of the log whose state they show. 0 from a server of version 0.2.0, which cannot read a page at one index,
+/// and from a sharded store, which reads each slot at one index.
 /// </param>
 /// <param name="Next">The request for the next page, valid at any replica; null after the last page.</param>
 public sealed record KeyPage(IReadOnlyList<KeyEntry> Entries, ulong Index, KeyListing? Next);
 
 /// <summary>The entries of several keys, all read at one index of the log.</summary>
 /// <param name="Entries">One for each key, in the order of the request; null where the key does not exist.</param>
-/// <param name="Index">The index of the log whose state they show.</param>
+/// <param name="Index">
+/// The index of the log whose state they show. 0 from a sharded store, which reads each slot at one index.
+/// </param>
 public sealed record KeyReads(IReadOnlyList<KeyEntry?> Entries, ulong Index);

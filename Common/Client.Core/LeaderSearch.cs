@@ -115,9 +115,19 @@ internal sealed class LeaderSearch(
 
         if (nowMs < _askAtMs)
             return _askAtMs;
-        foreach (Connection connection in connections.All)
-            Ask(connection);
         _askAtMs = nowMs + backOff.PauseMs(++_failures);
+        foreach (Connection connection in connections.All)
+        {
+            Ask(connection);
+            // A gateway does not know who leads another group, so that group's servers are asked through it.
+            if (!connections.HasGateways || !connection.Configured
+                || (connection.IsConnected && !cluster.IsForeign(connection)))
+                continue;
+            if (connection.Relayed is { IsConnected: true } route)
+                Ask(route);
+            else
+                _askAtMs = Math.Min(_askAtMs, relays.Probe(connection, nowMs));
+        }
         return _askAtMs;
     }
 
@@ -185,7 +195,10 @@ internal sealed class LeaderSearch(
             return null;
         }
 
+        (connection.Store, connection.KnowsLeader) = (ShardSummaries.StoreOf(status), status.Leader.Length > 0);
         cluster.Told(connection, status.ClusterId);
+        if (connection is { IsGateway: true, IsRelay: false } && status.Relays)
+            _askAtMs = 0;
         connection.IsRelay = status.Relays;
         connection.HasOtherAddress = Endpoint.TryParse(AddressOf(status.Id, status), out Endpoint own, out _)
             && own != connection.Endpoint;

@@ -53,7 +53,7 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
     /// <param name="isFinal">Whether only a fault counts that waiting cannot correct, at every server.</param>
     internal ClientResult? KeyFaultOf(Operation operation, bool isFinal)
     {
-        List<Connection> asked = connections.All.FindAll(
+        List<Connection> asked = connections.ToServers.FindAll(
             connection => operation.Target is not { } target || connection.Endpoint == target);
         static KeyFault? FaultOf(Connection connection) => connection.Socket.Diagnosis?.Fault;
         if (asked.Exists(static connection => connection.Cluster is not null)
@@ -120,21 +120,22 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
 
     private ClientResult Unsent(string time)
     {
-        string servers = string.Join(", ", connections.All.Take(ServersNamedMax).Select(static one => one.Endpoint));
-        if (connections.All.Count > ServersNamedMax)
+        List<Connection> known = connections.ToServers;
+        string servers = string.Join(", ", known.Take(ServersNamedMax).Select(static one => one.Endpoint));
+        if (known.Count > ServersNamedMax)
             servers += ", ...";
-        int connected = connections.ConnectedCount;
-        if (!search.CanSend(long.MaxValue) && connections.All.Find(cluster.IsForeign) is { } foreign)
+        int connected = known.Count(static one => one.IsConnected || one.Relayed is { IsConnected: true });
+        if (!search.CanSend(long.MaxValue) && known.Find(cluster.IsStranger) is { } foreign)
         {
             ClientResult other = cluster.Foreign(foreign, Code.NotLeader);
             return other with { Message = $"no leader was found within {time} s: {other.Message}" };
         }
-        if (connections.All.All(static connection => connection.Objection is not null || !connection.IsConnected)
-            && connections.All.Find(static connection => connection.Objection is not null)?.Objection is { } wrong)
+        if (known.All(static connection => connection.Objection is not null || !connection.IsConnected)
+            && known.Find(static connection => connection.Objection is not null)?.Objection is { } wrong)
             return NotLeader($"{wrong.Message}; nothing was done", wrong.Cure);
         if (connected == 0)
         {
-            ClientResult result = UnknownNames(connections.All) ?? NotLeader(
+            ClientResult result = UnknownNames(known) ?? NotLeader(
                 $"no server could be reached within {time} s ({servers}); nothing was done",
                 "Check that the replicas are running and that these are their client addresses");
             return result with { IsUnreachable = true };
@@ -165,7 +166,7 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         }
 
         return NotLeader(
-            $"no leader was found within {time} s ({connected} of {connections.All.Count} servers answer: {servers}); "
+            $"no leader was found within {time} s ({connected} of {known.Count} servers answer: {servers}); "
                 + "nothing was done",
             "Start the missing replicas: a majority must run. Client status shows each of them");
     }

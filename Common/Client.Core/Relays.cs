@@ -37,8 +37,13 @@ internal sealed class Relays(Connections connections, ClusterChoice cluster)
     /// <returns>When to call again.</returns>
     internal long Probe(Connection direct, long nowMs)
     {
-        if (direct.Relayed is { IsConnected: true } || !AreAvailable)
+        if (direct.Relayed is { IsConnected: true })
             return long.MaxValue;
+        if (!AreAvailable)
+        {
+            connections.NeedsGateways |= nowMs >= direct.DownSinceMs + DirectFirstMs;
+            return connections.HasUnopenedGateways ? direct.DownSinceMs + DirectFirstMs : long.MaxValue;
+        }
         Connection route = RouteTo(direct);
         long dueMs = Math.Max(route.AskAgainAtMs, direct.DownSinceMs + DirectFirstMs);
         if (nowMs < dueMs)
@@ -60,5 +65,6 @@ internal sealed class Relays(Connections connections, ClusterChoice cluster)
     ];
 
     private bool CanRelay(Connection connection) =>
-        connection is { IsConnected: true, Cluster: not null, IsRelay: true } && !cluster.IsForeign(connection);
+        connection is { IsConnected: true, Cluster: not null, IsRelay: true }
+        && (connection.IsGateway || !cluster.IsForeign(connection));
 }

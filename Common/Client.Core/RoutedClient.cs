@@ -22,16 +22,31 @@ internal sealed class RoutedClient : ICommandClient
     /// <summary>Chooses among them.</summary>
     public ShardRouter Router { get; }
 
+    /// <summary>Whether the store is known to be sharded. A client that was connected before that may not know.
+    /// </summary>
+    public bool IsSharded => Router.Routes.IsSharded || First.IsSharded;
+
+    // The map is fetched before the first redirection, so that the other groups stay in reach if this one fails.
+    private ShardRouter Prepared
+    {
+        get
+        {
+            if (First.IsSharded && !Router.Routes.IsSharded)
+                Router.Routes.KeepFresh();
+            return Router;
+        }
+    }
+
     /// <inheritdoc/>
     public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>
-        Router.WriteAsync(command, cancellation);
+        Prepared.WriteAsync(command, cancellation);
 
     /// <inheritdoc/>
     public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation = default) =>
-        Router.ReadAsync(query, null, cancellation);
+        Prepared.ReadAsync(query, null, cancellation);
 
     /// <summary>Queries with a read mode.</summary>
     public ValueTask<ClientResult> ReadAsync(
         ReadOnlyMemory<byte> query, ReadMode reads, CancellationToken cancellation = default) =>
-        Router.ReadAsync(query, reads, cancellation);
+        Prepared.ReadAsync(query, reads, cancellation);
 }

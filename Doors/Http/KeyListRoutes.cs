@@ -197,9 +197,11 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
         json.WriteEndObject();
     }
 
-    private static Task RespondAsync(HttpContext context, ulong index, byte[] body)
+    private Task RespondAsync(HttpContext context, ulong index, byte[] body)
     {
-        context.Response.Headers["X-Chorus-Index"] = index.ToString(CultureInfo.InvariantCulture);
+        // The groups of a sharded store have no common index.
+        if (index > 0 || !door.Store.Routed.IsSharded)
+            context.Response.Headers["X-Chorus-Index"] = index.ToString(CultureInfo.InvariantCulture);
         context.Response.ContentType = "application/json; charset=utf-8";
         context.Response.ContentLength = body.Length;
         return context.Response.Body.WriteAsync(body, context.RequestAborted).AsTask();

@@ -30,7 +30,7 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
                 Verbosity(words);
                 break;
             case "stats":
-                Stats(words);
+                await StatsAsync(words).ConfigureAwait(false);
                 break;
             case "flush_all":
                 await FlushAsync(words).ConfigureAwait(false);
@@ -47,7 +47,7 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
             Connection.Write(words.Count == 2 ? "OK\r\n" : "ERROR\r\n");
     }
 
-    private void Stats(Words words)
+    private async ValueTask StatsAsync(Words words)
     {
         string about = words.Count > 1 ? Encoding.ASCII.GetString(words[1]) : "";
         if (words.Count > 2 || about is not ("" or "settings" or "items" or "slabs" or "reset"))
@@ -67,7 +67,11 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
             return;
         }
         if (about.Length == 0)
-            General();
+        {
+            General(options.CountKeys is { } count
+                ? await StoreFacts.CountKeysAsync(session.Store, count).ConfigureAwait(false)
+                : null);
+        }
         else if (about == "settings")
         {
             Stat("maxconns", DoorServer.ConnectionsMax);
@@ -79,7 +83,7 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
         Connection.Write("END\r\n");
     }
 
-    private void General()
+    private void General(long? keys)
     {
         using var process = Process.GetCurrentProcess();
         DoorCounters counters = session.Counters;
@@ -105,8 +109,8 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
         Stat("get_hits", hits);
         Stat("get_misses", Math.Max(0, gets - hits));
         Stat("lost_noreply", Interlocked.Read(ref counters.LostWrites));
-        if (options.CountKeys is { } countKeys)
-            Stat("curr_items", countKeys());
+        if (keys is not null)
+            Stat("curr_items", keys.Value);
         Stat("total_items", sets);
         Stat("bytes", process.WorkingSet64);
         Stat("evictions", 0);
@@ -145,16 +149,17 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
             Connection.Write(refusal ?? "OK\r\n");
     }
 
-    // Key by key, each only while its version is older than the flush: what is written meanwhile stays.
+    // Key by key, each only while its version is older than the flush: what is written meanwhile stays. In a
+    // sharded store, a value that is written before the scan reaches its key is removed, too.
     private async ValueTask<ClientResult> FlushAsync(long delaySeconds)
     {
         ClientResult result = await session.Store.EditAsync(new KeyEdit("flush_all"u8.ToArray(), KvEdit.Check))
             .ConfigureAwait(false);
         if (!result.IsAnswer)
             return result;
-        ulong begun = result.Index;
         try
         {
+            ulong begun = await StoreFacts.VersionBeforeAsync(session.Store, result.Index).ConfigureAwait(false);
             List<ValueTask<ClientResult>> removed = [];
             await foreach (KeyEntry entry in session.Store.ScanAsync(default, keysOnly: true).ConfigureAwait(false))
             {

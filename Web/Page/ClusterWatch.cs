@@ -1,5 +1,7 @@
 using System.Text.Json;
 using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Web;
@@ -52,6 +54,10 @@ internal sealed class ClusterWatch : IAsyncDisposable
     private sealed record Point(
         long At, double? Rate, double? Median, double? P99, string Leader, Dictionary<string, double?> Lags);
 
+    /// <summary>Asks all groups of a sharded store. That takes a connection to each, so only for an open page.
+    /// </summary>
+    public Func<Task<ShardOverview?>>? AskShards { get; init; }
+
     /// <summary>Somebody watches until the result is disposed.</summary>
     public IDisposable Enter()
     {
@@ -94,7 +100,9 @@ internal sealed class ClusterWatch : IAsyncDisposable
         {
             try
             {
-                Take(ClusterPicture.Of(await _ask().ConfigureAwait(false), _newest, DateTimeOffset.UtcNow));
+                ClusterStatus status = await _ask().ConfigureAwait(false);
+                var picture = ClusterPicture.Of(status, _newest, DateTimeOffset.UtcNow);
+                Take(picture, await ShardsAsync(status.Shards).ConfigureAwait(false));
                 _hasFailed = false;
                 await _arrival.WaitAsync(Volatile.Read(ref _watching) > 0 ? Watched : Unwatched, _stop.Token)
                     .ConfigureAwait(false);
@@ -113,7 +121,19 @@ internal sealed class ClusterWatch : IAsyncDisposable
         }
     }
 
-    private void Take(ClusterPicture picture)
+    private async Task<byte[]> ShardsAsync(ShardSummary? own) =>
+        own is not null && Volatile.Read(ref _watching) > 0 && AskShards is { } ask
+        && await ask().ConfigureAwait(false) is { } overview
+            ? Message("shards", new
+            {
+                own = own.Group,
+                store = ShardText.Json(overview),
+                progress = ShardText.Progress(overview),
+                problems = ShardText.Problems(overview),
+            })
+            : [];
+
+    private void Take(ClusterPicture picture, byte[] shards)
     {
         TaskCompletionSource<byte[]> turn;
         lock (_gate)
@@ -130,7 +150,7 @@ internal sealed class ClusterWatch : IAsyncDisposable
             _past = null;
             (turn, _next) = (_next, NewTurn());
         }
-        turn.SetResult(Message("now", picture));
+        turn.SetResult([.. Message("now", picture), .. shards]);
     }
 
     private sealed class Leaving(ClusterWatch watch) : IDisposable

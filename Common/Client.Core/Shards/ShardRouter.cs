@@ -91,6 +91,8 @@ internal sealed class ShardRouter
             : await _network.ReadAsync(route?.Group, sent, call).ConfigureAwait(false);
         if (result.IsAnswer)
             return (isWrite ? result with { Index = stamp.VersionAt(result.Index) } : result, Next.End);
+        if (route is not null && result.Code is Code.NotLeader or Code.OutcomeUnknown)
+            result = result with { Message = $"group {route.Group.Name}: {result.Message}" };
         return (result, Judge(result, command.Span, route));
     }
 

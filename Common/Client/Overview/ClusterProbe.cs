@@ -4,6 +4,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
+using Chorus.Common.Shards;
 using Google.Protobuf;
 
 namespace Chorus.Common.Overview;
@@ -17,6 +18,7 @@ public sealed class ClusterProbe : IAsyncDisposable
 
     private readonly Func<IReadOnlyList<string>> _servers;
     private ChorusClient? _client;
+    private ShardProbe? _shards;
     private ByteString? _cluster;
     private readonly ZmqContext _context = new();
     private readonly CancellationTokenSource _stop = new();
@@ -55,6 +57,11 @@ public sealed class ClusterProbe : IAsyncDisposable
             status.ObserverAddresses, any.ClusterId).ConfigureAwait(false);
         return status with { Loggers = loggers };
     }
+
+    /// <summary>Asks all groups of a sharded store; null before the first <see cref="AskAsync"/>.</summary>
+    internal Task<ShardOverview?> AskShardsAsync() => _client is { } client
+        ? (_shards ??= new ShardProbe(client.Routed.Groups, _stop.Token)).LatestAsync()
+        : Task.FromResult<ShardOverview?>(null);
 
     /// <summary>Asks one address for its state.</summary>
     /// <param name="client">By whom.</param>

@@ -30,6 +30,10 @@ public sealed record ClusterStatus
     // A node that has just started may not know its digest yet.
     private IEnumerable<NodeStatus> Settled => Answered.Where(node => node.Status!.Digest.Length > 0);
 
+    /// <summary>The cluster's place in a sharded store; null if it has none.</summary>
+    internal ShardSummary? Shards =>
+        Answered.Select(node => ShardSummaries.Of(node.Status)).OfType<ShardSummary>().MaxBy(one => one.MapVersion);
+
     /// <summary>The leader of the highest term among those that answered.</summary>
     public NodeStatus? Leader => Answered
         .Where(node => string.Equals(node.Status!.Role, "leader", StringComparison.OrdinalIgnoreCase))
@@ -179,6 +183,13 @@ public sealed record ClusterStatus
         ];
         if (clusters.Length > 1)
         {
+            if (nodes.Where(node => HasCluster(node.Status)).Select(node => ShardSummaries.StoreOf(node.Status))
+                    .Distinct().ToArray() is [var store] && store != Guid.Empty)
+            {
+                throw ChorusException.Failed(
+                    "wrong_cluster", $"the servers belong to {clusters.Length} groups of a sharded store",
+                    "Choose one with -group NAME; Client shards status shows all");
+            }
             throw ChorusException.Failed(
                 "wrong_cluster", $"the servers belong to {clusters.Length} clusters: {string.Join("; ", clusters)}",
                 "List servers of one cluster only. A node that was started without -join has created a separate "

@@ -54,6 +54,8 @@ public static class StatusJson
         json["transfer_address"] = state.TransferAddress;
         json["feed_address"] = state.FeedAddress;
         json["state_base"] = state.StateBase;
+        if (ShardSummaries.Of(state) is { } shards)
+            json["group"] = shards.Group;
         json["members"] = new JsonArray([.. state.Members.Select(member => Of(state, member))]);
         json["counters"] = new JsonObject(state.Counters.OrderBy(pair => pair.Key, StringComparer.Ordinal)
             .Select(pair => KeyValuePair.Create<string, JsonNode?>(pair.Key, pair.Value)));

@@ -1,11 +1,12 @@
 using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace Chorus.Common.Client;
 
 /// <summary>
 /// Whether the cluster of <see cref="ChorusClientServices"/> can accept writes: a server responds and has a leader.
-/// Degraded: that server is not participating at the moment.
+/// Degraded: that server is not participating at the moment, or another group of a sharded store is down.
 /// </summary>
 /// <param name="client">The client that queries the servers.</param>
 /// <param name="options">Lists the servers.</param>
@@ -35,7 +36,10 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
             if (status.Repair.Length == 0)
             {
                 await enough.CancelAsync().ConfigureAwait(false);
-                return HealthCheckResult.Healthy($"{status.Leader} leads");
+                return !status.Shards.IsEmpty
+                    && await TroubleOfGroupsAsync(cancellationToken).ConfigureAwait(false) is { Length: > 0 } trouble
+                    ? HealthCheckResult.Degraded($"{status.Leader} leads. {trouble}")
+                    : HealthCheckResult.Healthy($"{status.Leader} leads");
             }
             degraded = HealthCheckResult.Degraded($"{status.Leader} leads. {status.Id}: {status.Repair}");
         }
@@ -45,6 +49,22 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
             answers > 0
                 ? $"{answers} of {servers} servers answer, and none knows a leader: a majority must be running"
                 : $"no server answers: {string.Join(", ", options.Servers)}");
+    }
+
+    private async Task<string> TroubleOfGroupsAsync(CancellationToken stop)
+    {
+        var calls = new ShardCalls(client.Routed.Groups, stop);
+        try
+        {
+            ShardOverview overview = await ShardOverview
+                .AskAsync(calls, await calls.CopyOfMapAsync().ConfigureAwait(false)).ConfigureAwait(false);
+            return string.Join(
+                "; ", overview.Groups.Where(group => group is { Slots: > 0, IsDown: true }).Select(one => one.Problem));
+        }
+        catch (ShardException error)
+        {
+            return error.Message;
+        }
     }
 
     private async Task<Status?> AskAsync(string server, CancellationToken stop)

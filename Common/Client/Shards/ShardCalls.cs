@@ -99,8 +99,12 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
     }
 
     /// <summary>The map that the servers which the client was given have; it may be out of date.</summary>
-    public async Task<ShardLayout> CopyOfMapAsync() =>
-        LayoutOf(await ReportAsync(null, isStale: true).ConfigureAwait(false));
+    public async Task<ShardLayout> CopyOfMapAsync()
+    {
+        ShardReport report = await ReportAsync(null, isStale: true).ConfigureAwait(false);
+        // The replica that answered may not have applied the first map yet.
+        return LayoutOf(report.State is { Unbound: false } ? report : await ReportAsync(null).ConfigureAwait(false));
+    }
 
     /// <summary>Replaces the map if it is still the one that the next was made of.</summary>
     public async Task<bool> TrySetMapAsync(ShardLayout next)

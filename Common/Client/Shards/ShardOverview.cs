@@ -12,9 +12,12 @@ namespace Chorus.Common.Shards;
 internal sealed record GroupOverview(
     ShardGroup Group, int Slots, int WantedSlots, ulong? Keys, ulong? Bytes, string Problem)
 {
+    /// <summary>Whether it is part of the store, and did not respond.</summary>
+    public bool IsDown => !Group.Gone && Problem.Length > 0;
+
     /// <summary>One of <c>serving</c>, <c>leaving</c>, <c>empty</c>, <c>left</c> and <c>down</c>.</summary>
     public string State => Group.Gone ? "left"
-        : Problem.Length > 0 ? "down"
+        : IsDown ? "down"
         : Slots == 0 && WantedSlots == 0 ? "empty"
         : Group.Leaving ? "leaving"
         : "serving";
@@ -66,7 +69,7 @@ internal sealed class ShardOverview
         : IsPaused(Layout) ? "moves are paused. Run Client shards resume"
         : Layout.HasMoves && IsHeld && Layout.Map.Move is not { Decided: true } ? "a backup holds the moves"
         : Layout.Map.Obstacle.Length > 0 ? Layout.Map.Obstacle
-        : Groups.FirstOrDefault(group => group is { State: "down", Slots: 0, Group.Leaving: true })?.Group is { } empty
+        : Groups.FirstOrDefault(group => group is { IsDown: true, Slots: 0, Group.Leaving: true })?.Group is { } empty
             ? $"group {empty.Name} has no slots left, but is down. To drop it, run Client shards leave {empty.Name}"
         : "";
 

@@ -42,7 +42,7 @@ internal static class ShardText
                 ? $"slots {ShardSlots.Text(move.Slots)} may not be served until their move ends: {overview.Obstacle}"
                 : $"waiting: {overview.Obstacle}";
         }
-        foreach (GroupOverview group in overview.Groups.Where(group => group.State == "down"))
+        foreach (GroupOverview group in overview.Groups.Where(group => group.IsDown))
             yield return group.Problem;
         if (!overview.IsCurrent)
             yield return "the home has not responded, so this copy of the map may be out of date";

@@ -49,9 +49,21 @@ public static class ReplicaMetrics
         set.Add("chorus_uptime_seconds", status.UptimeS);
         if (leads)
             AddMembers(set, status);
+        if (ShardSummaries.Of(status) is { } shards)
+            AddShards(set, shards);
         AddCounters(set, status);
         foreach ((string name, Durations durations) in status.Durations)
             set.Add(name, durations);
+    }
+
+    private static void AddShards(MetricSet set, ShardSummary shards)
+    {
+        set.Add("chorus_shard_slots", shards.Slots, ("group", shards.Group));
+        set.Add("chorus_shard_slots_wanted", shards.WantedSlots, ("group", shards.Group));
+        set.Add("chorus_shard_slots_left", shards.SlotsLeft);
+        set.Add("chorus_shard_map_version", shards.MapVersion);
+        set.Add("chorus_shard_decided_move", shards.DecidedMove);
+        set.Add("chorus_shard_moves_obstructed", shards.Obstructed);
     }
 
     private static void AddMembers(MetricSet set, Status leader)

@@ -1,4 +1,5 @@
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
 using Chorus.Raft;
 
 namespace Chorus.Common.Relaying;
@@ -6,6 +7,9 @@ namespace Chorus.Common.Relaying;
 /// <summary>What a relay must know about its replica, and the only addresses to which it may connect.</summary>
 internal sealed class RelayRoutes(Replica.Replica replica, Guid cluster, string ownAddress)
 {
+    private readonly Dictionary<Endpoint, Guid> _groups = [];
+    private ShardLayout? _layout;
+
     /// <summary>The leader's client address; empty while there is no leader, or this replica leads.</summary>
     public string OtherLeader => replica.Node.Role == Role.Leader ? "" : replica.ClientAddressOf(replica.Node.Leader);
 
@@ -13,12 +17,32 @@ internal sealed class RelayRoutes(Replica.Replica replica, Guid cluster, string 
 
     public bool IsOwn(Endpoint target) => Matches(ownAddress, target);
 
-    /// <summary>The cluster of the member with this client address; null for any other address.</summary>
+    /// <summary>The cluster of the member with this client address, in any group; otherwise null.</summary>
     public Guid? ClusterAt(Endpoint target) =>
         Matches(OtherLeader, target) || replica.Node.Configuration.All.Any(member =>
             member.Kind != MemberKind.Observer && Matches(replica.ClientAddressOf(member.Id), target))
             ? cluster
-            : null;
+            : GroupAt(target);
+
+    private Guid? GroupAt(Endpoint target)
+    {
+        ShardLayout? layout = replica.Shards is { State.Unbound: false } table ? table.Layout : null;
+        if (layout != _layout)
+        {
+            _layout = layout;
+            _groups.Clear();
+            // A group that has left comes first, because its addresses may belong to another one now.
+            foreach (ShardGroup group in layout?.Map.Groups.OrderBy(group => !group.Gone).ToArray() ?? [])
+            {
+                foreach (string address in ShardLayout.AddressesOf(group))
+                {
+                    if (Endpoint.TryParse(address, out Endpoint endpoint, out _))
+                        _groups[endpoint] = new Guid(group.ClusterId.Span);
+                }
+            }
+        }
+        return _groups.TryGetValue(target, out Guid id) ? id : null;
+    }
 
     private static bool Matches(string address, Endpoint target) =>
         Endpoint.TryParse(address, out Endpoint endpoint, out _) && endpoint == target;

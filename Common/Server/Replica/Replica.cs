@@ -226,6 +226,9 @@ public sealed class Replica
     /// <summary>Queues what was heard from peers for the disk, after the last round.</summary>
     internal void SaveHeardStarts() => _starts.Finish(_clock.MonotonicMicros);
 
+    /// <summary>Which slots this replica serves; null unless the store is sharded.</summary>
+    internal ShardTable? Shards => (_applier.State.Machine as IShardedState)?.Shards?.Table;
+
     /// <summary>Where clients reach a member; empty if that is not known.</summary>
     internal string ClientAddressOf(NodeId member) => _link.ClientAddressOf(member);
 

@@ -10,6 +10,7 @@ using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Tests.House;
+using Google.Protobuf;
 using Member = Chorus.Common.Protocol.Member;
 
 namespace Chorus.Tests.Web;
@@ -139,6 +140,7 @@ public sealed partial class MetricTests
     private static MetricSet OfReplica()
     {
         var status = new Status { Id = "a", Role = "leader", Leader = "a", CommitIndex = 7, LastIndex = 9 };
+        status.Shards = new ShardSummary { Group = "a" }.ToByteString();
         foreach (Member.Types.Kind kind in (Member.Types.Kind[])[Member.Types.Kind.Voter, Member.Types.Kind.Observer])
         {
             status.Members.Add(new MemberStatus
@@ -154,7 +156,7 @@ public sealed partial class MetricTests
         // Those that a replica adds from elsewhere.
         foreach (string name in (string[])["chorus_peer_messages_refused_total", "chorus_peer_messages_dropped_total",
             "chorus_client_frames_dropped_total", "chorus_requests_refused_not_leader_total",
-            "chorus_requests_relayed_total"])
+            "chorus_requests_relayed_total", "chorus_shard_misrouted_writes_total"])
             status.Counters.Add(name, 0);
         foreach (string name in (string[])["chorus_flush_duration_seconds", "chorus_commit_duration_seconds",
             "chorus_request_duration_seconds"])

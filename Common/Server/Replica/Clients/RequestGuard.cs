@@ -50,9 +50,18 @@ internal sealed class RequestGuard(IStateMachine machine, AccessLog log)
 
     private static string NameOf(int field) => Request.Descriptor.FindFieldByNumber(field)?.Name ?? "a request";
 
+    // Null for the versions of the map that only record the progress of a move.
+    private static string? ActionOf(ShardStep step) =>
+        step.Kind != ShardStep.Types.Kind.SetMap ? $"shards {step.Kind}"
+        : ShardCommand.Parse(ShardMap.Parser, step.Map.Span) is { History: [.., { Slots.Count: 0 } last] } map
+            && last.Version == map.Version ? $"shards {last}"
+        : null;
+
     // Null for a request that only reads the faults, or is malformed.
     private static string? ActionOf(int field, ReadOnlySpan<byte> body)
     {
+        if (field == Request.WriteFieldNumber && ShardCommand.TryReadStep(body, out ShardStep? step, out _))
+            return ActionOf(step);
         if (field is Request.WriteFieldNumber or Request.ReadFieldNumber)
             return KvCommandView.TryRead(body, out KvCommandView command) ? command.Operation.ToString() : null;
         if (field == Request.ChangeFaultsFieldNumber && body.IsEmpty)

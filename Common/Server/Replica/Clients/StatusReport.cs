@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.State;
@@ -23,6 +24,7 @@ internal sealed class StatusReport(
     private readonly IClock _clock = ports.Clock;
     private readonly long _startMicros = ports.Clock.MonotonicMicros;
     private readonly IStateSize? _size = (applier.State.Machine as IMeasuredState)?.Size;
+    private readonly ShardStatus _shards = new((applier.State.Machine as IShardedState)?.Shards);
 
     /// <summary>The status as of now, serialized.</summary>
     public byte[] Make() => Describe().ToByteArray();
@@ -67,6 +69,7 @@ internal sealed class StatusReport(
         };
         status.OpenPorts.AddRange(options.OpenPorts);
         status.Marks.AddRange(survey.Marks());
+        _shards.AddTo(status);
         if (survey.Resources is { } resources)
         {
             resources.Describe(status);

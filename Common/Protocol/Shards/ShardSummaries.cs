@@ -1,0 +1,13 @@
+namespace Chorus.Common.Protocol;
+
+/// <summary>Reads the <see cref="ShardSummary"/> in a <see cref="Status"/>.</summary>
+internal static class ShardSummaries
+{
+    /// <summary>The summary; null unless the replica belongs to a sharded store.</summary>
+    public static ShardSummary? Of(Status? status) =>
+        status is { Shards.IsEmpty: false } ? ShardCommand.Parse(ShardSummary.Parser, status.Shards.Span) : null;
+
+    /// <summary>Identifies the sharded store of a replica by its home; empty if there is none.</summary>
+    public static Guid StoreOf(Status? status) =>
+        Of(status) is { Home.Length: ShardLayout.ClusterIdBytes } summary ? new Guid(summary.Home.Span) : Guid.Empty;
+}
