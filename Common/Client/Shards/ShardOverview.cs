@@ -99,9 +99,12 @@ internal sealed class ShardOverview
             {
                 reports[groups[at].Number] = answers[at];
                 if (answers[at].Report is { } report && ShardLayout.Parse(report.State.Map) is { } layout
-                    && layout.Map.Version > known.Map.Version)
+                    && layout.IsNewerThan(known))
                     known = layout;
             }
+            // After a rebind, a group may be another cluster than the one that was asked.
+            foreach (ShardGroup group in groups.Where(group => known.Find(group.ClusterId) is null))
+                reports.Remove(group.Number);
         }
         return new ShardOverview(known, reports);
     }
