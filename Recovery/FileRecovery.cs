@@ -5,6 +5,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
+using Chorus.Common.Shards;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 
@@ -41,6 +42,7 @@ internal static class FileRecovery
                 stop.ThrowIfCancellationRequested();
             if (commands == 1)
                 first = reader.Header.Index;
+            RecordTarget.RequireShardMap(store, reader.Payload);
             store.Apply(reader.Header.Index, reader.Header.TimeMicros, reader.Payload, answer);
             answer.ResetWrittenCount();
             long applied = Stopwatch.GetTimestamp();
@@ -64,19 +66,21 @@ internal static class FileRecovery
             ClusterId = Guid.Empty,
             StateBase = stateBase,
             Keys = store.Count,
+            Part = ShardPart.Of(store),
             Digest = digest,
-            Comparison = Compare(options, reader.Header.Index, digest),
+            Comparison = Compare(options, reader.Header.Index, digest, store.Shards.Table),
             Sources = [new FetchSourceReport(file, reader.Position, "", false)],
         };
     }
 
     // What a replica has applied behind the last command changes no key: sessions, configurations. So an equal digest
     // proves an equal state at any index, and another one proves something only at that of the file.
-    private static Comparison Compare(RecoveryOptions options, LogIndex last, string digest)
+    private static Comparison Compare(RecoveryOptions options, LogIndex last, string digest, ShardTable? shards)
     {
         if (options.Servers.Count == 0)
             return Comparison.None(last, "no replica was named; add -servers to compare");
-        IReadOnlyList<Status> answers = Ask(options);
+        // Another group of the store may be at the same index.
+        Status[] answers = [.. Ask(options).Where(one => shards is null || one.ClusterId == shards.State.ClusterId)];
         Status[] there = [.. answers.Where(status => status.Digest == digest)];
         if (there.Length == 0)
             there = [.. answers.Where(status => status.AppliedIndex == last.Value)];

@@ -33,6 +33,8 @@ internal sealed class RecoveryCommand
     private readonly FlagOption<bool> _compact = Flag.Switch("compact", "receive only the last command of each key");
     private readonly FlagOption<bool> _image = Flag.Switch(
         "image", "DiskStorage only: receive the slot file, and only the log after it");
+    private readonly FlagOption<bool> _shards = Flag.Switch(
+        "shards", "recover all groups of a sharded store, not only that of the sources").WithoutVariable();
     private readonly FlagOption<string?> _out = Flag.Text(
         "out", "DIR", "write a data directory from which a replica can start");
     private readonly FlagOption<string?> _id = Flag.Text("id", "NAME", "name of that replica, new to its cluster");
@@ -68,8 +70,8 @@ internal sealed class RecoveryCommand
             + "and compares it with the replicas'. Prints transfer time in ns, install time in ns, bytes and number of "
             + "commands, one per line, followed by a readable summary.")
         {
-            _recov, _logFolder, _servers, _after, _from, _to, _compact, _image, _out, _id, _preload, Format,
-            _cpuProfile, _memoryProfile, _verbose, _quiet,
+            _recov, _logFolder, _servers, _after, _from, _to, _compact, _image, _shards, _out, _id, _preload,
+            Format, _cpuProfile, _memoryProfile, _verbose, _quiet,
         }.WithExamples(
             new("Recovery -recov :14000", "from one replica"),
             new("Recovery -recov :14000,:14001,:14003 -after 30s", "from several at once, during a run"),
@@ -88,6 +90,7 @@ internal sealed class RecoveryCommand
         To = parsed.GetValue(_to),
         Compact = parsed.GetValue(_compact),
         Image = parsed.GetValue(_image),
+        Shards = parsed.GetValue(_shards),
         OutDirectory = parsed.GetValue(_out),
         // Without -out, CHORUS_ID is the name of a server that shares this environment.
         NodeName = parsed.GetValue(_out) is null && parsed.GetResult(_id) is not { Implicit: false }

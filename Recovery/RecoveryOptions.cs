@@ -31,6 +31,9 @@ internal sealed record RecoveryOptions
     /// <summary>Whether the state machine's file is wanted, and only the log behind it.</summary>
     public bool Image { get; init; }
 
+    /// <summary>Whether all groups of a sharded store are wanted.</summary>
+    public bool Shards { get; init; }
+
     /// <summary>Data directory to make; null: none.</summary>
     public string? OutDirectory { get; init; }
 
@@ -59,6 +62,10 @@ internal sealed record RecoveryOptions
     /// <exception cref="ChorusException">They contradict each other.</exception>
     public void Validate()
     {
+        Require(
+            !Shards || (LogFolder is null && From == 1 && To is null && !Image && OutDirectory is null),
+            "-shards excludes -logfolder, -from, -to, -image and -out, which concern one log",
+            "Leave out -shards, and name sources of one group");
         if (LogFolder is not null)
         {
             Require(

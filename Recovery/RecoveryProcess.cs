@@ -13,18 +13,22 @@ internal static class RecoveryProcess
     internal static int Run(RecoveryOptions options, TextWriter output, CancellationToken stop)
     {
         using Profiler profiler = Profiler.Start(options.CpuProfile, options.MemoryProfile);
-        RecoveryResult result = options.LogFolder is { } path
-            ? FileRecovery.Run(path, options, stop)
+        List<RecoveryResult> results = options.LogFolder is { } path
+            ? [FileRecovery.Run(path, options, stop)]
             : OverNetwork(options, stop);
-        output.WriteLine(options.Json ? RecoveryReport.Json(result, options) : RecoveryReport.Text(result, options));
-        return ExitCodeOf(result);
+        output.WriteLine(options.Shards ? RecoveryReport.OfStore(results, options)
+            : options.Json ? RecoveryReport.Json(results[0], options)
+            : RecoveryReport.Text(results[0], options));
+        return results.Max(ExitCodeOf);
     }
 
-    private static RecoveryResult OverNetwork(RecoveryOptions options, CancellationToken stop)
+    private static List<RecoveryResult> OverNetwork(RecoveryOptions options, CancellationToken stop)
     {
         using var context = new ZmqContext();
         var progress = new RecoveryProgress(options.Quiet ? null : Console.Error, !Console.IsErrorRedirected);
-        return new RecoveryRun(options, progress, stop).Run(context);
+        return options.Shards
+            ? StoreRecovery.Run(context, options, progress, stop)
+            : [new RecoveryRun(options, progress, stop).Run(context)];
     }
 
     internal static int ExitCodeOf(RecoveryResult result) =>

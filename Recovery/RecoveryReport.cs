@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
 using Chorus.Common.Transfer;
 
 namespace Chorus.Recovery;
@@ -10,15 +11,42 @@ namespace Chorus.Recovery;
 internal static class RecoveryReport
 {
     /// <summary>Four plain numbers, one a line, and then the same for people.</summary>
-    public static string Text(RecoveryResult result, RecoveryOptions options)
+    public static string Text(RecoveryResult result, RecoveryOptions options) =>
+        $"{Numbers([result])}\n\n{Summary(result, options)}";
+
+    /// <summary>The sums over the groups of a store, and then each group, as text or as JSON.</summary>
+    public static string OfStore(IReadOnlyList<RecoveryResult> groups, RecoveryOptions options)
+    {
+        long keys = groups.Sum(group => (long)group.Part!.Keys);
+        if (!options.Json)
+        {
+            return $"{Numbers(groups)}\n\n{string.Concat(groups.Select(group => $"{Summary(group, options)}\n\n"))}"
+                + Row("store", $"{Plural.Grouped(keys, "key")}, each slot served once; not one moment across groups");
+        }
+        return new JsonObject
+        {
+            ["transfer_ns"] = groups.Sum(group => Nanoseconds(group.Transfer)),
+            ["install_ns"] = groups.Sum(group => Nanoseconds(group.Install)),
+            ["bytes"] = groups.Sum(group => group.Bytes),
+            ["commands"] = groups.Sum(group => group.Commands),
+            ["keys"] = keys,
+            ["equal"] = groups.Aggregate((bool?)true, (all, group) => all & group.IsEqual),
+            ["groups"] = new JsonArray([.. groups.Select(group => Node(group, options))]),
+        }.ToJsonString();
+    }
+
+    /// <summary>One object on one line.</summary>
+    public static string Json(RecoveryResult result, RecoveryOptions options) => Node(result, options).ToJsonString();
+
+    private static string Numbers(IReadOnlyList<RecoveryResult> results) => string.Join(
+        '\n', Number(results.Sum(one => Nanoseconds(one.Transfer))),
+        Number(results.Sum(one => Nanoseconds(one.Install))), Number(results.Sum(one => one.Bytes)),
+        Number(results.Sum(one => one.Commands)));
+
+    private static string Summary(RecoveryResult result, RecoveryOptions options)
     {
         var lines = new List<string>
         {
-            Number(Nanoseconds(result.Transfer)),
-            Number(Nanoseconds(result.Install)),
-            Number(result.Bytes),
-            Number(result.Commands),
-            "",
             Row("transfer", $"{Seconds(result.Transfer)} "
                 + (options.LogFolder is null ? "from the first request to the last chunk, " : "spent reading, ")
                 + Rate(result.Bytes, result.Transfer)),
@@ -31,10 +59,12 @@ internal static class RecoveryReport
             Row("index", result.Snapshot is { } snapshot
                 ? $"snapshot at {snapshot.Index} ({Count(snapshot.LengthBytes)} bytes), then the log to {result.Last}"
                 : $"{result.First} to {result.Last}"),
-            Row("keys", Count(result.Keys)),
+            Row("keys", Count(result.Part?.Keys ?? result.Keys)),
             Row("digest", result.Digest),
             Row("replicas", Verdict(result)),
         };
+        if (result.Part is { } part)
+            lines.Insert(0, Row("state of", options.Shards ? $"{part}" : $"{part}; -shards recovers all groups"));
         foreach (FetchSourceReport source in result.Sources)
         {
             string trouble = source.Trouble.Length > 0 ? $"; {source.Trouble}" : "";
@@ -50,8 +80,7 @@ internal static class RecoveryReport
         return string.Join('\n', lines);
     }
 
-    /// <summary>One object on one line.</summary>
-    public static string Json(RecoveryResult result, RecoveryOptions options)
+    private static JsonObject Node(RecoveryResult result, RecoveryOptions options)
     {
         var sources = new JsonArray();
         foreach (FetchSourceReport source in result.Sources)
@@ -63,7 +92,7 @@ internal static class RecoveryReport
                 ["trouble"] = source.Trouble,
             });
         }
-        return new JsonObject
+        return ShardPart.AddTo(result.Part, new JsonObject
         {
             ["transfer_ns"] = Nanoseconds(result.Transfer),
             ["install_ns"] = Nanoseconds(result.Install),
@@ -85,7 +114,7 @@ internal static class RecoveryReport
             ["compared_with"] = new JsonArray([.. result.Comparison.Replicas.Select(id => JsonValue.Create(id))]),
             ["sources"] = sources,
             ["out"] = options.OutDirectory,
-        }.ToJsonString();
+        });
     }
 
     private static string Program(string stateBase) => stateBase.Length == 0

@@ -1,4 +1,5 @@
 using Chorus.Common.Recovery;
+using Chorus.Common.Shards;
 using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
@@ -43,6 +44,9 @@ internal sealed record RecoveryResult
 
     /// <summary>Keys of the state.</summary>
     public required int Keys { get; init; }
+
+    /// <summary>The part of a sharded store that the state is; null if it is not sharded.</summary>
+    public ShardPart? Part { get; init; }
 
     /// <summary>Digest of the state, as replicas write it.</summary>
     public required string Digest { get; init; }

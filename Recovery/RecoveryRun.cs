@@ -3,6 +3,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Messaging;
 using Chorus.Common.Recovery;
+using Chorus.Common.Shards;
 using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
@@ -62,7 +63,7 @@ internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress prog
         IRecordFetch fetch = options.Compact
             ? new CompactFetch(pump.Transport, _clock, plan)
             : new StripedFetch(pump.Transport, _clock, plan);
-        var records = new RecordTarget(_store);
+        var records = new RecordTarget(_store) { MayLackRecords = options.From > 1 || options.Compact };
         Pumped pumped = pump.Run(fetch, records, directory, () => ShowProgress(fetch, plan));
         return Result(sources, pumped, records, comparison) with { First = plan.From, StateBase = stateBase };
     }
@@ -178,6 +179,7 @@ internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress prog
             Last = comparison.Index,
             ClusterId = sources.ClusterId,
             Keys = _store.Count,
+            Part = ShardPart.Of(_store),
             Digest = _store.Digest.ToString("x16", CultureInfo.InvariantCulture),
             Comparison = comparison,
             Sources = pumped.Sources,

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.ComponentModel;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 
@@ -24,6 +25,23 @@ public sealed class RecordTarget(KvStateMachine store, SlotTarget? image = null)
     /// <summary>Bytes of all records.</summary>
     public long Bytes { get; private set; }
 
+    /// <summary>Whether records may have been left out, so that <see cref="RequireShardMap"/> is needed.</summary>
+    internal bool MayLackRecords { get; init; }
+
+    /// <summary>Stops at a command of a sharded store if the state has missed the step that began sharding.</summary>
+    /// <exception cref="ChorusException">It has.</exception>
+    internal static void RequireShardMap(KvStateMachine state, ReadOnlySpan<byte> command)
+    {
+        if (state.Shards.Table is not null || (ShardCommand.TryReadStep(command, out ShardStep? step, out _)
+            ? step.Kind is ShardStep.Types.Kind.Init or ShardStep.Types.Kind.Join
+            : RouteStamp.Read(command).Group == 0))
+            return;
+        throw ChorusException.Failed(
+            "no_shard_map",
+            "the log is of a sharded store, and the commands lack its beginning, so keys that have moved are not known",
+            "Use -recov without -from. With -compact, the sources need 0.3.0 or later");
+    }
+
     /// <inheritdoc/>
     public void Install(FetchedRecords chunk)
     {
@@ -44,6 +62,8 @@ public sealed class RecordTarget(KvStateMachine store, SlotTarget? image = null)
             {
                 Commands++;
                 ReplicatedState.CheckVersion(store, header);
+                if (MayLackRecords)
+                    RequireShardMap(store, command);
                 if (image?.Holds(header.Index, command) != true)
                     store.Apply(header.Index, header.TimeMicros, command, _nothing);
             }

@@ -29,8 +29,8 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
                     Kind = member.Kind,
                     PeerAddress = member.PeerAddress,
                     ClientAddress = member.ClientAddress,
-                    TransferAddress = member.TransferAddress,
-                    FeedAddress = member.FeedAddress,
+                    TransferAddress = Replica.MemberAddresses.TransferOf(member),
+                    FeedAddress = Replica.MemberAddresses.FeedOf(member),
                 }),
         },
     };

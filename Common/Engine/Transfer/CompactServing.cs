@@ -10,7 +10,8 @@ namespace Chorus.Common.Transfer;
 /// them, the second sends them; both go through the log in pieces, so that other streams go on meanwhile.
 /// </summary>
 /// <remarks>
-/// From the first command of a newer version on, all are sent: one edit may depend on several keys, and on the time.
+/// From the first command of a newer version on, all are sent: one edit may depend on several keys, and on the time,
+/// and the steps of sharding have no key.
 /// </remarks>
 internal sealed class CompactServing : Serving
 {
@@ -106,7 +107,7 @@ internal sealed class CompactServing : Serving
             return false;
         while (records.Read())
         {
-            if (!TryReadCommand(records, out KvCommandView command))
+            if (!CommandPayload.TryRead(records.Header.Kind, records.Payload, out ReadOnlySpan<byte> payload))
                 continue;
             _keepsAll |= records.Header.CommandVersion > 0;
             if (_keepsAll)
@@ -114,6 +115,9 @@ internal sealed class CompactServing : Serving
                 _winners!.Add(records.Header.Index);
                 continue;
             }
+            // Other commands change nothing.
+            if (!KvCommandView.TryRead(payload, out KvCommandView command) || !command.IsWrite)
+                continue;
             ulong previous = _keys!.Set(command.Key, records.Header.Index.Value);
             if (previous != 0 && command.IsRelative)
                 _before!.Add(records.Header.Index.Value, previous);
@@ -175,15 +179,6 @@ internal sealed class CompactServing : Serving
         // The log reader has verified it.
         records = new RecordReader(bytes, from, verify: false);
         return true;
-    }
-
-    // Every command that a key-value state machine takes; others change nothing.
-    private static bool TryReadCommand(in RecordReader records, out KvCommandView command)
-    {
-        command = default;
-        return CommandPayload.TryRead(records.Header.Kind, records.Payload, out ReadOnlySpan<byte> payload)
-            && KvCommandView.TryRead(payload, out command)
-            && command.IsWrite;
     }
 
     private bool TryAdd(in RecordReader records)

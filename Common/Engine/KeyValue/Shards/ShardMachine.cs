@@ -134,6 +134,10 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
         return report;
     }
 
+    /// <summary>Counts the keys of the slots that are served.</summary>
+    public int CountServedKeys() =>
+        (int)Enumerable.Range(0, ShardSlots.Count).Where(Table!.Serves).Sum(slot => store.Slots!.TotalsOf(slot).Keys);
+
     /// <summary>Adds the command that indexes more keys, or that drops keys which other groups have.</summary>
     public void AddDue(List<byte[]> commands)
     {
