@@ -10,6 +10,8 @@ using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Chorus.Tests.Log;
 using Google.Protobuf;
+using Entries = System.Collections.Generic.IReadOnlyList<
+    (ulong Term, Chorus.Common.Log.RecordKind Kind, byte[] Payload)>;
 using Member = Chorus.Raft.Member;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
@@ -31,7 +33,7 @@ internal static class FormatsWriter
     private const string StateBase = "";
 
     /// <summary>Records of every kind, at the index of their place, from 1 on.</summary>
-    public static IReadOnlyList<(ulong Term, RecordKind Kind, byte[] Payload)> History { get; } = MakeHistory();
+    public static Entries History { get; } = MakeHistory();
 
     /// <summary>Where the snapshot of a set stands.</summary>
     public static int SnapshotIndexOf(int set) => set == 1 ? 16 : SnapshotIndex;
@@ -41,16 +43,20 @@ internal static class FormatsWriter
     {
         (int snapshot, int count) = (SnapshotIndexOf(set), set == 1 ? FirstSetRecords : History.Count);
         RecordHeader last = WriteDirectory(
-            Path.Combine(folder, "replica"), Founder, isObserver: false, snapshot, from: 1, count);
-        WriteDirectory(Path.Combine(folder, "observer"), Observer, isObserver: true, snapshot: 0, from: 1, count);
-        WriteDirectory(Path.Combine(folder, "backup"), "backup", isObserver: true, snapshot, snapshot + 1, count);
+            History, Path.Combine(folder, "replica"), Founder, isObserver: false, snapshot, from: 1, count);
+        WriteDirectory(
+            History, Path.Combine(folder, "observer"), Observer, isObserver: true, snapshot: 0, from: 1, count);
+        WriteDirectory(
+            History, Path.Combine(folder, "backup"), "backup", isObserver: true, snapshot, snapshot + 1, count);
         (ulong slots, ulong slotsSessions) = SlotFormats.Write(Path.Combine(folder, SlotFormats.Directory));
-        ReplicatedState state = StateAt(count);
+        ReplicatedState state = StateAt(History, count);
+        string groups = set < 3 ? "" : WriteGroup(folder, ShardFormats.Source, ShardFormats.OfSource())
+            + WriteGroup(folder, ShardFormats.Target, ShardFormats.OfTarget());
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
             $"last {last.Index}\nchain {last.Chain:x16}\nstate {state.Machine.Digest:x16}\n"
                 + $"sessions {state.Sessions.Digest:x16}\nslots {slots:x16}\n"
-                + $"slots-sessions {slotsSessions:x16}\n");
+                + $"slots-sessions {slotsSessions:x16}\n{groups}");
         File.WriteAllLines(
             Path.Combine(folder, StoredFormats.MessagesName),
             MessageSamples.All.Select(
@@ -58,13 +64,24 @@ internal static class FormatsWriter
     }
 
     /// <summary>Records as they stand in the log.</summary>
-    public static byte[] Records(int from, int until)
+    public static byte[] Records(int from, int until) => Records(History, from, until);
+
+    // Returns its line of the expected values.
+    private static string WriteGroup(string folder, string name, byte[][] commands)
+    {
+        Entries history = [.. History.Take(2), .. commands.Select(command => (1ul, RecordKind.Command, command))];
+        int count = history.Count;
+        WriteDirectory(history, Path.Combine(folder, name), Founder, isObserver: false, count - 2, from: 1, count);
+        return $"{name} {StateAt(history, count).Machine.Digest:x16}\n";
+    }
+
+    private static byte[] Records(Entries history, int from, int until)
     {
         var bytes = new List<byte>();
         ulong chain = 0;
         for (int index = 1; index < until; index++)
         {
-            (ulong term, RecordKind kind, byte[] payload) = History[index - 1];
+            (ulong term, RecordKind kind, byte[] payload) = history[index - 1];
             byte[] record = new byte[RecordHeader.SizeBytes + payload.Length];
             chain = RecordCodec.Encode(
                 record, new LogIndex((ulong)index), new Term(term), chain, TimeOf(index), kind,
@@ -76,7 +93,7 @@ internal static class FormatsWriter
     }
 
     private static RecordHeader WriteDirectory(
-        string path, string id, bool isObserver, int snapshot, int from, int count)
+        Entries history, string path, string id, bool isObserver, int snapshot, int from, int count)
     {
         Directory.CreateDirectory(path);
         var identity = new NodeIdentity(
@@ -85,15 +102,15 @@ internal static class FormatsWriter
         File.WriteAllText(Path.Combine(path, NodeDirectory.IdentityName), identity.Encode());
         var storage = new PosixStorage(path);
         if (snapshot > 0)
-            WriteSnapshot(storage, snapshot);
-        RecordHeader before = from == 1 ? default : SnapshotHeader.Mark(HeaderAt(snapshot));
+            WriteSnapshot(history, storage, snapshot);
+        RecordHeader before = from == 1 ? default : SnapshotHeader.Mark(HeaderAt(history, snapshot));
         RecordHeader last;
         using (var driver = new LogDriver(storage, LogTestOptions.Small, before))
         {
             driver.Log.SaveHardState(new HardState(new Term(2), new NodeId(isObserver ? "" : id), LogIndex.Zero));
             for (int index = from; index <= count; index++)
             {
-                (ulong term, RecordKind kind, byte[] payload) = History[index - 1];
+                (ulong term, RecordKind kind, byte[] payload) = history[index - 1];
                 driver.Log.Append(new Term(term), kind, VersionOf(kind, payload), TimeOf(index), payload);
                 if (index % 3 == 0)
                     Assert.True(driver.Settle());
@@ -109,15 +126,15 @@ internal static class FormatsWriter
         return last;
     }
 
-    private static void WriteSnapshot(PosixStorage storage, int index)
+    private static void WriteSnapshot(Entries history, PosixStorage storage, int index)
     {
-        ReplicatedState state = StateAt(index);
+        ReplicatedState state = StateAt(history, index);
         var header = new SnapshotHeader
         {
             ClusterId = LogTestOptions.Cluster,
-            Last = SnapshotHeader.Mark(HeaderAt(index)),
+            Last = SnapshotHeader.Mark(HeaderAt(history, index)),
             Maker = Incarnation,
-            Configuration = new ConfigurationEntry(new LogIndex(10), Alone()),
+            Configuration = new ConfigurationEntry(new LogIndex(history == History ? 10ul : 1), Alone()),
             StateBase = StateBase,
         };
         using SnapshotWriter writer = SnapshotWriter.Begin(storage, header);
@@ -136,19 +153,20 @@ internal static class FormatsWriter
         writer.Finish(entries.Digest);
     }
 
-    private static ReplicatedState StateAt(int until)
+    private static ReplicatedState StateAt(Entries history, int until)
     {
         var state = new ReplicatedState(new KvStateMachine(), new SystemClock());
         var answers = new ArrayBufferWriter<byte>();
         for (int index = 1; index <= until; index++)
         {
-            Code code = state.Apply(HeaderAt(index), History[index - 1].Payload, answers).Code;
+            Code code = state.Apply(HeaderAt(history, index), history[index - 1].Payload, answers).Code;
             Assert.True(code is Code.Ok or Code.ConditionFailed or Code.Overloaded, $"record {index}: {code}");
         }
         return state;
     }
 
-    private static RecordHeader HeaderAt(int index) => RecordCodec.Header(Records(index, index + 1));
+    private static RecordHeader HeaderAt(Entries history, int index) =>
+        RecordCodec.Header(Records(history, index, index + 1));
 
     private static byte VersionOf(RecordKind kind, byte[] payload) => kind switch
     {

@@ -2,9 +2,11 @@ using System.Buffers;
 using System.Text;
 using Chorus.Common.Backup;
 using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.Shards;
 using Chorus.Raft;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
@@ -48,6 +50,29 @@ public sealed class StoredFormatsTests : IDisposable
         Assert.All(
             StoredFormats.Files(StoredFormats.Folder(1)).Where(file => file.Key != StoredFormats.MessagesName),
             file => Assert.Equal(file.Value, now[file.Key]));
+    }
+
+    [Fact]
+    public void A_history_without_sharding_is_still_written_as_the_second_release_reads_it()
+    {
+        FormatsWriter.Write(_folder.Path, set: 2);
+        SortedDictionary<string, byte[]> now = StoredFormats.Files(_folder.Path);
+        Assert.All(
+            StoredFormats.Files(StoredFormats.Folder(2)).Where(file => file.Key != StoredFormats.MessagesName),
+            file => Assert.Equal(file.Value, now[file.Key]));
+    }
+
+    [Theory]
+    [InlineData(ShardFormats.Source, "a", (int)SlotUse.Frozen, 3, 1)]
+    [InlineData(ShardFormats.Target, "b", (int)SlotUse.Arriving, 2, 0)]
+    public void A_stored_group_is_in_the_middle_of_its_move(string directory, string name, int use, int held, int keys)
+    {
+        KvStateMachine store = StateReplay.Run(
+            StoredFormats.Copy(3, directory, _folder.Path), null, withUncommitted: false, default).Store;
+        ShardPart part = ShardPart.Of(store)!;
+        Assert.Equal(StoredFormats.Expected(3, directory), $"{store.Digest:x16}");
+        Assert.Equal((name, (SlotUse)use), (part.Name, part.Table.UseOf(ShardFormats.Slot)));
+        Assert.Equal((held, keys, 4ul), (store.Count, part.Keys, part.Table.Move!.Number));
     }
 
     [Theory]
