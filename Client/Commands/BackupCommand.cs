@@ -3,12 +3,16 @@ using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Report;
+using Chorus.Client.Shards;
 using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
+using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
+using Chorus.Common.Shards;
+using Chorus.Common.Transfer;
 using Chorus.Raft;
 
 namespace Chorus.Client.Commands;
@@ -22,42 +26,120 @@ internal static class BackupCommand
             "out", "DIR", "a new directory, or an earlier backup of the same cluster").AsRequired();
         FlagOption<IReadOnlyList<HostEndpoint>> sources = Flag.Endpoints(
             "recov", "transfer addresses (-hrecov) of replicas or loggers to copy from (default: all members)");
+        FlagOption<string?> group = Flag.Text(
+            "group", "NAME", "only this group of a sharded store (default: all, each in a subfolder)")
+            .WithoutVariable();
         return new Command(
             "backup", "Copies the data of a running cluster into a directory: a snapshot and the log after it. If "
                 + "the directory holds an earlier backup, only newer records are copied. Then it rebuilds the "
                 + "state from the backup and compares it with the replicas': exit code 4 if it differs, 5 if the "
                 + "backup is damaged.")
-            .WithFlags([directory, sources, .. context.ClusterFlags])
+            .WithFlags([directory, sources, group, .. context.ClusterFlags])
             .WithExamples(
                 new("Client backup -out /backup/kv", "a full backup; run it again to add newer records"),
                 new("Client backup -out /backup/kv -recov :14003", "copy from a logger, without load on the replicas"))
             .Does((parsed, stop) => RunAsync(
                 context, parsed, Path.Combine(context.Terminal.Folder, parsed.GetRequiredValue(directory)!),
-                parsed.GetValue(sources)!, stop));
+                parsed.GetValue(sources)!, parsed.GetValue(group), stop));
     }
+
+    /// <summary>The error for a backup whose state is not the replicas'.</summary>
+    public static ChorusException Divergence(BackupResult result) => new(
+        ExitCodes.CheckFailed, "divergence",
+        $"the state of the backup has digest {result.Digest}, the replicas' has {result.Comparison.Digest}",
+        "Keep the backup and the replicas' data for analysis, and report it; do not rely on this backup");
 
     private static async Task<int> RunAsync(
         CommandContext context, ParseResult parsed, string directory, IReadOnlyList<HostEndpoint> sources,
-        CancellationToken stop)
+        string? group, CancellationToken stop)
     {
         Answer answer = context.AnswerFor(parsed);
+        IReadOnlyList<SurveyedSource> listed = Survey(sources, stop);
+        await using ClusterAccess? cluster = Open(context, parsed, listed, stop);
+        ShardLayout? layout = await FindMapAsync(cluster, stop).ConfigureAwait(false);
+        if (listed.Count > 0 && layout?.Present.Any(
+            one => listed.Any(source => source.ClusterId == new Guid(one.ClusterId.Span))) == false)
+            layout = null;
+        if (layout is not null && group is null)
+        {
+            return await new StoreBackup(context.Terminal, cluster!.Groups!, listed, stop)
+                .RunAsync(answer, layout, directory).ConfigureAwait(false);
+        }
+        if (StoreBackupFolder.Exists(directory))
+        {
+            throw ChorusException.Failed(
+                "refused", $"{directory} holds a backup of all groups of a sharded store",
+                group is null ? "Name a working group of it with -servers" : "Leave out -group, or give another -out");
+        }
+        ShardGroup? named = layout is null ? null : layout.Find(group!)
+            ?? throw ChorusException.Failed("refused", $"there is no group {group}", "See Client shards status");
         var options = new BackupOptions
         {
-            Sources = sources.Count > 0
-                ? sources
+            Sources = named is not null ? StoreBackup.SourcesOf(named, listed)
+                : sources.Count > 0 ? sources
                 : await MembersAsync(context, parsed, stop).ConfigureAwait(false),
-            Servers = parsed.GetValue(context.Servers) is { } servers
+            Servers = named is null && parsed.GetValue(context.Servers) is { } servers
                 ? HostEndpoint.ParseList(servers, "-servers")
                 : [],
             Directory = directory,
+            Cluster = named is null ? null : new Guid(named.ClusterId.Span),
         };
         using var zeroMq = new ZmqContext();
         BackupResult result = new BackupRun(options, stop).Run(zeroMq);
         answer.Tell(Text(result, directory), () => Node(result));
-        return result.IsEqual is not false ? ExitCodes.Ok : answer.Fail(new ChorusException(
-            ExitCodes.CheckFailed, "divergence",
-            $"the state of the backup has digest {result.Digest}, the replicas' has {result.Comparison.Digest}",
-            "Keep the backup and the replicas' data for analysis, and report it; do not rely on this backup"));
+        if (result.IsEqual is false)
+            return answer.Fail(Divergence(result));
+        // No server may have answered, or init may have run since.
+        ShardPart? part = ShardPart.Of(result.State.Store);
+        return (group is null ? part is not { Table.ServesAll: false } : part?.Name == group)
+            ? ExitCodes.Ok
+            : answer.Fail(ChorusException.Failed(
+                "other_group", $"this backup holds {part?.ToString() ?? "a cluster that is not sharded"}",
+                "For the whole store, name a working group with -servers. For one group, name it with -group"));
+    }
+
+    private static IReadOnlyList<SurveyedSource> Survey(IReadOnlyList<HostEndpoint> sources, CancellationToken stop)
+    {
+        if (sources.Count == 0)
+            return [];
+        using var zeroMq = new ZmqContext();
+        using var pump = new Pump(zeroMq, new SystemClock(), stop);
+        IReadOnlyList<SurveyedSource> survey = pump.Survey([.. sources.Select(source => source.ToString())]);
+        // If none has answered, the choice throws and says why.
+        return survey.Any(source => source.Description is not null) ? survey : SourceChoice.Of(survey).Sources;
+    }
+
+    // The sources of -recov decide which store is meant, and not the servers of a configuration file.
+    private static ClusterAccess? Open(
+        CommandContext context, ParseResult parsed, IReadOnlyList<SurveyedSource> listed, CancellationToken stop)
+    {
+        if (listed.Count == 0 || parsed.GetValue(context.Servers) is not null)
+            return context.Open(parsed, stop);
+        string[] servers =
+        [
+            .. listed.First(source => source.Description is not null).Description!.Members
+                .Select(member => member.ClientAddress).Where(address => HostEndpoint.TryParse(address, out _, out _)),
+        ];
+        return servers.Length == 0 ? null : context.Connect(
+            servers, context.TimeoutOf(parsed), completeInline: false, session: true, context.Reads.ChoiceOf(parsed),
+            stop);
+    }
+
+    // Null also if that cannot be told: a cluster without a leader can be backed up all the same.
+    private static async Task<ShardLayout?> FindMapAsync(ClusterAccess? cluster, CancellationToken stop)
+    {
+        try
+        {
+            return cluster?.Groups is { } groups
+                && await new ShardCalls(groups, stop).ReportAsync(null, isStale: true).ConfigureAwait(false)
+                    is { State: { Unbound: false } state }
+                ? ShardLayout.Parse(state.Map)
+                : null;
+        }
+        catch (ShardException)
+        {
+            return null;
+        }
     }
 
     /// <summary>The transfer addresses of all members.</summary>
@@ -75,8 +157,10 @@ internal static class BackupCommand
         ];
     }
 
-    private static string Text(BackupResult result, string directory)
+    /// <summary>A result for people.</summary>
+    public static string Text(BackupResult result, string directory)
     {
+        ShardPart? part = ShardPart.Of(result.State.Store);
         string what = result.FetchedSnapshot > LogIndex.Zero
             ? $"snapshot of index {result.FetchedSnapshot}, "
             : result.IsIncremental ? "continued, " : "";
@@ -94,11 +178,12 @@ internal static class BackupCommand
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{directory}: {what}{records}, {Units.Count(result.Bytes)} bytes\n"
-                + $"index {result.Last}, {Plural.Grouped(result.State.Store.Count, "key")}, digest {result.Digest}\n"
-                + $"{verdict}");
+                + $"index {result.Last}, {Plural.Grouped(part?.Keys ?? result.State.Store.Count, "key")}, "
+                + $"digest {result.Digest}\n{(part is null ? "" : $"{part}\n")}{verdict}");
     }
 
-    private static JsonObject Node(BackupResult result) => new()
+    /// <summary>A result for programs.</summary>
+    public static JsonObject Node(BackupResult result) => ShardPart.AddTo(ShardPart.Of(result.State.Store), new()
     {
         ["cluster"] = result.ClusterId.ToString(),
         ["snapshot"] = result.FetchedSnapshot.Value,
@@ -110,5 +195,5 @@ internal static class BackupCommand
         ["digest"] = result.Digest,
         ["equal"] = result.IsEqual,
         ["why_not_compared"] = result.IsEqual is null ? result.Comparison.WhyNot : null,
-    };
+    });
 }

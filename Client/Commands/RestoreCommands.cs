@@ -5,6 +5,7 @@ using Chorus.Client.CommandLine;
 using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Shards;
 using Chorus.Raft;
 using Plural = Chorus.Common.Protocol.Plural;
 
@@ -31,6 +32,8 @@ internal sealed class RestoreCommands
         "dry-run", "read and verify everything and show the result, but write nothing");
     private readonly FlagOption<LogIndex?> _to = Flag.Value<LogIndex?>(
         "to", "INDEX", "last log index to restore (default: all)", text => ParseIndex(text), null, null);
+    private readonly FlagOption<string?> _group = Flag.Text(
+        "group", "NAME", "the group to restore from the backup of a sharded store").WithoutVariable();
     private readonly FlagOption<bool> _consent = Flag.Switch(
         Consent, "confirm that acknowledged writes may be lost");
 
@@ -57,17 +60,18 @@ internal sealed class RestoreCommands
         {
             source,
         }
-            .WithFlags([.. Flags, _to])
+            .WithFlags([.. Flags, _to, _group])
             .WithExamples(
                 new("Client restore /backup/kv -data data/node0 -id node0 -dry-run", "verify it first"),
                 new("Client restore /backup/kv -data data/node0 -id node0", "create the data directory"),
                 new("Client restore /backup/kv -data data/node0 -id node0 -to 4711", "as it was at index 4711"))
             .Does((parsed, stop) =>
             {
-                string folder = FolderOf(parsed, source);
+                (string folder, LogIndex? end) = ChooseGroup(FolderOf(parsed, source), parsed.GetValue(_group));
                 string data = DataOf(parsed);
                 RefuseReplica(folder);
-                return Task.FromResult(Run(parsed, folder, data, isForced: false, stop));
+                return Task.FromResult(
+                    Run(parsed, folder, data, parsed.GetValue(_to) ?? end, isForced: false, stop));
             });
     }
 
@@ -102,7 +106,7 @@ internal sealed class RestoreCommands
                 string folder = FolderOf(parsed, survivor);
                 string data = DataOf(parsed);
                 using NodeDirectory? held = Lock(folder);
-                return Task.FromResult(Run(parsed, folder, data, isForced: true, stop));
+                return Task.FromResult(Run(parsed, folder, data, null, isForced: true, stop));
             });
     }
 
@@ -116,19 +120,43 @@ internal sealed class RestoreCommands
         return data;
     }
 
-    private int Run(ParseResult parsed, string source, string data, bool isForced, CancellationToken stop)
+    private int Run(ParseResult parsed, string source, string data, LogIndex? to, bool isForced, CancellationToken stop)
     {
         Answer answer = _context.AnswerFor(parsed);
         Member founder = Founder(parsed);
-        LogIndex? to = isForced ? null : parsed.GetValue(_to);
         ReplayedState state = StateReplay.Run(source, to, withUncommitted: isForced, stop);
+        ShardPart? part = ShardPart.Of(state.Store);
+        if (!isForced && parsed.GetValue(_group) is { } group && part?.Name is { Length: > 0 } found && found != group)
+            throw ChorusException.Failed("other_group", $"{source} holds {part}", "Name the backup of that group");
+        // Before the state becomes unbound, which changes it.
+        ulong digest = state.Store.Digest;
         Guid? clusterId = parsed.GetValue(_dryRun) ? null : RestoredDirectory.Create(data, founder, state);
         if (state.Warning is { } warning)
             _context.Terminal.Error.WriteLine($"warning: {warning}");
         answer.Tell(
-            Text(state, founder, data, clusterId),
-            () => Node(state, founder, clusterId));
+            Text(state, digest, part, founder, data, clusterId),
+            () => ShardPart.AddTo(part, Node(state, digest, founder, clusterId)));
         return ExitCodes.Ok;
+    }
+
+    // The indexes of the last complete run fit together; the ends of the subfolders may not.
+    private static (string Folder, LogIndex? End) ChooseGroup(string folder, string? name)
+    {
+        if (!StoreBackupFolder.Exists(folder))
+            return (folder, null);
+        IReadOnlyList<(string Name, LogIndex Index)> groups = StoreBackupFolder.Read(folder);
+        if (groups.Count == 0)
+        {
+            throw ChorusException.Failed(
+                "incomplete_backup", $"no backup of all groups has been completed in {folder}",
+                "Run Client backup again, or name the subfolder of a group to restore what it has");
+        }
+        return groups.Where(group => name is null || group.Name == name).ToArray() is [var chosen]
+            ? (Path.Combine(folder, StoreBackupFolder.SubfolderOf(chosen.Name)), chosen.Index)
+            : throw ChorusException.Failed(
+                "other_group",
+                $"{folder} holds the groups {string.Join(", ", groups.Select(group => group.Name))} of a sharded store",
+                "Restore each with -group NAME, start them, and run Client shards rebind");
     }
 
     // Nobody goes on writing there meanwhile, or afterwards by mistake: its process must be gone.
@@ -176,7 +204,8 @@ internal sealed class RestoreCommands
 
     private static string Given(string name, string value) => value.Length > 0 ? $" {name} {value}" : "";
 
-    private static string Text(ReplayedState state, Member founder, string data, Guid? clusterId)
+    private static string Text(
+        ReplayedState state, ulong digest, ShardPart? part, Member founder, string data, Guid? clusterId)
     {
         string begin = state.Snapshot > LogIndex.Zero
             ? $"snapshot of index {state.Snapshot} and {Plural.Grouped(state.Records, "record")} after it"
@@ -192,13 +221,15 @@ internal sealed class RestoreCommands
                 + $" -data {data} -hjoin :13000 "
                 + "(or DiskStorage with its -slots and -slotsize)"
             : "nothing was made";
+        if (part is not null)
+            made += $"\nthis is {part}; it serves nothing until you run Client shards rebind";
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{notes}state of cluster {state.ClusterId} at index {state.Last.Index}: {begin}, verified\n{left}"
-                + $"{Plural.Grouped(state.Store.Count, "key")}, digest {state.Store.Digest:x16}\n{made}");
+                + $"{Plural.Grouped(part?.Keys ?? state.Store.Count, "key")}, digest {digest:x16}\n{made}");
     }
 
-    private static JsonObject Node(ReplayedState state, Member founder, Guid? clusterId) => new()
+    private static JsonObject Node(ReplayedState state, ulong digest, Member founder, Guid? clusterId) => new()
     {
         ["from_cluster"] = state.ClusterId.ToString(),
         ["index"] = state.Last.Index.Value,
@@ -207,7 +238,7 @@ internal sealed class RestoreCommands
         ["left_out"] = state.LeftOut,
         ["complete"] = state.Warning is null,
         ["keys"] = state.Store.Count,
-        ["digest"] = state.Store.Digest.ToString("x16", CultureInfo.InvariantCulture),
+        ["digest"] = digest.ToString("x16", CultureInfo.InvariantCulture),
         ["cluster"] = clusterId?.ToString(),
         ["member"] = founder.Id.Value,
         ["notes"] = new JsonArray([.. state.Notes.Select(note => JsonValue.Create(note))]),

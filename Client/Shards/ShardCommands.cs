@@ -36,6 +36,7 @@ internal static class ShardCommands
         ShardWait.Create(context),
         Pause(context, isPaused: true),
         Pause(context, isPaused: false),
+        RebindCommand.Create(context),
     };
 
     /// <summary>Gives a command the flags of a cluster, and an action whose refusals become errors.</summary>
@@ -183,7 +184,8 @@ internal static class ShardCommands
             return Tell(answer, layout, layout.Map.History[^1].Text);
         });
 
-    private static string AddressOf(string text) =>
+    /// <summary>Checks one address of an ADDRESSES argument.</summary>
+    public static string AddressOf(string text) =>
         HostEndpoint.TryParse(text.Trim(), out HostEndpoint endpoint, out string error)
             ? endpoint.ToString()
             : throw ChorusException.Usage($"ADDRESSES: {error}", "List client addresses, as in :11100,:11101");

@@ -35,6 +35,12 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
         using var pump = new Pump(context, _clock, stop);
         SourceChoice sources = SourceChoice.Of(
             pump.Survey([.. options.Sources.Select(source => source.ToString())]));
+        if (options.Cluster is { } wanted && wanted != sources.ClusterId)
+        {
+            throw ChorusException.Failed(
+                "wrong_cluster", $"the sources belong to cluster {sources.ClusterId}, not to {wanted}",
+                "If the group was restored, run Client shards rebind first");
+        }
         var digests = new ReplicaDigests(() => ReplicaDigests.Ask(
             options.Servers.Count > 0
                 ? [.. options.Servers.Select(server => server.ToString())]
@@ -170,6 +176,9 @@ public sealed record BackupOptions
 
     /// <summary>The backup: a new or an empty directory, or an earlier backup, which is continued.</summary>
     public required string Directory { get; init; }
+
+    /// <summary>The cluster that the sources must belong to; null: any.</summary>
+    internal Guid? Cluster { get; init; }
 }
 
 /// <summary>What a backup holds, and what was done for it.</summary>

@@ -60,7 +60,7 @@ internal sealed class RebindSurvey(ShardCalls calls)
         if (Missing().FirstOrDefault() is { } lost && _found.All(one => one.PlaceIn(newest) is not null))
         {
             throw new ShardException(
-                $"{_missed[lost].Message}; nothing was changed",
+                _missed[lost].Message,
                 $"Start that group, or name its cluster: Client shards rebind {lost.Name} ADDRESSES. If it has no "
                     + "backup, name an empty cluster")
             {
