@@ -48,6 +48,8 @@ internal sealed class SimulatedRun
     /// <summary>Runs a seed.</summary>
     public static SimulationResult Run(ulong seed, SimulationOptions options)
     {
+        if (seed > Plan.LastUnshardedSeed)
+            return Shards.ShardedRun.Run(seed, options);
         SimulatedRun simulation = new(seed, options);
         string? failure = null;
         try

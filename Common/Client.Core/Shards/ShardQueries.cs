@@ -95,8 +95,8 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
 
     private static KvEntries? FirstWith(List<KvEntries> pages, int slot) => pages.Find(page => Covers(page, slot));
 
-    private static bool AreComplete(List<KvEntries> pages) =>
-        Enumerable.Range(0, ShardSlots.Count).All(slot => FirstWith(pages, slot) is not null);
+    private static bool AreComplete(List<KvEntries> pages) => ShardMutants.ListingsUnchecked
+        || Enumerable.Range(0, ShardSlots.Count).All(slot => FirstWith(pages, slot) is not null);
 
     private async ValueTask<ClientResult> ReadManyAsync(KvCommand query, ShardCall call)
     {

@@ -144,11 +144,12 @@ internal sealed class ShardAdmin(ShardCalls calls)
     private async Task CheckRoomAsync(ShardLayout before, ShardLayout after)
     {
         Dictionary<uint, ShardReport> reports = [];
+        HashSet<uint> moving = [.. after.Map.Move?.Slots ?? []];
         foreach (ShardGroup target in after.Present)
         {
             int[] coming = [.. Enumerable.Range(0, ShardSlots.Count)
                 .Where(slot => after[slot].Wanted == target.Number && after[slot].Owner != target.Number
-                    && after.Map.Move?.Slots.Contains((uint)slot) != true)];
+                    && !moving.Contains((uint)slot))];
             if (coming.Length <= Enumerable.Range(0, ShardSlots.Count).Count(
                 slot => before[slot].Wanted == target.Number && before[slot].Owner != target.Number))
                 continue;

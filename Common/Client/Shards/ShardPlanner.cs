@@ -208,12 +208,10 @@ internal sealed class ShardPlanner
     public void Balance()
     {
         // From the owners and not from earlier wishes, so that a second join does not move a slot twice.
-        for (int slot = 0; slot < _slots.Length; slot++)
-        {
-            bool isMoving = Map.Move is { } move && move.Slots.Contains((uint)slot);
-            if (!_slots[slot].Pinned)
-                _slots[slot].Wanted = isMoving ? Map.Move!.Target : _slots[slot].Owner;
-        }
+        foreach (ShardRange slot in _slots.Where(slot => !slot.Pinned))
+            slot.Wanted = slot.Owner;
+        foreach (uint slot in Map.Move?.Slots.Where(slot => !_slots[slot].Pinned) ?? [])
+            _slots[slot].Wanted = Map.Move!.Target;
         Dictionary<uint, int> surplus = Map.Groups.ToDictionary(
             group => group.Number, group => _slots.Count(slot => slot.Wanted == group.Number));
         foreach ((uint number, int share) in Shares(surplus))

@@ -1,4 +1,5 @@
 using System.Buffers;
+using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 
 namespace Chorus.Common.KeyValue;
@@ -62,7 +63,7 @@ internal sealed class KvSnapshot(
     {
         if (!_isBegun && versions.From > 0)
             KvPieces.WriteBegin(piece, versions.From, versions.TimeMicros);
-        if (!_isBegun && Shards is not null)
+        if (!_isBegun && Shards is not null && !ShardMutants.TableOutsideSnapshot)
             KvPieces.WriteShards(piece, Shards.Bytes);
         _isBegun = true;
         int length = 0;

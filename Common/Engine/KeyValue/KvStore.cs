@@ -1,3 +1,4 @@
+using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
 
@@ -150,7 +151,7 @@ internal sealed class KvStore(KvStateMachineOptions options)
 
     /// <summary>Finds entries that have expired at a time, and that this store may remove.</summary>
     public void FindDue(long timeMicros, int countMax, List<int> due) =>
-        _expiries?.FindDue(timeMicros, countMax, due, IsHidden);
+        _expiries?.FindDue(timeMicros, countMax, due, ShardMutants.HiddenKeysExpired ? null : IsHidden);
 
     /// <summary>Begins a snapshot.</summary>
     public KvSnapshot BeginSnapshot()

@@ -49,11 +49,16 @@ internal sealed class ShardLayout
                 && numbers.Add(group.Number) && clusters.Add(group.ClusterId))
             || !map.Ranges.All(range => numbers.Contains(range.Owner) && numbers.Contains(range.Wanted)))
             return null;
-        ShardRange[] slots = [.. map.Ranges.SelectMany(range => Enumerable.Repeat(range, (int)range.Count))];
+        var slots = new ShardRange[ShardSlots.Count];
+        int filled = 0;
+        foreach (ShardRange range in map.Ranges)
+        {
+            Array.Fill(slots, range, filled, (int)range.Count);
+            filled += (int)range.Count;
+        }
         bool isConsistent = map.Move is not { } move
             || (move.Source != move.Target && numbers.Contains(move.Target) && move.Slots.Count > 0
-                && move.Slots.Distinct().Count() == move.Slots.Count
-                && move.Slots.All(slot => slot < ShardSlots.Count && slots[slot].Owner == move.Source));
+                && TakesOwnedSlotsOnce(move, slots));
         return isConsistent ? new ShardLayout(map, bytes, slots) : null;
     }
 
@@ -86,4 +91,16 @@ internal sealed class ShardLayout
         Epoch = _slots[slot].Epoch,
         VersionOffset = _slots[slot].VersionOffset,
     };
+
+    private static bool TakesOwnedSlotsOnce(ShardMove move, ShardRange[] slots)
+    {
+        Span<bool> isTaken = stackalloc bool[ShardSlots.Count];
+        foreach (uint slot in move.Slots)
+        {
+            if (slot >= ShardSlots.Count || isTaken[(int)slot] || slots[slot].Owner != move.Source)
+                return false;
+            isTaken[(int)slot] = true;
+        }
+        return true;
+    }
 }

@@ -25,6 +25,12 @@ internal sealed class AppliedLog(History history)
     /// <param name="Values">Digest of keys and values alone.</param>
     internal readonly record struct Applied(byte[] Command, Code Code, byte[] Answer, ulong Digest, ulong Values);
 
+    /// <summary>The state after the last command that any replica has applied.</summary>
+    public KvStateMachine Store => _store;
+
+    /// <summary>Learns index, time and outcome of each command when it is first applied.</summary>
+    public Action<ulong, long, Applied>? Observer { get; set; }
+
     /// <summary>A replica applies a command: it must be the same as on every other.</summary>
     public void Begin(string node, ulong index, long timeMicros, ReadOnlySpan<byte> command)
     {
@@ -39,6 +45,7 @@ internal sealed class AppliedLog(History history)
         byte[] answer = _answer.WrittenSpan.ToArray();
         _applied.Add(index, new Applied(command.ToArray(), code, answer, _store.Digest, _store.DigestOfValues()));
         _digests.Add((index, _store.Digest));
+        Observer?.Invoke(index, timeMicros, _applied[index]);
         // What no client waits for has none.
         if (KvBytes.NumberOf(command) is > 0 and var number)
             history.NoteApplied(number, index, code, KvBytes.ValueOf(KvBytes.AnswerOf(command, code, answer)));

@@ -11,7 +11,7 @@ namespace Chorus.Simulation.Checks;
 
 /// <summary>The production state machine, and beside it what every replica applied at each index.</summary>
 internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMachine inner)
-    : IStateMachine, IMeasuredState
+    : IStateMachine, IMeasuredState, IShardedState
 {
     private readonly ArrayBufferWriter<byte> _answer = new();
     private ulong _last = inner.RestoredIndex.Value;
@@ -19,6 +19,9 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
 
     /// <summary>Checks the size of the state; null: the state is not measured.</summary>
     public QuotaWatch? Quota { get; init; }
+
+    /// <summary>Null except in sharded runs, so that the others have no gate.</summary>
+    public ShardMachine? Shards { get; init; }
 
     public IStateSize? Size => Quota is null ? null : (inner as IMeasuredState)?.Size;
 
@@ -76,7 +79,8 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
 
     public Code QueryAt(long timeMicros, ReadOnlySpan<byte> query, IBufferWriter<byte> response, out string message)
     {
-        if (KvCommandView.TryRead(query, out KvCommandView view) && view.Operation == KvCommand.Types.Operation.List)
+        if (KvCommandView.TryRead(query, out KvCommandView view) && view.Operation == KvCommand.Types.Operation.List
+            && Shards?.Table is null)
             CheckOrder(timeMicros);
         return inner.QueryAt(timeMicros, query, response, out message);
     }

@@ -26,6 +26,19 @@ internal enum Situation : byte
     FullLeaderHandedOver,
     LogCutForRoom,
     RestoredCopyRejoined,
+
+    // From here on only in sharded runs.
+    SlotsServedByTarget,
+    KeysMoved,
+    KeysReturned,
+    MoveGivenUp,
+    CopyRepeatedAfterRelease,
+    TargetWaitedForItsClock,
+    LateStepRefused,
+    SnapshotRestoredDuringMove,
+    GroupSwitchedOff,
+    ClientRedirected,
+    KeyExpired,
 }
 
 /// <summary>Counts how often situations occurred.</summary>
@@ -36,8 +49,9 @@ internal sealed class Situations
     /// <summary>How often a situation has occurred.</summary>
     public long this[Situation situation] => _counts[(int)situation];
 
-    /// <summary>Situations that never occurred.</summary>
-    public IEnumerable<Situation> Missing => Enum.GetValues<Situation>().Where(one => this[one] == 0);
+    /// <summary>The situations that a kind of run is meant to produce.</summary>
+    public static IEnumerable<Situation> Of(bool shardedRuns) =>
+        Enum.GetValues<Situation>().Where(one => one >= Situation.SlotsServedByTarget == shardedRuns);
 
     /// <summary>It occurs.</summary>
     public void Note(Situation situation) => _counts[(int)situation]++;

@@ -115,7 +115,7 @@ internal static class KvBytes
         int number = 0;
         while (reader.Read())
         {
-            if (reader.Field == NumberField)
+            if (reader is { Field: NumberField, WireType: 0 })
                 number = (int)reader.Number;
         }
         return number;

@@ -13,6 +13,7 @@ internal sealed record Arguments
           scripts/simulate --seeds 1..500 --mutant CommitOldTerms
                                                      until the mutant is found; exit code 4 when it is not
           scripts/simulate --seeds 1..500 --mutant all
+          scripts/simulate --seeds 1000001..1000300  seeds above a million run a sharded store of three groups
           scripts/simulate --history FILE            whether what 'Client history' has written is linearizable
 
           --seeds A..B | N   seeds to run, both ends included; default 1..100
@@ -29,6 +30,9 @@ internal sealed record Arguments
     public ulong First { get; private init; } = 1;
 
     public ulong Last { get; private init; } = 100;
+
+    /// <summary>Whether the seeds are those of sharded runs.</summary>
+    public bool IsSharded => First > Nodes.Plan.LastUnshardedSeed;
 
     public string? Mutant { get; private init; }
 
@@ -58,12 +62,12 @@ internal sealed record Arguments
                     parsed = parsed with { First = first, Last = last };
                     i++;
                     break;
-                case "--mutant" when value == "all" || MutantSwitch.Names.Contains(value):
+                case "--mutant" when value == "all" || MutantSwitch.AllNames.Contains(value):
                     parsed = parsed with { Mutant = value };
                     i++;
                     break;
                 case "--mutant":
-                    error = $"no mutant {value}; there are: all, {string.Join(", ", MutantSwitch.Names)}";
+                    error = $"no mutant {value}; there are: all, {string.Join(", ", MutantSwitch.AllNames)}";
                     return null;
                 case "--jobs" when int.TryParse(value, out int jobs) && jobs > 0:
                     parsed = parsed with { Jobs = jobs };

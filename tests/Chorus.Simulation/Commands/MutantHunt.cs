@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Reflection;
+using Chorus.Common.Protocol;
 using Chorus.Raft;
 
 namespace Chorus.Simulation.Commands;
@@ -12,7 +13,8 @@ internal static class MutantHunt
     public static int Run(Arguments arguments)
     {
         List<string> missed = [];
-        foreach (string name in MutantSwitch.Names)
+        IReadOnlyList<string> names = arguments.IsSharded ? MutantSwitch.ShardNames : MutantSwitch.Names;
+        foreach (string name in names)
         {
             string[] words =
             [
@@ -22,8 +24,8 @@ internal static class MutantHunt
                 missed.Add(name);
         }
         Console.WriteLine(missed.Count == 0
-            ? $"{MutantSwitch.Names.Count} mutants, all found"
-            : $"{MutantSwitch.Names.Count} mutants, NOT FOUND: {string.Join(", ", missed)}");
+            ? $"{names.Count} mutants, all found"
+            : $"{names.Count} mutants, NOT FOUND: {string.Join(", ", missed)}");
         return missed.Count == 0 ? 0 : Sweep.CheckFailed;
     }
 
@@ -44,18 +46,25 @@ internal static class MutantHunt
     }
 }
 
-/// <summary>Turns mutants on. They are static: once a process, before the first run.</summary>
+/// <summary>Turns mutants on. They are static, so no run that they affect may be under way.</summary>
 internal static class MutantSwitch
 {
-    private static readonly FieldInfo[] Fields =
+    /// <summary>Names of the mutants of a single cluster, ordered.</summary>
+    public static IReadOnlyList<string> Names { get; } = NamesIn(typeof(Mutants));
+
+    /// <summary>Names of the mutants that only sharded runs find, ordered.</summary>
+    public static IReadOnlyList<string> ShardNames { get; } = NamesIn(typeof(ShardMutants));
+
+    /// <summary>Both kinds.</summary>
+    public static IEnumerable<string> AllNames => Names.Concat(ShardNames);
+
+    /// <summary>Turns one on or off.</summary>
+    public static void Set(string name, bool isOn) =>
+        (typeof(Mutants).GetField(name) ?? typeof(ShardMutants).GetField(name))!.SetValue(null, isOn);
+
+    private static string[] NamesIn(Type type) =>
     [
-        .. typeof(Mutants).GetFields(BindingFlags.Static | BindingFlags.Public)
-            .OrderBy(field => field.Name, StringComparer.Ordinal),
+        .. type.GetFields(BindingFlags.Static | BindingFlags.Public).Select(field => field.Name)
+            .Order(StringComparer.Ordinal),
     ];
-
-    /// <summary>Names of all mutants, ordered.</summary>
-    public static IReadOnlyList<string> Names { get; } = [.. Fields.Select(field => field.Name)];
-
-    /// <summary>Turns one on.</summary>
-    public static void TurnOn(string name) => Fields.Single(field => field.Name == name).SetValue(null, true);
 }

@@ -23,7 +23,7 @@ internal sealed class Sweep(Arguments arguments, TextWriter output)
     public int Run()
     {
         if (arguments.Mutant is { } mutant)
-            MutantSwitch.TurnOn(mutant);
+            MutantSwitch.Set(mutant, true);
         Thread[] workers = [.. Enumerable.Range(0, arguments.Jobs).Select(_ => new Thread(Work))];
         foreach (Thread worker in workers)
             worker.Start();
@@ -45,9 +45,10 @@ internal sealed class Sweep(Arguments arguments, TextWriter output)
 
     private void TellSituations()
     {
-        foreach (Situation situation in Enum.GetValues<Situation>())
+        Situation[] wanted = [.. Situations.Of(arguments.IsSharded)];
+        foreach (Situation situation in wanted)
             output.WriteLine($"{_situations[situation],10}  {Situations.Words(situation)}");
-        string missing = string.Join(", ", _situations.Missing.Select(Situations.Words));
+        string missing = string.Join(", ", wanted.Where(one => _situations[one] == 0).Select(Situations.Words));
         output.WriteLine(missing.Length == 0 ? "every situation occurred" : $"NEVER OCCURRED: {missing}");
     }
 

@@ -22,8 +22,9 @@ internal abstract class Machine
         Context = context;
         Name = name;
         _random = context.Random.Fork();
-        double drift = 1 + (_random.NextDouble() - 0.5) * 0.04;
-        Clock = new SimulatedClock(context.Events, drift, _random.Between(-3_600_000_000, 3_600_000_000));
+        double drift = 1 + (_random.NextDouble() - 0.5) * 2 * context.Plan.DriftMax;
+        long skewMax = context.Plan.SkewMicrosMax;
+        Clock = new SimulatedClock(context.Events, drift, _random.Between(-skewMax, skewMax));
         Wipe();
     }
 
@@ -79,6 +80,9 @@ internal abstract class Machine
 
     /// <summary>The running process; null while there is none.</summary>
     protected IMachineProcess? Running { get; private set; }
+
+    /// <summary>A random number for its process.</summary>
+    public ulong Draw() => _random.NextBits();
 
     /// <summary>Starts the process, unless one runs.</summary>
     public void Start()

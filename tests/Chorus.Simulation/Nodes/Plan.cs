@@ -33,6 +33,9 @@ internal sealed class Plan
     /// <summary>Seeds after this one have memory quotas, and replicas that act on full disks.</summary>
     public const ulong LastSeedWithoutQuota = 40_000;
 
+    /// <summary>Seeds after this one are runs of a sharded store: see <see cref="Shards.ShardedRun"/>.</summary>
+    public const ulong LastUnshardedSeed = 1_000_000;
+
     public Plan(SeededRandom random, ulong seed)
     {
         Voters = random.Pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]);
@@ -100,6 +103,36 @@ internal sealed class Plan
         Workload.PaddingMax = 800;
     }
 
+    // Other runs test Raft at its limits. These need room for maps, and few events per simulated second.
+    private Plan(SeededRandom random)
+    {
+        (IsSharded, StartsFixed, Voters) = (true, true, 3);
+        (DriftMax, SkewMicrosMax) = (0.001, random.Pick([0L, 20_000, 120_000]));
+        (DurationMicros, TickMicros) = (random.Between(1_500_000, 3_000_000), 10_000);
+        Raft = new RaftOptions { HeartbeatTicks = 3, ElectionTimeoutTicks = 9, DiskStallTicks = 36 };
+        Log = new LogOptions
+        {
+            SegmentSizeBytes = 48 << 10,
+            CacheBytes = 64 << 10,
+            ChunkBytes = 16 << 10,
+            PendingBytesMax = 256 << 10,
+            PayloadBytesMax = 32 << 10,
+        };
+        (FramesPerRound, OutstandingRequestsMax) = (random.Pick([1, 256]), 1_000);
+        ApplyBytesPerRound = random.Pick([1L, 4 << 20]);
+        BatchWaitMicros = random.Pick([0, 500, 3_000]);
+        (CatchUpLagEntries, CatchUpBytesPerRound) = ((ulong)random.Pick([5, 1_000]), 512 << 10);
+        State = new StatePlan(random, mayBeOnDisk: false);
+        Workload = WorkloadOf(random);
+        Following = new FollowingPlan(random);
+        Reads = random.Pick([ReadMode.Index, ReadMode.Lease, ReadMode.Log]);
+        Sessions = new SessionLimits { SessionsMax = random.Pick([6, 100, 100]) };
+        Snapshots = new SnapshotPlan(random, isFollowed: false, everyBytesMin: 4_000);
+    }
+
+    /// <summary>The plan of all groups of a sharded store.</summary>
+    public static Plan OfGroups(SeededRandom random) => new(random);
+
     private static Workload WorkloadOf(SeededRandom random) => new()
     {
         Clients = 2 + random.Next(7),
@@ -122,6 +155,15 @@ internal sealed class Plan
         SessionsMax = random.Pick([2, 4, 100]),
         AnswerBytesMax = random.Pick([400L, 4_000, 1 << 20]),
     };
+
+    /// <summary>Whether the clusters are groups of a sharded store.</summary>
+    public bool IsSharded { get; }
+
+    /// <summary>How much a clock may run too fast or too slow, as a fraction.</summary>
+    public double DriftMax { get; } = 0.02;
+
+    /// <summary>How wrong a wall clock may be at the start.</summary>
+    public long SkewMicrosMax { get; } = 3_600_000_000;
 
     /// <summary>Whether replicas measure their state and act on full disks.</summary>
     public bool ManagesResources { get; }
@@ -218,11 +260,12 @@ internal sealed class SnapshotPlan
     /// Whether somebody follows the log from its beginning: then it is not cut, for what is gone nobody could bring
     /// him.
     /// </param>
-    public SnapshotPlan(SeededRandom random, bool isFollowed)
+    /// <param name="everyBytesMin">Fewest bytes of log between two snapshots.</param>
+    public SnapshotPlan(SeededRandom random, bool isFollowed, long everyBytesMin = 1)
     {
         Options = new SnapshotOptions
         {
-            EveryBytes = random.Pick([1L, 2_000, 10_000, 40_000, 1L << 40]),
+            EveryBytes = Math.Max(everyBytesMin, random.Pick([1L, 2_000, 10_000, 40_000, 1L << 40])),
             KeepBytes = random.Pick([0L, 0, 20_000, 100_000]),
             KeepMicros = random.Pick([0L, 0, 1_000_000]),
             PieceBytes = random.Pick([1, 200, 4_096]),
@@ -257,12 +300,12 @@ internal sealed class SnapshotPlan
 }
 
 /// <summary>Where replicas keep their state: in memory or in a file of slots beside the log.</summary>
-internal sealed class StatePlan(SeededRandom random)
+internal sealed class StatePlan(SeededRandom random, bool mayBeOnDisk = true)
 {
     // Holds the longest value that a workload writes.
     private static readonly SlotGeometry Geometry = new(Slots: 5, SlotBytes: 1024);
 
-    private readonly bool _isOnDisk = random.Chance(0.4);
+    private readonly bool _isOnDisk = random.Chance(0.4) && mayBeOnDisk;
     private readonly bool _onThread = random.Chance(0.3);
     private readonly long _checkpointBytes = random.Pick([1L, 2_000, 20_000, 1 << 20]);
 
@@ -285,6 +328,8 @@ internal sealed class StatePlan(SeededRandom random)
                 SnapshotDisplacedBytesMax = displacedBytesMax,
                 LookaheadEntriesMin = 0,
                 SegmentBytesMax = 256,
+                PurgeBytesMax = 16,
+                NewExportId = machine.Draw,
             });
         // As the host does: a state that knows more than what is left of the log is made anew from it.
         if (log.Recovered.HasLostEntries && machine.Storage.Exists(SlotFile.DefaultName))

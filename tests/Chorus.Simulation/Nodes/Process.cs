@@ -1,3 +1,4 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -234,13 +235,15 @@ internal sealed class Process : IMachineProcess
 
     private SnapshotPort Restore(Plan plan, RecordLog log, SnapshotStore store)
     {
-        StateMachine = new CheckedStateMachine(
-            _node.Name, _context.Applied,
-            plan.State.Open(_node, log, _checkpoints, plan.Snapshots.DisplacedBytesMax))
+        IStateMachine state = plan.State.Open(_node, log, _checkpoints, plan.Snapshots.DisplacedBytesMax);
+        StateMachine = new CheckedStateMachine(_node.Name, _context.Applied, state)
         {
+            Shards = plan.IsSharded ? ((IShardedState)state).Shards : null,
             Quota = plan.ManagesResources ? new QuotaWatch(plan.MemoryQuotaBytes, plan.Workload.Keys) : null,
         };
         _context.Invariants.Restored += StateRestoring.Run(StateMachine, store, log) ? 1 : 0;
+        _context.Invariants.Situations.NoteIf(
+            StateMachine.Shards?.Table?.State.Progress is not null, Situation.SnapshotRestoredDuringMove);
         if (store.Newest is not null)
             SnapshotStore.RemoveUseless(_node.Storage, store.Kept);
         if (log.FirstIndex > StateMachine.RestoredIndex.Next)
@@ -383,6 +386,7 @@ internal sealed class Process : IMachineProcess
         _context.Invariants.Cuts += Replica.Counters.LogCuts - _cuts;
         _cuts = Replica.Counters.LogCuts;
         _published.AfterStep(_context.Invariants.Committed, core.Commit.Value);
+        _context.Records?.Follow(_log!, core.Commit);
         _shown.AfterStep(_context.Invariants.Committed, _log!);
         _context.Trace.Step(_node.Name, core.Term.Value, core.Commit.Value, core.LastIndex.Value, (byte)core.Role);
         _loop.WakeAt(_node.Clock.TrueTimeOf(Replica.NextWorkMicros));

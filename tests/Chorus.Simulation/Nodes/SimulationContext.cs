@@ -14,7 +14,17 @@ internal sealed class SimulationContext
         Events = new EventQueue();
         Trace = new Trace(Events, live);
         Network = new SimulatedNetwork(Events, Random.Fork()) { RenamesConnections = seed > Plan.LastMutantSeed };
-        Plan = new Plan(Random.Fork(), seed);
+        Plan = seed > Plan.LastUnshardedSeed ? Plan.OfGroups(Random.Fork()) : new Plan(Random.Fork(), seed);
+        Invariants = new Invariants(new LeasePromises(Plan.PromiseMicros));
+        History = new History(Events, Invariants.Committed);
+        Applied = new AppliedLog(History);
+    }
+
+    /// <summary>A further cluster in the same world, with checks of its own.</summary>
+    public SimulationContext(SimulationContext world, Guid clusterId)
+    {
+        (Random, Events, Trace, Network) = (world.Random.Fork(), world.Events, world.Trace, world.Network);
+        (Plan, ClusterId) = (world.Plan, clusterId);
         Invariants = new Invariants(new LeasePromises(Plan.PromiseMicros));
         History = new History(Events, Invariants.Committed);
         Applied = new AppliedLog(History);
@@ -36,13 +46,16 @@ internal sealed class SimulationContext
 
     public Plan Plan { get; }
 
+    /// <summary>The committed records; null except in sharded runs.</summary>
+    public CommittedRecords? Records { get; init; }
+
     /// <summary>Whether a process is stopped in the middle of a round: one at a time.</summary>
     public bool IsStoppedInRound { get; set; }
 
     /// <summary>The machine whose node runs on an older copy of its data; null while there is none.</summary>
     public Machine? OldCopy { get; set; }
 
-    /// <summary>The one cluster that everybody belongs to.</summary>
+    /// <summary>The cluster of the nodes that share this.</summary>
     public Guid ClusterId { get; } = new("c0c0c0c0-0000-4000-8000-00000000c0c0");
 
     /// <summary>Whether founders that meet have begun the cluster.</summary>

@@ -107,7 +107,7 @@ internal sealed class ShardKeys(KvTable entries)
     {
         BeforeChange(place);
         ref ushort mark = ref At(place);
-        if (mark > 0)
+        if (mark > 0 && !ShardMutants.RemovalsNotExported)
             Export?.NoteChange(mark - 1, place);
         mark = 0;
     }

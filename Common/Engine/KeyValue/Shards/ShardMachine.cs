@@ -182,7 +182,7 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
         bool[]? foreign = null;
         for (int slot = 0; slot < ShardSlots.Count; slot++)
         {
-            if (table.UseOf(slot) == SlotUse.Absent && store.Slots!.TotalsOf(slot).Keys > 0)
+            if (table.Drops(slot) && store.Slots!.TotalsOf(slot).Keys > 0)
                 (foreign ??= new bool[ShardSlots.Count])[slot] = true;
         }
         if (foreign is null)

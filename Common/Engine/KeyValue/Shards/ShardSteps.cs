@@ -11,6 +11,9 @@ internal sealed class ShardSteps(KvStore store)
     private const string OtherMove = "the step belongs to a move that is not under way";
     private const string OtherRebind = "another rebind has begun meanwhile";
 
+    private static bool IgnoresDigests =>
+        ShardMutants.ServedBeforeLastChanges || ShardMutants.RemovalsNotExported || ShardMutants.ArrivalKeepsKeys;
+
     private ShardTable Table => store.Shards!;
 
     private ShardProgress? Progress => Table.State.Progress;
@@ -131,7 +134,7 @@ internal sealed class ShardSteps(KvStore store)
         store.Slots!.IndexMore();
         while (KvPieces.TryRead(ref keys, out ReadOnlySpan<byte> key, out _, out _))
         {
-            if (Table.UseOf(ShardSlots.Of(key)) == SlotUse.Absent && store.Entries.Find(key) is >= 0 and var place)
+            if (Table.Drops(ShardSlots.Of(key)) && store.Entries.Find(key) is >= 0 and var place)
                 store.Remove(place);
         }
         return null;
@@ -142,7 +145,7 @@ internal sealed class ShardSteps(KvStore store)
         if (Table.Move is not { } move || move.Number != step.Move
             || !(step.Kind == Kind.Release ? Table.IsSource : Table.IsTarget))
             return OtherMove;
-        if (Progress?.Release is not null)
+        if (Progress?.Release is not null && !(ShardMutants.LateArrivalsApplied && step.Kind == Kind.Arrive))
             return step.Kind is Kind.Release or Kind.Serve ? null : "the slots are served already";
         return step.Kind switch
         {
@@ -156,7 +159,7 @@ internal sealed class ShardSteps(KvStore store)
     // A key of an earlier attempt may have been deleted since, and no piece of this one would say so.
     private string? Arrive(LogIndex index, ShardMove move)
     {
-        bool isEmpty = store.Slots!.TotalsOf(move.Slots).Keys == 0;
+        bool isEmpty = store.Slots!.TotalsOf(move.Slots).Keys == 0 || ShardMutants.ArrivalKeepsKeys;
         store.UseShards(Table.With(isEmpty ? new ShardProgress { Attempt = index.Value } : null));
         return null;
     }
@@ -202,12 +205,12 @@ internal sealed class ShardSteps(KvStore store)
     private string? Serve(LogIndex index, ShardRelease? release, ShardMove move)
     {
         if (Progress is null || !move.Decided || release?.Move != move.Number
-            || store.Slots!.TotalsOf(move.Slots).Digest != release.Digest)
+            || (store.Slots!.TotalsOf(move.Slots).Digest != release.Digest && !IgnoresDigests))
             return "the target does not hold what the source released";
         // A value that had expired at the source must not come back here. The mover repeats the step.
-        if (store.TimeMicros < release.TimeMicros)
+        if (store.TimeMicros < release.TimeMicros && !ShardMutants.ServedBeforeReleaseTime)
             return null;
-        long offset = unchecked((long)(release.Version - index.Value));
+        long offset = ShardMutants.VersionsBeginAnew ? 0 : unchecked((long)(release.Version - index.Value));
         store.UseShards(Table.With(new ShardProgress { Release = release, VersionOffset = offset }));
         return null;
     }

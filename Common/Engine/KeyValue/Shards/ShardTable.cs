@@ -121,14 +121,25 @@ internal sealed class ShardTable
     /// <summary>Whether a slot is read and written here.</summary>
     public bool Serves(int slot) => _uses[slot] == SlotUse.Served;
 
+    /// <summary>Whether keys of a slot that are still here may be removed.</summary>
+    public bool Drops(int slot) =>
+        _uses[slot] == SlotUse.Absent || (ShardMutants.FrozenKeysPurged && _uses[slot] == SlotUse.Frozen);
+
     /// <summary>The route of a slot that is served here.</summary>
     public RouteStamp StampOf(int slot) => Layout[slot] is var range && range.Owner == Self!.Number
         ? new RouteStamp(Group, range.Epoch, range.VersionOffset)
         : new RouteStamp(Group, range.Epoch + 1, State.Progress.VersionOffset);
 
     /// <summary>Whether another table serves the same slots by the same routes.</summary>
-    public bool ServesLike(ShardTable other) => Enumerable.Range(0, ShardSlots.Count).All(
-        slot => Serves(slot) == other.Serves(slot) && (!Serves(slot) || StampOf(slot) == other.StampOf(slot)));
+    public bool ServesLike(ShardTable other)
+    {
+        for (int slot = 0; slot < ShardSlots.Count; slot++)
+        {
+            if (Serves(slot) != other.Serves(slot) || (Serves(slot) && StampOf(slot) != other.StampOf(slot)))
+                return false;
+        }
+        return true;
+    }
 
     /// <summary>The slots that are served, as <see cref="KvEntries.Slots"/>.</summary>
     public ByteString ServedSlots()
@@ -152,7 +163,9 @@ internal sealed class ShardTable
         if (view.Operation == Operation.Edit && ShardSlots.AreSpannedBy(command))
             return ShardRefusal.SpansSlots;
         int slot = ShardSlots.Of(view.Key);
-        return Serves(slot) && StampOf(slot) == stamp with { Group = Group } ? null : Redirect(slot, stamp);
+        return Serves(slot) && (StampOf(slot) == stamp with { Group = Group } || ShardMutants.EpochsIgnored)
+            ? null
+            : Redirect(slot, stamp);
     }
 
     /// <summary>Why a read is not answered; null if it is.</summary>
@@ -170,6 +183,8 @@ internal sealed class ShardTable
                 : ShardRefusal.Moved(RouteOf(Array.FindIndex(_uses, use => use != SlotUse.Served)));
         }
         int first = ShardSlots.Of(view.Key);
+        if (ShardMutants.ReleasedSlotsRead && _uses[first] == SlotUse.Frozen && view.Operation != Operation.ReadMany)
+            return null;
         if (!Serves(first) || stamp.Epoch > StampOf(first).Epoch)
             return Redirect(first, stamp);
         var fields = new WireReader(view.Operation == Operation.ReadMany ? query : default);
@@ -182,6 +197,15 @@ internal sealed class ShardTable
         return null;
     }
 
+    /// <summary>The route of a moving slot after the move. Only the target knows the version offset.</summary>
+    public ShardRoute RouteAfterMove(int slot) => new()
+    {
+        Slot = (uint)slot,
+        Group = Layout.Group(Move!.Target),
+        Epoch = Layout[slot].Epoch + 1,
+        VersionOffset = State.Progress?.VersionOffset ?? 0,
+    };
+
     // The indexes of an unbound state belong to another log than its version offsets.
     private ulong VersionMaxAt(ulong index) => State.Unbound
         ? State.VersionMax
@@ -191,16 +215,8 @@ internal sealed class ShardTable
     private ShardRefusal Redirect(int slot, RouteStamp stamp) =>
         RouteOf(slot) is var route && stamp.Epoch > route.Epoch ? ShardRefusal.NotYet : ShardRefusal.Moved(route);
 
-    private ShardRoute RouteOf(int slot)
-    {
-        ShardRoute route = Layout.RouteOf(slot);
-        // The offset of a frozen slot is not known here: the target names it.
-        if (_uses[slot] == SlotUse.Frozen || (Serves(slot) && route.Group != Self))
-        {
-            route.Group = Layout.Group(Move!.Target);
-            route.Epoch++;
-            route.VersionOffset = State.Progress.VersionOffset;
-        }
-        return route;
-    }
+    private ShardRoute RouteOf(int slot) =>
+        _uses[slot] == SlotUse.Frozen || (Serves(slot) && Layout[slot].Owner != Self!.Number)
+            ? RouteAfterMove(slot)
+            : Layout.RouteOf(slot);
 }

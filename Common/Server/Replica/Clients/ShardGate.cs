@@ -27,7 +27,8 @@ internal sealed class ShardGate(
     private ShardStep? _admitted;
 
     /// <summary>Whether this node leads, and has applied all entries of earlier terms.</summary>
-    public bool IsOpen => node.Role == Role.Leader && applier.AppliedTerm == node.Term;
+    public bool IsOpen =>
+        node.Role == Role.Leader && (applier.AppliedTerm == node.Term || ShardMutants.GateOpenAtElection);
 
     /// <summary>
     /// Refuses a command that was routed to another cluster. Comes before the sessions, whose numbers mean something
@@ -36,7 +37,7 @@ internal sealed class ShardGate(
     public bool IsForThisCluster(in ReplyTarget target, ReadOnlySpan<byte> command)
     {
         var stamp = RouteStamp.Read(command);
-        if (stamp.Group != 0 && stamp.Group != _group)
+        if (stamp.Group != 0 && stamp.Group != _group && !ShardMutants.GroupNotChecked)
             return Refuse(target, ShardRefusal.OtherCluster);
         return stamp == default || !IsOpen || shards.Table is not null || ShardCommand.IsShardOperation(command)
             || Refuse(target, ShardRefusal.NotSharded);
@@ -68,8 +69,13 @@ internal sealed class ShardGate(
             return true;
         if (!KvCommandView.TryRead(command, out KvCommandView view))
             return AdmitsStep(target, command);
-        if (_lastFence > applied && _fences[ShardSlots.Of(view.Key)] > applied)
-            return Refuse(target, ShardRefusal.Changing);
+        if (_lastFence > applied && ShardSlots.Of(view.Key) is var slot && _fences[slot] > applied
+            && !ShardMutants.WritesAfterRelease)
+        {
+            return ShardMutants.MovedBeforeApplied && table is { IsSource: true }
+                ? Refuse(target, ShardRefusal.Moved(table.RouteAfterMove(slot)))
+                : Refuse(target, ShardRefusal.Changing);
+        }
         return table?.JudgeWrite(command, view, RouteStamp.Read(command)) is not { } refusal || Refuse(target, refusal);
     }
 

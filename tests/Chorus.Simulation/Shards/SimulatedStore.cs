@@ -1,0 +1,177 @@
+using System.Runtime.ExceptionServices;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.Nodes;
+using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.ShardStep.Types.Kind;
+
+namespace Chorus.Simulation.Shards;
+
+/// <summary>
+/// Three clusters on one network, of which the first becomes the home, and the means to run asynchronous production
+/// code against them. Random runs and written scenarios both use it.
+/// </summary>
+/// <remarks>
+/// Events complete tasks, and their continuations run inline. That needs a thread without a synchronization context or
+/// task scheduler: see <see cref="OnOwnThread"/>.
+/// </remarks>
+internal sealed class SimulatedStore
+{
+    /// <summary>How far a fault sets the clocks of a group wrong; enough for moves to be refused.</summary>
+    public const long ClockJumpMicros = 500_000;
+
+    private const long PatienceMicros = 30_000_000;
+    private const long EventsMax = 2_000_000;
+
+    private readonly int _thread = Environment.CurrentManagedThreadId;
+    private volatile bool _hasLeftThread;
+
+    public SimulatedStore(ulong seed, TextWriter? live = null)
+    {
+        World = new SimulationContext(seed, live);
+        Groups = [.. "abc".Select(name => new SimulatedGroup(World, $"{name}", World.Random.Pick([1, 3, 3])))];
+        Ledger = new Ledger(this, World.Random);
+        Moves = new ShardMoverOptions
+        {
+            SlotsMax = World.Random.Pick([200, 1_024, 1_024]),
+            PieceBytesMax = World.Random.Pick<uint>([1, 100, 4_096]),
+            BehindBytesMax = World.Random.Pick<ulong>([0, 4_096]),
+            PausePerPiece = World.Random.Pick([0, 1, 5]),
+            ClockSkewMsMax = 350,
+            IdleMs = 50,
+            RetryMs = 100,
+        };
+        foreach (SimulatedGroup group in Groups)
+            group.SwitchOn();
+    }
+
+    /// <summary>Time, chance and the network.</summary>
+    public SimulationContext World { get; }
+
+    public IReadOnlyList<SimulatedGroup> Groups { get; }
+
+    public SimulatedGroup Home => Groups[0];
+
+    /// <summary>The original of the map; null before the store is sharded.</summary>
+    public ShardLayout? Layout => Home.Table?.Layout;
+
+    public Ledger Ledger { get; }
+
+    /// <summary>The options of movers that are started from now on.</summary>
+    public ShardMoverOptions Moves { get; set; }
+
+    public Situations Situations => World.Invariants.Situations;
+
+    /// <summary>Reads that were answered.</summary>
+    public int Reads { get; set; }
+
+    /// <summary>Called when a step is sent to a group. It may only schedule events.</summary>
+    public Action<SimulatedGroup, Kind>? StepSent { get; set; }
+
+    /// <summary>Called when the first replica of a group has applied a step. It may only schedule events.</summary>
+    public Action<SimulatedGroup, Kind>? StepApplied { get; set; }
+
+    /// <summary>A time that no clock has passed, and no log.</summary>
+    public long LatestClockMicros =>
+        Home.Nodes[0].Clock.UnixMicros + (2 * (World.Plan.SkewMicrosMax + ClockJumpMicros));
+
+    /// <summary>Runs a function on a new thread, and waits for it.</summary>
+    public static void OnOwnThread(Action run)
+    {
+        ExceptionDispatchInfo? failure = null;
+        var thread = new Thread(() =>
+        {
+            try
+            {
+                run();
+            }
+            catch (Exception error)
+            {
+                failure = ExceptionDispatchInfo.Capture(error);
+            }
+        });
+        thread.Start();
+        thread.Join();
+        failure?.Throw();
+    }
+
+    public SimulatedGroup GroupOf(ByteString clusterId) => Groups.First(group => group.ClusterId == clusterId);
+
+    /// <summary>Ends a continuation that the runtime has moved to another thread, and fails the run.</summary>
+    public void CheckThread()
+    {
+        _hasLeftThread |= Environment.CurrentManagedThreadId != _thread;
+        if (_hasLeftThread)
+            throw new InvalidOperationException("a continuation ran on another thread, so the run is not repeatable");
+    }
+
+    /// <summary>Lets a task run in the background. Its failure fails the run.</summary>
+    public void Watch(Task task) => task.ContinueWith(
+        failed => World.Events.After(0, () => ExceptionDispatchInfo.Throw(failed.Exception!.InnerException!)),
+        CancellationToken.None, TaskContinuationOptions.OnlyOnFaulted | TaskContinuationOptions.ExecuteSynchronously,
+        TaskScheduler.Default);
+
+    /// <summary>Starts the production mover.</summary>
+    public ClientProcess StartMover(string machine)
+    {
+        World.Trace.Add(machine, "starts");
+        var process = new ClientProcess(this, machine, Home) { StrayShare = 0.05 };
+        Watch(new ShardMover(process, Moves, new TraceLogger(World.Trace, machine)).RunAsync(default));
+        return process;
+    }
+
+    /// <summary>The operator's commands, in a new process.</summary>
+    public ShardAdmin NewAdmin(SimulatedGroup? at = null) =>
+        new(new ShardCalls(new ClientProcess(this, "op", at ?? Home), default));
+
+    /// <summary>Runs the world for a while.</summary>
+    public void RunFor(long micros)
+    {
+        for (long until = World.Events.Now + micros; World.Events.RunNext(until);)
+        {
+            if (World.Events.Executed > EventsMax)
+                throw new Violation("work ends", $"more than {EventsMax} events: {Describe()}");
+        }
+        CheckThread();
+    }
+
+    /// <summary>Runs the world until a condition holds.</summary>
+    public void Await(string what, Func<bool> condition)
+    {
+        for (long deadline = World.Events.Now + PatienceMicros; !condition(); RunFor(10_000))
+        {
+            if (World.Events.Now >= deadline)
+                throw new Violation("faults off, all goes well", $"not within 30 s: {what}; {Describe()}");
+        }
+    }
+
+    /// <summary>Runs the world until a task has ended.</summary>
+    public T Await<T>(Task<T> task)
+    {
+        Await("a request ends", () => task.IsCompleted);
+        return task.GetAwaiter().GetResult();
+    }
+
+    /// <summary>Runs the world until the map wants nothing more, and no key is left where it does not belong.</summary>
+    public void Settle()
+    {
+        Await("all plans end", () => Layout is { HasMoves: false, Map.Obstacle.Length: 0 } layout
+            && layout.Present.Skip(1).All(group =>
+                !group.Leaving && GroupOf(group.ClusterId).Table!.Layout.Map.Version == layout.Map.Version));
+        Await("no key is left elsewhere", () => Groups.All(HoldsOnlyItsKeys));
+    }
+
+    // A group that has left gets no more maps. If the operator gave it up while it was down, it never learns that.
+    private bool HoldsOnlyItsKeys(SimulatedGroup group) =>
+        (Layout!.Find(group.ClusterId) is { Gone: true } && group.Table!.State.Progress is not null)
+        || group.State.Count == Ledger.Slots.Where(slot => slot.Servers[^1] == group).Sum(slot => slot.Count);
+
+    private string Describe() => string.Join("; ", Groups.Select(group =>
+        $"{group.Name} has leader {group.Leader?.Name ?? "none"}, {group.State.Count} keys, {Describe(group.Table)}"));
+
+    private static string Describe(ShardTable? table) => table is null ? "no map"
+        : $"map {table.Layout.Map.Version}, move {table.Move?.Number} {table.State.Progress} "
+            + table.Layout.Map.Obstacle;
+}
