@@ -43,19 +43,7 @@ internal sealed class ShardedChanges(FeedCursor start)
 
     /// <summary>Takes a map of the store, if it is newer.</summary>
     /// <exception cref="WrongClusterException">It lacks a group whose log was not read to its end.</exception>
-    public void Learn(ShardLayout layout)
-    {
-        if (layout.Home.ClusterId != _home || (Layout is not null && !layout.IsNewerThan(Layout)))
-            return;
-        GroupLog[] finished = [.. _logs.Where(IsFinished)];
-        Layout = layout;
-        foreach (GroupLog log in _logs.Where(log => GroupOf(log.Taken.ClusterId) is null).ToArray())
-        {
-            if (!finished.Contains(log))
-                throw NoGroup(log.Taken.ClusterId);
-            _logs.Remove(log);
-        }
-    }
+    public void Learn(ShardLayout layout) => Adopt(layout, _logs);
 
     /// <summary>Takes the next record of a log. One that was added before is ignored.</summary>
     /// <exception cref="WrongClusterException">See <see cref="Learn"/>; or the cluster has joined a store.</exception>
@@ -72,8 +60,9 @@ internal sealed class ShardedChanges(FeedCursor start)
             layout = null;
         }
         log.Records.Enqueue(new Arrival(++_arrivals, record, layout));
+        // A map in a log may be older than the join of a group that the cursor names.
         if (layout is not null)
-            Learn(layout);
+            Adopt(layout, _logs.Where(known => GroupOf(known.Taken.ClusterId) is not null));
     }
 
     /// <summary>Takes the next record out, with cursors of the whole store.</summary>
@@ -108,6 +97,20 @@ internal sealed class ShardedChanges(FeedCursor start)
 
     private static WrongClusterException NoGroup(Guid clusterId) => new(
         clusterId, $"cluster {clusterId} is no group of the store: it was restored or replaced, or left long ago");
+
+    private void Adopt(ShardLayout layout, IEnumerable<GroupLog> expected)
+    {
+        if (layout.Home.ClusterId != _home || Layout?.IsNewerThan(layout) == true)
+            return;
+        (GroupLog Log, bool IsFinished)[] logs = [.. expected.Select(log => (log, IsFinished(log)))];
+        Layout = layout;
+        foreach ((GroupLog log, bool isFinished) in logs.Where(one => GroupOf(one.Log.Taken.ClusterId) is null))
+        {
+            if (!isFinished)
+                throw NoGroup(log.Taken.ClusterId);
+            _logs.Remove(log);
+        }
+    }
 
     // Also at a SERVE that was refused or repeated: its RELEASE has taken place all the same.
     private bool MustWait(in Arrival arrival)

@@ -81,6 +81,20 @@ public sealed class ShardedChangesTests
             () => Read(new ShardedChanges(Beginning with { ClusterId = IdOf("b") }), new Random(1), 1));
     }
 
+    [Fact]
+    public async Task A_late_step_with_a_map_from_before_a_join_does_not_end_a_resumed_reader()
+    {
+        await _groups.Admin.InitAsync("a", force: false);
+        var late = new ShardStep { Kind = Kind.CopyMap, Home = _groups["a"].ClusterId, Map = _groups.Layout.Bytes };
+        await _groups.Admin.JoinAsync("b", ["b"]);
+        await _groups.SettleAsync();
+        FeedCursor end = StoreEnd.Of(_groups.Layout, [Reading("a"), Reading("b")]);
+        await _groups.WriteAsync(null, ShardCommand.Encode(late), default);
+        await WriteAsync(30);
+
+        Assert.Equal(30, Read(new ShardedChanges(end), new Random(1), int.MaxValue).Count);
+    }
+
     private Guid IdOf(string name) => new(_groups[name].ClusterId.Span);
 
     private (ShardState, ulong) Reading(string name) =>
