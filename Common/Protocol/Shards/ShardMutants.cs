@@ -48,6 +48,10 @@ internal static class ShardMutants
     public static bool WatchesDoNotWait;
     /// <summary>A write that was routed to another cluster reaches the sessions.</summary>
     public static bool GroupNotChecked;
+    /// <summary>A restored group serves its slots without a rebind.</summary>
+    public static bool RestoredGroupsServe;
+    /// <summary>A group takes steps from any home.</summary>
+    public static bool OtherHomesObeyed;
 #pragma warning restore CA2211, CS0649
 #else
     public const bool ReleasedSlotsRead = false;
@@ -70,5 +74,7 @@ internal static class ShardMutants
     public const bool ListingsUnchecked = false;
     public const bool WatchesDoNotWait = false;
     public const bool GroupNotChecked = false;
+    public const bool RestoredGroupsServe = false;
+    public const bool OtherHomesObeyed = false;
 #endif
 }

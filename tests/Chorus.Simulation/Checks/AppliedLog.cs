@@ -31,6 +31,13 @@ internal sealed class AppliedLog(History history)
     /// <summary>Learns index, time and outcome of each command when it is first applied.</summary>
     public Action<ulong, long, Applied>? Observer { get; set; }
 
+    /// <summary>The cluster begins with the state of a backup.</summary>
+    public void Load(Action<KvStateMachine> backup)
+    {
+        backup(_store);
+        _digests[0] = (0, _store.Digest);
+    }
+
     /// <summary>A replica applies a command: it must be the same as on every other.</summary>
     public void Begin(string node, ulong index, long timeMicros, ReadOnlySpan<byte> command)
     {

@@ -39,6 +39,8 @@ internal enum Situation : byte
     GroupSwitchedOff,
     ClientRedirected,
     KeyExpired,
+    GroupRestoredDuringMove,
+    FormerHomeReturned,
 }
 
 /// <summary>Counts how often situations occurred.</summary>

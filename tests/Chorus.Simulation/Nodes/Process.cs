@@ -236,6 +236,7 @@ internal sealed class Process : IMachineProcess
     private SnapshotPort Restore(Plan plan, RecordLog log, SnapshotStore store)
     {
         IStateMachine state = plan.State.Open(_node, log, _checkpoints, plan.Snapshots.DisplacedBytesMax);
+        _context.Backup?.Invoke((KvStateMachine)state);
         StateMachine = new CheckedStateMachine(_node.Name, _context.Applied, state)
         {
             Shards = plan.IsSharded ? ((IShardedState)state).Shards : null,

@@ -1,3 +1,4 @@
+using Chorus.Common.KeyValue;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Clients;
 using Chorus.Simulation.Network;
@@ -48,6 +49,9 @@ internal sealed class SimulationContext
 
     /// <summary>The committed records; null except in sharded runs.</summary>
     public CommittedRecords? Records { get; init; }
+
+    /// <summary>Loads the state on which the log of a restored cluster builds; null: it begins empty.</summary>
+    public Action<KvStateMachine>? Backup { get; init; }
 
     /// <summary>Whether a process is stopped in the middle of a round: one at a time.</summary>
     public bool IsStoppedInRound { get; set; }

@@ -16,10 +16,15 @@ internal sealed class ClientProcess(SimulatedStore store, string machine, Simula
 
     private readonly SeededRandom _random = store.World.Random.Fork();
 
-    // By the first address, because a group that is about to join has no cluster id yet.
+    // By their addresses, because a group that is about to join has no cluster id yet.
     private readonly SortedDictionary<string, GroupClient> _clients = new(StringComparer.Ordinal);
 
     public string Machine => machine;
+
+    public SimulatedGroup First => first;
+
+    /// <summary>Whether it can reach the cluster that was replaced, which is kept from all others.</summary>
+    public bool IsAstray { get; init; }
 
     public bool UsesSessions { get; init; } = true;
 
@@ -68,9 +73,10 @@ internal sealed class ClientProcess(SimulatedStore store, string machine, Simula
     {
         foreach (ShardGroup group in layout.Map.Groups.Where(one => one.Gone && one.ClusterId != first.ClusterId))
         {
-            if (_clients.GetValueOrDefault(group.Members[0].ClientAddress) is not { IsConnected: false } client)
+            string key = string.Join(',', ShardLayout.AddressesOf(group));
+            if (_clients.GetValueOrDefault(key) is not { IsConnected: false } client)
                 continue;
-            _clients.Remove(group.Members[0].ClientAddress);
+            _clients.Remove(key);
             store.World.Events.After(0, client.Close);
         }
     }
@@ -78,12 +84,10 @@ internal sealed class ClientProcess(SimulatedStore store, string machine, Simula
     private ValueTask<ClientResult> SendAsync(ShardGroup? group, Request request, ShardCall call)
     {
         store.CheckThread();
-        string key = group?.Members[0].ClientAddress ?? first.Addresses[0];
+        IReadOnlyList<string> servers = group is null ? first.Addresses : ShardLayout.AddressesOf(group);
+        string key = string.Join(',', servers);
         if (!_clients.TryGetValue(key, out GroupClient? client))
-        {
-            IReadOnlyList<string> servers = group is null ? first.Addresses : ShardLayout.AddressesOf(group);
             _clients[key] = client = new GroupClient(this, store, _random, servers);
-        }
         return new(client.SendAsync(request, (call.DeadlineMs ?? NowMs + TimeoutMs) * 1_000));
     }
 }

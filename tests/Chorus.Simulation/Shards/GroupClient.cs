@@ -113,8 +113,13 @@ internal sealed class GroupClient : IEndpoint
             _calls.Where(call => call.Request.Session == request.Session).Min(call => call.Request.Sequence);
     }
 
-    private void Send(string server, Request request) => _store.World.Network.SendForClient(
-        _process.Machine, _address, server, new Requests { Requests_ = { request } }.ToByteArray());
+    private void Send(string server, Request request)
+    {
+        if (_store.Lost?.Addresses.Contains(server) == true && !_process.IsAstray)
+            return;
+        byte[] frame = new Requests { Requests_ = { request } }.ToByteArray();
+        _store.World.Network.SendForClient(_process.Machine, _address, server, frame);
+    }
 
     private void Answered(Call call, Response response, string server)
     {
@@ -181,7 +186,8 @@ internal sealed class GroupClient : IEndpoint
             if (copy.Session != 0)
                 Events.After(_random.Exponential(300_000), () => Send(_target, copy));
         }
-        else if (RouteStamp.Read(copy.Write.Span).Group != 0 && group.Leader is { } leader)
+        else if (RouteStamp.Read(copy.Write.Span).Group is not 0 and var stamped
+            && stamped != RouteStamp.GroupOf(group.ClusterId.Span) && group.Leader is { } leader)
         {
             // As if the address had been given to a node of that group.
             _misdirected.Add(copy.Id);

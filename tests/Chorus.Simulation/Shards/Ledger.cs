@@ -33,7 +33,7 @@ internal sealed class Ledger
                 .DistinctBy(slot => slot.Number),
         ];
         foreach (SimulatedGroup group in store.Groups)
-            group.Context.Applied.Observer = (index, time, applied) => Applied(group, index, time, applied);
+            Follow(group);
     }
 
     /// <summary>The slots that have keys.</summary>
@@ -52,6 +52,15 @@ internal sealed class Ledger
     {
         int number = ShardSlots.Of(key);
         return Slots.First(slot => slot.Number == number);
+    }
+
+    /// <summary>A restored cluster takes the place of a group.</summary>
+    public void Replace(SimulatedGroup lost, SimulatedGroup restored)
+    {
+        lost.Context.Applied.Observer = null;
+        Follow(restored);
+        foreach (ModelSlot slot in Slots.Where(slot => slot.Servers[^1] == lost))
+            slot.Servers[^1] = restored;
     }
 
     /// <summary>A client begins a write.</summary>
@@ -110,11 +119,14 @@ internal sealed class Ledger
         return 0;
     }
 
-    private bool Serves(SimulatedGroup group, int slot) =>
-        group.Table is { } table ? table.Serves(slot) && !table.State.Unbound : group == _store.Home;
+    private static bool Serves(ShardTable? table, int slot) => table is { State.Unbound: false } && table.Serves(slot);
+
+    private void Follow(SimulatedGroup group) =>
+        group.Context.Applied.Observer = (index, time, applied) => Applied(group, index, time, applied);
 
     private void Applied(SimulatedGroup group, ulong index, long timeMicros, AppliedLog.Applied applied)
     {
+        group.Commands.Add((index, timeMicros, applied.Command));
         if (group.State.Shards.MisroutedWrites > 0)
             throw new Violation("no write for another group is in a log", $"{group.Name} has one at {index}");
         if (!_countsVersions && group == _store.Home && group.State.HasVersions)
@@ -164,7 +176,7 @@ internal sealed class Ledger
             if ((removed >> steps.Number & 1) == 0)
                 continue;
             ModelSlot slot = SlotOf(steps.Step.Key);
-            if (!Serves(group, slot.Number))
+            if (group.Table?.Serves(slot.Number) == false)
                 throw new Violation("only its server changes a slot", $"{group.Name} expires a key of {slot.Number}");
             var key = ByteString.CopyFrom(steps.Step.Key);
             slot.Expire(key, timeMicros);
@@ -193,7 +205,7 @@ internal sealed class Ledger
 
     private void Changed(SimulatedGroup group, ShardTable? before, ShardTable table, Kind kind, long timeMicros)
     {
-        if (table.Layout.Home.ClusterId != _store.Home.ClusterId)
+        if (kind != Kind.Rebind && before is not null && table.Layout.Home.ClusterId != before.Layout.Home.ClusterId)
             throw new Violation("a group obeys its own home", $"{group.Name} has taken the map of another");
         if (kind == Kind.Release && table.State.Progress is not null && before!.State.Progress is null)
         {
@@ -202,11 +214,13 @@ internal sealed class Ledger
             foreach (ModelSlot slot in Slots.Where(slot => table.UseOf(slot.Number) == SlotUse.Frozen))
                 slot.Pass(slot.Version, timeMicros);
         }
+        for (int slot = 0; kind == Kind.Rebind && slot < ShardSlots.Count; slot++)
+            _releasedEpochs[slot] = Math.Max(_releasedEpochs[slot], table.Layout[slot].Epoch);
         bool isReleased = table.Move?.Slots[0] is { } first && _releasedEpochs[first] > table.Layout[(int)first].Epoch;
         Situations.NoteIf(kind == Kind.Arrive && isReleased, Situation.CopyRepeatedAfterRelease);
         Situations.NoteIf(
             kind == Kind.Serve && table.State.Progress?.Release is not null, Situation.SlotsServedByTarget);
-        if (table.IsHome && before?.Move is { } ended && ended.Number != table.Move?.Number
+        if (kind == Kind.SetMap && before?.Move is { } ended && ended.Number != table.Move?.Number
             && table.Layout[(int)ended.Slots[0]].Owner == ended.Source)
         {
             Situations.Note(Situation.MoveGivenUp);
@@ -220,18 +234,20 @@ internal sealed class Ledger
     {
         for (int slot = 0; slot < ShardSlots.Count; slot++)
         {
-            if (table.Serves(slot) == (before?.Serves(slot) ?? false))
+            if (Serves(table, slot) == Serves(before, slot))
                 continue;
             if (!table.Serves(slot) && table.UseOf(slot) != SlotUse.Frozen)
                 throw new Violation("only a release ends the serving of a slot", $"{group.Name} drops slot {slot}");
             foreach (SimulatedGroup other in _store.Groups)
             {
-                if (other != group && table.Serves(slot) && Serves(other, slot))
+                if (other != group && table.Serves(slot) && Serves(other.Table, slot))
                     throw new Violation("a slot has at most one server", $"{other.Name} and {group.Name} serve {slot}");
             }
         }
-        foreach (ModelSlot slot in Slots.Where(one => table.Serves(one.Number) && one.Servers.LastOrDefault() != group))
+        foreach (ModelSlot slot in Slots)
         {
+            if (!Serves(table, slot.Number) || slot.Servers.LastOrDefault() == group)
+                continue;
             Situations.NoteIf(slot.Servers.Count > 0 && slot.Count > 0, Situation.KeysMoved);
             Situations.NoteIf(slot.Servers.Contains(group) && slot.Count > 0, Situation.KeysReturned);
             slot.Servers.Add(group);
@@ -242,7 +258,7 @@ internal sealed class Ledger
     {
         // Until its target serves a slot, the source has the only complete copy.
         ModelSlot[] held = [.. Slots.Where(slot => slot.Servers.LastOrDefault() == group)];
-        foreach (ModelSlot slot in held.Where(slot => table.Serves(slot.Number)))
+        foreach (ModelSlot slot in held.Where(slot => Serves(table, slot.Number)))
             Compare(group, slot, timeMicros);
         if (group.State.Count < held.Sum(slot => slot.Count))
             throw new Violation("no key is lost", $"{group.Name} has only {group.State.Count} keys");

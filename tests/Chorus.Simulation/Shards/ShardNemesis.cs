@@ -1,3 +1,4 @@
+using Chorus.Simulation.Disk;
 using Chorus.Simulation.Network;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.World;
@@ -22,6 +23,7 @@ internal sealed class ShardNemesis
         double share = _random.Pick([0.2, 0.5, 1.0]);
         _faults = [.. Enum.GetValues<Fault>().Where(_ => _random.Chance(share)).DefaultIfEmpty()];
         _movers[0] = store.StartMover("m0");
+        store.HomeReplaced = () => Replace(0, 0);
         Schedule(_random.Pick([300_000.0, 1_000_000, 3_000_000]));
         // Each run dwells on one kind of step, and strikes at the others now and then.
         Kind favorite = _random.Pick([Kind.Arrive, Kind.Piece, Kind.Release, Kind.Release, Kind.Serve, Kind.SetMap]);
@@ -41,6 +43,7 @@ internal sealed class ShardNemesis
         Blackout,
         Pause,
         SlowDisk,
+        SlowFailOver,
         IsolateNode,
         IsolateGroup,
         LoseResponses,
@@ -113,6 +116,9 @@ internal sealed class ShardNemesis
                 foreach (SimulatedNode node in group.Nodes)
                     node.HangDisk(micros / 4);
                 break;
+            case Fault.SlowFailOver:
+                FailOverSlowly(group, victim);
+                break;
             case Fault.IsolateNode:
                 Block([victim.Name], members, micros);
                 Block(members, [victim.Name], micros);
@@ -138,6 +144,18 @@ internal sealed class ShardNemesis
             default:
                 Replace(fault == Fault.KillMover ? 0 : 1, micros);
                 break;
+        }
+    }
+
+    // The next leader needs long to commit what its predecessor has left, and gets requests meanwhile.
+    private void FailOverSlowly(SimulatedGroup group, SimulatedNode victim)
+    {
+        victim.Kill();
+        Events.After(5_000, victim.Start);
+        foreach (SimulatedNode node in group.Nodes)
+        {
+            node.Pace.SyncMicros = 20_000;
+            Events.After(400_000, () => node.Pace.SyncMicros = new DiskPace().SyncMicros);
         }
     }
 

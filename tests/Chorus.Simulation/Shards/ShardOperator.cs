@@ -14,6 +14,9 @@ internal sealed class ShardOperator(SimulatedStore store)
     /// <summary>Commands that succeeded.</summary>
     public int Changes { get; private set; }
 
+    /// <summary>Whether a group is to be lost and restored, or that is under way.</summary>
+    public bool Restores { get; set; }
+
     /// <summary>Gives commands until told to stop, and leaves the store sharded and moves allowed.</summary>
     public async Task RunAsync(Func<bool> isOver)
     {
@@ -24,6 +27,11 @@ internal sealed class ShardOperator(SimulatedStore store)
         while (!isOver())
         {
             await ChangeAsync(store.Layout);
+            if (Restores && store.Layout.Map.Groups.Count > 1 && _random.Chance(0.4))
+            {
+                await new Restoration(store, _random).RunAsync();
+                Restores = false;
+            }
             await _clock.DelayAsync(1 + _random.Exponential(store.Layout.Map.Groups.Count == 1 ? 10 : pauseMs));
         }
         // Also if the map is not paused: a command whose outcome is unknown may be on its way.

@@ -25,7 +25,7 @@ internal sealed class ShardedRun
         _random = _store.World.Random.Fork();
         _machines = [.. Enumerable.Range(1, 3 + _random.Next(3)).Select(i => $"u{i}")];
         _nemesis = new ShardNemesis(_store, _machines);
-        _operator = new ShardOperator(_store);
+        _operator = new ShardOperator(_store) { Restores = seed % 5 == 0 };
     }
 
     /// <summary>Runs a seed.</summary>
@@ -57,27 +57,33 @@ internal sealed class ShardedRun
 
     private void RunAll()
     {
-        var subscriber = new StoreSubscriber(_store);
+        // A restore ends every subscription.
+        StoreSubscriber? subscriber = _operator.Restores ? null : new StoreSubscriber(_store);
         Task<StoreClient>[] clients = [.. _machines.Select(RunClientAsync)];
         Task[] actors = [.. clients, _operator.RunAsync(() => _isOver)];
         Array.ForEach(actors, _store.Watch);
         _store.RunFor(_store.World.Plan.DurationMicros);
+        _store.Await("the rebind ends", () => !_operator.Restores);
         _store.World.Trace.Add("", "faults end");
         _isOver = true;
-        subscriber.HasFaults = false;
+        subscriber?.HasFaults = false;
         _nemesis.Stop();
         _store.Await("clients and operator end", () => actors.All(actor => actor.IsCompletedSuccessfully));
         _store.Settle();
-        foreach (StoreClient client in clients.Select(_store.Await).Where(client => client.Routes))
+        foreach (StoreClient client in clients.Select(_store.Await).Where(CanFindAllGroups))
         {
             foreach (ModelSlot slot in _store.Ledger.Slots)
                 Insist(client, $"write slot {slot.Number}", () => client.SetAsync(slot.Keys[0]));
             Insist(client, "list the keys", () => client.ListAsync(0));
         }
         _store.Await("all replicas converge", () => _store.Groups.All(group => group.HasConverged));
-        _store.Await("the subscriber gets all changes", () => subscriber.HasAll);
-        subscriber.Check();
+        _store.Await("the subscriber gets all changes", () => subscriber?.HasAll != false);
+        subscriber?.Check();
     }
+
+    // After a restore, a group that has left may name only clusters that are gone.
+    private bool CanFindAllGroups(StoreClient client) => client.Routes
+        && (_store.Lost is null || _store.Layout!.Find(client.Process.First.ClusterId) is { Gone: false });
 
     private void Insist(StoreClient client, string what, Func<Task<bool>> attempt)
     {

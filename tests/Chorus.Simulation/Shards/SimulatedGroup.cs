@@ -1,3 +1,4 @@
+using System.Buffers;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
@@ -10,13 +11,16 @@ namespace Chorus.Simulation.Shards;
 /// <summary>A cluster that may be a group of the store. It has all checks of a cluster that runs alone.</summary>
 internal sealed class SimulatedGroup
 {
-    public SimulatedGroup(SimulationContext world, string name, int voters)
+    public SimulatedGroup(SimulationContext world, string name, int voters, Action<KvStateMachine>? backup = null)
     {
         Name = name;
-        var id = new Guid(name[0], 0, 0x4000, 0x80, 0, 0, 0, 0, 0, 0xC0, 0xC0);
+        string prefix = backup is null ? name : $"{name}r";
+        var id = new Guid(name[0], (short)prefix.Length, 0x4000, 0x80, 0, 0, 0, 0, 0, 0xC0, 0xC0);
         ClusterId = ByteString.CopyFrom(id.ToByteArray());
-        Context = new SimulationContext(world, id) { Records = new CommittedRecords() };
-        Nodes = [.. Enumerable.Range(1, voters).Select(i => new SimulatedNode(Context, $"{name}{i}"))];
+        Context = new SimulationContext(world, id) { Records = new CommittedRecords(), Backup = backup };
+        if (backup is not null)
+            Context.Applied.Load(backup);
+        Nodes = [.. Enumerable.Range(1, voters).Select(i => new SimulatedNode(Context, $"{prefix}{i}"))];
         Addresses = [.. Nodes.Select(node => node.ClientAddress)];
         Configuration first = new([.. Nodes.Select(node => node.AsMember(MemberKind.Voter, node.Incarnation))]);
         foreach (SimulatedNode node in Nodes)
@@ -46,6 +50,17 @@ internal sealed class SimulatedGroup
     /// <summary>Whether all its replicas have applied all that is committed.</summary>
     public bool HasConverged => Leader is not null && Nodes.All(node => node.Process is { IsUp: true } process
         && process.Replica.AppliedIndex.Value == Context.Invariants.Committed.Last);
+
+    /// <summary>The commands that it has applied.</summary>
+    public List<(ulong Index, long TimeMicros, byte[] Command)> Commands { get; } = [];
+
+    /// <summary>Makes a new cluster of all that this one has applied.</summary>
+    public SimulatedGroup Restore(SimulationContext world) => new(world, Name, Nodes.Count, state =>
+    {
+        foreach ((ulong index, long timeMicros, byte[] command) in Commands)
+            state.Apply(new LogIndex(index), timeMicros, command, new ArrayBufferWriter<byte>());
+        state.Shards.Unbind(new LogIndex(Commands[^1].Index));
+    });
 
     /// <summary>Starts the nodes that do not run.</summary>
     public void SwitchOn()

@@ -26,12 +26,13 @@ internal sealed class SimulatedStore
     private const long EventsMax = 2_000_000;
 
     private readonly int _thread = Environment.CurrentManagedThreadId;
+    private readonly List<SimulatedGroup> _groups;
     private volatile bool _hasLeftThread;
 
     public SimulatedStore(ulong seed, TextWriter? live = null)
     {
         World = new SimulationContext(seed, live);
-        Groups = [.. "abc".Select(name => new SimulatedGroup(World, $"{name}", World.Random.Pick([1, 3, 3])))];
+        _groups = [.. "abc".Select(name => new SimulatedGroup(World, $"{name}", World.Random.Pick([1, 3, 3])))];
         Ledger = new Ledger(this, World.Random);
         Moves = new ShardMoverOptions
         {
@@ -50,7 +51,13 @@ internal sealed class SimulatedStore
     /// <summary>Time, chance and the network.</summary>
     public SimulationContext World { get; }
 
-    public IReadOnlyList<SimulatedGroup> Groups { get; }
+    public IReadOnlyList<SimulatedGroup> Groups => _groups;
+
+    /// <summary>The cluster that a restored one has replaced; null if there is none.</summary>
+    public SimulatedGroup? Lost { get; private set; }
+
+    /// <summary>Called when a restored cluster has replaced the home.</summary>
+    public Action? HomeReplaced { get; set; }
 
     public SimulatedGroup Home => Groups[0];
 
@@ -73,9 +80,11 @@ internal sealed class SimulatedStore
     /// <summary>Called when the first replica of a group has applied a step. It may only schedule events.</summary>
     public Action<SimulatedGroup, Kind>? StepApplied { get; set; }
 
+    /// <summary>More than any two clocks differ, of machines or of logs.</summary>
+    public long ClockSpreadMicros => (2 * (World.Plan.SkewMicrosMax + ClockJumpMicros)) + 50_000;
+
     /// <summary>A time that no clock has passed, and no log.</summary>
-    public long LatestClockMicros =>
-        Home.Nodes[0].Clock.UnixMicros + (2 * (World.Plan.SkewMicrosMax + ClockJumpMicros));
+    public long LatestClockMicros => Home.Nodes[0].Clock.UnixMicros + ClockSpreadMicros;
 
     /// <summary>Runs a function on a new thread, and waits for it.</summary>
     public static void OnOwnThread(Action run)
@@ -97,7 +106,20 @@ internal sealed class SimulatedStore
         failure?.Throw();
     }
 
-    public SimulatedGroup GroupOf(ByteString clusterId) => Groups.First(group => group.ClusterId == clusterId);
+    public SimulatedGroup GroupOf(ByteString clusterId) =>
+        Groups.FirstOrDefault(group => group.ClusterId == clusterId) ?? Lost!;
+
+    /// <summary>Replaces a group that is switched off by a cluster that is restored from it.</summary>
+    public SimulatedGroup Restore(SimulatedGroup lost)
+    {
+        SimulatedGroup restored = _groups[_groups.IndexOf(lost)] = lost.Restore(World);
+        Lost = lost;
+        Ledger.Replace(lost, restored);
+        restored.SwitchOn();
+        if (restored == Home)
+            HomeReplaced?.Invoke();
+        return restored;
+    }
 
     /// <summary>Ends a continuation that the runtime has moved to another thread, and fails the run.</summary>
     public void CheckThread()
@@ -114,10 +136,10 @@ internal sealed class SimulatedStore
         TaskScheduler.Default);
 
     /// <summary>Starts the production mover.</summary>
-    public ClientProcess StartMover(string machine)
+    public ClientProcess StartMover(string machine, SimulatedGroup? home = null)
     {
         World.Trace.Add(machine, "starts");
-        var process = new ClientProcess(this, machine, Home) { StrayShare = 0.05 };
+        var process = new ClientProcess(this, machine, home ?? Home) { StrayShare = 0.05, IsAstray = home is not null };
         Watch(new ShardMover(process, Moves, new TraceLogger(World.Trace, machine)).RunAsync(default));
         return process;
     }

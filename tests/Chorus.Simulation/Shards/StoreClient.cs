@@ -121,6 +121,7 @@ internal sealed class StoreClient(SimulatedStore store, ClientProcess process, b
     private ClientResult Understood(ClientResult result) =>
         result.IsAnswer
             || result.Code is Code.NotLeader or Code.Overloaded or Code.OutcomeUnknown or Code.SessionExpired
+            || (result.Code == Code.Refused && store.Lost is not null)
             || (_router is null && RefusalReason.IsMoved(result.Code, result.Payload.Span))
             ? result
             : throw new Violation("clients understood", $"{process.Machine}: {result.Code} {result.Message}");

@@ -153,7 +153,7 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
     /// <param name="last">The last index that was applied.</param>
     public void Unbind(LogIndex last)
     {
-        if (Table is { } table)
+        if (Table is { } table && !ShardMutants.RestoredGroupsServe)
             store.UseShards(table.Unbound(last.Value));
     }
 

@@ -37,7 +37,8 @@ internal sealed class ShardSteps(KvStore store)
             return ShardRefusal.Rebinding.Message;
         if (step.Kind is Kind.Index or Kind.Purge)
             return Maintain(entries);
-        if (step.Home != Table.Layout.Home.ClusterId || (layout is not null && layout.Home.ClusterId != step.Home))
+        if ((step.Home != Table.Layout.Home.ClusterId && !ShardMutants.OtherHomesObeyed)
+            || (layout is not null && layout.Home.ClusterId != step.Home))
             return "the group has another home";
         if (step.Kind == Kind.SetMap)
             return SetMap(layout!);
