@@ -17,6 +17,28 @@ public sealed class ShardedRunTests
     // Tried first. What a seed does changes with the code, so all seeds follow if it finds nothing.
     private static readonly Dictionary<string, int> LastFoundBy = new()
     {
+        ["ArrivalKeepsKeys"] = 14,
+        ["DecidedMovesGivenUp"] = 2,
+        ["EpochsIgnored"] = 1,
+        ["FrozenKeysPurged"] = 1,
+        ["GateBeforeSessions"] = 9,
+        ["GateOpenAtElection"] = 42,
+        ["GroupNotChecked"] = 1,
+        ["HiddenKeysExpired"] = 4,
+        ["LateArrivalsApplied"] = 9,
+        ["ListingsUnchecked"] = 2,
+        ["MovedBeforeApplied"] = 8,
+        ["OtherHomesObeyed"] = 10,
+        ["ReleasedSlotsRead"] = 60,
+        ["RemovalsNotExported"] = 8,
+        ["RestoredGroupsServe"] = 5,
+        ["ServedBeforeLastChanges"] = 1,
+        ["ServedBeforeReleaseTime"] = 2,
+        ["TableOutsideSnapshot"] = 2,
+        ["UnansweredWritesRerouted"] = 7,
+        ["VersionsBeginAnew"] = 1,
+        ["WatchesDoNotWait"] = 1,
+        ["WritesAfterRelease"] = 6,
     };
 
     public static TheoryData<string> Mutants => [.. MutantSwitch.ShardNames];
