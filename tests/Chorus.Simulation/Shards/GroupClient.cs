@@ -36,8 +36,7 @@ internal sealed class GroupClient : IEndpoint
     }
 
     /// <summary>Whether the server that is taken for the leader runs; a real client notices a broken link.</summary>
-    public bool IsConnected =>
-        _store.Groups.SelectMany(group => group.Nodes).Any(node => node.ClientAddress == _target && node.IsRunning);
+    public bool IsConnected => _store.IsRunning(_target);
 
     private EventQueue Events => _store.World.Events;
 
@@ -85,6 +84,12 @@ internal sealed class GroupClient : IEndpoint
     {
         if (_process.HasEnded || call.Result.Task.IsCompleted)
             return;
+        if (!IsConnected)
+        {
+            _target = _random.Pick(_servers);
+            Retry(call, Failure(Code.NotLeader, "no server could be reached"), 40_000);
+            return;
+        }
         Request request = call.Request;
         bool inSession = call.IsWrite && _process.UsesSessions;
         call.IsOpening = inSession && request.Session == 0 && _session == 0;

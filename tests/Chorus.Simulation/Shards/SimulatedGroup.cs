@@ -1,6 +1,5 @@
 using System.Buffers;
 using Chorus.Common.KeyValue;
-using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Nodes;

@@ -109,6 +109,10 @@ internal sealed class SimulatedStore
     public SimulatedGroup GroupOf(ByteString clusterId) =>
         Groups.FirstOrDefault(group => group.ClusterId == clusterId) ?? Lost!;
 
+    /// <summary>Whether a process runs at a client address.</summary>
+    public bool IsRunning(string address) => Groups.Append(Lost).SelectMany(group => group?.Nodes ?? [])
+        .Any(node => node.IsRunning && node.ClientAddress == address);
+
     /// <summary>Replaces a group that is switched off by a cluster that is restored from it.</summary>
     public SimulatedGroup Restore(SimulatedGroup lost)
     {
