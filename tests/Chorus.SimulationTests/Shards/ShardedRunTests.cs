@@ -17,28 +17,28 @@ public sealed class ShardedRunTests
     // Tried first. What a seed does changes with the code, so all seeds follow if it finds nothing.
     private static readonly Dictionary<string, int> LastFoundBy = new()
     {
-        ["ArrivalKeepsKeys"] = 12,
+        ["ArrivalKeepsKeys"] = 16,
         ["DecidedMovesGivenUp"] = 2,
         ["EpochsIgnored"] = 1,
         ["FrozenKeysPurged"] = 1,
-        ["GateBeforeSessions"] = 33,
+        ["GateBeforeSessions"] = 27,
         ["GateOpenAtElection"] = 42,
         ["GroupNotChecked"] = 1,
         ["HiddenKeysExpired"] = 2,
         ["LateArrivalsApplied"] = 38,
         ["ListingsUnchecked"] = 1,
-        ["MovedBeforeApplied"] = 8,
-        ["OtherHomesObeyed"] = 10,
-        ["ReleasedSlotsRead"] = 2,
+        ["MovedBeforeApplied"] = 2,
+        ["OtherHomesObeyed"] = 40,
+        ["ReleasedSlotsRead"] = 29,
         ["RemovalsNotExported"] = 2,
         ["RestoredGroupsServe"] = 5,
-        ["ServedBeforeLastChanges"] = 2,
+        ["ServedBeforeLastChanges"] = 1,
         ["ServedBeforeReleaseTime"] = 2,
         ["TableOutsideSnapshot"] = 2,
-        ["UnansweredWritesRerouted"] = 7,
+        ["UnansweredWritesRerouted"] = 4,
         ["VersionsBeginAnew"] = 1,
-        ["WatchesDoNotWait"] = 2,
-        ["WritesAfterRelease"] = 6,
+        ["WatchesDoNotWait"] = 4,
+        ["WritesAfterRelease"] = 2,
     };
 
     public static TheoryData<string> Mutants => [.. MutantSwitch.ShardNames];
