@@ -2,7 +2,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Recovery;
-using Chorus.Common.Replica;
 using Chorus.Tests.Log;
 
 namespace Chorus.Tests.Keys;

@@ -1,6 +1,5 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
-using Chorus.Common.Recovery;
 
 namespace Chorus.Tests.Log;
 
