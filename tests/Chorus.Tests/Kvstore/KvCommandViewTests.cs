@@ -17,7 +17,7 @@ public sealed class KvCommandViewTests
     {
         byte[] key = [0, 255, 10];
         byte[] value = [.. Enumerable.Range(0, valueLength).Select(i => (byte)i)];
-        foreach (Operation operation in Enum.GetValues<Operation>())
+        foreach (Operation operation in Enum.GetValues<Operation>().Where(HasKey))
         {
             var message = new KvCommand
             {
@@ -73,6 +73,9 @@ public sealed class KvCommandViewTests
         Assert.False(KvCommandView.TryRead(deep, out _));
     }
 
+    // The operations of sharding are read by ShardCommand.
+    private static bool HasKey(Operation operation) => operation is < Operation.ShardChange or > Operation.ShardExport;
+
     private static bool Compare(byte[] bytes)
     {
         bool read = KvCommandView.TryRead(bytes, out KvCommandView view);
@@ -84,7 +87,7 @@ public sealed class KvCommandViewTests
         catch (InvalidProtocolBufferException)
         {
         }
-        bool known = expected is not null && Enum.IsDefined(expected.Operation)
+        bool known = expected is not null && Enum.IsDefined(expected.Operation) && HasKey(expected.Operation)
             && (!expected.Key.IsEmpty || expected.Operation is Operation.Scan or Operation.List)
             && (expected.Operation != Operation.Edit || KvEditView.IsSound(bytes));
         if (known != read && !HasOverlongNumber(bytes))

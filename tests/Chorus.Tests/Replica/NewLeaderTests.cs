@@ -1,3 +1,4 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
@@ -64,7 +65,8 @@ public sealed class NewLeaderTests
     [Fact]
     public void What_was_put_off_is_proposed_behind_the_commands_of_its_round()
     {
-        using var world = new SessionWorld();
+        // Kvstore would hold the write for a round: its leader admits none before it has applied its first entry.
+        using var world = new SessionWorld(wrap: _ => new DiscardingStateMachine());
         world.RestartUntilElected();
         ulong change = world.Send(new Request
         {
