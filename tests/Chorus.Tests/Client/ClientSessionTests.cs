@@ -132,13 +132,14 @@ public sealed class ClientSessionTests
         using FakeServer server = Server(FakeServer.Ok, timeoutMs: 60).Leading();
         ChorusClient client = new(server.Options());
         await client.WriteAsync("w"u8.ToArray());
-        Waiting.Until(() => _changes.Count(change => change.Action == ChangeSession.Types.Action.Keep) > 2, "signs");
+        // On a loaded machine, the first keep-alives may be sent before the write is answered.
+        IEnumerable<ChangeSession> keeps = _changes.Where(change => change.Action == ChangeSession.Types.Action.Keep)
+            .SkipWhile(keep => keep.AcknowledgedBelow == 1);
+        Waiting.Until(() => keeps.Count() > 2, "signs");
         await client.DisposeAsync();
         ChangeSession last = _changes.Last();
         Assert.Equal((ChangeSession.Types.Action.Close, 101ul), (last.Action, last.Session));
-        Assert.All(
-            _changes.Where(change => change.Action == ChangeSession.Types.Action.Keep),
-            keep => Assert.Equal((101ul, 2ul), (keep.Session, keep.AcknowledgedBelow)));
+        Assert.All(keeps, keep => Assert.Equal((101ul, 2ul), (keep.Session, keep.AcknowledgedBelow)));
     }
 
     [Fact]
