@@ -224,7 +224,7 @@ internal sealed class KeyListener : IDisposable
         socket.Options.ReconnectIntervalMaxMs = ReconnectIntervalMaxMs;
         if (socket is SubscriberSocket subscriber)
         {
-            // In this order: whoever hears a heartbeat is known to watch.
+            // In this order, a caller that gets a heartbeat is subscribed.
             subscriber.Subscribe(_wanted);
             subscriber.Subscribe(FeedTopics.Shards);
             subscriber.Subscribe(FeedTopics.Heartbeat);
