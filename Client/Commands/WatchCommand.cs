@@ -126,7 +126,7 @@ internal sealed class WatchCommand
                 ? answer.Fail(new ChorusException(ExitCodes.Unreachable, "unavailable", outage.Why, outage.Cure))
                 : ExitCodes.Ok;
         }
-        catch (Exception error) when (Explain(error, nodes.Exists(node => node.Status!.Sharded)) is { } known)
+        catch (Exception error) when (Explain(error, nodes.Exists(node => node.Status!.IsSharded)) is { } known)
         {
             return answer.Fail(known);
         }

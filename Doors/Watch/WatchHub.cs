@@ -68,7 +68,7 @@ internal sealed class WatchHub
                 EndIfUnused(_live, _live is { IsEmpty: true });
                 // Once it is sharded, a later index of this log may not be a position of the store.
                 FeedCursor end = sharded?.End
-                    ?? (status.Sharded ? position : new(position.ClusterId, new LogIndex(status.CommitIndex), 0));
+                    ?? (status.IsSharded ? position : new(position.ClusterId, new LogIndex(status.CommitIndex), 0));
                 _live = Open(end.Covers(position) && position.Covers(end) ? position : end, isLive: true);
             }
             ChangeWindow? found = _live.TryAttach(reader) ? _live : TryAttachToHistory(reader, Open);

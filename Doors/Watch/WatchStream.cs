@@ -60,7 +60,7 @@ internal sealed class WatchStream(
     // Before the first byte: a client that sees the stream open misses no later change, also after a break.
     private async Task<FeedCursor> FindStartAsync(FeedCursor? from)
     {
-        if (from is null or { Others: not null } || Status.Sharded)
+        if (from is null or { Others: not null } || Status.IsSharded)
             await SurveyAsync().ConfigureAwait(false);
         if (_sharded is { } sharded)
             return await FindStartAsync(from, sharded).ConfigureAwait(false);
@@ -123,7 +123,7 @@ internal sealed class WatchStream(
             {
                 hub.Detach(window, reader);
             }
-            if (reader.Cursor.Others is not null || Status.Sharded)
+            if (reader.Cursor.Others is not null || Status.IsSharded)
                 await SurveyAsync().ConfigureAwait(false);
             // The window may have failed at a position before that of this stream.
             switch (trouble)

@@ -248,7 +248,7 @@ public sealed class KeyChangeLog
                 if (found.Any(status => new Guid(status.ClusterId.Span) != id))
                     throw new ArgumentException(
                         $"{servers} belong to different clusters: list servers of one cluster only");
-                if (!found.Any(status => status.Sharded))
+                if (!found.Any(status => status.IsSharded))
                     return new Cluster(id, servers, SourcesOf(found));
                 try
                 {

@@ -3,6 +3,12 @@ namespace Chorus.Common.Protocol;
 /// <summary>Reads the <see cref="ShardSummary"/> in a <see cref="Status"/>.</summary>
 internal static class ShardSummaries
 {
+    extension(Status status)
+    {
+        /// <summary>Whether the replica's cluster is a group of a sharded store.</summary>
+        public bool IsSharded => !status.Shards.IsEmpty;
+    }
+
     /// <summary>The summary; null unless the replica belongs to a sharded store.</summary>
     public static ShardSummary? Of(Status? status) =>
         status is { Shards.IsEmpty: false } ? ShardCommand.Parse(ShardSummary.Parser, status.Shards.Span) : null;

@@ -60,7 +60,6 @@ internal sealed class StatusReport(
             TransferAddress = options.TransferAddress,
             FeedAddress = options.FeedAddress,
             JoinAddress = options.JoinAddress,
-            Sharded = (applier.State.Machine as KeyValue.IShardedState)?.Shards?.Table is not null,
             StateBase = options.StateBase,
             Reads = options.Reads,
             Lease = node.LeaseEndMicros > _clock.MonotonicMicros,
