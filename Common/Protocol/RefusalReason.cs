@@ -15,6 +15,9 @@ internal static class RefusalReason
     /// <summary>With <see cref="Code.Refused"/>, before a <see cref="ShardRoute"/>: the request must take it.</summary>
     public static ReadOnlySpan<byte> Moved => "moved"u8;
 
+    /// <summary>With <see cref="Code.BadRequest"/>: the caller may not send this request.</summary>
+    public static ReadOnlySpan<byte> Denied => "denied"u8;
+
     /// <summary>Whether a response names another route for the request.</summary>
     public static bool IsMoved(Code code, ReadOnlySpan<byte> payload) =>
         code == Code.Refused && payload.StartsWith(Moved);

@@ -119,7 +119,7 @@ internal sealed class ClientRelay(
             RelayCaller caller = RelayReplies.Take(connection, RelayFormat.IdOf(request));
             if ((guard.CheckRelayed(connection, request) ?? RefuseWatch(request)) is { } denial)
             {
-                _replies.Fail(caller, Code.BadRequest, denial.Message, denial.Cure);
+                _replies.Fail(caller, Code.BadRequest, denial.Message, denial.Cure, RefusalReason.Denied);
             }
             else if (link is null)
             {

@@ -51,6 +51,7 @@ public sealed class KeyedClusterTests : IDisposable
         Assert.Equal("value"u8.ToArray(), (await reader.GetAsync("key")).Payload.ToArray());
         ClientResult refused = await reader.SetAsync("key", "other");
         Assert.Contains("the CURVE key of reader may only read", refused.Message, StringComparison.Ordinal);
+        Assert.True(refused.IsDenied);
     }
 
     [Fact]

@@ -224,7 +224,7 @@ internal sealed class ClientRequestHandler(
     {
         if (_guard.Check(target.Connection, field, body) is not { } denial)
             return true;
-        responder.Fail(target, denial.Code, denial.Message, denial.Cure);
+        responder.Refuse(target, denial.Code, RefusalReason.Denied, denial.Message, denial.Cure);
         return false;
     }
 
