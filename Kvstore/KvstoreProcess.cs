@@ -13,17 +13,20 @@ internal static class KvstoreProcess
         // Weak, so that a state that is being replaced can leave memory.
         var present = new WeakReference(null);
         int CountKeys() => (present.Target as KvStateMachine)?.Count ?? 0;
+        ShardTable? Table() => (present.Target as KvStateMachine)?.Shards.Table;
+        var permit = new ShardPermit();
         return ReplicaProcess.Run(
             options.Process with
             {
                 Host = options.Host with { OpenPorts = [.. options.OpenPorts()] },
                 Beside = replica => new Beside(
-                    FrontDoors.Open(options, replica, CountKeys),
-                    new MoverHost(replica, () => (present.Target as KvStateMachine)?.Shards.Table)),
+                    FrontDoors.Open(options, replica, CountKeys), ShardWorker.Mover(replica, Table),
+                    ShardWorker.Sentry(replica, Table, permit)),
             },
             setting =>
             {
                 HostedState state = Open(options, setting);
+                (state.Machine as KvStateMachine)?.Shards.Permit = permit;
                 present.Target = state.Machine;
                 return state;
             },
@@ -43,10 +46,11 @@ internal static class KvstoreProcess
         return new HostedState(store);
     }
 
-    private sealed class Beside(FrontDoors? doors, MoverHost mover) : IDisposable
+    private sealed class Beside(FrontDoors? doors, ShardWorker mover, ShardWorker sentry) : IDisposable
     {
         public void Dispose()
         {
+            sentry.Dispose();
             mover.Dispose();
             doors?.Dispose();
         }

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 
@@ -87,6 +88,7 @@ internal static class StatusReport
     private static IEnumerable<string> Group(ClusterStatus status) => status.Shards switch
     {
         null => [],
+        { Fenced: true } => [$"{ShardRefusal.Replaced.Message}. {ShardRefusal.Replaced.Cure}"],
         { Home.IsEmpty: true } => ["a restored group of a sharded store: it serves nothing until Client shards rebind"],
         var own => [KeyText.Printable(
             $"group {own.Group} of a sharded store, with {own.Slots} of {ShardSlots.Count} slots; Client shards status "

@@ -23,6 +23,11 @@ internal static class RebindCommand
         FlagOption<bool> replacesHome = Flag.Switch(
             "replace-home", "confirm that the old home is lost for good: running groups follow the new one")
             .WithoutVariable();
+        FlagOption<bool> noOthers = Flag.Switch(
+            "no-other-groups", "with a restored home: confirm that no group is missed, whose writes would be lost")
+            .WithoutVariable();
+        FlagOption<bool> copy =
+            Flag.Switch("copy", "make a separate store of restored groups, beside the original").WithoutVariable();
         FlagOption<bool> dryRun = Flag.Switch("dry-run", "show the result, but change nothing");
         return ShardCommands.Does(
             new Command(
@@ -31,9 +36,9 @@ internal static class RebindCommand
             {
                 pairs,
             },
-            context, [acceptsLoss, replacesHome, dryRun],
+            context, [acceptsLoss, replacesHome, noOthers, copy, dryRun],
             [
-                new("Client shards rebind", "after groups were restored at their old addresses"),
+                new("Client shards rebind -no-other-groups", "after all groups were restored at their old addresses"),
                 new("Client shards rebind b :11200 -dry-run", "group b was restored at another address"),
             ],
             async (parsed, answer, calls) =>
@@ -43,6 +48,8 @@ internal static class RebindCommand
                 {
                     AcceptsLoss = parsed.GetValue(acceptsLoss),
                     ReplacesHome = parsed.GetValue(replacesHome),
+                    HasNoOtherGroups = parsed.GetValue(noOthers),
+                    IsCopy = parsed.GetValue(copy),
                 };
                 bool isDry = parsed.GetValue(dryRun);
                 RebindPlan plan = await (isDry ? rebind.PreviewAsync(named) : rebind.RunAsync(named))

@@ -20,7 +20,8 @@ internal sealed class GroupClients(ChorusClient first) : IShardNetwork, IAsyncDi
 
     /// <inheritdoc/>
     public ValueTask<ClientResult> ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call) =>
-        call.Reads == ReadMode.Stale && ShardCommand.IsShardOperation(query.Span)
+        group is { ClusterId.IsEmpty: true } ? new(ReadOnceAsync(group, query, call))
+        : call.Reads == ReadMode.Stale && ShardCommand.IsShardOperation(query.Span)
         && ClientOf(group) is { Leader: null, Options.ReadFrom: null } client
             ? new(ReadAnywhereAsync(group, client, query, call))
             : SendAsync(group, OperationKind.Read, query, call);
@@ -116,6 +117,14 @@ internal sealed class GroupClients(ChorusClient first) : IShardNetwork, IAsyncDi
             // Learn has just closed it.
             return new(NoClient(group!) with { Code = Code.NotLeader });
         }
+    }
+
+    private async Task<ClientResult> ReadOnceAsync(ShardGroup at, ReadOnlyMemory<byte> query, ShardCall call)
+    {
+        await using ChorusClient? client = Connect(at);
+        return client is null
+            ? NoClient(at)
+            : await client.SendAsync(OperationKind.Read, query, call).ConfigureAwait(false);
     }
 
     // A group without a majority still knows where the other groups are.

@@ -37,6 +37,7 @@ internal static class ShardStepText
             Kind.Piece => $"{step.Number} of move {step.Move}, attempt {step.Attempt}: {KeysOf(entries)}",
             Kind.Purge => $"{KeysOf(entries)} of slots that other groups serve",
             Kind.Index => "more keys by slot",
+            Kind.Fence => $"this cluster, which the rebind of generation {step.Number} has left out",
             _ when layout is null => "",
             Kind.Join => $"the store of home {layout.Home.Name}",
             Kind.Arrive or Kind.Release => MoveOf(layout),

@@ -114,7 +114,7 @@ internal sealed class ShardedScenario(Run run, World world)
         watchers.ExpectAnotherLog();
         await run.AllAsync(world.Groups.SelectMany(group => group.Nodes).Select(node => node.Server.KillAsync()));
         await run.AllAsync(world.Groups.Select(group => group.RestoreAsync(Path.Combine(backup, group.Name))));
-        await world.Kv.ClientAsync("shards", "rebind");
+        await world.Kv.ClientAsync("shards", "rebind", "-no-other-groups");
         await watchers.ToldOfAnotherLogAsync();
     }
 }

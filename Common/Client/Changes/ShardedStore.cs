@@ -72,7 +72,7 @@ internal sealed record ShardedStore(ShardLayout Layout, FeedCursor End, ulong Sp
             group, ShardCommand.Report(), new ShardCall(ReadMode.Index, null, cancellation)).ConfigureAwait(false);
         cancellation.ThrowIfCancellationRequested();
         // DiskStorage and releases before 0.3.0 do not know the query.
-        if (group is null && result.Code == Code.BadRequest)
+        if (group is null && result is { Code: Code.BadRequest, IsDenied: false })
             return null;
         if (!result.IsOk)
         {
@@ -85,7 +85,7 @@ internal sealed record ShardedStore(ShardLayout Layout, FeedCursor End, ulong Sp
             return null;
         return state.Unbound
             ? throw new ChangesUnavailableException(
-                KeyValue.ShardRefusal.Unbound.Message, KeyValue.ShardRefusal.Unbound.Cure)
+                KeyValue.ShardRefusal.OfUnbound(state).Message, KeyValue.ShardRefusal.OfUnbound(state).Cure)
             : new Reading(state, layout, result.Index);
     }
 

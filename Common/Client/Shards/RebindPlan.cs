@@ -43,8 +43,9 @@ internal sealed class RebindPlan
 
     /// <summary>Makes the plan.</summary>
     /// <param name="found">A cluster for each group. Version offsets are valid only if all are prepared.</param>
+    /// <param name="isCopy">Whether they are to be a store beside the original.</param>
     /// <exception cref="ShardException">These are not the groups of one store.</exception>
-    public RebindPlan(IReadOnlyList<FoundGroup> found)
+    public RebindPlan(IReadOnlyList<FoundGroup> found, bool isCopy)
     {
         Before = FoundGroup.NewestOf(found)!;
         foreach (FoundGroup cluster in found)
@@ -54,6 +55,7 @@ internal sealed class RebindPlan
         var planner = new ShardPlanner(Before);
         planner.Map.Version = Tables.Max(table => table.Layout.Map.Version) + 1;
         planner.Map.Generation = Home.Table?.State.PreparedGeneration ?? 0;
+        planner.Map.Copy = isCopy ? planner.Map.Generation : Before.Map.Copy;
         (planner.Map.Move, planner.Map.Obstacle, planner.Map.HeldUntilMicros) = (null, "", 0);
         foreach ((uint number, FoundGroup cluster) in _groups)
         {

@@ -37,10 +37,13 @@ internal sealed record FoundGroup(ShardGroup Cluster, ShardReport Report)
 }
 
 /// <summary>Finds a cluster for each group of a store: where the operator says, or else where the maps do.</summary>
-internal sealed class RebindSurvey(ShardCalls calls)
+/// <param name="calls">The groups.</param>
+/// <param name="followsCallers">Whether groups that have asked the clusters lately are looked for, too.</param>
+internal sealed class RebindSurvey(ShardCalls calls, bool followsCallers)
 {
     private readonly List<FoundGroup> _found = [];
     private readonly Dictionary<ShardGroup, ShardException> _missed = [];
+    private readonly HashSet<ShardGroup> _askedCallers = [];
 
     /// <summary>Asks the groups. It changes nothing.</summary>
     /// <param name="named">Names and client addresses.</param>
@@ -53,8 +56,8 @@ internal sealed class RebindSurvey(ShardCalls calls)
         if (FoundGroup.NewestOf(_found) is null)
             throw new ShardException("the cluster is not sharded", "Name a group of the store with -servers");
         // A newer map may name more groups, and other addresses.
-        while (Missing().FirstOrDefault(group => !_missed.ContainsKey(group)) is { } next)
-            await AskAtAsync(next).ConfigureAwait(false);
+        while (AskNext() is { } asked)
+            await asked.ConfigureAwait(false);
         ShardLayout newest = FoundGroup.NewestOf(_found)!;
         // A cluster that has no place in the map may be why another is missing; the plan names it.
         if (Missing().FirstOrDefault() is { } lost && _found.All(one => one.PlaceIn(newest) is not null))
@@ -80,8 +83,42 @@ internal sealed class RebindSurvey(ShardCalls calls)
         return newest.Present.Where(group => !_found.Any(one => one.PlaceIn(newest)?.Number == group.Number));
     }
 
+    // Callers come first: their maps may know better where the missing groups are.
+    private Task? AskNext() =>
+        _found.SelectMany(one => one.Report.Callers).FirstOrDefault(caller => followsCallers
+            && _found.All(one => one.Cluster.ClusterId != caller.ClusterId) && _askedCallers.Add(caller)) is { } unknown
+            ? AskCallerAsync(unknown)
+        : Missing().FirstOrDefault(group => !_missed.ContainsKey(group)) is { } next ? AskAtAsync(next)
+        : null;
+
+    private async Task AskCallerAsync(ShardGroup caller)
+    {
+        FoundGroup cluster;
+        try
+        {
+            cluster = await AskAsync(caller, "").ConfigureAwait(false);
+        }
+        catch (ShardException)
+        {
+            // It has been stopped since.
+            return;
+        }
+        if (cluster.Table is not { State.Unbound: false } table || !IsOfStore(cluster)
+            || table.Layout.Map.Copy != FoundGroup.NewestOf(_found)!.Map.Copy)
+            return;
+        TryAdd(cluster);
+        if (!_found.Contains(cluster) && Enumerable.Range(0, ShardSlots.Count).Any(table.Serves))
+            throw ShardRebind.StillRuns(caller.Name, cluster.Addresses);
+    }
+
     private FoundGroup Checked(FoundGroup named)
     {
+        if (named.Table is { State.Fenced: true })
+        {
+            throw new ShardException(
+                $"an earlier rebind has left out the cluster at {named.Addresses}, so it cannot be a group again",
+                "Make a new cluster of its data with Client force-recovery, and name that");
+        }
         if (named is { Table: null, Report.Keys: > 0 })
         {
             throw new ShardException(
@@ -103,7 +140,8 @@ internal sealed class RebindSurvey(ShardCalls calls)
     {
         try
         {
-            TryAdd(await AskAsync(null, "").ConfigureAwait(false));
+            FoundGroup own = await AskAsync(null, "").ConfigureAwait(false);
+            TryAdd(own.Table is { State.Fenced: true } fenced ? throw ShardCalls.Unbound(fenced.State) : own);
         }
         catch (ShardException) when (FoundGroup.NewestOf(_found) is not null)
         {
@@ -126,7 +164,7 @@ internal sealed class RebindSurvey(ShardCalls calls)
     // Not if another cluster has its place already.
     private void TryAdd(FoundGroup cluster)
     {
-        if (cluster.Table is not { } table || !IsOfStore(cluster))
+        if (cluster.Table is not { State.Fenced: false } table || !IsOfStore(cluster))
             return;
         uint? place = cluster.PlaceIn(table.Layout)?.Number;
         if (!_found.Any(one => one.Cluster.ClusterId == cluster.Cluster.ClusterId

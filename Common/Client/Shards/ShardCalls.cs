@@ -39,6 +39,10 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
     public static ShardException Rebinding() =>
         new(KeyValue.ShardRefusal.Rebinding.Message, KeyValue.ShardRefusal.Rebinding.Cure);
 
+    /// <summary>The failure of a request to a cluster that was restored or fenced.</summary>
+    public static ShardException Unbound(ShardState state) =>
+        new(KeyValue.ShardRefusal.OfUnbound(state).Message, KeyValue.ShardRefusal.OfUnbound(state).Cure);
+
     /// <summary>Waits.</summary>
     public Task DelayAsync(long ms) => network.DelayAsync(ms, cancellation);
 
@@ -56,7 +60,7 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
         ShardCall call = isStale ? _call with { Reads = ReadMode.Stale } : _call;
         ClientResult result =
             await network.ReadAsync(group, ShardCommand.Report(withSlots), call).ConfigureAwait(false);
-        if (result.Code == Code.BadRequest && !result.Message.Contains("CURVE", StringComparison.Ordinal))
+        if (result.Code == Code.BadRequest && !result.IsDenied)
         {
             throw new ShardException(
                 $"{NameOf(group)} does not support sharding", "It needs Kvstore 0.3.0 or later on every member");
@@ -152,7 +156,7 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
         if (report.State is not { } state || ShardLayout.Parse(state.Map) is not { } layout)
             throw new ShardException("the cluster is not sharded", "Make it the first group: Client shards init NAME");
         if (state.Unbound)
-            throw new ShardException(KeyValue.ShardRefusal.Unbound.Message, KeyValue.ShardRefusal.Unbound.Cure);
+            throw Unbound(state);
         network.Learn(layout);
         return layout;
     }

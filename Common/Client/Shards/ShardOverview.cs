@@ -117,6 +117,7 @@ internal sealed class ShardOverview
             return report.State switch
             {
                 null => (null, $"group {group.Name}: a cluster that is not sharded answers at its addresses"),
+                { Fenced: true } => (null, $"group {group.Name}: {KeyValue.ShardRefusal.Replaced.Message}"),
                 { Unbound: true } => (null, $"group {group.Name} was restored. Run Client shards rebind"),
                 _ => (report, ""),
             };

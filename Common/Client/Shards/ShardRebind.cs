@@ -9,18 +9,40 @@ namespace Chorus.Common.Shards;
 /// </summary>
 internal sealed class ShardRebind(ShardCalls calls)
 {
+    private const string CopyCure =
+        "To run a copy of the store beside the original, restore all groups, name them all, and pass -copy";
+
     /// <summary>Whether the operator accepts the <see cref="RebindPlan.Losses"/>.</summary>
     public bool AcceptsLoss { get; init; }
 
     /// <summary>Whether running groups may be told to follow a new home.</summary>
     public bool ReplacesHome { get; init; }
 
+    /// <summary>Whether the operator confirms that no group was missed, which only a running home can show.</summary>
+    public bool HasNoOtherGroups { get; init; }
+
+    /// <summary>Whether the groups are to be a store of their own, beside the original.</summary>
+    public bool IsCopy { get; init; }
+
+    /// <summary>How long running groups get to call a new home: see <see cref="ShardSentry"/>.</summary>
+    public long ListenMs { get; init; } = 3 * ShardSentry.IntervalMs;
+
+    /// <summary>The refusal to replace a cluster that answers.</summary>
+    public static ShardException StillRuns(string group, string addresses) => new(
+        $"the cluster that group {group} has had so far still runs at {addresses}; nothing was changed",
+        $"To replace it, stop its members for good. {CopyCure}");
+
     /// <summary>Says what <see cref="RunAsync"/> would do, and changes nothing.</summary>
     /// <param name="named">Groups that are not where the map says: see <see cref="RebindSurvey.At"/>.</param>
     /// <exception cref="ShardException">A group was not found, or a cluster that would be replaced runs.</exception>
     public async Task<RebindPlan> PreviewAsync(IEnumerable<ShardGroup> named)
     {
-        var plan = new RebindPlan(await new RebindSurvey(calls).RunAsync(named).ConfigureAwait(false));
+        RebindPlan plan = await SurveyAsync(named).ConfigureAwait(false);
+        if (!plan.Home.IsRunning && !IsCopy && ListenMs > 0)
+        {
+            await calls.DelayAsync(ListenMs).ConfigureAwait(false);
+            plan = await SurveyAsync(named).ConfigureAwait(false);
+        }
         // One address at a time: a client refuses a list whose servers belong to two clusters.
         await Task.WhenAll(plan.Replaced
             .SelectMany(group => ShardLayout.AddressesOf(group).Select(address => (Group: group, Address: address)))
@@ -40,7 +62,7 @@ internal sealed class ShardRebind(ShardCalls calls)
         CheckConsent(preview);
         try
         {
-            var plan = new RebindPlan(await PrepareAsync(preview).ConfigureAwait(false));
+            var plan = new RebindPlan(await PrepareAsync(preview).ConfigureAwait(false), IsCopy);
             CheckConsent(plan);
             // The home is last: its mover must not change the map before all groups have it.
             foreach (ShardGroup group in plan.After.Present.Reverse())
@@ -61,6 +83,9 @@ internal sealed class ShardRebind(ShardCalls calls)
         }
     }
 
+    private async Task<RebindPlan> SurveyAsync(IEnumerable<ShardGroup> named) =>
+        new(await new RebindSurvey(calls, followsCallers: !IsCopy).RunAsync(named).ConfigureAwait(false), IsCopy);
+
     private async Task RefuseRunningAsync(ShardGroup old, string address)
     {
         Status status;
@@ -73,24 +98,28 @@ internal sealed class ShardRebind(ShardCalls calls)
             return;
         }
         if (status.ClusterId == old.ClusterId)
-        {
-            throw new ShardException(
-                $"the cluster that group {old.Name} has had so far still runs at {address}; nothing was changed",
-                "To replace it, stop its members for good. To run a copy of the store beside the original, restore "
-                    + "all groups and name them all");
-        }
+            throw StillRuns(old.Name, address);
     }
 
     private void CheckConsent(RebindPlan plan)
     {
+        if (IsCopy && (plan.Home.IsRunning || plan.Replaced.Any()))
+            throw new ShardException("a copy must not have a running group of the original", CopyCure);
         if (!ReplacesHome && plan.Replaced.Any(group => group.Number == plan.Before.Home.Number))
         {
             IEnumerable<string> running = plan.After.Present
                 .Where(group => plan.Groups[group.Number].IsRunning).Select(group => group.Name);
             throw new ShardException(
                 $"the new home would take over groups that are running: {string.Join(", ", running)}",
-                "If the old home is lost for good, pass -replace-home. To run a copy of the store beside the original, "
-                    + "restore all groups and name them all");
+                $"If the old home is lost for good, pass -replace-home and -no-other-groups. {CopyCure}");
+        }
+        if (!plan.Home.IsRunning && !IsCopy && !HasNoOtherGroups)
+        {
+            throw new ShardException(
+                "the home was lost, so the store may have more groups than the ones found: "
+                    + $"{string.Join(", ", plan.After.Present.Select(group => group.Name))}. If one is missed, its "
+                    + "slots get two servers, and its writes are lost",
+                $"Name any other group as NAME ADDRESSES, then pass -no-other-groups. {CopyCure}");
         }
         if (!AcceptsLoss && plan.Losses.Count > 0)
         {

@@ -26,6 +26,10 @@ internal static class ShardCommand
     public static byte[] Report(bool withSlots = false) =>
         Encode(Operation.ShardReport, new ShardQuery { WithSlots = withSlots });
 
+    /// <summary>Encodes a group's query for a report that has a map only if that is of a later generation.</summary>
+    public static byte[] Check(ShardGroup caller, ulong generation) =>
+        Encode(Operation.ShardReport, new ShardQuery { Caller = caller, Generation = generation });
+
     /// <summary>Encodes the query for a <see cref="ShardPiece"/>.</summary>
     public static byte[] Export(ShardQuery query) => Encode(Operation.ShardExport, query);
 

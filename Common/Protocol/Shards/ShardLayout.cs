@@ -70,6 +70,11 @@ internal sealed class ShardLayout
     public bool IsNewerThan(ShardLayout other) =>
         (Map.Generation, Map.Version).CompareTo((other.Map.Generation, other.Map.Version)) > 0;
 
+    /// <summary>Whether a rebind after another map has made this one, and has left a cluster out.</summary>
+    public bool Replaces(ShardLayout other, ByteString clusterId) =>
+        Map.Store == other.Map.Store && Map.Copy == other.Map.Copy && Map.Generation > other.Map.Generation
+        && Find(clusterId) is null;
+
     /// <summary>The group with a number that the map names.</summary>
     public ShardGroup Group(uint number) => Map.Groups.First(group => group.Number == number);
 

@@ -237,6 +237,7 @@ internal sealed class Process : IMachineProcess
     {
         IStateMachine state = plan.State.Open(_node, log, _checkpoints, plan.Snapshots.DisplacedBytesMax);
         _context.Backup?.Invoke((KvStateMachine)state);
+        (state as KvStateMachine)?.Shards.Permit = _node.Permit;
         StateMachine = new CheckedStateMachine(_node.Name, _context.Applied, state)
         {
             Shards = plan.IsSharded ? ((IShardedState)state).Shards : null,

@@ -1,3 +1,4 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 using Chorus.Simulation.World;
@@ -17,6 +18,9 @@ internal sealed class SimulatedNode(SimulationContext context, string name) : Ma
 
     /// <summary>Whether it first has to find out where it belongs.</summary>
     public bool MustMeet => Context.Plan.FoundersMeet && Bootstrap is not null && EnteredWith != Incarnation;
+
+    /// <summary>What its next process needs for writes to a sharded store; null: nothing.</summary>
+    public ShardPermit? Permit { get; set; }
 
     /// <summary>The running process; null while there is none.</summary>
     public Process? Process => (Process?)Running;

@@ -55,8 +55,14 @@ internal sealed class Restoration(SimulatedStore store, SeededRandom random)
         var calls = new ShardCalls(new ClientProcess(store, "op", restored), default);
         try
         {
-            await new ShardRebind(calls) { AcceptsLoss = true, ReplacesHome = true }
-                .RunAsync([RebindSurvey.At(restored.Name, restored.Addresses)]);
+            var rebind = new ShardRebind(calls)
+            {
+                AcceptsLoss = true,
+                ReplacesHome = true,
+                HasNoOtherGroups = true,
+                ListenMs = 0,
+            };
+            await rebind.RunAsync([RebindSurvey.At(restored.Name, restored.Addresses)]);
             return true;
         }
         catch (ShardException refusal)

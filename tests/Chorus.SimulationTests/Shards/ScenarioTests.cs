@@ -1,9 +1,12 @@
+using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
 using Chorus.Common.State;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Shards;
 using Google.Protobuf;
+using Microsoft.Extensions.Logging.Abstractions;
 using Kind = Chorus.Common.Protocol.ShardStep.Types.Kind;
 
 namespace Chorus.SimulationTests.Shards;
@@ -108,6 +111,67 @@ public sealed class ScenarioTests
             Assert.True(store.Await(client.ListAsync(0)));
         }
     });
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    [InlineData(2)]
+    public void A_replaced_cluster_that_comes_back_acknowledges_no_write(int group) => Play((store, _) =>
+    {
+        (SimulatedGroup lost, ByteString key) = (store.Groups[group], store.Ledger.Slots[group].Keys[0]);
+        byte[] set = lost.Table!.StampOf(ShardSlots.Of(key.Span))
+            .AddTo(new KvCommand { Operation = KvCommand.Types.Operation.Set, Key = key }.ToByteArray());
+        lost.SwitchOff();
+        store.RunFor(store.ClockSpreadMicros);
+        SimulatedGroup restored = store.Restore(lost);
+        store.Await("the restored group has a leader", () => restored.HasConverged);
+        var calls = new ShardCalls(new ClientProcess(store, "op", restored), default);
+        store.Await(new ShardRebind(calls) { ReplacesHome = true, HasNoOtherGroups = true }.RunAsync(
+            [RebindSurvey.At(restored.Name, restored.Addresses)]));
+        var writer = new ClientProcess(store, "u2", lost) { IsAstray = true };
+
+        foreach (SimulatedNode node in lost.Nodes)
+            node.Permit = new ShardPermit();
+        lost.SwitchOn();
+        store.Await("the replaced cluster has a leader", () => lost.HasConverged);
+        Assert.Equal(Code.Overloaded, store.Await(writer.WriteAsync(null, set, default).AsTask()).Code);
+        ClientProcess[] sentries = [.. lost.Nodes.Select(node => StartSentry(store, lost, node))];
+        Task<ClientResult> write = writer.WriteAsync(null, set, new(null, writer.NowMs + 9_000)).AsTask();
+        Assert.Contains("left it out", store.Await(write).Message);
+
+        // The fence is in its log, so it needs no other group after a restart.
+        Array.ForEach(sentries, sentry => sentry.HasEnded = true);
+        lost.SwitchOff();
+        lost.SwitchOn();
+        store.Await("it has a leader again", () => lost.HasConverged);
+        Assert.Contains("left it out", store.Await(writer.WriteAsync(null, set, default).AsTask()).Message);
+    });
+
+    [Fact]
+    public void A_group_that_restarts_while_the_home_is_down_serves_after_its_check() => Play((store, client) =>
+    {
+        SimulatedGroup group = store.Groups[1];
+        store.Home.SwitchOff();
+        group.SwitchOff();
+        foreach (SimulatedNode node in group.Nodes)
+        {
+            node.Permit = new ShardPermit();
+            StartSentry(store, group, node);
+        }
+        group.SwitchOn();
+        store.Await("it has a leader", () => group.HasConverged);
+        store.RunFor((ShardSentry.PatienceMs + 100) * 1_000);
+
+        Assert.True(store.Await(client.SetAsync(store.Ledger.Slots[1].Keys[0])));
+    });
+
+    private static ClientProcess StartSentry(SimulatedStore store, SimulatedGroup group, SimulatedNode node)
+    {
+        var process = new ClientProcess(store, "op", group) { IsAstray = true };
+        ShardTable? Table() => node.Process is { IsUp: true } up ? up.StateMachine.Shards!.Table : null;
+        store.Watch(new ShardSentry(process, Table, node.Permit!, NullLogger.Instance).RunAsync(default));
+        return process;
+    }
 
     // Three groups, with the slots of the model pinned to a, b, c and a, and a client that has written every key.
     private static void Play(Action<SimulatedStore, StoreClient> scenario) => SimulatedStore.OnOwnThread(() =>

@@ -35,6 +35,9 @@ internal sealed class MemoryGroups : IShardNetwork
     /// <summary>The servers that clients were given: the home, unless a test has restored it.</summary>
     public Group Own { get; set; }
 
+    /// <summary>Runs whenever time has passed.</summary>
+    public Action? Waits { get; set; }
+
     public ShardLayout Layout => Own.Machine.Shards.Table!.Layout;
 
     public Group this[string name] => _groups.Single(group => group.Name == name);
@@ -52,7 +55,7 @@ internal sealed class MemoryGroups : IShardNetwork
         using var stop = new CancellationTokenSource();
         long until = NowMs + 60_000;
         int idle = 0;
-        _waits = () =>
+        Waits = () =>
         {
             idle = Layout.HasMoves ? 0 : idle + 1;
             if (idle > 10 || NowMs > until)
@@ -60,10 +63,20 @@ internal sealed class MemoryGroups : IShardNetwork
         };
         var mover = new ShardMover(this, options ?? new ShardMoverOptions { PieceBytesMax = 512 }, NullLogger.Instance);
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => mover.RunAsync(stop.Token));
-        _waits = null;
+        Waits = null;
     }
 
-    private Action? _waits;
+    /// <summary>Runs the first check of a cluster's sentry, as after a start.</summary>
+    public ShardPermit Check(Group group)
+    {
+        using var stop = new CancellationTokenSource();
+        (Group own, Action? waits, var permit) = (Own, Waits, new ShardPermit());
+        (Own, Waits) = (group, stop.Cancel);
+        var sentry = new ShardSentry(this, () => group.Machine.Shards.Table, permit, NullLogger.Instance);
+        Assert.True(sentry.RunAsync(stop.Token).IsCanceled);
+        (Own, Waits) = (own, waits);
+        return permit;
+    }
 
     public ValueTask<ClientResult> WriteAsync(ShardGroup? group, ReadOnlyMemory<byte> command, ShardCall call)
     {
@@ -99,7 +112,7 @@ internal sealed class MemoryGroups : IShardNetwork
             foreach (byte[] due in group.Machine.Due(NowMs * 1_000))
                 group.Apply(due, NowMs);
         }
-        _waits?.Invoke();
+        Waits?.Invoke();
         return cancellation.IsCancellationRequested ? Task.FromCanceled(cancellation) : Task.CompletedTask;
     }
 

@@ -1,6 +1,7 @@
 using System.Text;
 using Chorus.Common.Backup;
 using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 using Chorus.Raft;
@@ -177,13 +178,101 @@ public sealed class RebindTests
         Assert.Contains("twice", (await RefusalAsync(RebindAsync(named: ["b", "b2", "b", "b"]))).Message);
         Assert.Contains("no group x", (await RefusalAsync(RebindAsync(named: ["x", "c"]))).Message);
         Assert.False((await RebindAsync()).IsNeeded);
-        await new ShardRebind(new ShardCalls(_groups, default)).RunAsync(Named(["a", "a2", "b", "b2"]));
+        var copy = new ShardRebind(new ShardCalls(_groups, default)) { IsCopy = true };
+        _groups["b"].IsDown = true;
+        Assert.Contains("running group", (await RefusalAsync(copy.RunAsync(Named(["b", "b2"])))).Message);
+        _groups["b"].IsDown = false;
+        await copy.RunAsync(Named(["a", "a2", "b", "b2"]));
 
         Assert.Contains("another copy", (await RefusalAsync(RebindAsync(true, true, ["b", "b2"]))).Message);
         Assert.Equal(indexes, (_groups["a"].Index, _groups["b"].Index));
         _groups.Own = _groups["a2"];
         _groups["a"].IsDown = _groups["b"].IsDown = true;
         Assert.Equal(Keys, await CountAsync("old"));
+    }
+
+    [Theory]
+    [InlineData("a")]
+    [InlineData("b")]
+    [InlineData("ab")]
+    public async Task A_replaced_cluster_that_comes_back_fences_itself(string lost)
+    {
+        await BeginAsync();
+        await JoinAsync("c");
+        MemoryGroups.Group[] old = [.. lost.Select(name => _groups[$"{name}"])];
+        foreach (MemoryGroups.Group group in old)
+        {
+            Restore(group.Name, BackUp(group.Name), address: $"{group.Name}2", stopsOld: false);
+            group.IsDown = true;
+        }
+        _groups.Own = _groups["c"];
+        await RebindAsync(replacesHome: true, named: [.. lost.SelectMany(name => (string[])[$"{name}", $"{name}2"])]);
+
+        Array.ForEach(old, group => group.IsDown = false);
+        foreach (MemoryGroups.Group group in _all)
+            Assert.Equal(!old.Contains(group), _groups.Check(group).Allows(group.Machine.Shards.Table));
+
+        AssertOneServerAtMost();
+        Assert.Contains("left it out", Query(old[0], "k1").Message);
+        Assert.Equal(Code.Refused, old[0].Apply(Command(Operation.Set, "k1"), _groups.NowMs).Code);
+        Assert.Contains("force-recovery", (await RefusalAsync(RebindAsync(named: [lost[..1], lost[..1]]))).Cure);
+        Assert.False((await RebindAsync()).IsNeeded);
+    }
+
+    [Fact]
+    public async Task A_group_serves_after_a_check_that_no_other_answers()
+    {
+        await BeginAsync();
+        MemoryGroups.Group b = _groups["b"];
+        _groups["a"].IsDown = true;
+
+        Assert.False(new ShardPermit().Allows(b.Machine.Shards.Table));
+        Assert.True(_groups.Check(b).Allows(b.Machine.Shards.Table));
+    }
+
+    [Fact]
+    public async Task A_copy_at_an_address_of_the_original_does_not_fence_it()
+    {
+        await BeginAsync();
+        _groups.Own = Restore("a", BackUp("a"));
+        Restore("b", BackUp("b"), address: "b2", stopsOld: false);
+        _groups.Check(_groups["b"]);
+
+        Assert.Contains("still runs", (await RefusalAsync(RebindAsync(named: ["b", "b2"]))).Message);
+        await new ShardRebind(new ShardCalls(_groups, default)) { IsCopy = true }.RunAsync(Named(["b", "b2"]));
+
+        Assert.False(_groups.Check(_groups["b"]).IsReplaced);
+    }
+
+    [Fact]
+    public async Task A_home_from_before_all_joins_learns_of_the_groups_that_call_it()
+    {
+        await RestoreLoneHomeAsync();
+        _groups.Waits = () => _groups.Check(_groups["b"]);
+
+        Assert.Contains("running: b", (await RefusalAsync(RebindAsync())).Message);
+        await RebindAsync(replacesHome: true);
+
+        Assert.Equal(CountKeys(slot => slot >= 512), await CountAsync("new"));
+    }
+
+    [Fact]
+    public async Task A_group_that_a_rebind_misses_needs_consent_and_stops_and_its_data_can_be_brought_back()
+    {
+        Records alone = await RestoreLoneHomeAsync();
+        var unconfirmed = new ShardRebind(new ShardCalls(_groups, default)) { ReplacesHome = true };
+
+        Assert.Contains("-no-other-groups", (await RefusalAsync(unconfirmed.RunAsync([]))).Cure);
+        _groups["b"].IsDown = true;
+        await RebindAsync();
+        _groups["b"].IsDown = false;
+        Assert.True(_groups.Check(_groups["b"]).IsReplaced);
+        AssertOneServerAtMost();
+
+        _groups.Own = Restore("a", alone);
+        Restore("b", BackUp("b"));
+        await RebindAsync(named: ["b", "b"]);
+        Assert.Equal(CountKeys(slot => slot >= 512), await CountAsync("new"));
     }
 
     [Fact]
@@ -278,6 +367,18 @@ public sealed class RebindTests
         await WriteAllAsync("old");
     }
 
+    // The home's backup is from before b joined, and b has newer values.
+    private async Task<Records> RestoreLoneHomeAsync()
+    {
+        await _groups.Admin.InitAsync("a", force: false);
+        await WriteAllAsync("old");
+        Records alone = BackUp("a");
+        await JoinAsync("b");
+        await WriteAllAsync("new");
+        _groups.Own = Restore("a", alone);
+        return alone;
+    }
+
     private async Task JoinAsync(string name)
     {
         await _groups.Admin.JoinAsync(name, [name]);
@@ -329,9 +430,13 @@ public sealed class RebindTests
         bool acceptsLoss = false, bool replacesHome = false, string[]? named = null)
     {
         _groups.NowMs++;
-        var calls = new ShardCalls(_groups, default);
-        RebindPlan plan = await new ShardRebind(calls) { AcceptsLoss = acceptsLoss, ReplacesHome = replacesHome }
-            .RunAsync(Named(named ?? []));
+        var rebind = new ShardRebind(new ShardCalls(_groups, default))
+        {
+            AcceptsLoss = acceptsLoss,
+            ReplacesHome = replacesHome,
+            HasNoOtherGroups = true,
+        };
+        RebindPlan plan = await rebind.RunAsync(Named(named ?? []));
         AssertOneServerAtMost();
         return plan;
     }

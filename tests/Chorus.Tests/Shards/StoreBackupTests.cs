@@ -45,9 +45,9 @@ public sealed class StoreBackupTests : IDisposable
         {
             Assert.Equal(ExitCodes.Failed, _store.TryRun("set", "k1", "x", "-servers", $"{a.Client}"));
             Assert.Contains("rebind", _store.Program.Error, StringComparison.Ordinal);
-            Assert.Equal(ExitCodes.Failed, _store.TryRun("shards", "rebind", "a", $"{a.Client}", "-replace-home"));
+            Assert.Equal(ExitCodes.Failed, _store.TryRun("shards", "rebind", "a", $"{a.Client}", "-copy"));
             Assert.Contains("still runs", _store.Program.Error, StringComparison.Ordinal);
-            _store.Run("shards", "rebind", "a", $"{a.Client}", "b", $"{b.Client}");
+            _store.Run("shards", "rebind", "a", $"{a.Client}", "b", $"{b.Client}", "-copy");
             Assert.Equal(_store.Run("export"), _store.Run("export", "-servers", $"{b.Client}"));
         }
 
@@ -66,6 +66,14 @@ public sealed class StoreBackupTests : IDisposable
         Assert.Equal(ExitCodes.Failed, _store.TryRun("backup", "-out", "kv"));
         Assert.Contains("new directory", _store.Program.Error, StringComparison.Ordinal);
         Assert.Equal(Keys, (int)Json("backup", "-out", "next")["keys"]!);
+
+        // On a busy machine the check may time out before the home answers, so only the lasting state is asserted.
+        _store["b"].Restart();
+        await Waiting.UntilAsync(
+            () => Task.FromResult(_store.TryRun("get", "k1", "-servers", other) == ExitCodes.Failed
+                && _store.Program.Error.Contains("left it out", StringComparison.Ordinal)),
+            "the replaced cluster fences itself");
+        Assert.Contains("left it out", _store.Run("status", "-servers", other), StringComparison.Ordinal);
     }
 
     private static async Task AssertRecoveredAsync(string server, int keysOfGroup)

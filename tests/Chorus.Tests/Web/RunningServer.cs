@@ -11,8 +11,9 @@ namespace Chorus.Tests.Web;
 internal sealed class RunningServer : IDisposable
 {
     private readonly TemporaryDirectory _folder = new();
-    private readonly CancellationTokenSource _stop = new();
-    private readonly Thread _thread;
+    private readonly string[] _args;
+    private CancellationTokenSource _stop = new();
+    private Thread _thread;
     private Exception? _failure;
 
     public RunningServer(params string[] more)
@@ -26,14 +27,13 @@ internal sealed class RunningServer : IDisposable
         ClientAddress = $"127.0.0.1:{ports[0]}";
         JoinAddress = $"127.0.0.1:{ports[4]}";
         Http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{ports[5]}/") };
-        string[] args =
+        _args =
         [
             "-id", "a", "-data", _folder.Path, "-quiet", "-port", $":{ports[0]}", "-raft", $":{ports[1]}",
             "-hrecov", $":{ports[2]}", "-feed", $":{ports[3]}", "-hjoin", $":{ports[4]}",
             "-http", $"{httpHost}:{ports[5]}", .. more,
         ];
-        _thread = new Thread(() => _failure = Record.Exception(() => Run(args)));
-        _thread.Start();
+        _thread = Start();
     }
 
     /// <summary>Clients, peers, transfer, feed, joins and HTTP.</summary>
@@ -77,6 +77,14 @@ internal sealed class RunningServer : IDisposable
         _thread.Join();
     }
 
+    /// <summary>Starts it again after <see cref="Stop"/>, with its data and ports.</summary>
+    public void Restart()
+    {
+        _stop.Dispose();
+        _stop = new CancellationTokenSource();
+        _thread = Start();
+    }
+
     public void Dispose()
     {
         Stop();
@@ -84,6 +92,13 @@ internal sealed class RunningServer : IDisposable
         _stop.Dispose();
         _folder.Dispose();
         Assert.Null(_failure);
+    }
+
+    private Thread Start()
+    {
+        var thread = new Thread(() => _failure ??= Record.Exception(() => Run(_args)));
+        thread.Start();
+        return thread;
     }
 
     private void Run(string[] args)

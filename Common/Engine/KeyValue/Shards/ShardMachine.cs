@@ -17,11 +17,15 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
     private const int PurgeSearchesMax = 16;
 
     private readonly ShardSteps _steps = new(store);
+    private readonly ShardCallers _callers = new();
     private int _purgeFrom;
     private ulong _spanningTransactions;
 
     /// <summary>Which slots are served; null: the store is not sharded. Any thread.</summary>
     public ShardTable? Table => store.Shards;
+
+    /// <summary>Must allow each write of a key; null: none is needed. Set before the replica starts.</summary>
+    public ShardPermit? Permit { get; set; }
 
     /// <summary>Writes for other slots that reached the log. The gate keeps this at 0.</summary>
     public long MisroutedWrites { get; private set; }
@@ -110,7 +114,15 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
         }
         if (operation == Operation.ShardExport)
             return Export(query, RouteStamp.Read(bytes), response, out message);
-        Report(query.WithSlots).WriteTo(response);
+        ShardReport report = Report(query.WithSlots);
+        if (query.WithSlots)
+            report.Callers.AddRange(_callers.Recent(store.TimeMicros));
+        if (query.Caller is { } caller && (Table is not { State.Unbound: false } bound
+            || bound.Layout.Find(caller.ClusterId) is null))
+            _callers.Note(caller, store.TimeMicros);
+        if (query.Caller is not null && Table?.Layout.Map.Generation <= query.Generation)
+            report.State = new ShardState(report.State) { Map = ByteString.Empty };
+        report.WriteTo(response);
         message = "";
         return Code.Ok;
     }

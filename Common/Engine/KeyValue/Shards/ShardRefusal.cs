@@ -37,6 +37,15 @@ internal sealed record ShardRefusal(Code Code, string Message, string Cure, byte
         Code.Refused, "this group of a sharded store was restored, and its slots may have moved since the backup",
         "Run Client shards rebind");
 
+    /// <summary>The cluster is fenced.</summary>
+    public static ShardRefusal Replaced { get; } = new(
+        Code.Refused, "this cluster was a group of a sharded store, but a rebind has left it out, so it serves nothing",
+        "Use the store's other addresses, and stop this cluster. Keep its data if it has writes that the store lacks");
+
+    /// <summary>The process has no <see cref="ShardPermit"/>.</summary>
+    public static ShardRefusal Unconfirmed { get; } = new(
+        Code.Overloaded, "this group is still checking with the other groups that it was not replaced", TryLater);
+
     /// <summary>The group is prepared for a rebind, and takes no other step.</summary>
     public static ShardRefusal Rebinding { get; } = new(
         Code.Refused, "a rebind has begun and not ended, so the shard map cannot change",
@@ -46,6 +55,9 @@ internal sealed record ShardRefusal(Code Code, string Message, string Cure, byte
     public static ShardRefusal SpansSlots { get; } = new(
         Code.BadRequest, "the keys of a transaction must belong to one slot in a sharded store; nothing was done",
         "Give the keys the same tag in braces, as in {order7}/state and {order7}/total: only the tag decides the slot");
+
+    /// <summary>Why a state that is unbound serves nothing.</summary>
+    public static ShardRefusal OfUnbound(ShardState state) => state.Fenced ? Replaced : Unbound;
 
     /// <summary>The request must take another route.</summary>
     public static ShardRefusal Moved(ShardRoute route) => new(

@@ -29,6 +29,10 @@ internal sealed class ShardSteps(KvStore store)
             return step.Kind == Kind.Init ? Init(index, step, layout!) : Join(step, layout!);
         if (store.Shards is null)
             return "the cluster is not sharded";
+        if (Table.State.Fenced)
+            return step.Kind == Kind.Fence ? null : ShardRefusal.Replaced.Message;
+        if (step.Kind == Kind.Fence)
+            return Fence(index, step.Number);
         if (step.Kind is Kind.PrepareRebind or Kind.Rebind)
             return step.Kind == Kind.Rebind ? Rebind(step, layout!) : PrepareRebind(index, step.Number);
         if (Table.State.Unbound)
@@ -65,7 +69,7 @@ internal sealed class ShardSteps(KvStore store)
     {
         if (store.Shards is not null)
         {
-            return Table.State.Unbound ? ShardRefusal.Unbound.Message
+            return Table.State.Unbound ? ShardRefusal.OfUnbound(Table.State).Message
                 : Table.Layout.Home.ClusterId == layout.Home.ClusterId ? null
                 : "the cluster belongs to another sharded store";
         }
@@ -115,6 +119,14 @@ internal sealed class ShardSteps(KvStore store)
             return "the map contradicts the slots that this group serves";
         store.UseShards(next);
         store.Slots!.Export = null;
+        return null;
+    }
+
+    private string? Fence(LogIndex index, ulong generation)
+    {
+        if (Table.State.Unbound || generation <= Table.Layout.Map.Generation)
+            return "the cluster was restored, or has a map of that generation";
+        store.UseShards(Table.Unbound(index.Value, isFenced: true));
         return null;
     }
 

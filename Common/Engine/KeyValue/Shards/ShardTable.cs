@@ -104,8 +104,9 @@ internal sealed class ShardTable
 
     /// <summary>The same as the state of another cluster.</summary>
     /// <param name="lastIndex">The last index that was applied.</param>
-    public ShardTable Unbound(ulong lastIndex) =>
-        new(Layout, new ShardState(State) { Unbound = true, VersionMax = VersionMaxAt(lastIndex) });
+    /// <param name="isFenced">Whether it stays in this cluster instead, which a rebind has left out.</param>
+    public ShardTable Unbound(ulong lastIndex, bool isFenced = false) =>
+        new(Layout, new ShardState(State) { Unbound = true, Fenced = isFenced, VersionMax = VersionMaxAt(lastIndex) });
 
     /// <summary>The same after a PREPARE_REBIND at an index.</summary>
     public ShardTable Prepared(ulong generation, ulong index) => new(Layout, new ShardState(State)
@@ -159,7 +160,7 @@ internal sealed class ShardTable
     public ShardRefusal? JudgeWrite(ReadOnlySpan<byte> command, in KvCommandView view, RouteStamp stamp)
     {
         if (State.Unbound)
-            return ShardRefusal.Unbound;
+            return ShardRefusal.OfUnbound(State);
         if (view.Operation == Operation.Edit && ShardSlots.AreSpannedBy(command))
             return ShardRefusal.SpansSlots;
         int slot = ShardSlots.Of(view.Key);
@@ -172,7 +173,7 @@ internal sealed class ShardTable
     public ShardRefusal? JudgeRead(ReadOnlySpan<byte> query, in KvCommandView view, RouteStamp stamp)
     {
         if (State.Unbound)
-            return ShardRefusal.Unbound;
+            return ShardRefusal.OfUnbound(State);
         if (stamp.Group != 0 && stamp.Group != Group)
             return ShardRefusal.OtherCluster;
         if (view.Operation is Operation.List or Operation.Scan)

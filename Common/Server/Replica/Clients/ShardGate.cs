@@ -65,10 +65,13 @@ internal sealed class ShardGate(
         // Read before the table: another thread may apply, and the table must not be older than this index.
         LogIndex applied = applier.AppliedIndex;
         ShardTable? table = shards.Table;
+        bool isPermitted = shards.Permit is not { } permit || (IsOpen && permit.Allows(table)) || table is null;
         if (table is null && _lastFence <= applied && !ShardCommand.IsShardOperation(command))
             return true;
         if (!KvCommandView.TryRead(command, out KvCommandView view))
             return AdmitsStep(target, command);
+        if (!isPermitted && !table!.State.Unbound)
+            return Refuse(target, ShardRefusal.Unconfirmed);
         if (_lastFence > applied && ShardSlots.Of(view.Key) is var slot && _fences[slot] > applied
             && !ShardMutants.WritesAfterRelease)
         {

@@ -35,6 +35,7 @@ internal sealed class ShardStatus(ShardMachine? shards)
             SlotsLeft = Count(slot => layout[slot].Wanted != layout[slot].Owner),
             DecidedMove = table.Move is { Decided: true } move ? move.Number : 0,
             Obstructed = layout.Map.Obstacle.Length > 0,
+            Fenced = table.State.Fenced,
         };
     }
 }
