@@ -19,4 +19,9 @@ internal static partial class ChangesLog
         "the registration of a Chorus client for {Ignored} is ignored, because one for {Used} came first. Use "
             + "AddKeyedChorusClient, with a different key for each cluster")]
     public static partial void RegistrationIgnored(this ILogger logger, string ignored, string used);
+
+    [LoggerMessage(754, LogLevel.Warning,
+        "{Name} follows only group {Group} of a sharded store, and misses the changes of the other groups. Use "
+            + "KeyChangeLog to follow them all")]
+    public static partial void FollowsOneGroup(this ILogger logger, string name, string group);
 }

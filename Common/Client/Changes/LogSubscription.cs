@@ -36,6 +36,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
     private readonly LogSubscriptionOptions _options;
     private readonly RecordHandler? _handler;
     private readonly Action<ChangeRecord>? _commandHandler;
+    private readonly bool _isOfStore;
     private readonly ILogger _logger;
     private readonly SystemClock _clock = new();
     private readonly Outage _outage = new();
@@ -44,6 +45,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
     private readonly Thread _thread;
     private volatile LogSubscriptionStatus _status;
     private volatile bool _isStopping;
+    private volatile bool _isPartial;
     private Guid _clusterId;
     private KeyChangeReader? _changes;
     private (ulong Index, long SinceMicros) _waitingFor;
@@ -74,9 +76,11 @@ public sealed class LogSubscription : ILogSink, IDisposable
     }
 
     private LogSubscription(
-        LogSubscriptionOptions options, RecordHandler? handler, Action<ChangeRecord>? commandHandler)
+        LogSubscriptionOptions options, RecordHandler? handler, Action<ChangeRecord>? commandHandler,
+        bool isOfStore = false)
     {
         options.Validate();
+        _isOfStore = isOfStore;
         (_options, _handler, _commandHandler, _sources) = (options, handler, commandHandler, options.Sources);
         _logger = options.Loggers.CreateLogger("subscription");
         _status = new LogSubscriptionStatus(
@@ -88,6 +92,12 @@ public sealed class LogSubscription : ILogSink, IDisposable
 
     /// <summary>The current status. Thread-safe.</summary>
     public LogSubscriptionStatus Status => _status;
+
+    /// <summary>
+    /// Whether the cluster has turned out to be one of several groups of a sharded store, whose other changes this
+    /// subscription misses. That is also logged once, as a warning. Thread-safe.
+    /// </summary>
+    public bool IsPartial => _isPartial;
 
     /// <summary>Completes when the subscription ends; faults with the exception that ended it, if any.</summary>
     public Task Completion => _completion.Task;
@@ -111,7 +121,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
     /// <param name="options">The sources and the start position.</param>
     /// <param name="handler">Takes each command and step of sharding, and the position after each round.</param>
     internal static LogSubscription OfRecords(LogSubscriptionOptions options, Action<ChangeRecord> handler) =>
-        new(options, null, handler);
+        new(options, null, handler, isOfStore: true);
 
     bool ILogSink.HasRoom(long bytes) => _options.HasRoom?.Invoke() ?? true;
 
@@ -148,6 +158,12 @@ public sealed class LogSubscription : ILogSink, IDisposable
             _commandHandler!(record);
     }
 
+    private void WarnOfOtherGroups(string group)
+    {
+        _isPartial = true;
+        _logger.FollowsOneGroup(_options.Name, group);
+    }
+
     private void Run()
     {
         try
@@ -158,6 +174,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
             using var fetch = new ZmqTransferClient(context, poller, null, _logger);
             using var inlet = new ZmqFeedInlet(context, _logger)
             {
+                Groups = _isOfStore ? null : new FeedGroups(() => _clusterId, WarnOfOtherGroups),
                 SocketChanged = (socket, isAdded) =>
                 {
                     if (isAdded)

@@ -38,6 +38,11 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
     /// <summary>Messages received that were not of a known shape, since the start.</summary>
     public long GarbageTotal { get; private set; }
 
+    /// <summary>
+    /// Takes the topic <c>shards</c> of the source whose records are followed; null: it is not subscribed to.
+    /// </summary>
+    internal FeedGroups? Groups { get; init; }
+
     /// <inheritdoc/>
     public void Follow(string address, FeedInterest interest)
     {
@@ -83,6 +88,13 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
             }
 
             _next++;
+            if (Groups is not null && _topic.Span.SequenceEqual(FeedTopics.Shards))
+            {
+                Groups.Note(_header.Span, hasRecords ? _records.Span : default);
+                // Counted, so that a call ends whatever a source sends.
+                garbage++;
+                continue;
+            }
             message = new FeedMessage
             {
                 Source = source.Address,
@@ -182,6 +194,10 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
                 socket.Subscribe(FeedTopics.Log);
             if (interest != FeedInterest.Everything && _interest == FeedInterest.Everything)
                 socket.Unsubscribe(FeedTopics.Log);
+            if (inlet.Groups is not null && interest != _interest && interest == FeedInterest.Everything)
+                socket.Subscribe(FeedTopics.Shards);
+            if (inlet.Groups is not null && interest != _interest && _interest == FeedInterest.Everything)
+                socket.Unsubscribe(FeedTopics.Shards);
             _interest = interest;
         }
 

@@ -118,6 +118,6 @@ public static class FeedTopics
     /// <summary>Stands before a key: commands on keys, for those who watch one or a prefix.</summary>
     public static ReadOnlySpan<byte> Key => "key/"u8;
 
-    /// <summary>In a sharded store, a copy of each heartbeat with the groups, while keys are watched.</summary>
+    /// <summary>In a sharded store, a copy of each heartbeat with the groups, while records are wanted.</summary>
     internal static ReadOnlySpan<byte> Shards => "shards"u8;
 }

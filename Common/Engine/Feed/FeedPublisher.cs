@@ -125,7 +125,7 @@ public sealed class FeedPublisher
             LogIndex told = Mutants.HeartbeatWithoutCommit ? LogIndex.Zero : commit;
             Encode(FeedMessageKind.Heartbeat, role, term, told.Next, 0, told, ChainOf(log, told), TimeOf(log, told));
             // First, so that a watcher which has received a heartbeat knows the other groups.
-            if (_subscriptions.WantsKeys && Groups?.Invoke() is { } groups)
+            if (_subscriptions.WantsAny && Groups?.Invoke() is { } groups)
                 _outlet.Send(FeedTopics.Shards, _header, groups);
             _outlet.Send(FeedTopics.Heartbeat, _header, default);
         }

@@ -33,6 +33,7 @@ internal sealed class RecordedCluster : IDisposable
     private readonly ObserverReports _reports = new();
     private readonly FollowingView _following = new();
     private readonly SnapshotView _snapshots = new();
+    private readonly FeedGroups? _heardGroups;
     private CancellationToken _stop;
     private NodeDirectory? _directory;
     private FileWatcher? _files;
@@ -68,6 +69,8 @@ internal sealed class RecordedCluster : IDisposable
         (_options, _host, _context, _poller, _sockets) = (options, host, context, poller, sockets);
         (_clock, _loggers, _wake) = (clock, loggers, wake);
         _logger = loggers.CreateLogger("logger");
+        if (!host.FollowsShards)
+            _heardGroups = new FeedGroups(() => ClusterId, group => _logger.RecordsOneGroup(options.Id, group));
         _following.Show(OpenedObserver.Starting);
     }
 
@@ -314,7 +317,7 @@ internal sealed class RecordedCluster : IDisposable
             return false;
         // Only a recorder reads the socket; without one, a subscription would keep the loop awake.
         Wait(_outlet!.Socket, true);
-        _inlet = new ZmqFeedInlet(_context, _logger) { SocketChanged = Wait };
+        _inlet = new ZmqFeedInlet(_context, _logger) { SocketChanged = Wait, Groups = _heardGroups };
         _fetch = new ZmqTransferClient(_context, _poller, null, _logger);
         FaultSwitch? faults = _host.Chaos ? new FaultSwitch(_options.Id) : null;
         if (faults is not null)
@@ -345,7 +348,7 @@ internal sealed class RecordedCluster : IDisposable
                 Inlet = faults is null ? _inlet : new FaultyFeedInlet(_inlet, faults, _clock),
                 Transfer = faults is null ? _fetch : new FaultyFetch(_fetch, faults, _clock),
                 Feed = _outlet,
-                Groups = () => Groups?.Invoke(),
+                Groups = () => Groups?.Invoke() ?? _heardGroups?.Bytes,
                 View = _view,
                 Following = _following,
                 LowestPinned = () => _server!.LowestPinned,

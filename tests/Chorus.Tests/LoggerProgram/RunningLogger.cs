@@ -1,4 +1,5 @@
 using Chorus.Common.Hosting;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.LoggerProgram;
@@ -17,9 +18,9 @@ internal sealed class RunningLogger : IDisposable
     {
     }
 
-    public RunningLogger(LoggerHostOptions options)
+    public RunningLogger(LoggerHostOptions options, ILoggerFactory? loggers = null)
     {
-        _loop = new Thread(() => _failure = Record.Exception(() => Run(options)));
+        _loop = new Thread(() => _failure = Record.Exception(() => Run(options, loggers)));
         _loop.Start();
     }
 
@@ -71,10 +72,10 @@ internal sealed class RunningLogger : IDisposable
         _stop.Dispose();
     }
 
-    private void Run(LoggerHostOptions options)
+    private void Run(LoggerHostOptions options, ILoggerFactory? loggers)
     {
         using var scribe = new Chorus.Logger.Recording.Scribe(writesText: true, NullLogger.Instance);
-        var host = new LoggerHost(options, NullLoggerFactory.Instance)
+        var host = new LoggerHost(options, loggers ?? NullLoggerFactory.Instance)
         {
             View = View,
             Opened = record =>

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -5,6 +6,7 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
+using Microsoft.Extensions.Logging;
 
 namespace Chorus.Tests.Shards;
 
@@ -60,6 +62,40 @@ public sealed class ShardedLoggerTests
                 .Select(File.ReadAllText));
     }
 
+    [Fact]
+    public async Task Readers_of_one_log_warn_of_the_other_groups_and_a_watch_at_such_a_logger_finds_them()
+    {
+        using var store = new RunningStore();
+        using var folder = new TemporaryDirectory();
+        using var warnings = new Warnings();
+        HostEndpoint.TryParse(store.Home.JoinAddress, out HostEndpoint join, out _);
+        LoggerCluster home = RunningLogger.Cluster("log", Path.Combine(folder.Path, "log"), join);
+        using var logger = new RunningLogger(new LoggerHostOptions { Clusters = [home] }, warnings);
+        store.Init();
+        store.Join("b");
+        store.Wait();
+        await using var client = new KvClient(store.Home.ClientAddress);
+        Status status = (await client.Routed.First.StatusAsync(store.Home.ClientAddress))!;
+        var options = new LogSubscriptionOptions
+        {
+            Sources = KeyChangeLog.SourcesOf(status),
+            FromEnd = true,
+            Loggers = warnings,
+        };
+        using var subscription = new LogSubscription(options, (KeyChange _) => { });
+
+        Waiting.Until(() => warnings.Count("log records only group a") == 1, "the logger warns");
+        Waiting.Until(() => warnings.Count("subscription follows only group a") == 1, "the subscription warns");
+        Assert.True(subscription.IsPartial);
+        using var watch = new KeyWatch(new Guid(status.ClusterId.Span), [$"{home.FeedEndpoint}"], "key"u8);
+        string atB = Enumerable.Range(0, 100).Select(i => $"key{i}")
+            .First(key => ShardSlots.Of(Encoding.UTF8.GetBytes(key)) >= 512);
+        await Waiting.UntilAsync(
+            async () => (await client.SetAsync(atB, "x")).IsOk && watch.TryReceive(TimeSpan.FromSeconds(0.2), out _),
+            "the watch has a change of the other group");
+        Assert.Equal(2, warnings.Count(" only group "));
+    }
+
     // The first of three free ports in a row.
     private static int ThreePorts()
     {
@@ -68,5 +104,27 @@ public sealed class ShardedLoggerTests
             if (RunningCluster.FreePorts(3) is [var first, _, var last] && last == first + 2)
                 return first;
         }
+    }
+
+    private sealed class Warnings : ILoggerFactory, ILogger
+    {
+        private readonly ConcurrentQueue<string> _lines = [];
+
+        public int Count(string text) => _lines.Count(line => line.Contains(text, StringComparison.Ordinal));
+
+        public ILogger CreateLogger(string categoryName) => this;
+
+        public bool IsEnabled(LogLevel logLevel) => logLevel == LogLevel.Warning;
+
+        public void Log<TState>(
+            LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+            Func<TState, Exception?, string> formatter) => _lines.Enqueue(formatter(state, exception));
+
+        public IDisposable? BeginScope<TState>(TState state)
+            where TState : notnull => null;
+
+        public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
+
+        public void Dispose() => _lines.Clear();
     }
 }
