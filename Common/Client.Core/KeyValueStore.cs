@@ -160,6 +160,17 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
     /// <summary>The groups of a sharded store; null if the store was given its client.</summary>
     internal IShardNetwork? Groups => _owned?.Routed.Groups;
 
+    /// <summary>As <see cref="ListAsync"/>, with the version of each value.</summary>
+    internal async IAsyncEnumerable<(string Key, T Value, ulong Version)> ListVersionsAsync<T>(
+        string prefix, [EnumeratorCancellation] CancellationToken cancellation)
+    {
+        await foreach (KvEntry entry in Scan(prefix, null, keysOnly: false, cancellation).ConfigureAwait(false))
+        {
+            string key = ValueCodec.DecodeKey(entry.Key.Span);
+            yield return (key, Decode<T>(key, entry.Value.Memory), entry.Version);
+        }
+    }
+
     /// <summary>The index of the log at which a read within a prefix is answered now.</summary>
     /// <remarks>Without a prefix it reads a number, because DiskStorage has no other keys.</remarks>
     internal async ValueTask<ulong> ReadIndexAsync(string prefix, CancellationToken cancellation) =>

@@ -1,5 +1,8 @@
+using System.Runtime.CompilerServices;
 using System.Text;
+using System.Threading.Channels;
 using Chorus.Common.Client;
+using Chorus.Common.Feed;
 using Chorus.Tests;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
@@ -47,13 +50,36 @@ public sealed class FollowingTests : IDisposable
         var store = new KeyValueStore(_cluster.Client);
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         ulong written = await store.SetAsync("greeting", "hello");
-        using var cache = new FollowingCache(new KeyValueWatcher(_cluster.ClientAddress));
+        using var cache = new FollowingCache(new KeyValueWatcher(_cluster.ClientAddress), store);
         await cache.StartAsync(default);
-        await cache.WaitForAsync(written, deadline.Token);
+        await cache.WaitForAsync("greeting", written, deadline.Token);
         Assert.Equal("hello", cache["greeting"]);
         await store.DeleteAsync("greeting");
-        await cache.WaitForAsync(await store.SetAsync("farewell", "bye"), deadline.Token);
+        await cache.WaitForAsync("farewell", await store.SetAsync("farewell", "bye"), deadline.Token);
         Assert.Equal((null, "bye"), (cache["greeting"], cache["farewell"]));
+        await cache.StopAsync(default);
+    }
+
+    [Fact]
+    public async Task The_cache_does_not_take_the_version_of_one_key_for_that_of_another()
+    {
+        var changes = Channel.CreateUnbounded<KeyValueChange<string>>();
+        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(60));
+        var store = new KeyValueStore(_cluster.Client);
+        await store.SetAsync("other", "x");
+        using var cache = new FollowingCache(new ShardedWatcher(changes.Reader), store);
+        await cache.StartAsync(default);
+        await cache.WaitForAsync("listed", 5, deadline.Token);
+        await cache.WaitForAsync("deleted before the listing", 3, deadline.Token);
+
+        Task waiting = cache.WaitForAsync("listed", 6, deadline.Token);
+        changes.Writer.TryWrite(new("other", "x") { Index = 900, Cursor = default(FeedCursor) });
+        await cache.WaitForAsync("other", 900, deadline.Token);
+        Assert.False(waiting.IsCompleted);
+        changes.Writer.TryWrite(new("listed", "new") { Index = 6, Cursor = default(FeedCursor) });
+        await waiting;
+
+        Assert.Equal("new", cache["listed"]);
         await cache.StopAsync(default);
     }
 
@@ -83,5 +109,22 @@ public sealed class FollowingTests : IDisposable
             found.Add($"{key}={Encoding.UTF8.GetString((byte[])rows[1])}x{rows[2]}");
         }
         return string.Join(' ', found);
+    }
+
+    // As a watcher of a sharded store: the listing has versions, and there is no start index.
+    private sealed class ShardedWatcher(ChannelReader<KeyValueChange<string>> changes) : IKeyValueWatcher
+    {
+        public IAsyncEnumerable<KeyValueChange<T>> WatchAsync<T>(
+            string prefix, WatchOptions? options = null, CancellationToken cancellation = default) =>
+            (IAsyncEnumerable<KeyValueChange<T>>)WatchAsync(options!, cancellation);
+
+        private async IAsyncEnumerable<KeyValueChange<string>> WatchAsync(
+            WatchOptions options, [EnumeratorCancellation] CancellationToken cancellation)
+        {
+            yield return new("listed", "old") { Index = 5 };
+            options.Started!(0);
+            await foreach (KeyValueChange<string> change in changes.ReadAllAsync(cancellation))
+                yield return change;
+        }
     }
 }

@@ -32,7 +32,7 @@ public sealed record WatchOptions
 
     /// <summary>
     /// Called once, after the existing keys, with an index of the log: every change after that index will be yielded.
-    /// In a sharded store it is an index of the home, and says nothing about versions.
+    /// It is 0 in a sharded store, which has no single log.
     /// </summary>
     public Action<ulong>? Started { get; init; }
 }
@@ -46,7 +46,9 @@ public sealed record KeyValueChange<T>(string Key, T? Value)
     [MemberNotNullWhen(false, nameof(Value))]
     public bool IsDelete { get; init; }
 
-    /// <summary>As <see cref="KeyChange.Index"/>; 0 for a key from the initial listing.</summary>
+    /// <summary>
+    /// As <see cref="KeyChange.Index"/>. In the initial listing it is 0, or in a sharded store the key's version.
+    /// </summary>
     public ulong Index { get; init; }
 
     /// <summary>

@@ -41,13 +41,14 @@ public sealed class KeyValueWatcher(ChorusClientOptions client, ILoggerFactory? 
             ?? await store.ReadIndexAsync(prefix, cancellation).ConfigureAwait(false);
         FeedCursor? after = options.After
             ?? (await ShardedStore.FindAsync(store.Groups!, cancellation).ConfigureAwait(false))?.End;
+        bool isSharded = options.After is null ? after is not null : after?.Others is not null;
         if (options is { After: null, SkipExisting: false })
         {
-            await foreach ((string key, T value) in
-                store.ListAsync<T>(prefix, null, cancellation).ConfigureAwait(false))
-                yield return new KeyValueChange<T>(key, value);
+            await foreach ((string key, T value, ulong version) in
+                store.ListVersionsAsync<T>(prefix, cancellation).ConfigureAwait(false))
+                yield return new KeyValueChange<T>(key, value) { Index = isSharded ? version : 0 };
         }
-        options.Started?.Invoke(after?.Index.Value ?? start);
+        options.Started?.Invoke(isSharded ? 0 : start);
         await foreach (Command command in ReadCommandsAsync(after, start, cancellation).ConfigureAwait(false))
         {
             KeyChange[] matching = [.. command.Changes.Where(change => change.Key.Span.StartsWith(wanted))];

@@ -8,33 +8,40 @@ using Microsoft.Extensions.Hosting;
 /// and gives what was there a moment ago; <see cref="WaitForAsync"/> makes sure of one's own writes.
 /// </summary>
 /// <param name="watcher">Delivers the keys and their changes.</param>
-public sealed class FollowingCache(IKeyValueWatcher watcher) : BackgroundService
+/// <param name="store">Is asked only while waiting for a key that the cache does not have.</param>
+public sealed class FollowingCache(IKeyValueWatcher watcher, IKeyValueStore store) : BackgroundService
 {
-    private readonly ConcurrentDictionary<string, string> _values = [];
+    // Versions are kept by key, because the writes of a sharded store have no common order.
+    private readonly ConcurrentDictionary<string, (string? Value, ulong Version)> _entries = [];
     private readonly Lock _gate = new();
-    private TaskCompletionSource _moved = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private ulong _index;
+    private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    // The listing has all writes up to this index; null while keys are being listed.
+    private ulong? _listedIndex;
 
     /// <summary>What stands under a key; null: nothing.</summary>
     /// <param name="key">The key.</param>
-    public string? this[string key] => _values.GetValueOrDefault(key);
+    public string? this[string key] => _entries.GetValueOrDefault(key).Value;
 
-    /// <summary>Waits until the cache holds a write.</summary>
-    /// <remarks>Not for a sharded store, whose writes have no common order.</remarks>
-    /// <param name="index">What the write returned.</param>
+    /// <summary>Waits until the cache holds a write, or a later state of its key.</summary>
+    /// <param name="key">The key that was written.</param>
+    /// <param name="version">What the write returned.</param>
     /// <param name="stop">Ends the wait.</param>
-    public async Task WaitForAsync(ulong index, CancellationToken stop = default)
+    public async Task WaitForAsync(string key, ulong version, CancellationToken stop = default)
     {
         while (true)
         {
-            Task moved;
+            Task changed;
+            ulong? listedIndex;
             lock (_gate)
-            {
-                if (_index >= index)
-                    return;
-                moved = _moved.Task;
-            }
-            await moved.WaitAsync(stop);
+                (changed, listedIndex) = (_changed.Task, _listedIndex);
+            bool isKnown = _entries.TryGetValue(key, out (string? Value, ulong Version) entry);
+            if (listedIndex is not null && Math.Max(listedIndex.Value, entry.Version) >= version)
+                return;
+            // A key that has been deleted since may never arrive.
+            if (listedIndex is not null && !isKnown && await store.GetAsync<string>(key, stop) is null)
+                return;
+            await changed.WaitAsync(stop);
         }
     }
 
@@ -46,22 +53,24 @@ public sealed class FollowingCache(IKeyValueWatcher watcher) : BackgroundService
         {
             if (cursor is null)
             {
-                MoveTo(0);
-                _values.Clear();
+                Announce(listedIndex: null);
+                _entries.Clear();
             }
             try
             {
-                var options = new WatchOptions { After = cursor, Started = MoveTo };
+                var options = new WatchOptions { After = cursor, Started = index => Announce(index) };
                 await foreach (KeyValueChange<string> change in watcher.WatchAsync<string>("", options, stoppingToken))
                 {
-                    if (change.IsDelete)
-                        _values.TryRemove(change.Key, out _);
-                    else
-                        _values[change.Key] = change.Value;
+                    // A change that was made during the listing may be older than the listed value.
+                    bool isNew = change.Index >= _entries.GetValueOrDefault(change.Key).Version;
+                    if (isNew && change.IsDelete)
+                        _entries.TryRemove(change.Key, out _);
+                    else if (isNew)
+                        _entries[change.Key] = (change.Value, change.Index);
                     if (change.Cursor is null)
                         continue;
                     cursor = change.Cursor;
-                    MoveTo(change.Index);
+                    Announce(_listedIndex);
                 }
             }
             catch (Exception error) when (error is HistoryGapException or WrongClusterException)
@@ -77,14 +86,14 @@ public sealed class FollowingCache(IKeyValueWatcher watcher) : BackgroundService
         }
     }
 
-    private void MoveTo(ulong index)
+    private void Announce(ulong? listedIndex)
     {
-        TaskCompletionSource moved;
+        TaskCompletionSource changed;
         lock (_gate)
         {
-            _index = index;
-            (moved, _moved) = (_moved, new(TaskCreationOptions.RunContinuationsAsynchronously));
+            _listedIndex = listedIndex;
+            (changed, _changed) = (_changed, new(TaskCreationOptions.RunContinuationsAsynchronously));
         }
-        moved.SetResult();
+        changed.SetResult();
     }
 }
