@@ -163,9 +163,9 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     {
         if (body.Length > RequestSizeBytesMax)
             return new ValueTask<ClientResult>(Outcomes.TooLarge(body.Length, RequestSizeBytesMax));
-        return kind == OperationKind.Read
-            ? _thread.Submit(kind, body, _readFrom, call.Cancellation, call.Reads ?? _reads, call.DeadlineMs)
-            : _thread.Submit(kind, body, null, call.Cancellation, ReadMode.Server, call.DeadlineMs);
+        (Endpoint? target, ReadMode reads) =
+            kind == OperationKind.Read ? (_readFrom, call.Reads ?? _reads) : (null, ReadMode.Server);
+        return _thread.Submit(kind, body, target, call.Cancellation, reads, call.DeadlineMs, call.IsUnrouted);
     }
 
     /// <summary>Sends a stale read to each listed server; they answer it even without a leader.</summary>

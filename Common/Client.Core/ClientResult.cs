@@ -44,6 +44,9 @@ public readonly record struct ClientResult(
     /// <summary>Whether CURVE keys kept the client from connecting; nothing was done.</summary>
     internal bool IsKeyFault { get; init; }
 
+    /// <summary>Whether it was not sent to a group without a leader, because its key may be another group's.</summary>
+    internal bool NeedsRoute { get; init; }
+
     /// <summary>Whether the caller was refused, and not its request: by a handshake, or for its role.</summary>
     internal bool IsDenied => IsKeyFault || (!IsAnswer && Payload.Span.SequenceEqual(RefusalReason.Denied));
 

@@ -70,7 +70,7 @@ internal sealed class ClientThread
     /// <summary>Hands an operation over. Any thread.</summary>
     internal ValueTask<ClientResult> Submit(
         OperationKind kind, ReadOnlyMemory<byte> body, Endpoint? target, CancellationToken cancellation,
-        ReadMode reads = ReadMode.Server, long? earlierDeadlineMs = null)
+        ReadMode reads = ReadMode.Server, long? earlierDeadlineMs = null, bool isUnrouted = false)
     {
         if (cancellation.IsCancellationRequested)
         {
@@ -83,6 +83,7 @@ internal sealed class ClientThread
             ? long.MaxValue
             : Environment.TickCount64 + (long)_options.Timeout.TotalMilliseconds;
         operation.Begin(kind, body, target, earlierDeadlineMs ?? deadlineMs, _options.CompleteInline, reads);
+        operation.IsUnrouted = isUnrouted;
         short version = operation.Version;
         ValueTask<ClientResult> task = new(operation, version);
         operation.WatchCancellation(cancellation);
@@ -135,6 +136,8 @@ internal sealed class ClientThread
             if (_cluster.Work(nowMs))
                 _dispatcher.LeaveSession();
             _dispatcher.RefuseInConflict();
+            if (_cluster.IsSharded && _search is { Leader: null, IsLeaderKnown: false })
+                _dispatcher.ReturnUnrouted();
             // Checked first, because a diagnosis that ends a moment later wakes no one.
             bool isProbing = _options.FailsOnKeyMismatch
                 && _connections.All.Exists(static connection => connection.Socket.Diagnosis is { IsProbing: true });

@@ -199,6 +199,17 @@ internal sealed class Dispatcher(
         }
     }
 
+    /// <summary>Returns waiting requests to the router: the replicas have the map even without a leader.</summary>
+    internal void ReturnUnrouted()
+    {
+        for (Operation? at = _all.Oldest, next; at is not null; at = next)
+        {
+            next = at.Younger;
+            if (at is { IsUnrouted: true, State: OperationState.Ready, MayBeApplied: false, Target: null })
+                End(at, Outcomes.Unrouted);
+        }
+    }
+
     /// <summary>Ends the requests that cannot be sent because only one side uses CURVE keys.</summary>
     internal void RefuseOnKeyMismatch()
     {

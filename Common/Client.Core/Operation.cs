@@ -25,6 +25,9 @@ internal sealed class Operation(ClientThread owner) : IValueTaskSource<ClientRes
     /// <summary>How a read is answered.</summary>
     internal ReadMode Reads { get; private set; }
 
+    /// <summary>See <see cref="ShardCall.IsUnrouted"/>.</summary>
+    internal bool IsUnrouted { get; set; }
+
     internal OperationState State { get; set; }
 
     /// <summary>

@@ -66,6 +66,11 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         return result with { IsKeyFault = true };
     }
 
+    internal static ClientResult Unrouted => NotLeader(
+        "the group has no leader, and the shard map could not be read; nothing was done",
+        "List servers of another group, too") with
+    { NeedsRoute = true };
+
     internal static ClientResult Lost(Operation operation) =>
         Unknown($"the connection to {operation.Connection!.Endpoint} broke before it responded: {UnknownMeaning}");
 

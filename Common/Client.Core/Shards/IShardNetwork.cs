@@ -36,4 +36,8 @@ internal interface IShardNetwork
 /// <param name="DeadlineMs">When it ends at the latest; null: after the client's timeout.</param>
 /// <param name="Cancellation">Cancels the wait.</param>
 internal readonly record struct ShardCall(
-    ReadMode? Reads = null, long? DeadlineMs = null, CancellationToken Cancellation = default);
+    ReadMode? Reads = null, long? DeadlineMs = null, CancellationToken Cancellation = default)
+{
+    /// <summary>Whether it ends unsent if the cluster turns out to be a group without a leader.</summary>
+    public bool IsUnrouted { get; init; }
+}

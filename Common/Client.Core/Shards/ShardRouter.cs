@@ -73,7 +73,8 @@ internal sealed class ShardRouter
         ReadOnlyMemory<byte> command, bool isWrite, ShardCall call)
     {
         ShardRoute? route = null;
-        if (Routes.IsSharded)
+        call = call with { IsUnrouted = !Routes.IsSharded };
+        if (!call.IsUnrouted)
         {
             Routes.KeepFresh();
             if (!isWrite && KvCommandView.OperationOf(command.Span) is KvOperation.List or KvOperation.ReadMany)
@@ -104,7 +105,7 @@ internal sealed class ShardRouter
             return Equals(Routes[(int)moved.Slot], route) ? Next.Later : Next.Now;
         }
         if (route is null)
-            return Next.End;
+            return result.NeedsRoute ? Next.Later : Next.End;
         // Not applied: the group was not reached, perhaps because it has left.
         if (result.Code == Code.NotLeader || (ShardMutants.UnansweredWritesRerouted && result.IsOutcomeUnknown))
             return Next.Later;
