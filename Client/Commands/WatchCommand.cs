@@ -6,6 +6,7 @@ using Chorus.Common.Client;
 using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
 using Chorus.Raft;
 
 namespace Chorus.Client.Commands;
@@ -99,7 +100,10 @@ internal sealed class WatchCommand
         IReadOnlyList<string> servers = _context.ServersOf(parsed);
         ClusterStatus status;
         await using (ClusterAccess cluster = _context.Open(parsed, stop))
-            status = await ClusterStatus.AskAsync(cluster.Status, servers, only: false).ConfigureAwait(false);
+        {
+            status = await ClusterStatus.AskAsync(OfOneGroup(cluster.Status), servers, only: false)
+                .ConfigureAwait(false);
+        }
         List<NodeStatus> nodes = [.. Best(status)];
         if (nodes.Count == 0)
             return answer.Fail(status.Silence);
@@ -130,6 +134,19 @@ internal sealed class WatchCommand
         {
             return answer.Fail(known);
         }
+    }
+
+    // Any group leads to the whole store, so the first that answers is taken.
+    private static Func<string, Task<Status?>> OfOneGroup(Func<string, Task<Status?>> ask)
+    {
+        Status? first = null;
+        return async address =>
+        {
+            Status? status = await ask(address).ConfigureAwait(false);
+            Guid store = ShardSummaries.StoreOf(status);
+            return store != Guid.Empty && Interlocked.CompareExchange(ref first, status, null) is { } chosen
+                && ShardSummaries.StoreOf(chosen) == store && chosen.ClusterId != status!.ClusterId ? null : status;
+        };
     }
 
     private static Task<FeedCursor> EndAsync(IReadOnlyList<string> servers, Request request, CancellationToken stop) =>

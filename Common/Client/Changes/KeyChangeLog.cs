@@ -245,7 +245,9 @@ public sealed class KeyChangeLog
             if (found.Length > 0)
             {
                 var id = new Guid(found[0].ClusterId.Span);
-                if (found.Any(status => new Guid(status.ClusterId.Span) != id))
+                Guid storeId = ShardSummaries.StoreOf(found[0]);
+                if (found.Any(status => new Guid(status.ClusterId.Span) != id
+                    && (storeId == Guid.Empty || ShardSummaries.StoreOf(status) != storeId)))
                     throw new ArgumentException(
                         $"{servers} belong to different clusters: list servers of one cluster only");
                 if (!found.Any(status => status.IsSharded))

@@ -5,7 +5,9 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Doors;
+using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
+using Chorus.Tests.Recovery;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace Chorus.Tests.Shards;
@@ -85,6 +87,7 @@ public sealed class RoutingTests : IDisposable
         await Assert.ThrowsAsync<ObjectDisposedException>(() => ofGroup.StatusAsync(B));
 
         _store.Run("set", Low, "l", "-servers", $"{B},{A}");
+        _store.Run("watch", "", "-cursor", "now", "-time", "1", "-servers", $"{B},{A}");
         Assert.Contains("group b of a sharded store", _store.Run("status", "-group", "b"), StringComparison.Ordinal);
         Assert.Contains(B, _store.Run("members", "list", "-group", "b"), StringComparison.Ordinal);
         Assert.Matches(@"(?s)b +serving +512.*Group a: ", _store.Run("top", "-count", "1"));
@@ -108,6 +111,29 @@ public sealed class RoutingTests : IDisposable
             async () => await check.CheckHealthAsync(context) is { Status: HealthStatus.Degraded } result
                 && result.Description!.Contains("group a: ", StringComparison.Ordinal),
             "the health check names the group");
+    }
+
+    [Fact]
+    public async Task A_new_client_of_a_group_without_a_leader_reaches_the_other_groups()
+    {
+        using var folder = new TemporaryDirectory();
+        using var first = new RunningReplica("b0", Path.Combine(folder.Path, "b0"));
+        string address = $"{first.Client}";
+        await using var observer = new ChorusClient(new ChorusClientOptions { Servers = [address] });
+        using (new RunningReplica("b1", Path.Combine(folder.Path, "b1"), join: first))
+        {
+            await Waiting.UntilAsync(
+                async () => (await observer.StatusAsync(address))?.Members
+                    .Count(one => one.Member.Kind == Member.Types.Kind.Voter) == 2,
+                "b has two voters");
+            _store.Init();
+            Waiting.Until(() => _store.TryRun("shards", "join", "b", address) == 0, "b joins");
+            _store.Wait();
+        }
+        await Waiting.UntilAsync(async () => await observer.StatusAsync(address) is { Leader: "" }, "b has no leader");
+
+        _store.Run("set", Low, "l", "-servers", address);
+        Assert.Equal("l\n", _store.Run("get", Low, "-servers", address));
     }
 
     private static string KeyIn(Func<int, bool> wanted) => Enumerable.Range(0, 100).Select(number => $"key{number}")

@@ -54,9 +54,14 @@ public sealed class ShardedWatchTests : IDisposable
             Waiting.Until(() => seen.Count >= _writes.Count, "every change arrives");
             AssertComplete(seen);
         }
+        Dictionary<string, ulong> listed = await new KeyValueWatcher(_store.Home.ClientAddress)
+            .WatchAsync<string>("", null, _stop.Token).Take(Keys)
+            .ToDictionaryAsync(entry => entry.Key, entry => entry.Index);
+        Assert.All(_writes.TakeLast(Keys), write => Assert.Equal(write, new Write(write.Key, listed[write.Key])));
         foreach (int count in new[] { 1, _writes.Count / 2, _writes.Count - Keys })
         {
-            var atOtherGroup = new KeyChangeLog(_store["c"].ClientAddress);
+            var atOtherGroup = new KeyChangeLog(
+                count == 1 ? $"{_store["c"].ClientAddress},{_store.Home.ClientAddress}" : _store["c"].ClientAddress);
             Assert.True(FeedCursor.TryParse(log.ElementAt(count - 1).Cursor, out FeedCursor cursor));
             await AssertRestAsync(log.Take(count), ReadAsync(atOtherGroup, cursor));
             string id = http.ElementAt(count - 1).Cursor;
