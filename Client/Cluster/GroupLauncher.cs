@@ -48,15 +48,16 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         ServerProcess[] nodes = [.. plan.NodesOf(group)];
         await launcher.StartAsync(plan with { HasFormed = true }, nodes).ConfigureAwait(false);
         await launcher.WaitAsync(nodes, one => one.IsReady).ConfigureAwait(false);
-        if (Plan is { JoinedGroups: 0, Loggers: > 0 })
-            await RestartLoggersAsync().ConfigureAwait(false);
-        await JoinAllAsync().ConfigureAwait(false);
+        await JoinAllAsync(isNew: false).ConfigureAwait(false);
         return group;
     }
 
     /// <summary>Joins the groups that have not joined yet. They must be running. A group that left stays out.</summary>
-    public async Task JoinAllAsync()
+    /// <param name="isNew">Whether the cluster was started with its groups, so that its loggers expect them.</param>
+    public async Task JoinAllAsync(bool isNew)
     {
+        if (!isNew && Plan is { JoinedGroups: 0, Loggers: > 0 })
+            await RestartLoggersAsync().ConfigureAwait(false);
         while (Plan.HasUnjoinedGroup)
         {
             int group = Plan.JoinedGroups + 1;
@@ -123,7 +124,8 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         {
             return (await Home.RunAsync("shards", "status").ConfigureAwait(false))?["groups"]?.AsArray();
         }
-        catch (ChorusException error) when (error.Message.Contains("is not sharded", StringComparison.Ordinal))
+        catch (ChorusException error)
+            when (error.Message.Contains("the cluster is not sharded", StringComparison.Ordinal))
         {
             return null;
         }

@@ -75,7 +75,7 @@ internal sealed class Launcher : IAsyncDisposable
         if (launcher.Plan.HasUnjoinedGroup)
         {
             using IDisposable held = await launcher.LockAsync().ConfigureAwait(false);
-            await new GroupLauncher(context, launcher).JoinAllAsync().ConfigureAwait(false);
+            await new GroupLauncher(context, launcher).JoinAllAsync(isNew).ConfigureAwait(false);
         }
         return launcher;
     }
