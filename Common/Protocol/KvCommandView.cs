@@ -53,6 +53,9 @@ public readonly ref struct KvCommandView
     // Of an edit: whether it is more than to put a value.
     private readonly bool _isConditional;
 
+    /// <summary>Whether it is an edit that also publishes or commits.</summary>
+    internal bool HasTopicSteps { get; private init; }
+
     /// <summary>What is wrong with a command whose operation is not known.</summary>
     public const string UnknownOperation = "the bytes are not a KvCommand with a known operation";
 
@@ -93,7 +96,7 @@ public readonly ref struct KvCommandView
     /// <param name="bytes">A serialized <see cref="KvCommand"/>, unchecked.</param>
     /// <param name="view">The command.</param>
     /// <returns>False when the bytes are no command: no such message, an unknown
-    /// operation, an empty key. The operations of sharding have no key, and are read by <c>ShardCommand</c>.</returns>
+    /// operation, an empty key. The operations of sharding and of topics have readers of their own.</returns>
     public static bool TryRead(ReadOnlySpan<byte> bytes, out KvCommandView view)
     {
         view = default;
@@ -104,6 +107,7 @@ public readonly ref struct KvCommandView
         ReadOnlySpan<byte> expected = default;
         bool expectsValue = false;
         bool isConditional = false;
+        bool hasTopicSteps = false;
         ulong delta = 0;
         while (reader.Read())
         {
@@ -125,6 +129,9 @@ public readonly ref struct KvCommandView
                 case (DeltaField, 0):
                     delta = reader.Number;
                     break;
+                case (KvCommand.TopicFieldNumber, 2):
+                    hasTopicSteps = !reader.Bytes.IsEmpty;
+                    break;
                 default:
                     isConditional |= KvEditView.IsCondition(reader.Field);
                     break;
@@ -140,6 +147,7 @@ public readonly ref struct KvCommandView
         view = new KvCommandView(isEdit && (isConditional || expectsValue))
         {
             Operation = operation,
+            HasTopicSteps = isEdit && hasTopicSteps,
             Key = key,
             Value = value,
             Expected = expected,

@@ -1,3 +1,4 @@
+using System.Text;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
 namespace Chorus.Common.Protocol;
@@ -61,6 +62,8 @@ internal static class Permissions
         Operation.Get or Operation.Read or Operation.Scan or Operation.List or Operation.ReadMany => Rights.Read,
         Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment or Operation.Edit =>
             Rights.Write,
+        Operation.TopicQuery or Operation.TopicFetch => Rights.Read,
+        Operation.TopicWrite => Rights.Write,
         // The shard map holds no key, and every client that routes needs it.
         Operation.ShardReport => Rights.Status,
         Operation.ShardChange => Rights.Administer,
@@ -80,7 +83,7 @@ internal static class Permissions
     public static Rights OfTransfer(string type) => type switch
     {
         "Describe" => Rights.Status,
-        "Open" or "Credit" or "Close" or "Report" => Rights.Log,
+        "Open" or "Credit" or "Close" or "Report" or "Topic" => Rights.Log,
         _ => Rights.Unlisted,
     };
 
@@ -130,11 +133,17 @@ internal static class Permissions
             Rights carrier = field == Request.WriteFieldNumber ? Rights.Write : Rights.None;
             return caller.Check(needed = carrier | OfCommand(KvCommandView.OperationOf(body)));
         }
+        if (TopicCommand.IsTopicOperation(body))
+        {
+            var topic = new TopicCommand(body);
+            return caller.Check(needed |= OfCommand(topic.Operation))
+                ?? (caller.Covers(topic.Key) && CoversTopics(caller, body) ? null : caller.OutsidePrefixes);
+        }
         // A newer leader may understand it, so it must not be passed on.
         if (!KvCommandView.TryRead(body, out KvCommandView command))
             return caller.Check(needed) ?? new Denial(KvCommandView.Objection(body), "");
         needed |= OfCommand(command.Operation);
-        bool isCovered = caller.Covers(command.Key);
+        bool isCovered = caller.Covers(command.Key) && (!command.HasTopicSteps || CoversTopics(caller, body));
         if (command.Operation == Operation.Edit)
         {
             for (var steps = new KvEditReader(body); steps.Read();)
@@ -153,4 +162,8 @@ internal static class Permissions
         }
         return caller.Check(needed) ?? (isCovered ? null : caller.OutsidePrefixes);
     }
+
+    // Malformed steps name no topic, and the leader refuses them.
+    private static bool CoversTopics(Principal caller, ReadOnlySpan<byte> command) => caller.Has(Rights.AllKeys)
+        || TopicCommand.StepsOf(command)?.Steps.All(step => caller.Covers(Encoding.UTF8.GetBytes(step.Topic))) != false;
 }

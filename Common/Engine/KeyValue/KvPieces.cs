@@ -12,7 +12,8 @@ namespace Chorus.Common.KeyValue;
 /// that version u64, expiry i64 and flags u32 stand between the lengths and the key. There, first of all, comes an
 /// entry without a key: its value is the index from which on versions are counted u64, and the time of the state i64.
 /// In <see cref="Snapshots.SnapshotSection.Shards"/> a second one follows, with the flags 1: a serialized
-/// <see cref="Protocol.ShardState"/>.
+/// <see cref="Protocol.ShardState"/>. In <see cref="Snapshots.SnapshotSection.Topics"/> more follow, with the flags 2:
+/// each a serialized <see cref="Protocol.TopicRecord"/>.
 /// </remarks>
 internal static class KvPieces
 {
@@ -21,6 +22,7 @@ internal static class KvPieces
     private const int BeginBytes = 16;
     private const uint HasAttributes = 1u << 31;
     private const uint ShardsFlag = 1;
+    private const uint TopicsFlag = 2;
 
     /// <summary>Bytes that an entry takes.</summary>
     public static int LengthOf(
@@ -65,6 +67,14 @@ internal static class KvPieces
     /// <summary>Whether an entry is the one that <see cref="WriteShards"/> writes.</summary>
     public static bool IsShards(ReadOnlySpan<byte> key, in KvAttributes attributes) =>
         key.IsEmpty && attributes.Flags == ShardsFlag;
+
+    /// <summary>Writes a part of the state of topics.</summary>
+    public static void WriteTopics(IBufferWriter<byte> into, ReadOnlySpan<byte> record) =>
+        Write(into, default, record, new KvAttributes { Flags = TopicsFlag });
+
+    /// <summary>Whether an entry is one that <see cref="WriteTopics"/> writes.</summary>
+    public static bool IsTopics(ReadOnlySpan<byte> key, in KvAttributes attributes) =>
+        key.IsEmpty && attributes.Flags == TopicsFlag;
 
     /// <summary>Reads what <see cref="WriteBegin"/> wrote from the value of its entry.</summary>
     public static bool TryReadBegin(ReadOnlySpan<byte> value, out ulong versionsFrom, out long timeMicros)

@@ -23,15 +23,20 @@ internal sealed class KvSnapshot(
     private readonly KvDisplaced _displaced = new(displacedBytesMax);
     private bool _isBegun;
     private int _next;
+    private int _nextTopicRecord;
 
     /// <summary>Which slots the store served; null: it is not sharded.</summary>
     public ShardTable? Shards { get; init; }
+
+    /// <summary>The state of the topics; empty if there never was one.</summary>
+    public IReadOnlyList<byte[]> TopicRecords { get; init; } = [];
 
     /// <inheritdoc/>
     public ulong Digest => digest;
 
     /// <inheritdoc/>
-    public SnapshotSection Section => Shards is not null ? SnapshotSection.Shards
+    public SnapshotSection Section => TopicRecords.Count > 0 ? SnapshotSection.Topics
+        : Shards is not null ? SnapshotSection.Shards
         : versions.From > 0 ? SnapshotSection.Versions : SnapshotSection.State;
 
     /// <inheritdoc/>
@@ -67,6 +72,12 @@ internal sealed class KvSnapshot(
             KvPieces.WriteShards(piece, Shards.Bytes);
         _isBegun = true;
         int length = 0;
+        for (; _nextTopicRecord < TopicRecords.Count; length += TopicRecords[_nextTopicRecord++].Length)
+        {
+            if (length >= bytesMax)
+                return true;
+            KvPieces.WriteTopics(piece, TopicRecords[_nextTopicRecord]);
+        }
         _displaced.MoveTo(piece, ref length, bytesMax);
         int placesUntil = (int)Math.Min(_until, (long)_next + PlacesPerPieceMax);
         for (; length < bytesMax && _next < placesUntil; _next++)

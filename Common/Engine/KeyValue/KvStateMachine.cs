@@ -3,6 +3,7 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
+using Chorus.Common.Topics;
 using Chorus.Raft;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
@@ -12,7 +13,7 @@ namespace Chorus.Common.KeyValue;
 /// Keys and values in memory. A command is a serialized <see cref="KvCommand"/>; a set of a value that fits
 /// where the old one stood allocates nothing.
 /// </summary>
-public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueState, IShardedState
+public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueState, IShardedState, ITopicState
 {
     // One turn of the leader: so many commands, each with its keys.
     private const int DueCommandsMax = 64;
@@ -26,6 +27,7 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     private readonly KvScan _scan;
     private readonly KvListings _listings;
     private readonly ShardMachine _shards;
+    private readonly TopicMachine _topics;
     private SessionTable _sessions = new();
     private LogIndex _restored;
 
@@ -39,6 +41,7 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
         _scan = new KvScan(_store);
         _listings = new KvListings(_store);
         _shards = new ShardMachine(_store, _options);
+        _topics = new TopicMachine(_store, _editor, _shards, _options);
     }
 
     /// <inheritdoc/>
@@ -64,6 +67,12 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     /// <summary>The part of the state that concerns sharding.</summary>
     internal ShardMachine Shards => _shards;
 
+    /// <inheritdoc/>
+    TopicState ITopicState.Topics => _store.Topics;
+
+    /// <summary>The part of the state that describes topics.</summary>
+    internal TopicState Topics => _store.Topics;
+
     /// <summary>Keys that have a value.</summary>
     public int Count => _store.Entries.Count;
 
@@ -75,16 +84,20 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     /// <inheritdoc/>
     public LogIndex RestoredIndex => _restored;
 
-    /// <summary>1: the edits. 2: sharding.</summary>
+    /// <summary>1: the edits. 2: sharding. 3: topics.</summary>
     public byte CommandVersion => CommandVersionMax;
 
     /// <summary>The <see cref="CommandVersion"/>; readers of changes refuse newer commands.</summary>
-    internal const byte CommandVersionMax = 2;
+    internal const byte CommandVersionMax = TopicsVersion;
+
+    /// <summary>The version of the commands that change topics.</summary>
+    internal const byte TopicsVersion = 3;
 
     /// <inheritdoc/>
     public byte VersionOf(ReadOnlySpan<byte> command) => KvCommandView.OperationOf(command) switch
     {
-        Operation.Edit => 1,
+        Operation.Edit => new TopicCommand(command).Body.IsEmpty ? (byte)1 : TopicsVersion,
+        Operation.TopicWrite => TopicsVersion,
         Operation.ShardChange or Operation.ShardStep => 2,
         _ => 0,
     };
@@ -99,6 +112,8 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
         {
             if (ShardCommand.IsShardOperation(command))
                 return ShardMachine.Validate(command, out message);
+            if (KvCommandView.OperationOf(command) == Operation.TopicWrite)
+                return _topics.Validate(command, out message);
             message = KvCommandView.Objection(command);
             return Code.BadRequest;
         }
@@ -107,6 +122,8 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
             message = "this command must be sent as a read";
             return Code.BadRequest;
         }
+        if (view.HasTopicSteps && _topics.Validate(command, out message) is not Code.Ok and var refusal)
+            return refusal;
         return view.Operation == Operation.Edit ? CheckSteps(command, out message) : CheckLimits(view, out message);
     }
 
@@ -125,7 +142,11 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     {
         _store.TimeMicros = timeMicros;
         if (!KvCommandView.TryRead(command, out KvCommandView view))
-            return _shards.Apply(index, command, response);
+        {
+            return KvCommandView.OperationOf(command) == Operation.TopicWrite
+                ? _topics.Apply(index, command, isEdit: false, response)
+                : _shards.Apply(index, command, response);
+        }
         if (_store.Shards is not null && !_shards.BeginWrite(command, view, response))
             return Code.Refused;
         switch (view.Operation)
@@ -142,7 +163,9 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
                 return Get(view.Key, response);
             case Operation.Edit:
                 _shards.NoteEdit(command);
-                return _editor.Apply(index, command, response);
+                return view.HasTopicSteps
+                    ? _topics.Apply(index, command, isEdit: true, response)
+                    : _editor.Apply(index, command, response);
             default:
                 return Code.BadRequest;
         }
@@ -155,6 +178,8 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
         {
             if (ShardCommand.IsShardOperation(query))
                 return _shards.Query(query, response, out message);
+            if (TopicCommand.IsTopicOperation(query))
+                return _topics.Query(query, response, out message);
             message = KvCommandView.Objection(query);
             return Code.BadRequest;
         }
@@ -200,6 +225,7 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
         var due = new List<int>();
         _store.FindDue(timeMicros, DueCommandsMax * KvEditView.ExpiriesMax, due);
         List<byte[]> commands = [];
+        _topics.AddDue(timeMicros, commands);
         if (_store.Shards is null)
         {
             AddExpiries(due, commands);

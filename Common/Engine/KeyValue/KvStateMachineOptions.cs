@@ -34,6 +34,9 @@ public sealed record KvStateMachineOptions
     /// <summary>About how many bytes of keys one command removes after their slots have moved away.</summary>
     internal int PurgeBytesMax { get; init; } = 64 << 10;
 
+    /// <summary>The lowest size limit of a topic; a lower one would make its files tiny.</summary>
+    internal long TopicBytesMin { get; init; } = 1 << 20;
+
     /// <summary>Names an export, so that its cursors fit no other replica. The simulator makes it repeatable.</summary>
     internal Func<ulong> NewExportId { get; init; } = static () => (ulong)Random.Shared.NextInt64(1, long.MaxValue);
 }

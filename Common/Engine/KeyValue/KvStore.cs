@@ -1,5 +1,6 @@
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
+using Chorus.Common.Topics;
 using Chorus.Raft;
 
 namespace Chorus.Common.KeyValue;
@@ -45,9 +46,21 @@ internal sealed class KvStore(KvStateMachineOptions options)
     /// <summary>The slots of the entries; null: the store is not sharded.</summary>
     public ShardKeys? Slots { get; private set; }
 
+    /// <summary>The topics.</summary>
+    public TopicState Topics { get; } = new();
+
     /// <summary>Digest of all.</summary>
-    public ulong Digest =>
-        (_defersDigest ? Rehash() : _digest) + KvDigest.OfVersions(_versionsFrom) + (_shards?.Digest ?? 0);
+    public ulong Digest
+    {
+        get
+        {
+            lock (Topics.Lock)
+            {
+                return (_defersDigest ? Rehash() : _digest) + KvDigest.OfVersions(_versionsFrom)
+                    + (_shards?.Digest ?? 0) + Topics.Digest.Value;
+            }
+        }
+    }
 
     /// <summary>See <see cref="KvStateMachine.DefersDigest"/>.</summary>
     public bool DefersDigest
@@ -162,6 +175,7 @@ internal sealed class KvStore(KvStateMachineOptions options)
             () => _snapshot = null)
         {
             Shards = _shards,
+            TopicRecords = Topics.Encode(),
         };
     }
 
@@ -170,6 +184,7 @@ internal sealed class KvStore(KvStateMachineOptions options)
     {
         Check.That(_snapshot is null, "a state is restored before anybody takes one of it");
         _entries.Clear();
+        Topics.Clear();
         (_expiries, _shards, Slots) = (null, null, null);
         (_digest, _versionsFrom, TimeMicros) = (0, 0, 0);
         while (snapshot.TryRead(out ReadOnlySpan<byte> piece))
@@ -188,6 +203,8 @@ internal sealed class KvStore(KvStateMachineOptions options)
 
     private bool TryLoad(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, in KvAttributes attributes)
     {
+        if (KvPieces.IsTopics(key, attributes))
+            return Topics.TryLoad(value);
         if (KvPieces.IsShards(key, attributes))
         {
             if (ShardTable.Parse(value) is not { } shards)

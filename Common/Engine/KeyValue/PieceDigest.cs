@@ -11,7 +11,7 @@ internal static class PieceDigest
         {
             if (!key.IsEmpty)
                 digest += KvDigest.With(KvDigest.OfEntry(key, value), attributes);
-            else if (KvPieces.IsShards(key, attributes))
+            else if (KvPieces.IsShards(key, attributes) || KvPieces.IsTopics(key, attributes))
                 digest += KvDigest.OfEntry(key, value);
             else if (KvPieces.TryReadBegin(value, out ulong versionsFrom, out _))
                 digest += KvDigest.OfVersions(versionsFrom);

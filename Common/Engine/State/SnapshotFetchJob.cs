@@ -21,6 +21,12 @@ internal sealed class SnapshotFetchJob(IStorage storage, Func<SnapshotHeader, IS
     /// <summary>What <see cref="Verify"/> found; null before, and when it was damaged.</summary>
     public SnapshotInfo? Verified { get; private set; }
 
+    /// <summary>Whether <see cref="Verify"/> finds <see cref="Extents"/>.</summary>
+    public bool FindsExtents { get; set; }
+
+    /// <summary>The message files that the verified snapshot needs.</summary>
+    public IReadOnlyList<Protocol.ExtentInfo> Extents { get; private set; } = [];
+
     /// <summary>Prepares the step that writes bytes.</summary>
     /// <param name="position">Where they belong; 0 begins a new file.</param>
     /// <param name="bytes">Not touched before the step has ended.</param>
@@ -58,6 +64,7 @@ internal sealed class SnapshotFetchJob(IStorage storage, Func<SnapshotHeader, IS
         Begin(_reader.Header);
         Verified = _reader.VerifyRest(_installation);
         CloseFile();
+        Extents = FindsExtents ? Topics.SnapshotExtents.Read(storage, SnapshotNames.Fetched) : [];
     });
 
     /// <summary>Prepares the step that gives the file its name: from then on a start begins with it.</summary>

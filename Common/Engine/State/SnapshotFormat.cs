@@ -213,6 +213,9 @@ public enum SnapshotSection : byte
     /// <summary>As <see cref="Versions"/>, of a group of a sharded store. Versions before 0.3.0 refuse it.</summary>
     Shards = 4,
 
+    /// <summary>As <see cref="Shards"/>, of a cluster that has had topics, sharded or not.</summary>
+    Topics = 5,
+
     /// <summary>The footer, always the last piece.</summary>
     End = 255,
 }

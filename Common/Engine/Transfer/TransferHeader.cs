@@ -183,6 +183,9 @@ public enum TransferMessageType : byte
     /// </summary>
     Report = 5,
 
+    /// <summary>A request about topics, answered by <see cref="TopicReply"/>: see <c>topics.proto</c>.</summary>
+    Topic = 6,
+
     /// <summary>A part of a stream: whole records, or a piece of an image.</summary>
     Chunk = 16,
 
@@ -194,6 +197,9 @@ public enum TransferMessageType : byte
 
     /// <summary>A serialized <see cref="Protocol.LogDescription"/>.</summary>
     Description = 19,
+
+    /// <summary>The response to <see cref="Topic"/>.</summary>
+    TopicReply = 20,
 }
 
 /// <summary>What a stream carries.</summary>

@@ -159,6 +159,9 @@ public sealed class TransferServer : IDisposable
             case TransferMessageType.Describe:
                 Describe(connection, message);
                 break;
+            case TransferMessageType.Topic:
+                AnswerTopic(connection, message, body);
+                break;
             case TransferMessageType.Report:
                 if (!TryTakeReport(message, body, now))
                     GarbageTotal++;
@@ -255,6 +258,18 @@ public sealed class TransferServer : IDisposable
             First = extent.First,
             Limit = extent.Limit.Index,
         }, _source.Describe(extent).ToByteArray());
+    }
+
+    private void AnswerTopic(ClientConnection connection, in TransferHeader asked, ReadOnlySpan<byte> body)
+    {
+        Guid cluster = _source.View.Extent?.ClusterId ?? Guid.Empty;
+        if (cluster != Guid.Empty && asked.ClusterId != Guid.Empty && asked.ClusterId != cluster)
+            Refuse(connection, asked, Refusal.WrongCluster(_source.Id, cluster, asked.ClusterId));
+        else if (Protocol.ShardCommand.Parse(Protocol.TopicTransferRequest.Parser, body) is { } request
+            && _source.Topics?.Answer(request) is { } reply)
+            Send(connection, asked with { Type = TransferMessageType.TopicReply }, reply.ToByteArray());
+        else
+            Refuse(connection, asked, Refusal.NotServed($"{_source.Id} serves no messages", "Ask another node"), false);
     }
 
     // What an observer of another cluster reports is ignored. False: it is no report.

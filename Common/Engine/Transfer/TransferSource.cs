@@ -40,6 +40,9 @@ public sealed record TransferSource
     /// <summary>The state machine's file; null: there is none, or it is not open yet.</summary>
     public IImageSource? Image { get; set; }
 
+    /// <summary>Its topics; null: it stores none, or has not started yet.</summary>
+    internal Topics.ITopicSource? Topics { get; set; }
+
     /// <summary>What the node says of its log and of itself. Any thread.</summary>
     /// <param name="extent">What may be read.</param>
     public LogDescription Describe(LogExtent extent) => new()

@@ -1,3 +1,5 @@
+using System.Text;
+
 namespace Chorus.Common.Protocol;
 
 /// <summary>Assigns keys to slots: CRC-16/XMODEM of the key, or of its <c>{tag}</c>, modulo 1,024.</summary>
@@ -23,13 +25,13 @@ internal static class ShardSlots
         return crc % Count;
     }
 
-    /// <summary>Whether the steps of an edit name keys of more than one slot.</summary>
-    public static bool AreSpannedBy(ReadOnlySpan<byte> edit)
+    /// <summary>Whether the steps of an edit or a TOPIC_WRITE name keys or topics of more than one slot.</summary>
+    public static bool AreSpannedBy(ReadOnlySpan<byte> command)
     {
-        if (!KvEditReader.HasMore(edit))
+        if (!KvEditReader.HasMore(command) && !TopicCommand.IsTopicOperation(command))
             return false;
         int first = -1;
-        var steps = new KvEditReader(edit);
+        var steps = new KvEditReader(command);
         while (steps.Read())
         {
             int slot = Of(steps.Step.Key);
@@ -37,7 +39,8 @@ internal static class ShardSlots
                 return true;
             first = slot;
         }
-        return false;
+        return TopicCommand.StepsOf(command) is { } topics
+            && topics.Steps.Any(step => Of(Encoding.UTF8.GetBytes(step.Topic)) != first);
     }
 
     /// <summary>Slots as text, such as "0-63, 100".</summary>

@@ -21,7 +21,8 @@ namespace Chorus.Common.Hosting;
 /// holds is not written twice, what the state held before is not written at all.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class AppliedLog : IStateMachine, IMeasuredState, IKeyValueState, IShardedState, IDisposable
+public sealed class AppliedLog
+    : IStateMachine, IMeasuredState, IKeyValueState, IShardedState, Topics.ITopicState, IDisposable
 {
     private const string Extension = ".log";
 
@@ -50,6 +51,9 @@ public sealed class AppliedLog : IStateMachine, IMeasuredState, IKeyValueState, 
 
     /// <inheritdoc/>
     ShardMachine? IShardedState.Shards => (_inner as IShardedState)?.Shards;
+
+    /// <inheritdoc/>
+    Topics.TopicState? Topics.ITopicState.Topics => (_inner as Topics.ITopicState)?.Topics;
 
     bool IKeyValueState.IsKeyValue => _inner is IKeyValueState { IsKeyValue: true };
 

@@ -19,6 +19,9 @@ internal static class MemoryLimits
     /// <summary>The directory of <c>-inmem</c>. When it is full, it behaves as a full disk does.</summary>
     public static MemoryStorage StorageInMemory() => new(MemoryBudget.LimitBytes / 3);
 
+    /// <summary>The message files of <c>-inmem</c>.</summary>
+    public static MemoryStorage MessagesInMemory() => new(MemoryBudget.LimitBytes / 6);
+
     /// <summary>Lowers the limits of a log to its share of the memory.</summary>
     public static LogOptions Fit(LogOptions log, bool isInMemory)
     {

@@ -9,6 +9,7 @@ using Chorus.Common.Relaying;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
+using Chorus.Common.Topics;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Google.Protobuf;
@@ -48,7 +49,8 @@ public sealed class ReplicaHost(
     private IReadOnlyList<string> _sources = [];
     private IStateMachine? _inUse;
 
-    // Stays while the replica begins anew from a snapshot.
+    // These stay while the replica begins anew from a snapshot.
+    private readonly MemoryStorage _messagesInMemory = MemoryLimits.MessagesInMemory();
     private readonly FaultSwitch? _faults = options.Chaos ? new FaultSwitch(options.Id) : null;
 
     /// <summary>A replica whose state is in memory.</summary>
@@ -186,6 +188,9 @@ public sealed class ReplicaHost(
         using DiskThread? apply = onThread ? new DiskThread("apply", wakeup.Signal) : null;
         source.Image = state.Image;
         var poller = new Poller();
+        using HostedTopics? topics = state.Machine is ITopicState { Topics: not null }
+            ? new HostedTopics(directory?.Storage, _messagesInMemory, sockets.OpenFetch(poller), wakeup)
+            : null;
         IClientTransport clients = _faults is null ? sockets.Clients : new SilentClients(sockets.Clients, _faults);
         var guard = new RequestGuard(state.Machine, new AccessLog(_logger, _clock));
         using ClientRelay relay = _relay = new ClientRelay(clients, guard, sockets.Context, poller, _clock, own);
@@ -203,10 +208,12 @@ public sealed class ReplicaHost(
                 Reports = reports,
                 Apply = apply,
                 Snapshots = port,
+                Topics = topics?.Port,
                 Counters = () => sockets.Counters.All().Append(relay.Counter),
                 Clock = _clock,
             }),
             _logger);
+        source.Topics = replica.Topics;
         relay.Routes = new RelayRoutes(replica, node.ClusterId, own.ClientAddress);
         try
         {
@@ -225,7 +232,7 @@ public sealed class ReplicaHost(
         replica.SaveHeardStarts();
         Drain(log);
         // Only a state that is restored during a fetch is compared with it; it must not keep the old state alive.
-        (_inUse, _relay) = (null, null);
+        (_inUse, _relay, source.Topics) = (null, null, null);
         apply?.Dispose();
         (_installed, _installation) = (replica.Installed, replica.TakeInstallation());
         if (_installed is not null && !stop.IsCancellationRequested)
@@ -243,6 +250,9 @@ public sealed class ReplicaHost(
         Joins = ports.Joins is { } joins ? new SilentClients(joins, faults) : null,
         Feed = ports.Feed is { } feed ? new SilentFeedOutlet(feed, faults) : null,
         Fetch = ports.Fetch is { } fetch ? new FaultyFetch(fetch, faults, _clock) : null,
+        Topics = ports.Topics is { Fetch: { } extents } topics
+            ? topics with { Fetch = new FaultyFetch(extents, faults, _clock) }
+            : ports.Topics,
         Faults = request => FaultControl.Take(faults, request),
     };
 

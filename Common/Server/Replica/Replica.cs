@@ -6,6 +6,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
+using Chorus.Common.Topics;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 
@@ -119,20 +120,27 @@ public sealed class Replica
         {
             Groups = () => (stateMachine as KeyValue.IShardedState)?.Shards?.Table?.Layout.Groups,
         };
+        if (ports.Topics is { } topicPort && (stateMachine as ITopicState)?.Topics is { } topics)
+            Topics = new TopicService(options, topicPort, topics, _node, _link, _responder, clock, logger);
         if (ports.Snapshots is not null)
         {
             _snapshots = new SnapshotCoordinator(
-                options, ports, _node, log, _link, _applier, () => _hardStateTerms.Count == 0, Counters, logger);
+                options, ports, _node, log, _link, _applier, () => _hardStateTerms.Count == 0, Counters, logger,
+                Topics);
         }
         _membership = new MembershipChangeHandler(options, _node, changes, _link.PeerAddressOf, logger);
         _forwarding = new Forwarding(_node, _link, clock);
         _leadershipTransfers = new LeadershipTransferHandler(options, _node, clock);
         IStateSize? size = (stateMachine as IMeasuredState)?.Size;
         var voters = new VoterResources(options.Id, size is null ? 0 : options.MemoryQuotaBytes, _node, clock);
-        _survey = new MemberSurvey(options, _node, state, _forwarding, clock, logger) { Resources = voters };
+        _survey = new MemberSurvey(options, _node, state, _forwarding, clock, logger)
+        {
+            Resources = voters,
+            LacksMessageStore = Topics is null && stateMachine is ITopicState { Topics: not null },
+        };
         if (size is not null)
             _quota = new MemoryQuota(_node, log, size, ports.Apply is null, voters, _responder, Counters, logger);
-        proposals.Quota = _quota;
+        (proposals.Quota, proposals.Topics) = (_quota, Topics);
         if ((stateMachine as IShardedState)?.Shards is { } shards)
             proposals.Gate = new ShardGate(options.ClusterId, _node, _applier, shards, _responder);
         if (options.HasFullDiskPolicy)
@@ -148,7 +156,10 @@ public sealed class Replica
             _removal = new RemovalWatch(options.Id, options.Incarnation, options.ClusterId, asking, logger);
         var report = new StatusReport(
             options, _node, log, _applier, ports, _link, Counters, _removal, _survey, _time, _telemetry.Trips,
-            _liveness);
+            _liveness)
+        {
+            Topics = Topics,
+        };
         if (ports.Shown is { } shown)
             _telemetry.Status = new StatusPublisher(shown, options.Id, _node, log, _applier, report, Counters, clock);
         _requests = new ClientRequestHandler(
@@ -156,6 +167,7 @@ public sealed class Replica
             _link, clock, _time, Counters, logger)
         {
             Watchers = watchers,
+            Topics = Topics,
         };
         _joins = new JoinRequestHandler(options, _node, ports.Joins, _forwarding, _membership, _link);
         _addresses = new AddressUpdater(options, _node, _membership, _forwarding, _link, logger);
@@ -229,6 +241,9 @@ public sealed class Replica
     /// <summary>Which slots this replica serves; null unless the store is sharded.</summary>
     internal ShardTable? Shards => (_applier.State.Machine as IShardedState)?.Shards?.Table;
 
+    /// <summary>Stores and serves the messages of topics; null if this replica does not.</summary>
+    internal TopicService? Topics { get; }
+
     /// <summary>Where clients reach a member; empty if that is not known.</summary>
     internal string ClientAddressOf(NodeId member) => _link.ClientAddressOf(member);
 
@@ -296,12 +311,16 @@ public sealed class Replica
         Flush();
     }
 
+    // Applying pauses while too many messages wait for the disk.
+    private LogIndex Applicable => Topics is { HasRoom: false } ? AppliedIndex : _node.Commit;
+
     private bool ApplyAndAnswer()
     {
         _responder.NowMicros = _clock.MonotonicMicros;
         _telemetry.BeginApply(_responder.NowMicros);
-        bool worked = _applier.Apply(_node.Commit, _options.ApplyBytesPerRound, _link.ClientAddressOf(_node.Leader));
+        bool worked = _applier.Apply(Applicable, _options.ApplyBytesPerRound, _link.ClientAddressOf(_node.Leader));
         _telemetry.Reached(WriteStage.Applied, AppliedIndex);
+        worked |= Topics?.Work(AppliedIndex) ?? false;
         _responder.Flush();
         _telemetry.Reached(WriteStage.Answered, AppliedIndex);
         return worked;
@@ -320,7 +339,7 @@ public sealed class Replica
     private void ScheduleNextRound(bool messagesLeft)
     {
         bool left = messagesLeft || _catchUp is { HasMore: true } || _feed is { HasMore: true }
-            || _applier.HasWork(_node.Commit) || _requests.CanReleaseWrites;
+            || _applier.HasWork(Applicable) || _requests.CanReleaseWrites || Topics is { HasWork: true };
         long due = Math.Min(_feed?.NextWorkMicros ?? long.MaxValue, _snapshots?.NextWorkMicros ?? long.MaxValue);
         due = Math.Min(due, _batch.NextWorkMicros);
         NextWorkMicros = left ? _clock.MonotonicMicros : Math.Min(_nextTickMicros, due);

@@ -71,6 +71,28 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
         return false;
     }
 
+    /// <summary>Checks the route of a TOPIC_WRITE again.</summary>
+    /// <returns>False if it must not be applied.</returns>
+    public bool BeginTopicWrite(ReadOnlySpan<byte> command, IBufferWriter<byte> response)
+    {
+        if (Table?.JudgeTopicWrite(command) is not { } refusal)
+            return true;
+        MisroutedWrites++;
+        response.Write(refusal.Payload);
+        return false;
+    }
+
+    /// <summary>Checks the route of a TOPIC_QUERY at the moment when it is served.</summary>
+    /// <returns><see cref="Code.Ok"/> if it is to be answered.</returns>
+    public Code BeginTopicRead(
+        ReadOnlySpan<byte> query, bool isListing, IBufferWriter<byte> response, out string message)
+    {
+        message = "";
+        ShardRefusal? refusal = Table is { } table ? table.JudgeTopicRead(query, isListing)
+            : RouteStamp.Read(query).Group != 0 ? ShardRefusal.NotSharded : null;
+        return refusal is null ? Code.Ok : Refuse(refusal, response, out message);
+    }
+
     /// <summary>The route of the key at a place; its slot must be served.</summary>
     public RouteStamp StampAt(int place) => Table!.StampOf(ShardSlots.Of(store.Entries.KeyAt(place)));
 
@@ -91,13 +113,7 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
         ShardRefusal? refusal = Table is { } table ? table.JudgeRead(query, view, stamp)
             : stamp.Group != 0 ? ShardRefusal.NotSharded : null;
         if (refusal is not null)
-        {
-            response.Write(refusal.Payload);
-            message = refusal is { Code: Code.Refused, Payload: null }
-                ? $"{refusal.Message}. {refusal.Cure}"
-                : refusal.Message;
-            return refusal.Code;
-        }
+            return Refuse(refusal, response, out message);
         if (stamp.Group != 0 && view.Operation == Operation.List)
             new KvEntries { Slots = Table!.ServedSlots() }.WriteTo(response);
         message = "";
@@ -171,6 +187,15 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
 
     /// <summary>The store was replaced.</summary>
     public void BeginAnew() => (_purgeFrom, store.VersionOffset) = (0, 0);
+
+    private static Code Refuse(ShardRefusal refusal, IBufferWriter<byte> response, out string message)
+    {
+        response.Write(refusal.Payload);
+        message = refusal is { Code: Code.Refused, Payload: null }
+            ? $"{refusal.Message}. {refusal.Cure}"
+            : refusal.Message;
+        return refusal.Code;
+    }
 
     private Code Export(ShardQuery query, RouteStamp stamp, IBufferWriter<byte> response, out string message)
     {

@@ -53,7 +53,8 @@ internal sealed record ShardRefusal(Code Code, string Message, string Cure, byte
 
     /// <summary>A transaction spans slots.</summary>
     public static ShardRefusal SpansSlots { get; } = new(
-        Code.BadRequest, "the keys of a transaction must belong to one slot in a sharded store; nothing was done",
+        Code.BadRequest,
+        "the keys and topics of a transaction must belong to one slot in a sharded store; nothing was done",
         "Give the keys the same tag in braces, as in {order7}/state and {order7}/total: only the tag decides the slot");
 
     /// <summary>Why a state that is unbound serves nothing.</summary>

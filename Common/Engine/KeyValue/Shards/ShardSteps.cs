@@ -75,6 +75,8 @@ internal sealed class ShardSteps(KvStore store)
         }
         if (store.Entries.Count > 0)
             return "the cluster holds keys";
+        if (store.Topics.Topics.Count > 0)
+            return "the cluster holds topics";
         if (step.VersionsFrom == 0 || step.ClusterId.Length != ShardLayout.ClusterIdBytes
             || layout.Find(step.ClusterId) is not null)
             return "the map must not name the cluster yet";
@@ -136,6 +138,10 @@ internal sealed class ShardSteps(KvStore store)
         ShardTable next = Table.With(layout);
         if (!next.ServesLike(Table))
             return $"version {layout.Map.Version} of the shard map contradicts the slots that this group serves";
+        // No topic is created in these slots from here on, so this holds until the move has ended.
+        if (next is { IsSource: true, Move: { } move } && !TopicMutants.SlotsWithTopicsMove
+            && store.Topics.Topics.FirstOrDefault(topic => move.Slots.Contains((uint)topic.Slot)) is { } pinned)
+            return $"slot {pinned.Slot} holds topic {pinned.Name}, and topics do not move";
         store.UseShards(next);
         if (store.Slots!.Export?.Move != next.Move?.Number)
             store.Slots.Export = null;

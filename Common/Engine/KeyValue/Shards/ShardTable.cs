@@ -157,13 +157,34 @@ internal sealed class ShardTable
     /// A write counts only in the epoch that it names, and a group serves each epoch of a slot for one stretch of its
     /// log. So a write that was sent elsewhere cannot take effect here later, even if the slot comes back.
     /// </remarks>
-    public ShardRefusal? JudgeWrite(ReadOnlySpan<byte> command, in KvCommandView view, RouteStamp stamp)
+    public ShardRefusal? JudgeWrite(ReadOnlySpan<byte> command, in KvCommandView view, RouteStamp stamp) =>
+        JudgeWrite(view.Key, view.Operation == Operation.Edit && ShardSlots.AreSpannedBy(command), stamp);
+
+    /// <summary>The same for a TOPIC_WRITE.</summary>
+    public ShardRefusal? JudgeTopicWrite(ReadOnlySpan<byte> command) =>
+        JudgeWrite(new TopicCommand(command).Key, ShardSlots.AreSpannedBy(command), RouteStamp.Read(command));
+
+    /// <summary>Why a query about a topic is not answered; null if it is.</summary>
+    /// <param name="query">The query.</param>
+    /// <param name="isListing">Whether it lists topics, which only a router may ask of a single group.</param>
+    public ShardRefusal? JudgeTopicRead(ReadOnlySpan<byte> query, bool isListing)
+    {
+        var stamp = RouteStamp.Read(query);
+        int slot = !isListing ? ShardSlots.Of(new TopicCommand(query).Key)
+            : stamp.Group == 0 ? Array.FindIndex(_uses, use => use != SlotUse.Served) : -1;
+        return State.Unbound ? ShardRefusal.OfUnbound(State)
+            : stamp.Group != 0 && stamp.Group != Group ? ShardRefusal.OtherCluster
+            : slot >= 0 && (!Serves(slot) || stamp.Epoch > StampOf(slot).Epoch) ? Redirect(slot, stamp)
+            : null;
+    }
+
+    private ShardRefusal? JudgeWrite(ReadOnlySpan<byte> key, bool spansSlots, RouteStamp stamp)
     {
         if (State.Unbound)
             return ShardRefusal.OfUnbound(State);
-        if (view.Operation == Operation.Edit && ShardSlots.AreSpannedBy(command))
+        if (spansSlots)
             return ShardRefusal.SpansSlots;
-        int slot = ShardSlots.Of(view.Key);
+        int slot = ShardSlots.Of(key);
         return Serves(slot) && (StampOf(slot) == stamp with { Group = Group } || ShardMutants.EpochsIgnored)
             ? null
             : Redirect(slot, stamp);

@@ -13,7 +13,7 @@ namespace Chorus.Common.Replica;
 /// </summary>
 internal sealed class SnapshotFetch(
     ReplicaOptions options, SnapshotPort port, RaftNode node, ITransferClientTransport transport,
-    Func<bool> isTermDurable, ILogger logger)
+    Func<bool> isTermDurable, ILogger logger, TopicService? topics = null)
 {
     private const int MessagesPerRound = 64;
 
@@ -25,7 +25,10 @@ internal sealed class SnapshotFetch(
 
     private readonly SnapshotStream _stream = new(transport, lane: 1, options.CatchUpStream);
     private readonly SnapshotFetchJob _job = port.Files.Add(new SnapshotFetchJob(
-        port.Store.Storage, header => Foreign(options, header) is null ? port.MakeState?.Invoke() : null));
+        port.Store.Storage, header => Foreign(options, header) is null ? port.MakeState?.Invoke() : null)
+    {
+        FindsExtents = topics is not null,
+    });
     private ArrayBufferWriter<byte> _coming = new();
     private ArrayBufferWriter<byte> _writing = new();
     private int _comingChunks;
@@ -35,6 +38,7 @@ internal sealed class SnapshotFetch(
     private long _awaitedSince;
 
     private Stage _stage;
+    private SnapshotNeeds? _needs;
 
     // Whether the last step was begun by an earlier fetch: what came of it says nothing of the source of this one.
     private bool _isStepOld;
@@ -105,6 +109,7 @@ internal sealed class SnapshotFetch(
         if (_stage == Stage.Adopting)
             return;
         _job.GiveUpState();
+        CancelMessages();
         if (_stage == Stage.Idle)
             return;
         // Its file is closed.
@@ -220,7 +225,7 @@ internal sealed class SnapshotFetch(
         if (outcome == SnapshotOutcome.Replaces)
         {
             // A crash must not forget the term in which a leader named so much committed, and remember the snapshot.
-            if (!isTermDurable())
+            if (!isTermDurable() || !HasMessages(snapshot))
                 return;
             _stage = Stage.Adopting;
             logger.SnapshotFetched(options.Id, snapshot.Index, snapshot.LengthBytes);
@@ -232,6 +237,23 @@ internal sealed class SnapshotFetch(
         if (mayBecomeNews && nowMicros < _offerUntil)
             return;
         Drop(foreign ?? (outcome == SnapshotOutcome.Committed ? "" : "its snapshot cannot be used here"));
+    }
+
+    // Installing removes this node's log, which may be one of the few copies of some messages.
+    private bool HasMessages(SnapshotInfo snapshot)
+    {
+        if (_job.Extents.Count == 0 || Protocol.TopicMutants.AdoptedWithoutMessages)
+            return true;
+        _needs ??= topics!.Prepare(_job.Extents, Address, snapshot.Header.Configuration.Configuration);
+        if (_needs.Failure is { } failure)
+            Drop(failure);
+        return _needs is { IsReady: true };
+    }
+
+    private void CancelMessages()
+    {
+        _needs?.IsCancelled = true;
+        _needs = null;
     }
 
     private static string? Foreign(ReplicaOptions options, SnapshotHeader header)
@@ -273,6 +295,7 @@ internal sealed class SnapshotFetch(
     {
         _stage = Stage.Idle;
         Failure = failure;
+        CancelMessages();
         CloseStream();
         _stream.Forget();
         _job.Abandon();

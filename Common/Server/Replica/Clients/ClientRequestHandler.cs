@@ -42,6 +42,9 @@ internal sealed class ClientRequestHandler(
     /// <summary>The watches at the client port; null if the replica publishes nothing.</summary>
     public ClientWatchers? Watchers { private get; init; }
 
+    /// <summary>Answers fetches of messages; null if the replica stores none.</summary>
+    public TopicService? Topics { private get; init; }
+
     /// <summary>Takes what has arrived on the client socket. Commands are appended to the log as they come.</summary>
     /// <returns>Whether more may be waiting.</returns>
     public bool Receive(ref bool worked)
@@ -277,7 +280,7 @@ internal sealed class ClientRequestHandler(
             command = gate.WithRoute(command);
         if (envelope != default)
             filter.Write(target, envelope, command, version);
-        else if (proposals.TryAdmit(target, command.Length + RecordHeader.SizeBytes, command))
+        else if (proposals.TryAdmit(target, command.Length + RecordHeader.SizeBytes, command, version))
             proposals.Await(proposals.Append(RecordKind.Command, time.NowMicros, command, version), target);
     }
 
@@ -315,6 +318,12 @@ internal sealed class ClientRequestHandler(
         {
             responder.Fail(target, Code.BadRequest, $"this version does not support read mode {mode:D}",
                 "See docs/wire-protocol.md");
+            return;
+        }
+        if (Topics is not null && KvCommandView.OperationOf(query) == KvCommand.Types.Operation.TopicFetch)
+        {
+            if (proposals.Gate?.AdmitsFetch(target, query) != false)
+                Topics.Fetch(target, query);
             return;
         }
         if (applier.Reads.Bytes + query.Length > options.QueryBytesMax)

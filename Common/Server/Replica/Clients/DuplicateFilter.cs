@@ -188,7 +188,7 @@ internal sealed class DuplicateFilter(
         in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command, byte version, long time)
     {
         int length = SessionEnvelope.SizeBytes + command.Length;
-        if (!proposals.TryAdmit(target, RecordHeader.SizeBytes + length, command))
+        if (!proposals.TryAdmit(target, RecordHeader.SizeBytes + length, command, version))
             return;
         if (length > _command.Length)
             _command = new byte[Math.Max(length, _command.Length * 2)];

@@ -17,10 +17,14 @@ internal sealed class Proposals(
     /// <summary>Refuses writes for the slots of other groups; null: the state cannot be sharded.</summary>
     public ShardGate? Gate { get; set; }
 
+    /// <summary>Refuses publishes that the disk has no room for; null: there are no topics.</summary>
+    public TopicService? Topics { get; set; }
+
     /// <summary>Whether a command fits into the log and into the state; if so, the caller must append it.</summary>
-    public bool TryAdmit(in ReplyTarget target, int recordBytes, ReadOnlySpan<byte> command)
+    public bool TryAdmit(in ReplyTarget target, int recordBytes, ReadOnlySpan<byte> command, byte version)
     {
         if (Gate?.Admits(target, command) == false || !HasRoom(target, recordBytes)
+            || (version == KeyValue.KvStateMachine.TopicsVersion && Topics?.Admits(target, command) == false)
             || Quota?.TryAdmit(target, command) == false)
             return false;
         Gate?.NoteAppend(log.LastIndex.Next);

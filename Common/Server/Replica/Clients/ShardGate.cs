@@ -68,18 +68,34 @@ internal sealed class ShardGate(
         bool isPermitted = shards.Permit is not { } permit || (IsOpen && permit.Allows(table)) || table is null;
         if (table is null && _lastFence <= applied && !ShardCommand.IsShardOperation(command))
             return true;
-        if (!KvCommandView.TryRead(command, out KvCommandView view))
+        bool isTopic = !KvCommandView.TryRead(command, out KvCommandView view);
+        if (isTopic && !TopicCommand.IsTopicOperation(command))
             return AdmitsStep(target, command);
         if (!isPermitted && !table!.State.Unbound)
             return Refuse(target, ShardRefusal.Unconfirmed);
-        if (_lastFence > applied && ShardSlots.Of(view.Key) is var slot && _fences[slot] > applied
+        ReadOnlySpan<byte> key = isTopic ? new TopicCommand(command).Key : view.Key;
+        if (_lastFence > applied && ShardSlots.Of(key) is var slot && _fences[slot] > applied
             && !ShardMutants.WritesAfterRelease)
         {
             return ShardMutants.MovedBeforeApplied && table is { IsSource: true }
                 ? Refuse(target, ShardRefusal.Moved(table.RouteAfterMove(slot)))
                 : Refuse(target, ShardRefusal.Changing);
         }
-        return table?.JudgeWrite(command, view, RouteStamp.Read(command)) is not { } refusal || Refuse(target, refusal);
+        ShardRefusal? refusal =
+            isTopic ? table?.JudgeTopicWrite(command) : table?.JudgeWrite(command, view, RouteStamp.Read(command));
+        return refusal is null || Refuse(target, refusal);
+    }
+
+    /// <summary>
+    /// Whether a TOPIC_FETCH is for this group; refuses it if not. A slot with a topic does not move.
+    /// </summary>
+    public bool AdmitsFetch(in ReplyTarget target, ReadOnlySpan<byte> query)
+    {
+        ulong group = RouteStamp.Read(query).Group;
+        ShardRefusal? refusal = group != 0 && group != _group ? ShardRefusal.OtherCluster
+            : shards.Table is { } table ? table.JudgeTopicRead(query, isListing: false)
+            : group != 0 ? ShardRefusal.NotSharded : null;
+        return refusal is null || Refuse(target, refusal);
     }
 
     /// <summary>The command that was admitted last gets an index.</summary>

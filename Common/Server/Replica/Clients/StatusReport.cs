@@ -26,6 +26,9 @@ internal sealed class StatusReport(
     private readonly IStateSize? _size = (applier.State.Machine as IMeasuredState)?.Size;
     private readonly ShardStatus _shards = new((applier.State.Machine as IShardedState)?.Shards);
 
+    /// <summary>Sums up the topics; null if the replica stores no messages.</summary>
+    public TopicService? Topics { private get; init; }
+
     /// <summary>The status as of now, serialized.</summary>
     public byte[] Make() => Describe().ToByteArray();
 
@@ -69,6 +72,7 @@ internal sealed class StatusReport(
         status.OpenPorts.AddRange(options.OpenPorts);
         status.Marks.AddRange(survey.Marks());
         _shards.AddTo(status);
+        status.Topics = Topics?.Summarize() ?? ByteString.Empty;
         if (survey.Resources is { } resources)
         {
             resources.Describe(status);

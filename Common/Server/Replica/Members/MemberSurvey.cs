@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Google.Protobuf;
@@ -35,6 +36,9 @@ internal sealed class MemberSurvey(
     /// <summary>Exchanges memory quotas and the states of disks in the same requests.</summary>
     public VoterResources? Resources { get; init; }
 
+    /// <summary>Whether the state machine has topics, and this node cannot store their messages.</summary>
+    public bool LacksMessageStore { get; init; }
+
     /// <summary>What this node answers when it is asked.</summary>
     public Status Describe()
     {
@@ -42,7 +46,7 @@ internal sealed class MemberSurvey(
         {
             Id = options.Id.Value,
             Incarnation = options.Incarnation,
-            CommandVersion = state.Machine.CommandVersion,
+            CommandVersion = LacksMessageStore ? KvStateMachine.TopicsVersion - 1u : state.Machine.CommandVersion,
         };
         status.Marks.AddRange(Marks());
         Resources?.Describe(status);
@@ -85,6 +89,11 @@ internal sealed class MemberSurvey(
         (message, cure) = ("", "");
         if (version == 0)
             return Code.Ok;
+        if (LacksMessageStore && version == KvStateMachine.TopicsVersion)
+        {
+            (message, cure) = ("this server stores no messages", "Use Kvstore for topics");
+            return Code.Refused;
+        }
         foreach (Member member in Others())
         {
             // Of a founder the incarnation may not be known yet.

@@ -31,21 +31,25 @@ internal sealed class SnapshotCoordinator
     /// <param name="isTermDurable">Whether the disk knows the node's term.</param>
     /// <param name="counters">Counts.</param>
     /// <param name="logger">Hears what happens.</param>
+    /// <param name="topics">Stores the messages that snapshots describe; null: there are none.</param>
     public SnapshotCoordinator(
         ReplicaOptions options, ReplicaPorts ports, RaftNode node, RecordLog log, PeerLink link, Applier applier,
-        Func<bool> isTermDurable, ReplicaCounters counters, ILogger logger)
+        Func<bool> isTermDurable, ReplicaCounters counters, ILogger logger, TopicService? topics = null)
     {
         options.Snapshots.Validate();
         (_options, _node, _log, _link, _counters, _logger) = (options, node, log, link, counters, logger);
         SnapshotPort port = ports.Snapshots!;
-        Taker = new SnapshotTaker(options, port, node, log, applier.State, isTermDurable, counters, logger);
+        Taker = new SnapshotTaker(options, port, node, log, applier.State, isTermDurable, counters, logger)
+        {
+            Topics = topics,
+        };
         applier.Snapshots = Taker;
         _store = port.Store;
         _retention = new LogRetention(log, options.Snapshots.KeepBytes, port.LowestPinned, ports.Reports);
         if (options.Snapshots.YieldsToFullDisk)
             Pressure = new DiskPressure(log, _store);
         if (ports.Fetch is { } fetch)
-            Fetch = new SnapshotFetch(options, port, node, fetch, isTermDurable, logger);
+            Fetch = new SnapshotFetch(options, port, node, fetch, isTermDurable, logger, topics);
     }
 
     /// <summary>Takes snapshots.</summary>

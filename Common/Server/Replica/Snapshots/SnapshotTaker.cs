@@ -87,6 +87,9 @@ internal sealed class SnapshotTaker
     /// <summary>The applying thread's part.</summary>
     public SnapshotStep Step { get; }
 
+    /// <summary>Stores the messages that a snapshot describes; null: there are none.</summary>
+    public TopicService? Topics { get; init; }
+
     /// <summary>Monotonic time at which <see cref="Work"/> has something to do; far away while nothing is
     /// due.</summary>
     public long NextWorkMicros => _stage == Stage.Copying && Step.Piece is null && !Step.IsComplete
@@ -339,7 +342,7 @@ internal sealed class SnapshotTaker
                 return true;
             }
         }
-        if (!Step.IsComplete)
+        if (!Step.IsComplete || Topics?.IsFlushed(Step.Index) == false)
             return true;
         _stage = Stage.Finishing;
         _job.Finish(Step.Digest, _port.Store.Kept);

@@ -1,0 +1,66 @@
+using System.Numerics;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using static System.Buffers.Binary.BinaryPrimitives;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>
+/// One batch in the file of an extent, which is nothing but batches. A header of 40 bytes, little-endian: 0 CRC-32C of
+/// all that follows u32, 4 length of the messages u32, 8 their number u32, 12 partition u32, 16 topic u64, 24 offset of
+/// the first message u64, 32 time of the record i64. Then a serialized <see cref="TopicMessages"/>.
+/// </summary>
+/// <param name="bytes">Begins with the header.</param>
+internal readonly ref struct BatchFrame(ReadOnlySpan<byte> bytes)
+{
+    /// <summary>Length of the header.</summary>
+    public const int HeaderBytes = 40;
+
+    private readonly ReadOnlySpan<byte> _bytes = bytes;
+
+    /// <summary>The checksum.</summary>
+    public uint Checksum => ReadUInt32LittleEndian(_bytes);
+
+    /// <summary>Its length with the header.</summary>
+    public int Length => HeaderBytes + (int)Math.Min(ReadUInt32LittleEndian(_bytes[4..]), TopicLimits.BatchBytesMax);
+
+    /// <summary>The offset of its first message.</summary>
+    public ulong First => ReadUInt64LittleEndian(_bytes[24..]);
+
+    /// <summary>The offset after its last message.</summary>
+    public ulong End => First + ReadUInt32LittleEndian(_bytes[8..]);
+
+    /// <summary>The time of its record.</summary>
+    public long TimeMicros => ReadInt64LittleEndian(_bytes[32..]);
+
+    /// <summary>The messages.</summary>
+    public ReadOnlySpan<byte> Messages => _bytes[HeaderBytes..Length];
+
+    /// <summary>Whether the bytes are long enough for the header, and for what that announces.</summary>
+    public bool IsWhole => _bytes.Length >= HeaderBytes && _bytes.Length >= Length;
+
+    /// <summary>Whether it is whole, undamaged, and the batch that belongs at an offset of an extent.</summary>
+    public bool IsValid(ExtentKey key, ulong offset) =>
+        IsWhole && First == offset && ReadInt32LittleEndian(_bytes[12..]) == key.Partition
+        && ReadUInt64LittleEndian(_bytes[16..]) == key.Files && Crc32C.Compute(_bytes[4..Length]) == Checksum;
+
+    /// <summary>Writes a header.</summary>
+    /// <returns>The checksum.</returns>
+    public static uint WriteHeader(
+        Span<byte> header, ExtentKey key, ulong offset, int count, long timeMicros, ReadOnlySpan<byte> messages)
+    {
+        WriteInt32LittleEndian(header[4..], messages.Length);
+        WriteInt32LittleEndian(header[8..], count);
+        WriteInt32LittleEndian(header[12..], key.Partition);
+        WriteUInt64LittleEndian(header[16..], key.Files);
+        WriteUInt64LittleEndian(header[24..], offset);
+        WriteInt64LittleEndian(header[32..], timeMicros);
+        uint checksum = Crc32C.Compute(messages, Crc32C.Compute(header[4..HeaderBytes]));
+        WriteUInt32LittleEndian(header, checksum);
+        return checksum;
+    }
+
+    /// <summary>The hash of an extent after one more batch; it begins as 0. Finds accidents, not forgeries.</summary>
+    public static ulong AddToHash(ulong hash, uint checksum) =>
+        (BitOperations.RotateLeft(hash, 29) + checksum + 1) * 0x9E3779B97F4A7C15;
+}

@@ -1,0 +1,35 @@
+using System.Globalization;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>Identifies an extent, and names its file. No two extents in the history of a cluster share one.</summary>
+/// <param name="Files">See <see cref="Topic.Files"/>.</param>
+/// <param name="Partition">The partition.</param>
+/// <param name="First">The offset of its first message.</param>
+internal readonly record struct ExtentKey(ulong Files, int Partition, ulong First)
+{
+    private const string Suffix = ".messages";
+
+    /// <summary>The name of the file. Names sort by topic, partition and offset.</summary>
+    public string FileName =>
+        string.Create(CultureInfo.InvariantCulture, $"{Files:x16}-{Partition:x2}-{First:x16}{Suffix}");
+
+    /// <summary>The key of a description.</summary>
+    public static ExtentKey Of(ExtentInfo info) => new(info.Files, (int)info.Partition, info.First);
+
+    /// <summary>Reads <see cref="FileName"/>; false for any other name.</summary>
+    public static bool TryParse(string name, out ExtentKey key)
+    {
+        key = default;
+        if (name.Length != 36 + Suffix.Length || !TryParseHex(name.AsSpan(0, 16), out ulong files)
+            || !TryParseHex(name.AsSpan(17, 2), out ulong partition)
+            || !TryParseHex(name.AsSpan(20, 16), out ulong first))
+            return false;
+        key = new ExtentKey(files, (int)partition, first);
+        return key.FileName == name;
+    }
+
+    private static bool TryParseHex(ReadOnlySpan<char> text, out ulong number) =>
+        ulong.TryParse(text, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out number);
+}

@@ -1,0 +1,88 @@
+using System.Buffers;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>
+/// Reads the files of extents, and verifies every batch. A file that is missing or unreadable counts as damaged. Used
+/// by one thread that may block.
+/// </summary>
+internal sealed class ExtentReader(IStorage storage)
+{
+    private const int PositionsMax = 16_384;
+    private const int ReadBytesMin = 64 << 10;
+
+    // Where the last pages ended, so that a reader that continues there needs no search.
+    private readonly Dictionary<(ExtentKey, ulong), int> _positions = [];
+
+    /// <summary>Answers a peer. The bytes are not verified here: the receiver must do that anyway.</summary>
+    public static ExtentPiece ReadPiece(IStorage storage, ExtentRead request)
+    {
+        byte[] buffer = ArrayPool<byte>.Shared.Rent(TopicLimits.PieceBytesMax);
+        int length = Read(
+            storage, ExtentKey.Of(request.Extent), request.Position,
+            buffer.AsSpan(0, (int)Math.Min(request.BytesMax, TopicLimits.PieceBytesMax)));
+        var piece = new ExtentPiece { Data = ByteString.CopyFrom(buffer, 0, length) };
+        ArrayPool<byte>.Shared.Return(buffer);
+        return piece;
+    }
+
+    /// <summary>How much of an extent its file holds, up to a length.</summary>
+    public static ExtentPrefix Verify(IStorage storage, ExtentKey key, int bytes)
+    {
+        byte[] buffer = ArrayPool<byte>.Shared.Rent(bytes);
+        int length = Read(storage, key, 0, buffer.AsSpan(0, bytes));
+        ExtentPrefix prefix = ExtentPrefix.Empty(key).Extend(buffer.AsSpan(0, length));
+        ArrayPool<byte>.Shared.Return(buffer);
+        return prefix;
+    }
+
+    /// <summary>Adds the batches of an extent to a page, until that is full.</summary>
+    /// <param name="key">The extent.</param>
+    /// <param name="bytes">How much of the file holds batches.</param>
+    /// <param name="page">Says at which offset to begin.</param>
+    /// <returns>False if damage has ended the page.</returns>
+    public bool TryFill(ExtentKey key, int bytes, PageBuilder page)
+    {
+        ulong offset = _positions.TryGetValue((key, page.Next), out int position) ? page.Next : key.First;
+        for (int needed = 0; position < bytes && !page.IsFull;)
+        {
+            int wanted = Math.Min(bytes - position, Math.Max(needed, page.RoomBytes + ReadBytesMin));
+            byte[] buffer = ArrayPool<byte>.Shared.Rent(wanted);
+            ReadOnlySpan<byte> rest = buffer.AsSpan(0, Read(storage, key, position, buffer.AsSpan(0, wanted)));
+            bool isLast = rest.Length < wanted || position + wanted == bytes;
+            var batch = new BatchFrame(rest);
+            while (batch.IsValid(key, offset) && page.TryAdd(batch))
+            {
+                (position, offset) = (position + batch.Length, batch.End);
+                batch = new BatchFrame(rest = rest[batch.Length..]);
+            }
+            bool isDamaged = !page.IsFull && position < bytes && (batch.IsWhole || isLast);
+            needed = rest.Length < BatchFrame.HeaderBytes ? 0 : batch.Length;
+            ArrayPool<byte>.Shared.Return(buffer);
+            if (isDamaged)
+                return false;
+        }
+        if (_positions.Count >= PositionsMax)
+            _positions.Clear();
+        _positions[(key, offset)] = position;
+        return true;
+    }
+
+    private static int Read(IStorage storage, ExtentKey key, long position, Span<byte> into)
+    {
+        try
+        {
+            if (!storage.Exists(key.FileName))
+                return 0;
+            using IStorageFile file = storage.Open(key.FileName, writable: false);
+            return file.Read(position, into);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return 0;
+        }
+    }
+}

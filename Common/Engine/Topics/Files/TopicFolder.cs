@@ -1,0 +1,54 @@
+using Chorus.Common.Log;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>The folder of message files in a data directory. It is created with its first file.</summary>
+/// <param name="parent">The data directory.</param>
+internal sealed class TopicFolder(IStorage parent) : IStorage
+{
+    /// <summary>The name of the folder.</summary>
+    public const string Name = "topics";
+
+    private volatile PosixStorage? _folder;
+
+    /// <inheritdoc/>
+    public string Location { get; } = Path.Combine(parent.Location, Name);
+
+    /// <inheritdoc/>
+    public long FreeBytes => (Existing ?? parent).FreeBytes;
+
+    private PosixStorage? Existing => _folder ?? (Directory.Exists(Location) ? Created : null);
+
+    private PosixStorage Created => _folder ??= new PosixStorage(Location);
+
+    /// <inheritdoc/>
+    public IReadOnlyList<string> List() => Existing?.List() ?? [];
+
+    /// <inheritdoc/>
+    public IStorageFile Create(string name)
+    {
+        // A folder that was removed under a running replica is repaired like any other lost file.
+        if (!Directory.Exists(Location))
+            _folder = null;
+        return Created.Create(name);
+    }
+
+    /// <inheritdoc/>
+    public IStorageFile Open(string name, bool writable) => Created.Open(name, writable);
+
+    /// <inheritdoc/>
+    public bool Exists(string name) => Existing?.Exists(name) ?? false;
+
+    /// <inheritdoc/>
+    public void Rename(string from, string to) => Created.Rename(from, to);
+
+    /// <inheritdoc/>
+    public void Delete(string name) => Created.Delete(name);
+
+    /// <inheritdoc/>
+    public void SyncDirectory()
+    {
+        if (Directory.Exists(Location))
+            Created.SyncDirectory();
+    }
+}

@@ -1,0 +1,41 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>A named reader of a topic: an offset for each partition, and the members that share them.</summary>
+internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicPart
+{
+    /// <summary>All of it. The members stand in the order in which they joined.</summary>
+    public ConsumerInfo Info => info;
+
+    /// <summary>Messages that are kept and not committed.</summary>
+    public ulong Lag
+    {
+        get
+        {
+            ulong lag = 0;
+            foreach (Partition partition in topic.Partitions)
+                lag += partition.End - Math.Max(partition.First, info.Positions[partition.Number].Offset);
+            return lag;
+        }
+    }
+
+    /// <summary>Divides the partitions evenly among the members, and moves as few as possible.</summary>
+    /// <param name="generation">For the partitions that move; higher than any before.</param>
+    public void Rebalance(ulong generation)
+    {
+        ILookup<string, ConsumerPosition> owned = info.Positions.ToLookup(position => position.Owner);
+        string[] members = [.. info.Members.Select(member => member.Name).OrderByDescending(m => owned[m].Count())];
+        int ShareOf(int rank) => (info.Positions.Count + members.Length - 1 - rank) / members.Length;
+        HashSet<uint> kept =
+            [.. members.SelectMany((member, rank) => owned[member].Take(ShareOf(rank))).Select(one => one.Partition)];
+        var takers = new Queue<string>(members.SelectMany(
+            (member, rank) => Enumerable.Repeat(member, Math.Max(0, ShareOf(rank) - owned[member].Count()))));
+        foreach (ConsumerPosition position in info.Positions.Where(position => !kept.Contains(position.Partition)))
+            (position.Owner, position.Generation) =
+                takers.TryDequeue(out string? taker) ? (taker, generation) : ("", 0);
+    }
+
+    /// <inheritdoc/>
+    public override TopicRecord ToRecord() => new() { Consumer = new() { Files = topic.Files, Info = info } };
+}

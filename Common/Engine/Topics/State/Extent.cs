@@ -1,0 +1,51 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>Consecutive batches of a partition: the content of one file. Only the last of a partition grows.</summary>
+internal sealed class Extent(ExtentKey key) : TopicPart
+{
+    /// <summary>Names the file.</summary>
+    public ExtentKey Key => key;
+
+    /// <summary>The offset after its last message.</summary>
+    public ulong End { get; set; } = key.First;
+
+    /// <summary>Its length.</summary>
+    public int Bytes { get; set; }
+
+    /// <summary>See <see cref="BatchFrame.AddToHash"/>.</summary>
+    public ulong Hash { get; set; }
+
+    /// <summary>The time of its first batch.</summary>
+    public long FirstMicros { get; set; }
+
+    /// <summary>The time of its last batch.</summary>
+    public long LastMicros { get; set; }
+
+    /// <summary>The extent of a description.</summary>
+    public static Extent Of(ExtentInfo info) => new(ExtentKey.Of(info))
+    {
+        End = info.End,
+        Bytes = (int)info.Bytes,
+        Hash = info.Hash,
+        FirstMicros = info.FirstMicros,
+        LastMicros = info.LastMicros,
+    };
+
+    /// <summary>A copy of what it is now.</summary>
+    public ExtentInfo Describe() => new()
+    {
+        Files = key.Files,
+        Partition = (uint)key.Partition,
+        First = key.First,
+        End = End,
+        Bytes = (uint)Bytes,
+        Hash = Hash,
+        FirstMicros = FirstMicros,
+        LastMicros = LastMicros,
+    };
+
+    /// <inheritdoc/>
+    public override TopicRecord ToRecord() => new() { Extent = Describe() };
+}

@@ -1,0 +1,48 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>The offsets of a partition, and the extents that hold its messages.</summary>
+internal sealed class Partition(Topic topic, int number) : TopicPart
+{
+    /// <summary>Its topic.</summary>
+    public Topic Topic => topic;
+
+    /// <summary>Its number, from 0.</summary>
+    public int Number => number;
+
+    /// <summary>The first message that is kept; it may lie within the first extent.</summary>
+    public ulong First { get; set; }
+
+    /// <summary>The offset of the next message.</summary>
+    public ulong End { get; set; }
+
+    /// <summary>The length of all its extents.</summary>
+    public long Bytes { get; set; }
+
+    /// <summary>In the order of their offsets, without gaps.</summary>
+    public List<Extent> Extents { get; } = [];
+
+    /// <summary>The first extent with a message at or after an offset and a time; null if there is none.</summary>
+    public Extent? Find(ulong offset, long notBeforeMicros = 0)
+    {
+        (int low, int high) = (0, Extents.Count);
+        while (low < high)
+        {
+            int middle = (low + high) / 2;
+            if (Extents[middle].End <= offset || Extents[middle].LastMicros < notBeforeMicros)
+                low = middle + 1;
+            else
+                high = middle;
+        }
+        return low < Extents.Count ? Extents[low] : null;
+    }
+
+    /// <summary>Whether the topic has consumers, and all have committed the messages before an offset.</summary>
+    public bool IsConsumed(ulong end) => topic.Consumers.Count > 0
+        && topic.Consumers.Values.All(consumer => consumer.Info.Positions[number].Offset >= end);
+
+    /// <inheritdoc/>
+    public override TopicRecord ToRecord() =>
+        new() { Partition = new() { Files = topic.Files, Number = (uint)number, First = First, End = End } };
+}

@@ -1,0 +1,88 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>
+/// The last batches of each producer in each partition. Lasting producers have a list of their own, so that a flood of
+/// short-lived ones cannot displace them.
+/// </summary>
+internal sealed class Producers(TopicDigest digest)
+{
+    /// <summary>Most entries of each list; the one that was used longest ago is dropped first.</summary>
+    public const int CountMax = 32_768;
+
+    private const int BatchesMax = 5;
+    private const long BriefMicros = 600_000_000;
+    private const long LastingMicros = 7 * 86_400_000_000;
+
+    private readonly Dictionary<(ulong, uint, string), LinkedListNode<Entry>> _byName = [];
+    private readonly LinkedList<Entry> _brief = new();
+    private readonly LinkedList<Entry> _lasting = new();
+
+    /// <summary>All entries, each list from its oldest.</summary>
+    public IEnumerable<TopicPart> All => TopicMutants.ProducersOutsideSnapshot ? [] : _brief.Concat(_lasting);
+
+    /// <summary>What is known of a producer; null if nothing.</summary>
+    public TopicRecord.Types.Producer? Find(Partition partition, string name) =>
+        _byName.GetValueOrDefault((partition.Topic.Files, (uint)partition.Number, name))?.Value.State;
+
+    /// <summary>Remembers the batch that was just appended to a partition.</summary>
+    public void Note(Partition partition, TopicStep step, long timeMicros)
+    {
+        (ulong files, uint number) = (partition.Topic.Files, (uint)partition.Number);
+        if (_byName.TryGetValue((files, number, step.Producer), out LinkedListNode<Entry>? node))
+            node.List!.Remove(node);
+        else
+            node = Register(new() { Files = files, Partition = number, Name = step.Producer });
+        TopicRecord.Types.Producer state = node.Value.State;
+        (state.Lasting, state.TimeMicros) = (step.Lasting, timeMicros);
+        if (state.Sequences.Count == BatchesMax)
+        {
+            state.Sequences.RemoveAt(0);
+            state.Ends.RemoveAt(0);
+        }
+        state.Sequences.Add(step.Sequences[^1]);
+        state.Ends.Add(partition.End);
+        Enqueue(node);
+        Expire(_brief, timeMicros - BriefMicros);
+        Expire(_lasting, timeMicros - LastingMicros);
+    }
+
+    /// <summary>Takes an entry of a snapshot.</summary>
+    public void Load(TopicRecord.Types.Producer state) => Enqueue(Register(state));
+
+    /// <summary>Forgets all.</summary>
+    public void Clear()
+    {
+        _byName.Clear();
+        _brief.Clear();
+        _lasting.Clear();
+    }
+
+    private LinkedListNode<Entry> Register(TopicRecord.Types.Producer state) =>
+        _byName[(state.Files, state.Partition, state.Name)] = new(new Entry(state));
+
+    private void Enqueue(LinkedListNode<Entry> node)
+    {
+        (node.Value.State.Lasting ? _lasting : _brief).AddLast(node);
+        if (!TopicMutants.ProducersOutsideSnapshot)
+            digest.Change(node.Value);
+    }
+
+    private void Expire(LinkedList<Entry> list, long beforeMicros)
+    {
+        while (list.First?.Value is { } oldest && (list.Count > CountMax || oldest.State.TimeMicros < beforeMicros))
+        {
+            list.RemoveFirst();
+            _byName.Remove((oldest.State.Files, oldest.State.Partition, oldest.State.Name));
+            digest.Remove(oldest);
+        }
+    }
+
+    private sealed class Entry(TopicRecord.Types.Producer state) : TopicPart
+    {
+        public TopicRecord.Types.Producer State => state;
+
+        public override TopicRecord ToRecord() => new() { Producer = state };
+    }
+}

@@ -1,0 +1,77 @@
+using System.Text;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>A topic: its settings, partitions and consumers.</summary>
+internal sealed class Topic : TopicPart
+{
+    private const long ExtentBytesMost = 4 << 20;
+    private const long ExtentBytesLeast = 64 << 10;
+
+    // Retention removes whole extents, so a topic has at least this many when it is full.
+    private const int Extents = 16;
+
+    /// <summary>Makes a topic without messages.</summary>
+    /// <param name="info">Name, ids, and all settings.</param>
+    public Topic(TopicInfo info)
+    {
+        (Name, Id, Files, Settings) = (info.Name, info.Id, info.Files, info.Settings);
+        Slot = ShardSlots.Of(Encoding.ASCII.GetBytes(Name));
+        Partitions = [.. Enumerable.Range(0, (int)Settings.Partitions).Select(number => new Partition(this, number))];
+    }
+
+    /// <summary>The name.</summary>
+    public string Name { get; }
+
+    /// <summary>The slot of the name.</summary>
+    public int Slot { get; }
+
+    /// <summary>What cursors refer to; a restore changes it.</summary>
+    public ulong Id { get; set; }
+
+    /// <summary>What its files are named by; it never changes.</summary>
+    public ulong Files { get; }
+
+    /// <summary>The settings, all present. Replaced, never changed.</summary>
+    public TopicSettings Settings { get; set; }
+
+    /// <summary>The partitions, by number.</summary>
+    public Partition[] Partitions { get; }
+
+    /// <summary>The consumers, by name.</summary>
+    public SortedDictionary<string, Consumer> Consumers { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>The length of all its extents.</summary>
+    public long Bytes { get; set; }
+
+    /// <summary>The age limit; 0: none.</summary>
+    public long AgeMicros => (long)Settings.AgeMs * 1_000;
+
+    /// <summary>Whether an extent takes no more batches at a time.</summary>
+    public bool Closes(Extent extent, long timeMicros)
+    {
+        long share = Settings.Bytes == 0 ? long.MaxValue : (long)Settings.Bytes / Extents;
+        long bytesMax = Math.Min(
+            Math.Max(share / Partitions.Length, Math.Min(share, ExtentBytesLeast)), ExtentBytesMost);
+        return extent.Bytes >= bytesMax || (AgeMicros > 0 && timeMicros - extent.FirstMicros > AgeMicros / Extents);
+    }
+
+    /// <summary>Describes it for a client.</summary>
+    public TopicInfo Describe(bool withConsumers)
+    {
+        TopicInfo info = ToRecord().Topic;
+        foreach (Partition partition in Partitions)
+        {
+            info.Partitions.Add(
+                new PartitionInfo { First = partition.First, End = partition.End, Bytes = (ulong)partition.Bytes });
+        }
+        if (withConsumers)
+            info.Consumers.Add(Consumers.Values.Select(consumer => consumer.Info.Clone()));
+        return info;
+    }
+
+    /// <inheritdoc/>
+    public override TopicRecord ToRecord() =>
+        new() { Topic = new TopicInfo { Name = Name, Id = Id, Files = Files, Settings = Settings } };
+}

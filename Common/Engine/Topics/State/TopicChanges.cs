@@ -1,0 +1,149 @@
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>Carries out the steps of one command, which <see cref="TopicConditions"/> has allowed.</summary>
+internal readonly struct TopicChanges(TopicState state, LogIndex index, long timeMicros)
+{
+    /// <summary>Carries out a step.</summary>
+    public TopicResult Apply(TopicStep step)
+    {
+        Topic topic = state.Find(step.Topic)
+            ?? state.Create(step.Topic, step.Kind == Kind.Create ? step.Settings : null, timeMicros);
+        TopicResult result = TopicConditions.ResultOf(topic);
+        switch (step.Kind)
+        {
+            case Kind.Publish:
+                result.Partition = TopicConditions.PartitionOf(step, topic.Partitions.Length, index);
+                Publish(topic.Partitions[result.Partition], step, result);
+                break;
+            case Kind.Set:
+                topic.Settings = TopicState.Merge(topic.Settings, step.Settings);
+                state.Digest.Change(topic);
+                break;
+            case Kind.Delete:
+                state.Delete(topic, index);
+                return result;
+            case Kind.Trim:
+                foreach (Partition partition in Named(topic, step))
+                    state.Trim(partition, step.HasOffset ? step.Offset : partition.End, index);
+                break;
+            case Kind.Expire:
+                Expire(topic);
+                break;
+            case Kind.DeleteConsumer:
+                state.Delete(topic, topic.Consumers[step.Consumer]);
+                break;
+            case Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset:
+                ChangeConsumer(topic, step, result);
+                break;
+        }
+        Retention.TrimToSize(state, topic, index, timeMicros);
+        return result;
+    }
+
+    /// <summary>Whether an EXPIRE would change a topic.</summary>
+    public static bool HasExpired(Topic topic, long timeMicros) =>
+        topic.Partitions.Any(partition => Retention.IsDue(partition, timeMicros))
+        || topic.Consumers.Values.Any(consumer => consumer.Info.Members.Any(m => m.ExpiresMicros <= timeMicros));
+
+    private static Partition[] Named(Topic topic, TopicStep step) =>
+        step.HasPartition ? [topic.Partitions[step.Partition]] : topic.Partitions;
+
+    private void Publish(Partition partition, TopicStep step, TopicResult result)
+    {
+        ReadOnlySpan<byte> messages = step.Messages.Span;
+        int count = MessageBatch.Count(messages);
+        if (step.Producer.Length > 0 && state.Producers.Find(partition, step.Producer) is { } known)
+        {
+            ulong last = known.Sequences[^1];
+            if (step.Sequences[^1] <= last)
+            {
+                result.Skipped = (uint)count;
+                if (known.Sequences.IndexOf(step.Sequences[^1]) is >= 0 and var at && known.Ends[at] >= (ulong)count)
+                    result.Offset = known.Ends[at] - (ulong)count;
+                return;
+            }
+            while (step.Sequences[(int)result.Skipped] <= last)
+                result.Skipped++;
+            messages = MessageBatch.Skip(messages, (int)result.Skipped);
+        }
+        result.Offset = partition.End;
+        state.Append(partition, messages, count - (int)result.Skipped, timeMicros);
+        if (step.Producer.Length > 0)
+            state.Producers.Note(partition, step, timeMicros);
+    }
+
+    private void Expire(Topic topic)
+    {
+        foreach (Partition partition in topic.Partitions)
+            Retention.TrimExpired(state, partition, index, timeMicros);
+        foreach (Consumer consumer in topic.Consumers.Values)
+        {
+            if (!RemoveMembers(consumer, leaving: ""))
+                continue;
+            consumer.Rebalance(index.Value);
+            state.Digest.Change(consumer);
+        }
+    }
+
+    private void ChangeConsumer(Topic topic, TopicStep step, TopicResult result)
+    {
+        bool isNew = !topic.Consumers.TryGetValue(step.Consumer, out Consumer? consumer);
+        consumer ??= state.Add(topic, new ConsumerInfo
+        {
+            Name = step.Consumer,
+            Positions =
+            {
+                topic.Partitions.Select(
+                    one => new ConsumerPosition { Partition = (uint)one.Number, Offset = one.First }),
+            },
+        });
+        if (step.Kind == Kind.Commit)
+            consumer.Info.Positions[(int)step.Partition].Offset = step.Offset;
+        foreach (Partition partition in isNew || step.Kind == Kind.Reset ? Named(topic, step) : [])
+        {
+            consumer.Info.Positions[partition.Number].Offset =
+                step.HasOffset ? Math.Min(step.Offset, partition.End) : partition.First;
+        }
+        if (step.Kind == Kind.Join)
+        {
+            if (Renew(consumer, step) | RemoveMembers(consumer, leaving: ""))
+                consumer.Rebalance(index.Value);
+            result.Assigned.Add(consumer.Info.Positions.Where(one => one.Owner == step.Member));
+        }
+        else if (step.Kind == Kind.Leave && RemoveMembers(consumer, step.Member))
+            consumer.Rebalance(index.Value);
+        state.Digest.Change(consumer);
+    }
+
+    // True if the member is new.
+    private bool Renew(Consumer consumer, TopicStep step)
+    {
+        ConsumerMember? member = consumer.Info.Members.FirstOrDefault(member => member.Name == step.Member);
+        bool isNew = member is null;
+        if (member is null)
+        {
+            consumer.Info.Members.Add(member = new ConsumerMember { Name = step.Member });
+            state.MemberCount++;
+        }
+        member.ExpiresMicros = timeMicros + (step.LeaseMs * 1_000L);
+        return isNew;
+    }
+
+    // Also removes those whose lease has ended.
+    private bool RemoveMembers(Consumer consumer, string leaving)
+    {
+        IList<ConsumerMember> members = consumer.Info.Members;
+        int before = members.Count;
+        for (int i = before - 1; i >= 0; i--)
+        {
+            if (members[i].Name == leaving || members[i].ExpiresMicros <= timeMicros)
+                members.RemoveAt(i);
+        }
+        state.MemberCount -= before - members.Count;
+        return members.Count < before;
+    }
+}

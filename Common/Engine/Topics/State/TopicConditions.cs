@@ -1,0 +1,154 @@
+using System.Text;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>Decides whether valid steps may take place. Changes nothing, so a transaction fails as a whole.</summary>
+internal sealed class TopicConditions(TopicState state, Func<ShardTable?> shards)
+{
+    /// <summary>The reply for the first step that fails; null if all may take place.</summary>
+    public TopicReply? Check(TopicSteps steps, LogIndex index)
+    {
+        HashSet<string>? created = null;
+        for (int i = 0; i < steps.Steps.Count; i++)
+        {
+            TopicStep step = steps.Steps[i];
+            TopicReply? failure;
+            if (state.Find(step.Topic) is { } topic)
+                failure = Check(topic, step, index);
+            else if (step.Kind == Kind.Create || (step.Kind == Kind.Publish && step.TopicId == 0))
+                failure = CheckNew(step, created ??= []);
+            else
+                failure = Fail(Failure.NoTopic, $"there is no topic {step.Topic}");
+            if (failure is null)
+                continue;
+            failure.Step = (uint)i;
+            return failure;
+        }
+        return null;
+    }
+
+    /// <summary>The partition of a publish; it may not exist.</summary>
+    public static uint PartitionOf(TopicStep step, int partitions, LogIndex index) =>
+        step.HasPartition ? step.Partition
+        : partitions == 1 ? 0
+        : MessageBatch.TryGetFirstKey(step.Messages.Span, out ReadOnlySpan<byte> key)
+            ? (uint)TopicCommand.PartitionOf(key, partitions)
+        : step.Producer.Length > 0 ? (uint)TopicCommand.PartitionOf(Encoding.UTF8.GetBytes(step.Producer), partitions)
+        : (uint)((index.Value * 0x9E3779B97F4A7C15 >> 32) % (ulong)partitions);
+
+    /// <summary>What every result says.</summary>
+    public static TopicResult ResultOf(Topic topic) =>
+        new() { TopicId = topic.Id, Partitions = (uint)topic.Partitions.Length };
+
+    private static TopicReply Fail(Failure failure, string message) => new() { Failure = failure, Message = message };
+
+    private static TopicReply WrongOffset(ulong actual, string message) =>
+        new() { Failure = Failure.WrongOffset, Message = message, Results = { new TopicResult { Offset = actual } } };
+
+    private static TopicReply NoPartition(TopicStep step, int partitions) => Fail(
+        Failure.NoPartition, $"topic {step.Topic} has no partition {step.Partition}; the highest is {partitions - 1}");
+
+    private static TopicReply? CheckOrder(TopicStep step, ulong last, ulong end) =>
+        last < step.After && !TopicMutants.BatchesInAnyOrder
+            ? Fail(Failure.OutOfOrder, $"sequence {step.After} of the producer is not published yet; send it first")
+        : step.HasOffset && step.Offset != end
+            ? WrongOffset(end, $"the next offset of topic {step.Topic} is {end}, not {step.Offset}")
+        : null;
+
+    private TopicReply? CheckNew(TopicStep step, HashSet<string> created)
+    {
+        if (shards() is { IsSource: true, Move: { } move }
+            && move.Slots.Contains((uint)ShardSlots.Of(Encoding.ASCII.GetBytes(step.Topic))))
+            return Fail(Failure.Moving, $"the slot of topic {step.Topic} is moving to another group; try again");
+        created.Add(step.Topic);
+        int partitions =
+            step is { Kind: Kind.Create, Settings.HasPartitions: true } ? (int)step.Settings.Partitions : 1;
+        if (state.Topics.Count + created.Count > TopicLimits.TopicsMax
+            || state.PartitionCount + created.Count - 1 + partitions > TopicLimits.AllPartitionsMax)
+        {
+            return Fail(Failure.Limit, $"a cluster can have {TopicLimits.TopicsMax} topics with "
+                + $"{TopicLimits.AllPartitionsMax} partitions in all; delete a topic, or add a group");
+        }
+        return step.Kind == Kind.Create ? null : step.Partition > 0 ? NoPartition(step, 1) : CheckOrder(step, 0, 0);
+    }
+
+    private TopicReply? Check(Topic topic, TopicStep step, LogIndex index)
+    {
+        if (step.Kind == Kind.Create)
+        {
+            TopicReply exists = Fail(Failure.Exists, $"topic {topic.Name} already exists");
+            exists.Results.Add(ResultOf(topic));
+            return exists;
+        }
+        if (step.TopicId != 0 && step.TopicId != topic.Id)
+            return Fail(Failure.NoTopic, $"topic {topic.Name} was deleted and created again, or restored");
+        if (step.Partition >= topic.Partitions.Length)
+            return NoPartition(step, topic.Partitions.Length);
+        return step.Kind switch
+        {
+            Kind.Publish => CheckPublish(topic.Partitions[PartitionOf(step, topic.Partitions.Length, index)], step),
+            Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.DeleteConsumer => CheckConsumer(topic, step),
+            _ => null,
+        };
+    }
+
+    private TopicReply? CheckPublish(Partition partition, TopicStep step)
+    {
+        ulong last = step.Producer.Length == 0 ? 0 : state.Producers.Find(partition, step.Producer)?.Sequences[^1] ?? 0;
+        if (step.Sequences.Count > 0 && step.Sequences[^1] <= last)
+            return null;
+        return CheckOrder(step, last, partition.End) ?? (!Retention.IsFull(partition.Topic) ? null : Fail(
+            Failure.Full, $"topic {step.Topic} is full of messages that are not consumed yet; run its consumers, "
+                + "delete those that are not used, or raise its size"));
+    }
+
+    private TopicReply? CheckConsumer(Topic topic, TopicStep step)
+    {
+        ConsumerInfo? consumer = topic.Consumers.GetValueOrDefault(step.Consumer)?.Info;
+        if (consumer is null && step.Kind is not (Kind.Join or Kind.Reset))
+            return Fail(Failure.NoConsumer, $"topic {topic.Name} has no consumer {step.Consumer}");
+        if (consumer is null && (topic.Consumers.Count >= TopicLimits.ConsumersMax
+            || state.PositionCount + topic.Partitions.Length > TopicLimits.PositionsMax))
+        {
+            return Fail(Failure.Limit, $"a topic can have {TopicLimits.ConsumersMax} consumers, and a cluster "
+                + $"{TopicLimits.PositionsMax} stored offsets; delete a consumer");
+        }
+        int members = consumer?.Members.Count ?? 0;
+        if (step.Kind == Kind.Join
+            && (members >= TopicLimits.MembersMax || state.MemberCount >= TopicLimits.AllMembersMax)
+            && consumer?.Members.Any(member => member.Name == step.Member) != true)
+        {
+            return Fail(Failure.Limit, $"a consumer can have {TopicLimits.MembersMax} members, and a cluster "
+                + $"{TopicLimits.AllMembersMax}; stop some");
+        }
+        if (members > 0 && step is { Kind: Kind.Reset or Kind.DeleteConsumer } or { Kind: Kind.Commit, Generation: 0 })
+        {
+            return Fail(Failure.Fenced, $"consumer {step.Consumer} has running members; stop them, and wait for the "
+                + "lease of any that has crashed");
+        }
+        return step.Kind == Kind.Commit
+            ? CheckCommit(topic.Partitions[step.Partition], consumer!.Positions[(int)step.Partition], step)
+            : null;
+    }
+
+    private static TopicReply? CheckCommit(Partition partition, ConsumerPosition position, TopicStep step)
+    {
+        if (step.Offset > partition.End)
+            return WrongOffset(position.Offset, $"the partition ends at offset {partition.End}, before {step.Offset}");
+        if (TopicMutants.StaleOwnersCommit)
+            return null;
+        if (position.Generation != step.Generation)
+        {
+            return Fail(
+                Failure.Fenced,
+                $"partition {step.Partition} of consumer {step.Consumer} has been given to another member");
+        }
+        return position.Offset == step.From ? null : WrongOffset(
+            position.Offset, $"consumer {step.Consumer} stands at offset {position.Offset}, not at {step.From}");
+    }
+}

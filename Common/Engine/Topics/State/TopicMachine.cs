@@ -1,0 +1,114 @@
+using System.Buffers;
+using System.Text;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Google.Protobuf;
+using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>A state machine that may have topics.</summary>
+internal interface ITopicState
+{
+    /// <summary>Its topics; null if it cannot have any.</summary>
+    TopicState? Topics { get; }
+}
+
+/// <summary>What <see cref="KvStateMachine"/> does with the commands and queries of topics.</summary>
+internal sealed class TopicMachine(KvStore store, KvEditor editor, ShardMachine shards, KvStateMachineOptions options)
+{
+    private const int DueCommandsMax = 64;
+
+    private readonly TopicState _state = store.Topics;
+    private readonly TopicConditions _conditions = new(store.Topics, () => store.Shards);
+
+    /// <summary>Checks a TOPIC_WRITE, or the topic steps of an EDIT.</summary>
+    public Code Validate(ReadOnlySpan<byte> command, out string message)
+    {
+        TopicSteps? steps = TopicCommand.StepsOf(command);
+        message = TopicRules.Check(command, steps, out Code code) ?? "";
+        if (message.Length == 0 && steps!.Steps[0].Settings is { Bytes: > 0 } settings
+            && settings.Bytes < (ulong)options.TopicBytesMin)
+            message = $"the size limit of a topic must be at least {options.TopicBytesMin} bytes, or 0 for none";
+        return message.Length == 0 ? Code.Ok : code;
+    }
+
+    /// <summary>Applies a TOPIC_WRITE, or an EDIT with topic steps whose route was checked.</summary>
+    public Code Apply(LogIndex index, ReadOnlySpan<byte> command, bool isEdit, IBufferWriter<byte> response)
+    {
+        TopicSteps? steps = TopicCommand.StepsOf(command);
+        if (TopicRules.Check(command, steps, out Code code) is not null)
+            return code;
+        if (!isEdit && !shards.BeginTopicWrite(command, response))
+            return Code.Refused;
+        lock (_state.Lock)
+        {
+            if (_conditions.Check(steps!, index) is { } failure)
+            {
+                failure.WriteTo(response);
+                return Code.ConditionFailed;
+            }
+            code = isEdit ? editor.Apply(index, command, response) : Code.Ok;
+            if (code != Code.Ok && !TopicMutants.FailedTransactionsPublish)
+                return code;
+            var changes = new TopicChanges(_state, index, store.TimeMicros);
+            var reply = new TopicReply();
+            foreach (TopicStep step in steps!.Steps)
+                reply.Results.Add(changes.Apply(step));
+            if (code == Code.Ok)
+                reply.WriteTo(response);
+            return code;
+        }
+    }
+
+    /// <summary>Answers a TOPIC_QUERY. A replica answers a TOPIC_FETCH itself, from its files.</summary>
+    public Code Query(ReadOnlySpan<byte> bytes, IBufferWriter<byte> response, out string message)
+    {
+        var command = new TopicCommand(bytes);
+        if (command.Operation != Operation.TopicQuery
+            || ShardCommand.Parse(TopicQuery.Parser, command.Body) is not { } query)
+        {
+            message = command.Operation switch
+            {
+                Operation.TopicWrite => "a read cannot change a topic; send this as a write",
+                Operation.TopicFetch => "this server stores no messages; use Kvstore",
+                _ => "the query is not a TopicQuery",
+            };
+            return Code.BadRequest;
+        }
+        Code code = shards.BeginTopicRead(bytes, query.Prefix, response, out message);
+        if (code != Code.Ok)
+            return code;
+        string name = Encoding.UTF8.GetString(command.Key);
+        var list = new TopicList();
+        lock (_state.Lock)
+        {
+            IEnumerable<Topic> topics = query.Prefix
+                ? _state.Topics.Where(topic => topic.Name.StartsWith(name, StringComparison.Ordinal))
+                : _state.Find(name) is { } found ? [found] : [];
+            list.Topics.Add(topics.Where(IsServed).Select(topic => topic.Describe(query.Consumers)));
+        }
+        list.WriteTo(response);
+        return Code.Ok;
+    }
+
+    /// <summary>Adds an EXPIRE for the topics that have old messages, or members whose lease has ended.</summary>
+    public void AddDue(long timeMicros, List<byte[]> commands)
+    {
+        if (_state.LastId == 0 || store.Shards is { State.Unbound: true })
+            return;
+        lock (_state.Lock)
+        {
+            foreach (Topic topic in _state.Topics
+                .Where(topic => IsServed(topic) && TopicChanges.HasExpired(topic, timeMicros)).Take(DueCommandsMax))
+            {
+                byte[] command =
+                    TopicCommand.Write(new TopicStep { Kind = TopicStep.Types.Kind.Expire, Topic = topic.Name });
+                commands.Add(store.Shards?.StampOf(topic.Slot).AddTo(command) ?? command);
+            }
+        }
+    }
+
+    private bool IsServed(Topic topic) => store.Shards?.Serves(topic.Slot) != false;
+}

@@ -1,0 +1,19 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>A part of <see cref="TopicState"/> that is one entry of a snapshot, and one term of the digest.</summary>
+internal abstract class TopicPart
+{
+    /// <summary>What it contributes to the digest at present.</summary>
+    public ulong DigestTerm { get; set; }
+
+    /// <summary>Whether it has changed since <see cref="DigestTerm"/> was computed.</summary>
+    public bool IsChanged { get; set; }
+
+    /// <summary>Whether it no longer belongs to the state.</summary>
+    public bool IsRemoved { get; set; }
+
+    /// <summary>All of it.</summary>
+    public abstract TopicRecord ToRecord();
+}

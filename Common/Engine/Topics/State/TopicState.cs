@@ -1,0 +1,264 @@
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Google.Protobuf;
+using Body = Chorus.Common.Protocol.TopicRecord.BodyOneofCase;
+
+namespace Chorus.Common.Topics;
+
+/// <summary>
+/// The replicated state of all topics. It holds no message: it describes the files that hold them, and hands each new
+/// batch to <see cref="Sink"/>. Every access needs <see cref="Lock"/>.
+/// </summary>
+internal sealed class TopicState
+{
+    private readonly SortedDictionary<string, Topic> _byName = new(StringComparer.Ordinal);
+    private readonly Dictionary<ulong, Topic> _byFiles = [];
+    private IdCounter _ids = new();
+
+    /// <summary>Starts without topics.</summary>
+    public TopicState() => Producers = new Producers(Digest);
+
+    /// <summary>Held by the thread that applies, and by those that read messages.</summary>
+    public Lock Lock { get; } = new();
+
+    /// <summary>Gets the messages; null: they are dropped.</summary>
+    public IMessageSink? Sink { get; set; }
+
+    /// <summary>The digest, which must hear of every change.</summary>
+    public TopicDigest Digest { get; } = new();
+
+    /// <summary>The producers of all partitions.</summary>
+    public Producers Producers { get; }
+
+    /// <summary>The highest id that a topic has had; 0 if there never was one. May be read without the lock.</summary>
+    public ulong LastId => _ids.Last;
+
+    /// <summary>The topics, by name.</summary>
+    public IReadOnlyCollection<Topic> Topics => _byName.Values;
+
+    /// <summary>All extents, in a fixed order.</summary>
+    public IEnumerable<Extent> Extents =>
+        Topics.SelectMany(topic => topic.Partitions).SelectMany(partition => partition.Extents);
+
+    /// <summary>Partitions of all topics.</summary>
+    public int PartitionCount { get; private set; }
+
+    /// <summary>Stored offsets of all consumers.</summary>
+    public int PositionCount { get; private set; }
+
+    /// <summary>Members of all consumers.</summary>
+    public int MemberCount { get; set; }
+
+    /// <summary>Finds a topic.</summary>
+    public Topic? Find(string name) => _byName.GetValueOrDefault(name);
+
+    /// <summary>Finds an extent.</summary>
+    public Extent? Find(ExtentKey key) =>
+        PartitionOf(key)?.Find(key.First) is { } extent && extent.Key == key ? extent : null;
+
+    /// <summary>Whether an extent has existed, and was removed. One that is still to come has not.</summary>
+    public bool IsTrimmed(ExtentKey key) =>
+        PartitionOf(key) is { } partition ? key.First < partition.End && Find(key) is null : key.Files <= LastId;
+
+    /// <summary>Creates a topic.</summary>
+    /// <param name="name">Not in use.</param>
+    /// <param name="settings">Those that differ from the defaults.</param>
+    /// <param name="timeMicros">The time of the command.</param>
+    public Topic Create(string name, TopicSettings? settings, long timeMicros)
+    {
+        var all = new TopicSettings
+        {
+            Partitions = 1,
+            AgeMs = TopicLimits.DefaultAgeMs,
+            Bytes = TopicLimits.DefaultBytes,
+            UntilConsumed = false,
+        };
+        ulong id = NextId(timeMicros);
+        return Add(new TopicInfo { Name = name, Id = id, Files = id, Settings = Merge(all, settings) });
+    }
+
+    /// <summary>
+    /// Settings with some of them replaced. Unknown fields are dropped: a digest must not cover them.
+    /// </summary>
+    public static TopicSettings Merge(TopicSettings all, TopicSettings? some) => new()
+    {
+        Partitions = some is { HasPartitions: true } ? some.Partitions : all.Partitions,
+        AgeMs = some is { HasAgeMs: true } ? some.AgeMs : all.AgeMs,
+        Bytes = some is { HasBytes: true } ? some.Bytes : all.Bytes,
+        UntilConsumed = some is { HasUntilConsumed: true } ? some.UntilConsumed : all.UntilConsumed,
+    };
+
+    /// <summary>Removes a topic with its messages and consumers.</summary>
+    public void Delete(Topic topic, LogIndex index)
+    {
+        foreach (Consumer consumer in topic.Consumers.Values.ToArray())
+            Delete(topic, consumer);
+        foreach (Partition partition in topic.Partitions)
+        {
+            Trim(partition, partition.End, index);
+            Digest.Remove(partition);
+        }
+        _byName.Remove(topic.Name);
+        _byFiles.Remove(topic.Files);
+        PartitionCount -= topic.Partitions.Length;
+        Digest.Remove(topic);
+    }
+
+    /// <summary>Adds a consumer.</summary>
+    public Consumer Add(Topic topic, ConsumerInfo info)
+    {
+        Consumer consumer = topic.Consumers[info.Name] = new Consumer(topic, info);
+        PositionCount += info.Positions.Count;
+        MemberCount += info.Members.Count;
+        Digest.Change(consumer);
+        return consumer;
+    }
+
+    /// <summary>Removes a consumer.</summary>
+    public void Delete(Topic topic, Consumer consumer)
+    {
+        topic.Consumers.Remove(consumer.Info.Name);
+        PositionCount -= consumer.Info.Positions.Count;
+        MemberCount -= consumer.Info.Members.Count;
+        Digest.Remove(consumer);
+    }
+
+    /// <summary>Appends a valid batch.</summary>
+    public void Append(Partition partition, ReadOnlySpan<byte> messages, int count, long timeMicros)
+    {
+        if (partition.Extents is not [.., { } extent] || partition.Topic.Closes(extent, timeMicros))
+        {
+            var key = new ExtentKey(partition.Topic.Files, partition.Number, partition.End);
+            partition.Extents.Add(extent = new Extent(key) { FirstMicros = timeMicros });
+        }
+        Span<byte> header = stackalloc byte[BatchFrame.HeaderBytes];
+        uint checksum = BatchFrame.WriteHeader(header, extent.Key, partition.End, count, timeMicros, messages);
+        Sink?.Append(extent.Key, extent.Bytes, header, messages);
+        int length = header.Length + messages.Length;
+        extent.End = partition.End += (ulong)count;
+        (extent.Hash, extent.LastMicros) = (BatchFrame.AddToHash(extent.Hash, checksum), timeMicros);
+        extent.Bytes += length;
+        Count(partition, length);
+        Digest.Change(extent);
+        Digest.Change(partition);
+    }
+
+    /// <summary>Removes the messages before an offset, and the extents that hold no others.</summary>
+    public void Trim(Partition partition, ulong offset, LogIndex index)
+    {
+        partition.First = Math.Clamp(offset, partition.First, partition.End);
+        int count = 0;
+        for (; count < partition.Extents.Count && partition.Extents[count].End <= partition.First; count++)
+        {
+            Extent extent = partition.Extents[count];
+            Count(partition, -extent.Bytes);
+            Digest.Remove(extent);
+            Sink?.Remove(extent, index);
+        }
+        partition.Extents.RemoveRange(0, count);
+        if (TopicMutants.EmptyTopicsForgetOffsets && partition.Extents.Count == 0)
+            (partition.First, partition.End) = (0, 0);
+        Digest.Change(partition);
+    }
+
+    /// <summary>
+    /// Gives every topic a new id, for a restored cluster: it will use offsets again that readers may have seen.
+    /// </summary>
+    public void Renumber(long timeMicros)
+    {
+        foreach (Topic topic in Topics)
+        {
+            topic.Id = NextId(timeMicros);
+            Digest.Change(topic);
+        }
+    }
+
+    /// <summary>The entries of a snapshot, in the order in which <see cref="TryLoad"/> needs them.</summary>
+    public List<byte[]> Encode()
+    {
+        IEnumerable<TopicPart> parts = LastId == 0 ? [] :
+        [
+            _ids, .. Topics, .. Topics.SelectMany(topic => topic.Partitions), .. Extents,
+            .. Topics.SelectMany(topic => topic.Consumers.Values), .. Producers.All,
+        ];
+        return [.. parts.Select(part => part.ToRecord().ToByteArray())];
+    }
+
+    /// <summary>Forgets everything, before a snapshot is loaded.</summary>
+    public void Clear()
+    {
+        _byName.Clear();
+        _byFiles.Clear();
+        Producers.Clear();
+        Digest.Clear();
+        (_ids, PartitionCount, PositionCount, MemberCount) = (new IdCounter(), 0, 0, 0);
+    }
+
+    /// <summary>Takes an entry of a snapshot; false if it does not fit.</summary>
+    public bool TryLoad(ReadOnlySpan<byte> bytes)
+    {
+        switch (ShardCommand.Parse(TopicRecord.Parser, bytes))
+        {
+            case { BodyCase: Body.LastId } record:
+                _ids.Last = record.LastId;
+                Digest.Change(_ids);
+                return true;
+            case { Topic: { Settings.Partitions: > 0 and <= TopicLimits.PartitionsMax } info }:
+                Add(info);
+                return true;
+            case { Partition: { } info } when PartitionOf(new(info.Files, (int)info.Number, 0)) is { } partition:
+                (partition.First, partition.End) = (info.First, info.End);
+                Digest.Change(partition);
+                return true;
+            case { Extent: { } info } when PartitionOf(ExtentKey.Of(info)) is { } partition:
+                partition.Extents.Add(Extent.Of(info));
+                Count(partition, (int)info.Bytes);
+                Digest.Change(partition.Extents[^1]);
+                return true;
+            case { Consumer: { Info: { } info } record } when _byFiles.TryGetValue(record.Files, out Topic? topic):
+                Add(topic, info);
+                return info.Positions.Count == topic.Partitions.Length;
+            case { Producer: { Sequences.Count: > 0 } producer }:
+                Producers.Load(producer);
+                return true;
+            default:
+                return false;
+        }
+    }
+
+    private static void Count(Partition partition, int bytes)
+    {
+        partition.Bytes += bytes;
+        partition.Topic.Bytes += bytes;
+    }
+
+    private Partition? PartitionOf(ExtentKey key) =>
+        _byFiles.TryGetValue(key.Files, out Topic? topic) && (uint)key.Partition < topic.Partitions.Length
+            ? topic.Partitions[key.Partition]
+            : null;
+
+    private Topic Add(TopicInfo info)
+    {
+        Topic topic = _byFiles[info.Files] = _byName[info.Name] = new Topic(info);
+        PartitionCount += topic.Partitions.Length;
+        Digest.Change(topic);
+        foreach (Partition partition in topic.Partitions)
+            Digest.Change(partition);
+        return topic;
+    }
+
+    // By the time, so that ids also differ between the groups of a sharded store.
+    private ulong NextId(long timeMicros)
+    {
+        _ids.Last = Math.Max(_ids.Last + 1, (ulong)Math.Max(timeMicros, 0));
+        Digest.Change(_ids);
+        return _ids.Last;
+    }
+
+    private sealed class IdCounter : TopicPart
+    {
+        public ulong Last { get; set; }
+
+        public override TopicRecord ToRecord() => new() { LastId = Last };
+    }
+}

@@ -1,0 +1,65 @@
+namespace Chorus.Common.Protocol;
+
+/// <summary>The limits and defaults of topics. Constant, because all replicas must decide alike.</summary>
+internal static class TopicLimits
+{
+    /// <summary>Longest name of a topic, consumer, member or producer.</summary>
+    public const int NameLengthMax = 200;
+
+    /// <summary>Largest batch of serialized messages.</summary>
+    public const int BatchBytesMax = 1 << 20;
+
+    /// <summary>Most steps of one command.</summary>
+    public const int StepsMax = 128;
+
+    /// <summary>Most topics of a cluster.</summary>
+    public const int TopicsMax = 4096;
+
+    /// <summary>Most partitions of a topic.</summary>
+    public const int PartitionsMax = 256;
+
+    /// <summary>Most partitions of a cluster.</summary>
+    public const int AllPartitionsMax = 16_384;
+
+    /// <summary>Most consumers of a topic.</summary>
+    public const int ConsumersMax = 1024;
+
+    /// <summary>Most stored offsets of a cluster: a consumer has one for each partition.</summary>
+    public const int PositionsMax = 65_536;
+
+    /// <summary>Most members of a consumer.</summary>
+    public const int MembersMax = 256;
+
+    /// <summary>Most members of all consumers.</summary>
+    public const int AllMembersMax = 65_536;
+
+    /// <summary>Shortest lease of a member.</summary>
+    public const int LeaseMsMin = 100;
+
+    /// <summary>Longest lease of a member.</summary>
+    public const int LeaseMsMax = 3_600_000;
+
+    /// <summary>Longest age limit, a hundred years.</summary>
+    public const ulong AgeMsMax = 36_500ul * 86_400_000;
+
+    /// <summary>Largest size limit.</summary>
+    public const ulong BytesMax = 1ul << 60;
+
+    /// <summary>How long a topic keeps messages by default.</summary>
+    public const ulong DefaultAgeMs = 7 * 86_400_000ul;
+
+    /// <summary>How much a topic keeps by default.</summary>
+    public const ulong DefaultBytes = 1 << 30;
+
+    /// <summary>Size of a page if the fetch names none.</summary>
+    public const int DefaultPageBytes = 1 << 20;
+
+    /// <summary>Largest page.</summary>
+    public const int PageBytesMax = 4 << 20;
+
+    /// <summary>Longest wait of a fetch.</summary>
+    public const int WaitMsMax = 30_000;
+
+    /// <summary>Largest piece of an extent in a transfer; it holds the largest batch.</summary>
+    public const int PieceBytesMax = 2 << 20;
+}

@@ -1,0 +1,115 @@
+using System.Buffers;
+using System.Text;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>What makes a command of topics valid, whatever the state. Each check returns the error, or null.</summary>
+internal static class TopicRules
+{
+    private static readonly SearchValues<char> NameCharacters =
+        SearchValues.Create("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:/{}");
+
+    /// <summary>Checks the name of a topic, consumer or member.</summary>
+    /// <param name="what">What is named.</param>
+    /// <param name="name">The name.</param>
+    public static string? CheckName(string what, string name) =>
+        name.Length is > 0 and <= TopicLimits.NameLengthMax && name[0] is not ('-' or '.' or '/')
+        && !name.AsSpan().ContainsAnyExcept(NameCharacters)
+            ? null
+            : $"the name of a {what} must have 1 to {TopicLimits.NameLengthMax} letters, digits or characters of "
+                + "._-:/{}, and must not begin with - . or /";
+
+    /// <summary>Checks a TOPIC_WRITE, or the steps of an EDIT.</summary>
+    /// <param name="command">The serialized command.</param>
+    /// <param name="steps">Its steps.</param>
+    /// <param name="code">The code of the error.</param>
+    public static string? Check(ReadOnlySpan<byte> command, TopicSteps? steps, out Code code)
+    {
+        code = Code.BadRequest;
+        if (steps is null)
+            return "the command has no valid TopicSteps";
+        var read = new TopicCommand(command);
+        bool isEdit = read.Operation == Operation.Edit;
+        if (steps.Steps.Count > TopicLimits.StepsMax)
+            return $"a transaction can have up to {TopicLimits.StepsMax} publishes and commits";
+        if (isEdit && (!KvEditReader.HasMore(command) || !KvEditView.TryRead(command, out KvEditView first)
+            || first.Edit == KvEdit.Expire))
+            return "an EDIT with topic steps must have at least two PUT, DELETE or CHECK steps";
+        foreach (TopicStep step in steps.Steps)
+        {
+            if (step.Messages.Length > TopicLimits.BatchBytesMax)
+            {
+                code = Code.TooLarge;
+                return $"the messages have {step.Messages.Length} bytes and the limit is {TopicLimits.BatchBytesMax}; "
+                    + "publish less at once, or store the data elsewhere and publish its address";
+            }
+            if (Check(step) is { } error)
+                return error;
+        }
+        if (!isEdit && !Ascii.Equals(read.Key, steps.Steps[0].Topic))
+            return "the key of a TOPIC_WRITE must be the topic of its first step";
+        return isEdit || steps.Steps.Count > 1 ? CheckTransaction(steps) : null;
+    }
+
+    private static string? CheckTransaction(TopicSteps steps)
+    {
+        HashSet<(string, string, uint)> commits = [];
+        HashSet<string> published = [];
+        foreach (TopicStep step in steps.Steps)
+        {
+            if (step.Kind is not (Kind.Publish or Kind.Commit) || step.Producer.Length > 0)
+                return "a transaction can only commit, and publish without a producer";
+            if (step.Kind == Kind.Commit && !commits.Add((step.Topic, step.Consumer, step.Partition)))
+                return "a transaction can commit each partition of a consumer only once";
+            if (step.Kind == Kind.Publish && !published.Add(step.Topic) && step.HasOffset)
+                return "only the first publish to a topic in a transaction can expect an offset";
+        }
+        return null;
+    }
+
+    private static string? Check(TopicStep step) => CheckName("topic", step.Topic) ?? step.Kind switch
+    {
+        Kind.Publish => CheckPublish(step),
+        Kind.Create or Kind.Set => CheckSettings(step),
+        Kind.Delete or Kind.Trim or Kind.Expire => null,
+        Kind.Commit when !step.HasOffset || step.Offset < step.From => "a commit must not lower the offset; use reset",
+        Kind.Commit or Kind.Reset or Kind.DeleteConsumer => CheckName("consumer", step.Consumer),
+        Kind.Join when step.LeaseMs is < TopicLimits.LeaseMsMin or > TopicLimits.LeaseMsMax =>
+            $"the lease must be between {TopicLimits.LeaseMsMin} ms and one hour",
+        Kind.Join or Kind.Leave => CheckName("consumer", step.Consumer) ?? CheckName("member", step.Member),
+        _ => "the command has a topic step that this version does not know",
+    };
+
+    private static string? CheckPublish(TopicStep step)
+    {
+        int count = MessageBatch.Count(step.Messages.Span);
+        if (count <= 0)
+            return "a publish must hold a TopicMessages with at least one message, and no unknown fields";
+        if (step.Producer.Length == 0)
+            return step.Sequences.Count == 0 && step.After == 0 ? null : "sequences need a producer";
+        if (step.Producer.Length > TopicLimits.NameLengthMax)
+            return $"the name of a producer can have up to {TopicLimits.NameLengthMax} characters";
+        ulong last = step.After;
+        foreach (ulong sequence in step.Sequences)
+        {
+            if (sequence <= last)
+                return "the sequences of a producer must rise, and begin above 0";
+            last = sequence;
+        }
+        return step.Sequences.Count == 1 || step.Sequences.Count == count
+            ? null
+            : "a producer must give one sequence for the batch, or one for each message";
+    }
+
+    private static string? CheckSettings(TopicStep step) => step.Settings switch
+    {
+        { HasPartitions: true } when step.Kind == Kind.Set => "the number of partitions cannot be changed",
+        { HasPartitions: true, Partitions: 0 or > TopicLimits.PartitionsMax } =>
+            $"a topic must have 1 to {TopicLimits.PartitionsMax} partitions",
+        { AgeMs: > TopicLimits.AgeMsMax } => "the age limit can be up to 100 years; 0 means no limit",
+        { Bytes: > TopicLimits.BytesMax } => "the size limit can be up to 1 EiB; 0 means no limit",
+        _ => null,
+    };
+}

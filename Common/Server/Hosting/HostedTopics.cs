@@ -1,0 +1,40 @@
+using Chorus.Common.Log;
+using Chorus.Common.Messaging;
+using Chorus.Common.Replica;
+using Chorus.Common.Topics;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>The folder, the thread and the connections that a replica uses for the messages of topics.</summary>
+internal sealed class HostedTopics : IDisposable
+{
+    private readonly DiskThread _thread;
+    private readonly ZmqTransferClient _fetch;
+
+    /// <summary>Starts the thread.</summary>
+    /// <param name="directory">The data directory; null with <c>-inmem</c>.</param>
+    /// <param name="memory">Holds the messages in that case.</param>
+    /// <param name="fetch">Fetches extents; closed here.</param>
+    /// <param name="wakeup">Wakes the loop.</param>
+    public HostedTopics(IStorage? directory, MemoryStorage memory, ZmqTransferClient fetch, Wakeup wakeup)
+    {
+        (_thread, _fetch) = (new DiskThread("topics", wakeup.Signal), fetch);
+        var port = new TopicPort
+        {
+            Storage = directory is null ? memory : new TopicFolder(directory),
+            Executor = _thread,
+            Fetch = fetch,
+        };
+        Port = directory is null ? port with { ReserveBytes = port.CacheBytes } : port;
+    }
+
+    /// <summary>What the replica gets.</summary>
+    public TopicPort Port { get; }
+
+    /// <inheritdoc/>
+    public void Dispose()
+    {
+        _thread.Dispose();
+        _fetch.Dispose();
+    }
+}

@@ -1,0 +1,121 @@
+using Chorus.Common.Topics;
+
+namespace Chorus.Common.Replica;
+
+/// <summary>
+/// The newest batches of all partitions: they wait here for the disk, and stay for readers until their memory is
+/// needed. A batch that has left is in its file.
+/// </summary>
+internal sealed class BatchCache(int blockBytes, long bytesMax)
+{
+    private readonly Dictionary<ExtentKey, List<Block>> _byExtent = [];
+    private readonly Queue<Block> _byAge = new();
+    private readonly List<Block> _unwritten = [];
+    private long _bytes;
+
+    /// <summary>Memory of the blocks that wait for the disk.</summary>
+    public long UnwrittenBytes { get; private set; }
+
+    /// <summary>Whether anything waits for the disk.</summary>
+    public bool HasUnwritten => _unwritten.Count > 0;
+
+    /// <summary>Adds the next batch of an extent.</summary>
+    public void Add(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+    {
+        int length = header.Length + messages.Length;
+        if (_byExtent.GetValueOrDefault(key) is not [.., { } block] || block.Position + block.Used != position
+            || block.Used + length > block.Buffer.Length)
+            block = Begin(key, position, length);
+        if (block.Written == block.Used)
+        {
+            _unwritten.Add(block);
+            UnwrittenBytes += block.Buffer.Length;
+        }
+        header.CopyTo(block.Buffer.AsSpan(block.Used));
+        messages.CopyTo(block.Buffer.AsSpan(block.Used + header.Length));
+        (block.Used, block.End) = (block.Used + length, new BatchFrame(header).End);
+    }
+
+    /// <summary>All that waits for the disk; the memory does not change before <see cref="NoteWritten"/>.</summary>
+    public Piece[] TakeUnwritten() => [.. _unwritten.Select(block => new Piece(block, block.Written, block.Used))];
+
+    /// <summary>Pieces are in their files.</summary>
+    public void NoteWritten(Piece[] pieces)
+    {
+        foreach (Piece piece in pieces)
+        {
+            piece.Block.Written = piece.Until;
+            UnwrittenBytes -= piece.Until == piece.Block.Used ? piece.Block.Buffer.Length : 0;
+        }
+        _unwritten.RemoveAll(block => block.Written == block.Used);
+    }
+
+    /// <summary>Adds the batches of an extent to a page, as long as they are here.</summary>
+    public void Fill(ExtentKey key, PageBuilder page)
+    {
+        foreach (Block block in _byExtent.GetValueOrDefault(key) ?? [])
+        {
+            if (block.End <= page.Next)
+                continue;
+            if (new BatchFrame(block.Buffer).First > page.Next)
+                return;
+            for (int at = 0; at < block.Used; at += new BatchFrame(block.Buffer.AsSpan(at)).Length)
+            {
+                if (!page.TryAdd(new BatchFrame(block.Buffer.AsSpan(at))))
+                    return;
+            }
+        }
+    }
+
+    /// <summary>How much of an extent a reader at an offset must get from the file; null: all of it.</summary>
+    public int? PositionAfter(ExtentKey key, ulong offset) =>
+        _byExtent.GetValueOrDefault(key)?.Find(block => block.End > offset)?.Position;
+
+    private Block Begin(ExtentKey key, int position, int length)
+    {
+        byte[]? buffer = null;
+        length = Math.Max(length, blockBytes);
+        while (_bytes + length > bytesMax && _byAge.TryPeek(out Block? oldest) && oldest.Written == oldest.Used)
+        {
+            List<Block> siblings = _byExtent[_byAge.Dequeue().Key];
+            siblings.RemoveAt(0);
+            if (siblings.Count == 0)
+                _byExtent.Remove(oldest.Key);
+            _bytes -= oldest.Buffer.Length;
+            buffer = oldest.Buffer.Length >= length && oldest.Buffer.Length <= 2 * length ? oldest.Buffer : buffer;
+        }
+        var block = new Block(key, position, buffer ?? GC.AllocateUninitializedArray<byte>(length));
+        if (!_byExtent.TryGetValue(key, out List<Block>? blocks))
+            _byExtent[key] = blocks = [];
+        blocks.Add(block);
+        _byAge.Enqueue(block);
+        _bytes += block.Buffer.Length;
+        return block;
+    }
+
+    /// <summary>A part of a block.</summary>
+    internal readonly record struct Piece(Block Block, int From, int Until)
+    {
+        /// <summary>Where it belongs in the file.</summary>
+        public int Position => Block.Position + From;
+
+        /// <summary>Its content.</summary>
+        public ReadOnlySpan<byte> Bytes => Block.Buffer.AsSpan(From, Until - From);
+    }
+
+    /// <summary>Consecutive batches of an extent, from a position of its file on.</summary>
+    internal sealed class Block(ExtentKey key, int position, byte[] buffer)
+    {
+        public ExtentKey Key => key;
+
+        public int Position => position;
+
+        public byte[] Buffer => buffer;
+
+        public int Used { get; set; }
+
+        public int Written { get; set; }
+
+        public ulong End { get; set; }
+    }
+}

@@ -1,0 +1,164 @@
+using Chorus.Common.Protocol;
+using Chorus.Common.Topics;
+
+namespace Chorus.Common.Replica;
+
+/// <summary>How the fetch of an extent has ended.</summary>
+internal enum FetchOutcome
+{
+    /// <summary>The file was complete already.</summary>
+    Verified,
+
+    /// <summary>The file is complete now.</summary>
+    Fetched,
+
+    /// <summary>A committed command has removed the extent.</summary>
+    Trimmed,
+
+    /// <summary>No source has sent it, or the disk is full.</summary>
+    Failed,
+}
+
+/// <summary>
+/// Completes the file of one extent. It verifies what is here, and asks the sources in turn for what follows the last
+/// valid batch. So copies that are damaged in different places add up to a whole one.
+/// </summary>
+internal sealed class ExtentFetch(
+    TopicPort port, MessageStore store, TopicDisk disk, TopicTransferClient? client, IClock clock)
+{
+    private const int PatienceMax = 16;
+
+    private ExtentInfo _extent = new();
+    private Action<FetchOutcome>? _done;
+    private Queue<string> _sources = new();
+    private ExtentPrefix _prefix;
+    private string _source = "";
+    private long _deadlineMicros = long.MaxValue;
+    private int _patience = 1;
+    private bool _hasWritten;
+    private bool _hasTimedOut;
+
+    /// <summary>Whether an extent is being fetched.</summary>
+    public bool IsActive => _done is not null;
+
+    /// <summary>Begins.</summary>
+    /// <param name="extent">What the file must hold.</param>
+    /// <param name="sources">Transfer addresses. The one that has sent the last extent is asked first.</param>
+    /// <param name="done">Called once.</param>
+    public void Begin(ExtentInfo extent, IEnumerable<string> sources, Action<FetchOutcome> done)
+    {
+        (_extent, _done, _hasWritten, _hasTimedOut) = (extent, done, false, false);
+        _sources = new(client is null ? [] : sources.Distinct().OrderBy(source => source != _source));
+        _source = "";
+        store.AfterWrite(() => Change(null));
+    }
+
+    /// <summary>Takes a response, or gives up on a source.</summary>
+    public void Work()
+    {
+        if (_deadlineMicros == long.MaxValue)
+            return;
+        if (client!.TryReceive(out ReadOnlySpan<byte> body, out bool isRefused))
+        {
+            _deadlineMicros = long.MaxValue;
+            ExtentPiece? piece = isRefused ? null : ShardCommand.Parse(ExtentPiece.Parser, body);
+            if (piece is { Trimmed: true })
+                End(FetchOutcome.Trimmed);
+            else if (piece is { Data.IsEmpty: false })
+                Change(piece.Data.Memory[..Math.Min(piece.Data.Length, (int)_extent.Bytes - _prefix.Bytes)]);
+            else
+                AskNext();
+        }
+        else if (clock.MonotonicMicros >= _deadlineMicros)
+        {
+            (_deadlineMicros, _hasTimedOut) = (long.MaxValue, true);
+            client.Close();
+            AskNext();
+        }
+    }
+
+    // Writes the valid batches of a piece, if there is one, and finds out how far the file is complete.
+    private void Change(ReadOnlyMemory<byte>? piece)
+    {
+        (ExtentInfo extent, ExtentPrefix before, ExtentPrefix after) = (_extent, _prefix, default);
+        var key = ExtentKey.Of(extent);
+        disk.Run(
+            () =>
+            {
+                after = piece is { } bytes ? Write(before, bytes.Span) : default;
+                // The piece may have closed a gap, after which this file is valid again.
+                if (piece is null || (after.Bytes > before.Bytes && after.Bytes < extent.Bytes))
+                    after = ExtentReader.Verify(port.Storage, key, (int)extent.Bytes);
+                store.Writer.Adopt(key);
+            },
+            hasRoom => TakeChange(hasRoom, after, isProgress: piece is not null && after.Bytes > before.Bytes));
+    }
+
+    private ExtentPrefix Write(ExtentPrefix before, ReadOnlySpan<byte> bytes)
+    {
+        ExtentPrefix after = before.Extend(bytes);
+        try
+        {
+            if (after.Bytes > before.Bytes)
+                store.Writer.Write(before.Key, before.Bytes, bytes[..(after.Bytes - before.Bytes)]);
+            return after;
+        }
+        finally
+        {
+            store.Writer.Close();
+        }
+    }
+
+    private void TakeChange(bool hasRoom, ExtentPrefix prefix, bool isProgress)
+    {
+        _hasWritten |= isProgress;
+        if (!hasRoom || prefix.Is(_extent))
+        {
+            End(!hasRoom ? FetchOutcome.Failed : _hasWritten ? FetchOutcome.Fetched : FetchOutcome.Verified);
+            return;
+        }
+        // Valid batches that do not add up to the extent are of another history, as after a forced recovery.
+        bool isForeign = prefix.Bytes >= _extent.Bytes || prefix.End >= _extent.End;
+        _prefix = isForeign ? ExtentPrefix.Empty(prefix.Key) : prefix;
+        if (isProgress && !isForeign)
+            Ask();
+        else
+            AskNext();
+    }
+
+    private void AskNext()
+    {
+        if (_sources.TryDequeue(out string? source))
+        {
+            _source = source;
+            Ask();
+            return;
+        }
+        if (_hasTimedOut)
+            _patience = Math.Min(2 * _patience, PatienceMax);
+        End(FetchOutcome.Failed);
+    }
+
+    private void Ask()
+    {
+        _deadlineMicros = clock.MonotonicMicros + (_patience * port.FetchTimeoutMicros);
+        client!.Send(_source, new TopicTransferRequest
+        {
+            Read = new ExtentRead
+            {
+                Extent = _extent,
+                Position = (uint)_prefix.Bytes,
+                BytesMax = Math.Min(_extent.Bytes - (uint)_prefix.Bytes, TopicLimits.PieceBytesMax),
+            },
+        });
+    }
+
+    private void End(FetchOutcome outcome)
+    {
+        if (outcome == FetchOutcome.Fetched && !_hasTimedOut && _patience > 1)
+            _patience--;
+        Action<FetchOutcome> done = _done!;
+        _done = null;
+        done(outcome);
+    }
+}

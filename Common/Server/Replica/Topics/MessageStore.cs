@@ -1,0 +1,219 @@
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Topics;
+using Chorus.Raft;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Replica;
+
+/// <summary>
+/// The message files of a replica: writes what is applied, deletes what is trimmed, flushes for snapshots, and knows
+/// which extents it holds. Every call needs the lock of the state.
+/// </summary>
+internal sealed class MessageStore : IMessageSink
+{
+    private const long LookMicros = 250_000;
+
+    private readonly ReplicaOptions _options;
+    private readonly TopicPort _port;
+    private readonly TopicState _state;
+    private readonly TopicDisk _disk;
+    private readonly IClock _clock;
+    private readonly ILogger _logger;
+
+    // How much of each extent is here without a hole, in its file or on the way there. It may be more than the state
+    // describes: after a restart, or before a fetched snapshot is installed.
+    private readonly Dictionary<ExtentKey, int> _held;
+    private readonly Queue<(Extent Extent, LogIndex Index, long AtMicros)> _trimmed = new();
+    private List<ExtentKey> _garbage = [];
+    private List<Action> _afterWrite = [];
+    private List<Action> _afterFlush = [];
+    private bool _isWriting;
+    private bool _isDiskFull;
+    private long _writeAtMicros;
+    private long _lookAtMicros;
+    private long _freeBytes;
+
+    /// <summary>Finds out which files are there. The state is that of the snapshot.</summary>
+    public MessageStore(
+        ReplicaOptions options, TopicPort port, TopicState state, TopicDisk disk, IClock clock, ILogger logger)
+    {
+        (_options, _port, _state, _disk, _clock, _logger) = (options, port, state, disk, clock, logger);
+        (Cache, Writer) = (new BatchCache(port.BlockBytes, port.CacheBytes), new ExtentWriter(port.Storage));
+        Dictionary<ExtentKey, int> flushed = HeldFile.Load(port.Storage, options.ClusterId);
+        _held = [];
+        foreach (string name in port.Storage.List())
+        {
+            if (!ExtentKey.TryParse(name, out ExtentKey key))
+                continue;
+            if (state.IsTrimmed(key))
+                _garbage.Add(key);
+            else if (TopicMutants.FilesTrustedAtStart)
+                _held[key] = Math.Max(state.Find(key)?.Bytes ?? 0, LengthOf(name));
+            else if (flushed.TryGetValue(key, out int bytes))
+                _held[key] = bytes;
+        }
+        MayLack = state.LastId != 0;
+    }
+
+    /// <summary>The newest batches.</summary>
+    public BatchCache Cache { get; }
+
+    /// <summary>Only for work that <see cref="TopicDisk"/> runs.</summary>
+    public ExtentWriter Writer { get; }
+
+    /// <summary>Called for each batch that is appended.</summary>
+    public Action<ExtentKey>? Appended { get; set; }
+
+    /// <summary>False when all extents of the state are known to be held.</summary>
+    public bool MayLack { get; set; }
+
+    /// <summary>Whether more may be applied.</summary>
+    public bool HasRoom => Cache.UnwrittenBytes < _port.CacheBytes;
+
+    /// <summary>The extents that were trimmed, and whose files are still here.</summary>
+    public IEnumerable<Extent> Trimmed => _trimmed.Select(trimmed => trimmed.Extent);
+
+    /// <summary>Free space of the disk, a moment ago.</summary>
+    public long FreeBytes
+    {
+        get
+        {
+            if (_clock.MonotonicMicros >= _lookAtMicros)
+                (_freeBytes, _lookAtMicros) = (_port.Storage.FreeBytes, _clock.MonotonicMicros + LookMicros);
+            return _freeBytes;
+        }
+    }
+
+    /// <summary>Whether publishes would take space that the log needs.</summary>
+    public bool IsShortOfSpace => _isDiskFull || FreeBytes - Cache.UnwrittenBytes < _port.ReserveBytes;
+
+    /// <summary>Whether it has no files, and nothing to do.</summary>
+    public bool IsUnused => _state.LastId == 0 && _held.Count == 0 && _garbage.Count == 0;
+
+    /// <summary>How much of an extent is here.</summary>
+    public int HeldOf(ExtentKey key) => _held.GetValueOrDefault(key);
+
+    /// <summary>The file of an extent was verified up to a length.</summary>
+    public void NoteHeld(ExtentKey key, int bytes)
+    {
+        if (!_state.IsTrimmed(key))
+            _held[key] = Math.Max(bytes, HeldOf(key));
+        else if (!Trimmed.Any(extent => extent.Key == key))
+            _garbage.Add(key);
+    }
+
+    /// <summary>The file of an extent is not what it should be.</summary>
+    public void NoteDamaged(ExtentKey key)
+    {
+        if (!_held.Remove(key) || _state.Find(key) is null)
+            return;
+        MayLack = true;
+        _logger.ExtentDamaged(_options.Id, PathOf(key));
+    }
+
+    /// <summary>Where the file of an extent is, for people.</summary>
+    public string PathOf(ExtentKey key) => Path.Combine(_port.Storage.Location, key.FileName);
+
+    /// <inheritdoc/>
+    public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+    {
+        (int held, int end) = (HeldOf(key), position + header.Length + messages.Length);
+        Appended?.Invoke(key);
+        if (end <= held)
+            return;
+        if (position == held)
+            _held[key] = end;
+        else
+            MayLack = true;
+        if (!Cache.HasUnwritten)
+            _writeAtMicros = _clock.MonotonicMicros + _port.WriteMicros;
+        Cache.Add(key, position, header, messages);
+    }
+
+    /// <inheritdoc/>
+    public void Remove(Extent extent, LogIndex index)
+    {
+        _held.Remove(extent.Key);
+        _trimmed.Enqueue((extent, index, _clock.MonotonicMicros + _port.GraceMicros));
+    }
+
+    /// <summary>Calls back when all batches that were appended so far are in their files.</summary>
+    public void AfterWrite(Action done) => _afterWrite.Add(done);
+
+    /// <summary>Calls back when they are durable, too, and a start will know that.</summary>
+    public void AfterFlush(Action done) => _afterFlush.Add(done);
+
+    /// <summary>Hands the disk what is due.</summary>
+    /// <param name="durable">The last index that is durable in this node's log.</param>
+    public void Work(LogIndex durable)
+    {
+        if (_isWriting)
+            return;
+        long now = _clock.MonotonicMicros;
+        while (_trimmed.TryPeek(out var next) && (next.Index <= durable || TopicMutants.FilesGoBeforeTrimIsDurable)
+            && (next.AtMicros <= now || IsShortOfSpace))
+            _garbage.Add(_trimmed.Dequeue().Extent.Key);
+        bool isUrgent = _afterWrite.Count + _afterFlush.Count > 0 || Cache.UnwrittenBytes >= _port.CacheBytes / 16;
+        bool isDue = (isUrgent || Cache.HasUnwritten) && now >= _writeAtMicros;
+        if (_garbage.Count > 0 || isDue || (isUrgent && !_isDiskFull))
+            Write();
+    }
+
+    private void Write()
+    {
+        (List<ExtentKey> garbage, List<Action> written, List<Action> flushed) = (_garbage, _afterWrite, _afterFlush);
+        (_garbage, _afterWrite, _afterFlush, _isWriting) = ([], [], [], true);
+        BatchCache.Piece[] pieces = Cache.TakeUnwritten();
+        byte[]? held = flushed.Count > 0 ? HeldFile.Encode(_options.ClusterId, _held) : null;
+        List<ExtentKey> cut = [];
+        _disk.Run(() => WriteFiles(garbage, pieces, held, cut), hasRoom =>
+        {
+            _isWriting = false;
+            if (!hasRoom && !_isDiskFull)
+                _logger.MessagesWithoutRoom(_options.Id);
+            _isDiskFull = !hasRoom;
+            cut.ForEach(NoteDamaged);
+            if (hasRoom)
+            {
+                Cache.NoteWritten(pieces);
+                foreach (Action done in written.Concat(flushed))
+                    done();
+                return;
+            }
+            _writeAtMicros = _clock.MonotonicMicros + LookMicros;
+            _afterWrite.AddRange(written);
+            _afterFlush.AddRange(flushed);
+        });
+    }
+
+    // Files are deleted first, since that may be what makes room.
+    private void WriteFiles(List<ExtentKey> garbage, BatchCache.Piece[] pieces, byte[]? held, List<ExtentKey> cut)
+    {
+        try
+        {
+            garbage.ForEach(Writer.Delete);
+            HashSet<ExtentKey> gone = [.. garbage];
+            foreach (BatchCache.Piece piece in pieces.Where(piece => !gone.Contains(piece.Block.Key))
+                .GroupBy(piece => piece.Block.Key).SelectMany(file => file))
+            {
+                if (!Writer.Write(piece.Block.Key, piece.Position, piece.Bytes))
+                    cut.Add(piece.Block.Key);
+            }
+            if (held is null)
+                return;
+            Writer.Sync();
+            HeldFile.Save(_port.Storage, held);
+        }
+        finally
+        {
+            Writer.Close();
+        }
+    }
+
+    private int LengthOf(string name)
+    {
+        using IStorageFile file = _port.Storage.Open(name, writable: false);
+        return (int)file.Length;
+    }
+}

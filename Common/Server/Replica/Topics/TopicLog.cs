@@ -1,0 +1,29 @@
+using Chorus.Raft;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Replica;
+
+/// <summary>What a replica logs about the files of topics.</summary>
+#pragma warning disable SYSLIB1015 // the node is a field of every event; the line shows it already, before the message
+internal static partial class TopicLog
+{
+    [LoggerMessage(4400, LogLevel.Warning,
+        "the message file {Path} is damaged or missing; it is fetched from the other members")]
+    public static partial void ExtentDamaged(this ILogger logger, NodeId node, string path);
+
+    [LoggerMessage(4401, LogLevel.Information, "holds all messages again, after repairing {Count} files")]
+    public static partial void ExtentsRepaired(this ILogger logger, NodeId node, int count);
+
+    [LoggerMessage(4402, LogLevel.Error,
+        "no member or Logger has sent the messages {First} to {Last} of partition {Partition} of topic {Topic}. Start "
+            + "those that are down, or copy {Path} from a backup. If they are lost, Client topic trim gives them up")]
+    public static partial void ExtentUnavailable(
+        this ILogger logger, NodeId node, ulong first, ulong last, int partition, string topic, string path);
+
+    [LoggerMessage(4403, LogLevel.Error,
+        "cannot write messages, because the disk is full; the log keeps them. Make room, and it resumes")]
+    public static partial void MessagesWithoutRoom(this ILogger logger, NodeId node);
+
+    [LoggerMessage(4404, LogLevel.Information, "fetches {Bytes} bytes of messages before it installs the snapshot")]
+    public static partial void FetchesMessages(this ILogger logger, NodeId node, long bytes);
+}

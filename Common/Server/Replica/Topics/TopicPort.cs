@@ -1,0 +1,42 @@
+using Chorus.Common.Log;
+using Chorus.Common.Storage;
+using Chorus.Common.Transfer;
+
+namespace Chorus.Common.Replica;
+
+/// <summary>What a replica needs to store and serve the messages of topics.</summary>
+internal sealed record TopicPort
+{
+    /// <summary>The folder of message files.</summary>
+    public required IStorage Storage { get; init; }
+
+    /// <summary>Writes and reads them; not the log's, which must not wait for that.</summary>
+    public required IDiskExecutor Executor { get; init; }
+
+    /// <summary>Fetches extents from other nodes; used by nothing else. Null: none can be asked.</summary>
+    public ITransferClientTransport? Fetch { get; init; }
+
+    /// <summary>Size of the buffers that hold the newest batches.</summary>
+    public int BlockBytes { get; init; } = 32 << 10;
+
+    /// <summary>Memory for those. Applying pauses while as much waits for the disk.</summary>
+    public long CacheBytes { get; init; } = MemoryBudget.Share(32, 32 << 20);
+
+    /// <summary>How long a batch may wait for others before it is written. The log holds it meanwhile.</summary>
+    public long WriteMicros { get; init; } = 50_000;
+
+    /// <summary>Free space that publishes leave for the log, so that keys can still be written.</summary>
+    public long ReserveBytes { get; init; } = 256 << 20;
+
+    /// <summary>How long the file of a trimmed extent stays for Loggers and backups that are copying it.</summary>
+    public long GraceMicros { get; init; } = 30_000_000;
+
+    /// <summary>The pause before each extent that the scrub verifies.</summary>
+    public long ScrubStepMicros { get; init; } = 250_000;
+
+    /// <summary>The pause after the scrub has verified all extents.</summary>
+    public long ScrubPauseMicros { get; init; } = 3_600_000_000;
+
+    /// <summary>How long a source may take to respond at first; it doubles while none does.</summary>
+    public long FetchTimeoutMicros { get; init; } = 2_000_000;
+}

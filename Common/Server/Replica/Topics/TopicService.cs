@@ -1,0 +1,157 @@
+using Chorus.Common.Protocol;
+using Chorus.Common.Topics;
+using Chorus.Raft;
+using Google.Protobuf;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Replica;
+
+/// <summary>All that a replica does for topics beside applying their commands. Used by the loop's thread.</summary>
+/// <remarks>
+/// A snapshot stands for the messages that it describes. So none gets its name here, whether taken or fetched, before
+/// those are durable here, and Raft's guarantees for the log extend to the files.
+/// </remarks>
+internal sealed class TopicService : ITopicSource
+{
+    private const long SummaryMicros = 250_000;
+
+    // A follower that is further behind the leader's commit index tells readers so.
+    private const ulong LagEntriesMax = 10_000;
+
+    private readonly ReplicaOptions _options;
+    private readonly TopicPort _port;
+    private readonly TopicState _state;
+    private readonly RaftNode _node;
+    private readonly PeerLink _link;
+    private readonly Responder _responder;
+    private readonly IClock _clock;
+    private readonly TopicDisk _disk;
+    private readonly MessageStore _store;
+    private readonly ExtentRepair _repair;
+    private readonly TopicReads _reads;
+    private LogIndex _applied;
+    private LogIndex _flushing;
+    private LogIndex _flushed;
+    private (ByteString Bytes, long UntilMicros) _summary;
+
+    /// <summary>Takes over the messages of a state to which no record has been applied yet.</summary>
+    public TopicService(
+        ReplicaOptions options, TopicPort port, TopicState state, RaftNode node, PeerLink link, Responder responder,
+        IClock clock, ILogger logger)
+    {
+        (_options, _port, _state, _node, _link, _responder, _clock) =
+            (options, port, state, node, link, responder, clock);
+        _disk = new TopicDisk(port.Executor);
+        state.Sink = _store = new MessageStore(options, port, state, _disk, clock, logger);
+        TopicTransferClient? client = port.Fetch is { } fetch ? new(fetch, options.ClusterId, options.Seed) : null;
+        _repair = new ExtentRepair(
+            options, port, state, _store, new ExtentFetch(port, _store, _disk, client, clock),
+            () => SourcesIn(node.Configuration), clock, logger);
+        _reads = new TopicReads(port, state, _store, _disk, responder, IsLagging, clock);
+        _store.Appended = _reads.Wake;
+    }
+
+    /// <summary>Whether more may be applied.</summary>
+    public bool HasRoom => _store.HasRoom;
+
+    /// <summary>Whether <see cref="Work"/> could go on at once.</summary>
+    public bool HasWork { get; private set; }
+
+    /// <summary>Takes a TOPIC_FETCH.</summary>
+    public void Fetch(in ReplyTarget target, ReadOnlySpan<byte> query)
+    {
+        lock (_state.Lock)
+            _reads.Take(target, query);
+    }
+
+    /// <summary>Whether a valid command about topics may go into the log; refuses it if not.</summary>
+    public bool Admits(in ReplyTarget target, ReadOnlySpan<byte> command)
+    {
+        lock (_state.Lock)
+        {
+            if (!_store.IsShortOfSpace
+                || !TopicCommand.StepsOf(command)!.Steps.Any(step => step.Kind == TopicStep.Types.Kind.Publish))
+                return true;
+        }
+        _responder.Refuse(
+            target, Code.DiskFull, RefusalReason.DiskFull,
+            $"the leader's disk has less than {_port.ReserveBytes >> 20} MiB free, which publishes leave for the log",
+            "Trim or delete a topic, lower its size, or enlarge the disk");
+        return false;
+    }
+
+    /// <summary>Whether the messages up to an applied index are durable; if not, they are flushed.</summary>
+    public bool IsFlushed(LogIndex index)
+    {
+        lock (_state.Lock)
+        {
+            if (_store.IsUnused || index <= _flushed || TopicMutants.SnapshotBeforeFlush)
+                return true;
+            if (index > _flushing)
+                _store.AfterFlush(() => _flushed = LogIndex.Max(_flushed, index));
+            _flushing = LogIndex.Max(_flushing, index);
+            return false;
+        }
+    }
+
+    /// <summary>Fetches the extents of another node's snapshot.</summary>
+    /// <param name="extents">What it describes.</param>
+    /// <param name="source">The transfer address of that node.</param>
+    /// <param name="members">The configuration in the snapshot.</param>
+    public SnapshotNeeds Prepare(IEnumerable<ExtentInfo> extents, string source, Configuration members)
+    {
+        lock (_state.Lock)
+            return _repair.Prepare(extents, [source, .. SourcesIn(_node.Configuration), .. SourcesIn(members)]);
+    }
+
+    /// <summary>Once a round of the loop, after applying.</summary>
+    /// <exception cref="ReplicaStoppedException">The disk failed.</exception>
+    public bool Work(LogIndex applied)
+    {
+        _applied = applied;
+        lock (_state.Lock)
+        {
+            bool worked = _disk.Work() | _reads.Work();
+            if (!_store.IsUnused || _repair.IsPreparing)
+                _repair.Work();
+            _store.Work(_node.DurableIndex);
+            HasWork = _reads.HasWork || _disk.HasResult;
+            return worked;
+        }
+    }
+
+    /// <summary>A serialized <see cref="TopicSummary"/>, a moment old; empty if there never was a topic.</summary>
+    public ByteString Summarize()
+    {
+        lock (_state.Lock)
+        {
+            if (_state.LastId == 0)
+                return ByteString.Empty;
+            if (_summary.Bytes is null || _clock.MonotonicMicros >= _summary.UntilMicros)
+                _summary = (Summary().ToByteString(), _clock.MonotonicMicros + SummaryMicros);
+            return _summary.Bytes;
+        }
+    }
+
+    /// <inheritdoc/>
+    public IMessage? Answer(TopicTransferRequest request)
+    {
+        if (request.Read is not { Extent: { } extent } read)
+            return null;
+        ExtentPiece piece = ExtentReader.ReadPiece(_port.Storage, read);
+        lock (_state.Lock)
+            piece.Trimmed = _state.IsTrimmed(ExtentKey.Of(extent));
+        return piece;
+    }
+
+    private TopicSummary Summary() => TopicSummaries.Of(_state, _store, _repair.FetchedTotal);
+
+    private bool IsLagging() => _node.Leader.IsNone || _node.LeaderCommit.Value > _applied.Value + LagEntriesMax;
+
+    // The leader last among the replicas, since it has enough to do.
+    private IEnumerable<string> SourcesIn(Configuration members) => members.All
+        .Where(member => member.Id != _options.Id)
+        .OrderBy(member => member.Kind == MemberKind.Observer ? 2 : member.Id == _node.Leader ? 1 : 0)
+        .Select(member => MemberAddresses.TransferOf(_link.Locate(member)))
+        .Where(address => address.Length > 0);
+}
