@@ -13,6 +13,9 @@ internal sealed class TestNode(TestWorld world, string name, Func<IStateMachine>
 {
     private readonly MemoryStorage _storage = new();
 
+    /// <summary>The files of its topics.</summary>
+    public MemoryStorage Messages { get; } = new();
+
     public string Name => name;
 
     public string PeerAddress => $"{name}:12000";

@@ -30,6 +30,7 @@ internal sealed class TestProcess
     private readonly ClientPort _clients;
     private readonly TransferServerPort _transfer;
     private readonly TransferClientPort _fetch;
+    private readonly TransferClientPort _extents;
     private readonly LogView _view = new();
     private readonly SnapshotView _shown = new();
     private TransferServer? _server;
@@ -46,6 +47,10 @@ internal sealed class TestProcess
         _clients = new ClientPort(world.Network, node.ClientAddress, _loop.Wake);
         _transfer = new TransferServerPort(world.Network, world.Random.Fork(), _serving.Wake);
         _fetch = new TransferClientPort(world.Events, world.Network, world.Random.Fork(), node.Name, _loop.Wake)
+        {
+            Tap = (_, _) => { },
+        };
+        _extents = new TransferClientPort(world.Events, world.Network, new(node.Incarnation), node.Name, _loop.Wake)
         {
             Tap = (_, _) => { },
         };
@@ -73,9 +78,8 @@ internal sealed class TestProcess
         StateRestoring.Run(StateMachine, store, log);
         if (store.Newest is not null)
             SnapshotStore.RemoveUseless(_storage, store.Kept);
-        _server = new TransferServer(
-            new TransferSource { Id = _node.Name, View = _view, Storage = _storage, Snapshots = _shown },
-            _transfer, _world.Clock, null, _logger);
+        var source = new TransferSource { Id = _node.Name, View = _view, Storage = _storage, Snapshots = _shown };
+        _server = new TransferServer(source, _transfer, _world.Clock, null, _logger);
         Replica = new Replica(
             Options(), log, StateMachine,
             new ReplicaPorts
@@ -91,9 +95,11 @@ internal sealed class TestProcess
                     View = _shown,
                     LowestPinned = () => _server.LowestPinned,
                 },
+                Topics = new TopicPort { Storage = _node.Messages, Executor = _snapshots, Fetch = _extents },
                 Clock = _world.Clock,
             },
             _logger);
+        source.Topics = Replica.Topics;
         _world.Network.Open(_node.PeerAddress, _peers);
         _world.Network.Open(_node.ClientAddress, _clients);
         _world.Network.Listen(_node.TransferAddress, _transfer);
@@ -112,6 +118,7 @@ internal sealed class TestProcess
         _world.Network.StopListening(_node.TransferAddress, _transfer);
         _transfer.End();
         _fetch.End();
+        _extents.End();
     }
 
     private ReplicaOptions Options() => new()

@@ -168,6 +168,10 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
         return _thread.Submit(kind, body, target, call.Cancellation, reads, call.DeadlineMs, call.IsUnrouted);
     }
 
+    /// <summary>Sends a stale read to one server.</summary>
+    internal ValueTask<ClientResult> ReadAtAsync(string address, ReadOnlyMemory<byte> query, ShardCall call) => _thread
+        .Submit(OperationKind.Read, query, Endpoint.Parse(address), call.Cancellation, ReadMode.Stale, call.DeadlineMs);
+
     /// <summary>Sends a stale read to each listed server; they answer it even without a leader.</summary>
     internal IEnumerable<Task<ClientResult>> ReadAtEach(ReadOnlyMemory<byte> query, ShardCall call) =>
         EndpointsOf(Options.Servers).Select(server => _thread

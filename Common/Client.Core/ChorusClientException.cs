@@ -11,13 +11,21 @@ public class ChorusClientException(string message, Exception? inner = null) : Ex
 /// <param name="message">Why there is no answer.</param>
 public sealed class WriteOutcomeUnknownException(string message) : ChorusClientException(message);
 
-/// <summary>What is stored under a key is not of the requested type. Nothing was changed.</summary>
-/// <param name="key">The key.</param>
-/// <param name="problem">What is wrong with it, as the rest of a sentence that begins with the key.</param>
-/// <param name="inner">The exception of the serializer, if any.</param>
-public sealed class ValueFormatException(string key, string problem, Exception? inner = null)
-    : ChorusClientException($"the key \"{JsonEncodedText.Encode(key)}\" {problem}", inner)
+/// <summary>What is stored under a key, or in a message, is not of the requested type. Nothing was changed.</summary>
+public sealed class ValueFormatException : ChorusClientException
 {
-    /// <summary>The key.</summary>
-    public string Key => key;
+    /// <summary>Describes the value of a key.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="problem">What is wrong with it, as the rest of a sentence that begins with the key.</param>
+    /// <param name="inner">The exception of the serializer, if any.</param>
+    public ValueFormatException(string key, string problem, Exception? inner = null)
+        : this(key, inner, $"the key \"{JsonEncodedText.Encode(key)}\" {problem}")
+    {
+    }
+
+    internal ValueFormatException(string key, Exception? inner, string message)
+        : base(message, inner) => Key = key;
+
+    /// <summary>The key; of a message, its topic.</summary>
+    public string Key { get; }
 }

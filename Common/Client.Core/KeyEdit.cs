@@ -40,13 +40,16 @@ public sealed record KeyEdit(ReadOnlyMemory<byte> Key, KvEdit Edit = KvEdit.Put)
 
     /// <summary>The bytes of a command that makes some edits, all or none.</summary>
     /// <param name="edits">At least one, at most 128.</param>
-    internal static byte[] Encode(IReadOnlyList<KeyEdit> edits)
+    internal static byte[] Encode(IReadOnlyList<KeyEdit> edits) => ToCommand(edits).ToByteArray();
+
+    /// <summary>The same before it is serialized.</summary>
+    internal static KvCommand ToCommand(IReadOnlyList<KeyEdit> edits)
     {
         KvCommand command = edits[0].ToMessage();
         command.Operation = KvCommand.Types.Operation.Edit;
         for (int i = 1; i < edits.Count; i++)
             command.Also.Add(edits[i].ToMessage().ToByteString());
-        return command.ToByteArray();
+        return command;
     }
 
     private KvCommand ToMessage()

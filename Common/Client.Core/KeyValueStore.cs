@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Chorus.Common.Protocol;
 using Microsoft.Extensions.Logging;
@@ -6,8 +7,8 @@ using KvOperation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// The keys of a cluster: <c>await using var store = new KeyValueStore("host:11000,host:11001");</c>. Thread-safe; one
-/// is enough for a process. See <see cref="IKeyValueStore"/> for values and exceptions.
+/// The keys and topics of a cluster: <c>await using var store = new KeyValueStore("host:11000,host:11001");</c>.
+/// Thread-safe; one is enough for a process. See <see cref="IKeyValueStore"/> for values and exceptions.
 /// </summary>
 public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposable
 {
@@ -15,6 +16,8 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
     public const string ActivitySourceName = "Chorus.Client";
 
     private readonly TracedRequests _requests;
+    private readonly TopicRequests _topicRequests;
+    private readonly ConcurrentDictionary<string, TopicClient> _topics = new();
     private readonly ChorusClient? _owned;
 
     /// <summary>Connects in the background.</summary>
@@ -32,12 +35,15 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
     public KeyValueStore(ChorusClientOptions options, ILogger? logger = null)
     {
         _owned = new ChorusClient(options with { ThrowsWhenCancelled = true }, logger);
-        _requests = new TracedRequests(_owned.Routed);
+        (_requests, _topicRequests) = (new TracedRequests(_owned.Routed), new TopicRequests(_owned.Routed));
     }
 
     /// <summary>Uses a <see cref="ChorusClient"/> or the client of a test cluster, and does not dispose it.</summary>
-    public KeyValueStore(ICommandClient client) => _requests = new TracedRequests(
-        (client as ChorusClient)?.Routed ?? client ?? throw new ArgumentNullException(nameof(client)));
+    public KeyValueStore(ICommandClient client)
+    {
+        client = (client as ChorusClient)?.Routed ?? client ?? throw new ArgumentNullException(nameof(client));
+        (_requests, _topicRequests) = (new TracedRequests(client), new TopicRequests(client));
+    }
 
     /// <summary>Converts values other than strings and bytes. Default: JSON.</summary>
     public IStateSerializer Serializer { get; init; } = JsonStateSerializer.Default;
@@ -148,8 +154,39 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
 
     /// <inheritdoc/>
     public async ValueTask<KeyVersion?> TryCommitAsync(
-        KeyValueTransaction transaction, CancellationToken cancellation = default) =>
-        await TryEditAsync("commit", transaction.ToEdits(Serializer), cancellation).ConfigureAwait(false);
+        KeyValueTransaction transaction, CancellationToken cancellation = default)
+    {
+        (KeyEdit[] edits, TopicStep[] publishes) = transaction.ToCommands(Serializer);
+        if (publishes.Length == 0)
+        {
+            return await TryEditAsync("commit", edits.Length > 0 ? edits : throw transaction.CountError(), cancellation)
+                .ConfigureAwait(false);
+        }
+        (TopicReply? reply, ulong version) =
+            await _topicRequests.TryAsync(edits, publishes, cancellation).ConfigureAwait(false);
+        return reply?.Failure switch
+        {
+            TopicReply.Types.Failure.None => new KeyVersion(version),
+            TopicReply.Types.Failure.WrongOffset or null => null,
+            _ => throw TopicException.Of(reply),
+        };
+    }
+
+    /// <summary>
+    /// A topic, whether or not it exists. Each name has one client, which keeps its messages in order.
+    /// </summary>
+    /// <exception cref="ArgumentException">The name is not valid.</exception>
+    public TopicClient Topic(string name) => _topics.GetOrAdd(
+        name,
+        static (name, store) => TopicRules.CheckName("topic", name) is { } error
+            ? throw new ArgumentException(error, nameof(name))
+            : new TopicClient(store._topicRequests, name, store.Serializer),
+        this);
+
+    /// <summary>Describes the topics whose names begin with a prefix, in the order of their names.</summary>
+    public async ValueTask<IReadOnlyList<TopicDescription>> ListTopicsAsync(
+        string prefix = "", CancellationToken cancellation = default) =>
+        [.. (await _topicRequests.ListAsync(prefix, cancellation).ConfigureAwait(false)).Select(TopicDescription.Of)];
 
     /// <summary>Closes the connections, unless a client was passed in.</summary>
     public ValueTask DisposeAsync() => _owned?.DisposeAsync() ?? ValueTask.CompletedTask;

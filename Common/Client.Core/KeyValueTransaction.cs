@@ -32,10 +32,30 @@ public sealed class KeyValueTransaction
     /// <summary>Removes a key if it exists.</summary>
     public KeyValueTransaction Delete(string key) => Add(new TransactionStep(TransactionStepKind.Delete, key));
 
-    internal KeyEdit[] ToEdits(IStateSerializer serializer) => _steps.Count is > 0 and <= KvEditView.StepsMax
-        ? [.. _steps.Select(step => step.ToEdit(serializer))]
-        : throw new ArgumentException(
-            $"a transaction must have 1 to {KvEditView.StepsMax} steps, but has {_steps.Count}");
+    /// <summary>Publishes a message, and creates its topic if that is missing.</summary>
+    /// <param name="topic">The topic; in a sharded store it needs the same <c>{tag}</c> as the keys.</param>
+    /// <param name="value">Serialized at the commit; null for none.</param>
+    /// <param name="options">An expected offset is a condition of the transaction.</param>
+    public KeyValueTransaction Publish<T>(string topic, T? value, PublishOptions? options = null) =>
+        Add(new TransactionStep(TransactionStepKind.Publish, topic)
+        {
+            Value = value,
+            Options = options,
+            Encode = value is null ? null : serializer => ValueCodec.Encode(serializer, value),
+        });
+
+    internal (KeyEdit[] Edits, TopicStep[] Publishes) ToCommands(IStateSerializer serializer)
+    {
+        if (_steps.Count > KvEditView.StepsMax)
+            throw CountError();
+        static bool Publishes(TransactionStep step) => step.Kind == TransactionStepKind.Publish;
+        return (
+            [.. _steps.Where(step => !Publishes(step)).Select(step => step.ToEdit(serializer))],
+            [.. _steps.Where(Publishes).Select(step => step.ToStep(serializer))]);
+    }
+
+    internal ArgumentException CountError() =>
+        new($"a transaction must have 1 to {KvEditView.StepsMax} steps, but has {_steps.Count}");
 
     private KeyValueTransaction Add(TransactionStep step)
     {
@@ -58,6 +78,9 @@ public enum TransactionStepKind
 
     /// <summary>The key is removed.</summary>
     Delete,
+
+    /// <summary>A message is published; <see cref="TransactionStep.Key"/> is its topic.</summary>
+    Publish,
 }
 
 /// <summary>A condition or a write of a <see cref="KeyValueTransaction"/>.</summary>
@@ -71,7 +94,7 @@ public sealed class TransactionStep
     /// <summary>The key.</summary>
     public string Key { get; }
 
-    /// <summary>The value that is set; null in other steps.</summary>
+    /// <summary>The value that is set or published; null in other steps.</summary>
     public object? Value { get; internal init; }
 
     /// <summary>The expiry of the value that is set.</summary>
@@ -80,8 +103,14 @@ public sealed class TransactionStep
     /// <summary>The version that is required; null in other steps.</summary>
     public KeyVersion? Version { get; internal init; }
 
+    /// <summary>The options of a message; null in other steps.</summary>
+    public PublishOptions? Options { get; internal init; }
+
     /// <summary>Serializes the value as its declared type, which <see cref="Value"/> has lost.</summary>
     internal Func<IStateSerializer, byte[]>? Encode { get; init; }
+
+    internal TopicStep ToStep(IStateSerializer serializer) =>
+        (Options ?? PublishOptions.None).ToStep(Key, Encode?.Invoke(serializer));
 
     internal KeyEdit ToEdit(IStateSerializer serializer) => Kind switch
     {

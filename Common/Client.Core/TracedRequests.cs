@@ -9,13 +9,14 @@ internal sealed class TracedRequests(ICommandClient client)
     private static readonly ActivitySource Source = new(KeyValueStore.ActivitySourceName);
 
     /// <summary>Sends a command, and throws unless the state machine answers.</summary>
-    public async ValueTask<ClientResult> WriteAsync(string operation, byte[] command, CancellationToken cancellation)
-    {
-        ClientResult result = await SendAsync(operation, command, isWrite: true, cancellation).ConfigureAwait(false);
-        return result.Code is Code.OutcomeUnknown or Code.Internal or Code.SessionExpired
+    public async ValueTask<ClientResult> WriteAsync(string operation, byte[] command, CancellationToken cancellation) =>
+        EnsureWritten(await SendAsync(operation, command, isWrite: true, cancellation).ConfigureAwait(false));
+
+    /// <summary>Throws unless the state machine has answered a command.</summary>
+    public static ClientResult EnsureWritten(in ClientResult result) =>
+        result.Code is Code.OutcomeUnknown or Code.Internal or Code.SessionExpired
             ? throw new WriteOutcomeUnknownException($"{result.Message}. {result.Cure}".TrimEnd())
             : result.EnsureAnswered();
-    }
 
     /// <summary>Sends a query, and throws unless the state machine answers.</summary>
     public async ValueTask<ClientResult> ReadAsync(string operation, byte[] query, CancellationToken cancellation) =>

@@ -43,9 +43,11 @@ internal sealed class ShardRouter
         SendAsync(query, isWrite: false, new ShardCall(reads, null, cancellation));
 
     private static int SlotOf(ReadOnlySpan<byte> command) =>
-        KvCommandView.TryRead(command, out KvCommandView view) && view.Operation != KvOperation.Scan
-            ? ShardSlots.Of(view.Key)
-            : -1;
+        KvCommandView.TryRead(command, out KvCommandView view)
+            ? view.Operation == KvOperation.Scan ? -1 : ShardSlots.Of(view.Key)
+            : TopicCommand.IsTopicOperation(command) && new TopicCommand(command) is { IsListing: false } topic
+                ? ShardSlots.Of(topic.Key)
+                : -1;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ClientResult> SendAsync(ReadOnlyMemory<byte> command, bool isWrite, ShardCall call)

@@ -1,0 +1,134 @@
+using Chorus.Common.Protocol;
+using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// Fetches the pages of one partition in order. The leader serves the end, where it knows of a commit first; followers
+/// serve a backlog, and Loggers what the replicas have trimmed.
+/// </summary>
+/// <param name="topic">The name of the topic.</param>
+/// <param name="sources">Its servers.</param>
+/// <param name="fetch">The first fetch; its offset advances.</param>
+/// <param name="options">What to do about gaps and outages.</param>
+/// <param name="beginsAnywhere">Whether it begins with the oldest message, wherever that is.</param>
+internal sealed class PartitionReader(
+    string topic, TopicSources sources, TopicFetch fetch, DeliveryOptions options, bool beginsAnywhere = false)
+{
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
+
+    private bool _beginsAnywhere = beginsAnywhere;
+    private bool _hasBacklog;
+    private (string Address, ulong Until)? _logger;
+    private long? _failingSinceMs;
+    private string _cause = "";
+
+    /// <summary>The offset of the next fetch.</summary>
+    public ulong Next => fetch.Offset;
+
+    /// <summary>How long a fetch waits at the end of the partition.</summary>
+    public uint WaitMs => fetch.WaitMs;
+
+    /// <summary>The next messages; none if there were none for a while, or an attempt has failed.</summary>
+    /// <exception cref="ChorusClientException">Reading cannot continue.</exception>
+    public async Task<List<StoredMessage>> ReadAsync(CancellationToken cancellation)
+    {
+        FetchedPage? page = await FetchAsync(cancellation).ConfigureAwait(false);
+        if (page is { State: PageState.Trimmed })
+            page = await FetchTrimmedAsync(page.First, cancellation).ConfigureAwait(false);
+        if (page is null)
+        {
+            await FailAsync(cancellation).ConfigureAwait(false);
+            return [];
+        }
+        List<StoredMessage> messages = page.Messages(fetch);
+        _hasBacklog = page.Next < page.End && messages is [var first, .., var last]
+            && page.End - page.Next > (ulong)(last.Offset - first.Offset);
+        (_failingSinceMs, fetch.Offset) = (null, Math.Max(fetch.Offset, page.Next));
+        _beginsAnywhere &= messages.Count == 0;
+        return messages;
+    }
+
+    private bool Advances(FetchedPage? page) => page is { State: PageState.Ok } && page.Next > fetch.Offset;
+
+    // Null if no replica has served the offset, or said that it is trimmed.
+    private async ValueTask<FetchedPage?> FetchAsync(CancellationToken cancellation)
+    {
+        if (_logger is (var logger, var until) && fetch.Offset < until
+            && await sources.FetchAsync(logger, fetch, cancellation).ConfigureAwait(false) is var archived
+            && Advances(archived))
+            return archived;
+        _logger = null;
+        if (_hasBacklog && await sources.FollowersAsync(cancellation).ConfigureAwait(false) is [var follower, ..]
+            && await sources.FetchAsync(follower, fetch, cancellation).ConfigureAwait(false) is var near
+            && Advances(near))
+            return near;
+        ClientResult result = await sources.FetchAsync(fetch, cancellation).ConfigureAwait(false);
+        cancellation.ThrowIfCancellationRequested();
+        if (result.Code is Code.BadRequest or Code.Refused or Code.TooLarge)
+            throw new ClientException(result);
+        FetchedPage? page = result.IsOk ? new FetchedPage(result.Payload) : null;
+        if (page is { State: PageState.NoTopic })
+            throw new TopicException(TopicError.NoTopic, $"topic {topic} was deleted or restored while it was read");
+        if (Advances(page) || page is { State: PageState.Trimmed } or { State: PageState.Ok, IsLagging: false })
+            return page;
+        _cause = page is null ? result.Message
+            : page.State == PageState.Ok ? "the server is cut off from the cluster"
+            : $"offset {fetch.Offset} of partition {fetch.Partition} is damaged or missing at every server";
+        string[] others = await sources.FollowersAsync(cancellation).ConfigureAwait(false);
+        if (page is { State: PageState.Unavailable })
+            others = [.. others, .. await sources.LoggersAsync(cancellation).ConfigureAwait(false)];
+        foreach (string other in others)
+        {
+            if (await sources.FetchAsync(other, fetch, cancellation).ConfigureAwait(false) is var found
+                && Advances(found))
+                return found;
+        }
+        return null;
+    }
+
+    // Null if a Logger may still get the offset.
+    private async ValueTask<FetchedPage?> FetchTrimmedAsync(ulong first, CancellationToken cancellation)
+    {
+        List<string> lacking = [];
+        ulong until = first;
+        foreach (string logger in await sources.LoggersAsync(cancellation).ConfigureAwait(false))
+        {
+            FetchedPage? page = await sources.FetchAsync(logger, fetch, cancellation).ConfigureAwait(false);
+            if (Advances(page))
+            {
+                _logger = (logger, first);
+                return page;
+            }
+            if (page is { State: PageState.Trimmed } && page.First > fetch.Offset)
+                until = Math.Min(until, page.First);
+            else if (page is not { State: PageState.NoTopic })
+                lacking.Add(logger);
+        }
+        string remark = lacking.Count == 0 ? "" : $"; the Logger at {string.Join(", ", lacking)} did not deliver them";
+        _cause = $"offset {fetch.Offset} is trimmed{remark}";
+        if (lacking.Count > 0 && (_failingSinceMs is not { } since
+            || Environment.TickCount64 - since < options.Patience.TotalMilliseconds / 4))
+            return null;
+        if (!_beginsAnywhere)
+        {
+            var gap = new TopicGapException(topic, (int)fetch.Partition, (long)fetch.Offset, (long)until, remark);
+            (options.OnGap ?? throw gap)(gap);
+        }
+        fetch.Offset = until;
+        return new FetchedPage(default);
+    }
+
+    private Task FailAsync(CancellationToken cancellation)
+    {
+        long now = Environment.TickCount64;
+        _failingSinceMs ??= now;
+        if (now - _failingSinceMs >= options.Patience.TotalMilliseconds)
+        {
+            _failingSinceMs = now;
+            var error = new TopicException(TopicError.Unavailable, $"topic {topic} cannot be read: {_cause}");
+            (options.OnUnavailable ?? throw error)(error);
+        }
+        return Task.Delay(Pause, cancellation);
+    }
+}

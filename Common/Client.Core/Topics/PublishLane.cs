@@ -1,0 +1,164 @@
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// Publishes the messages of one producer to one partition, in order. A few batches are under way at once; each names
+/// the one before it, so the cluster refuses a batch that has overtaken another. If a batch fails, so do all after it.
+/// </summary>
+/// <param name="requests">The cluster.</param>
+/// <param name="template">What all its steps have in common.</param>
+/// <param name="isNamed">Whether the caller gives the sequences.</param>
+/// <param name="gate">Guards the lane; held by the caller of <see cref="Add"/>.</param>
+/// <param name="topicIsGone">Called with the gate held.</param>
+internal sealed class PublishLane(
+    TopicRequests requests, TopicStep template, bool isNamed, Lock gate, Action topicIsGone)
+{
+    private const int WindowBatches = 3;
+    private const int BatchBytes = 256 << 10;
+
+    private readonly Queue<Publication> _queued = new();
+    private readonly Queue<Batch> _sent = new();
+    private ulong _sequence;
+    private ulong _lastSent;
+    private ulong _failedSequence;
+    private bool _isRunning;
+
+    // No batch is sent before all that are under way have ended.
+    private bool _isDraining;
+
+    /// <summary>Whether it may be dropped.</summary>
+    public bool IsIdle => !_isRunning && _failedSequence == 0;
+
+    /// <summary>Queues a message.</summary>
+    public void Add(Publication publication)
+    {
+        if (!isNamed)
+            publication.Sequence = ++_sequence;
+        // The cluster would take the failed message for a duplicate once a later one is published.
+        else if (_failedSequence != 0 && publication.Sequence > _failedSequence)
+        {
+            publication.Done.SetException(Overtakes());
+            return;
+        }
+        _failedSequence = 0;
+        _queued.Enqueue(publication);
+        SendQueued();
+        if (_isRunning)
+            return;
+        _isRunning = true;
+        _ = Task.Run(RunAsync);
+    }
+
+    private static TopicException Overtakes() => new(
+        TopicError.OutOfOrder, "the message was not published, because an earlier one of its producer has failed");
+
+    private async Task RunAsync()
+    {
+        for (bool hasFailed = false; ;)
+        {
+            Batch batch;
+            lock (gate)
+            {
+                if (_sent.Count == 0)
+                    (_isDraining, hasFailed) = (false, false);
+                SendQueued();
+                if (!(_isRunning = _sent.Count > 0))
+                    return;
+                batch = _sent.Peek();
+            }
+            await ((Task)batch.Reply).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            lock (gate)
+                hasFailed |= !TakeReply(batch, hasFailed);
+        }
+    }
+
+    // False if the batch has failed.
+    private bool TakeReply(Batch batch, bool isAfterFailure)
+    {
+        TopicReply? reply = batch.Reply.IsCompletedSuccessfully ? batch.Reply.Result : null;
+        if (reply is { Failure: Failure.OutOfOrder } && !isAfterFailure && batch.Step.After != 0)
+        {
+            // It had overtaken the one before it, which is published by now.
+            (_isDraining, batch.Step.After) = (true, 0);
+            batch.Reply = requests.TryAsync(batch.Step, default).AsTask();
+            return true;
+        }
+        _sent.Dequeue();
+        if (reply is { Failure: Failure.None })
+        {
+            Complete(batch.Messages, reply.Results[0]);
+            return true;
+        }
+        Exception error = reply is null ? batch.Reply.Exception?.InnerException ?? new OperationCanceledException()
+            : reply.Failure == Failure.OutOfOrder ? Overtakes() : TopicException.Of(reply);
+        batch.Messages.ForEach(message => message.Done.SetException(error));
+        if (isAfterFailure)
+            return false;
+        (_isDraining, _failedSequence) = (true, isNamed ? batch.Messages[0].Sequence : 0);
+        while (_queued.TryDequeue(out Publication? queued))
+            queued.Done.SetException(error is WriteOutcomeUnknownException ? Overtakes() : error);
+        if (reply is { Failure: Failure.NoTopic })
+            topicIsGone();
+        return false;
+    }
+
+    private static void Complete(List<Publication> messages, TopicResult result)
+    {
+        int skipped = (int)result.Skipped;
+        for (int i = 0; i < messages.Count; i++)
+        {
+            long offset = i >= skipped ? (long)result.Offset + i - skipped
+                : skipped == messages.Count && result.HasOffset ? (long)result.Offset + i : -1;
+            messages[i].Done.SetResult(new PublishResult((int)result.Partition, offset, i < skipped));
+        }
+    }
+
+    private void SendQueued()
+    {
+        while (!_isDraining && _sent.Count < WindowBatches && _queued.TryPeek(out Publication? first)
+            && (_sent.Count == 0 || first.Sequence > _lastSent))
+        {
+            List<Publication> messages = TakeBatch(out int length);
+            byte[] bytes = new byte[length];
+            length = 0;
+            foreach (Publication message in messages)
+            {
+                message.Bytes.CopyTo(bytes, length);
+                length += message.Bytes.Length;
+            }
+            var step = new TopicStep(template)
+            {
+                Messages = UnsafeByteOperations.UnsafeWrap(bytes),
+                Sequences = { isNamed ? messages.Select(message => message.Sequence) : [messages[^1].Sequence] },
+                After = _sent.Count > 0 ? _lastSent : 0,
+            };
+            if (first.Options.ExpectedOffset is { } offset)
+                step.Offset = (ulong)offset;
+            _lastSent = messages[^1].Sequence;
+            _sent.Enqueue(new Batch(messages, step) { Reply = requests.TryAsync(step, default).AsTask() });
+        }
+    }
+
+    // A message that expects an offset goes alone, so that its condition is about no other.
+    private List<Publication> TakeBatch(out int length)
+    {
+        List<Publication> messages = [_queued.Dequeue()];
+        length = messages[0].Bytes.Length;
+        while (messages[0].Options.ExpectedOffset is null
+            && _queued.TryPeek(out Publication? next) && next.Options.ExpectedOffset is null
+            && next.Sequence > messages[^1].Sequence && length + next.Bytes.Length <= BatchBytes)
+        {
+            messages.Add(_queued.Dequeue());
+            length += next.Bytes.Length;
+        }
+        return messages;
+    }
+
+    private sealed record Batch(List<Publication> Messages, TopicStep Step)
+    {
+        public required Task<TopicReply> Reply { get; set; }
+    }
+}

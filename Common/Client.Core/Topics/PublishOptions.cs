@@ -1,0 +1,82 @@
+using System.Text;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+
+namespace Chorus.Common.Client;
+
+/// <summary>What a message has beside its value, and how it is published.</summary>
+public sealed record PublishOptions
+{
+    /// <summary>Messages with the same key go to the same partition, and so keep their order.</summary>
+    public string? Key { get; init; }
+
+    /// <summary>Headers.</summary>
+    public IReadOnlyDictionary<string, string>? Headers { get; init; }
+
+    /// <summary>The producer's time, such as that of the event. The log adds its own.</summary>
+    public DateTimeOffset? Time { get; init; }
+
+    /// <summary>The partition. Default: by the key, or else each in turn.</summary>
+    public int? Partition { get; init; }
+
+    /// <summary>The offset that the message must get; if it would get another one, it is not published.</summary>
+    public long? ExpectedOffset { get; init; }
+
+    /// <summary>
+    /// A name that the cluster remembers for seven days with the highest <see cref="Sequence"/>. A program that
+    /// publishes its messages again after a restart then adds none twice. Only one process may use a name at a time.
+    /// </summary>
+    public string? Producer { get; init; }
+
+    /// <summary>The number of the message among those of <see cref="Producer"/>: above 0, and rising.</summary>
+    public long Sequence { get; init; }
+
+    /// <summary>Whether <see cref="Producer"/> is remembered for ten minutes only.</summary>
+    internal bool IsBrief { get; init; }
+
+    internal static PublishOptions None { get; } = new();
+
+    /// <summary>A message with these options.</summary>
+    /// <param name="value">Not copied; null: the message has none.</param>
+    internal TopicMessage ToMessage(byte[]? value)
+    {
+        var message = new TopicMessage { TimeMs = Time?.ToUnixTimeMilliseconds() ?? 0 };
+        if (Key is not null)
+            message.Key = UnsafeByteOperations.UnsafeWrap(ValueCodec.Prefix(Key));
+        if (value is not null)
+            message.Value = UnsafeByteOperations.UnsafeWrap(value);
+        foreach ((string name, string text) in Headers ?? Enumerable.Empty<KeyValuePair<string, string>>())
+        {
+            message.Headers.Add(new TopicHeader
+            {
+                Name = ByteString.CopyFrom(name, Encoding.UTF8),
+                Value = ByteString.CopyFrom(text, Encoding.UTF8),
+            });
+        }
+        return message;
+    }
+
+    /// <summary>The step that publishes one message within a transaction.</summary>
+    internal TopicStep ToStep(string topic, byte[]? value)
+    {
+        if (Producer is not null)
+            throw new ArgumentException("a transaction cannot name a producer; make it conditional instead");
+        var step = new TopicStep
+        {
+            Kind = TopicStep.Types.Kind.Publish,
+            Topic = topic,
+            Messages = new TopicMessages { Messages = { ToMessage(value) } }.ToByteString(),
+        };
+        if (Partition is { } partition)
+            step.Partition = (uint)partition;
+        if (ExpectedOffset is { } offset)
+            step.Offset = (ulong)offset;
+        return step;
+    }
+}
+
+/// <summary>Where a message was published.</summary>
+/// <param name="Partition">Its partition.</param>
+/// <param name="Offset">Its offset; -1 for a duplicate whose offset is no longer known.</param>
+/// <param name="IsDuplicate">Whether the named producer had published it before, so that nothing was added.</param>
+public readonly record struct PublishResult(int Partition, long Offset, bool IsDuplicate = false);

@@ -1,0 +1,123 @@
+using System.Text;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+
+namespace Chorus.Common.Client;
+
+/// <summary>A message that waits for its offset.</summary>
+/// <param name="Bytes">A serialized <see cref="TopicMessages"/> with this one message.</param>
+/// <param name="Key">Its key, if it has one.</param>
+/// <param name="Options">How it is published.</param>
+internal sealed record Publication(byte[] Bytes, ByteString? Key, PublishOptions Options)
+{
+    /// <summary>Its number among the messages of its producer.</summary>
+    public ulong Sequence { get; set; } = (ulong)Options.Sequence;
+
+    /// <summary>The result.</summary>
+    public TaskCompletionSource<PublishResult> Done { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+}
+
+/// <summary>Gives the messages for one topic to the lanes of their partitions, in the order of the calls.</summary>
+internal sealed class Publisher(TopicRequests requests, string topic)
+{
+    private const int LanesMin = 1024;
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<(int Partition, string? Producer), PublishLane> _lanes = [];
+    private List<Publication>? _unrouted;
+    private TopicResult? _opened;
+    private int _turn = Random.Shared.Next(TopicLimits.PartitionsMax);
+    private int _sweepAt = LanesMin;
+
+    /// <summary>Queues a message.</summary>
+    public Task<PublishResult> PublishAsync(TopicMessage message, PublishOptions options)
+    {
+        if (options.Producer is null ? options.Sequence != 0 : options.Producer.Length == 0 || options.Sequence <= 0)
+            throw new ArgumentException("a producer needs a name, and a sequence above 0", nameof(options));
+        byte[] bytes = new TopicMessages { Messages = { message } }.ToByteArray();
+        var publication = new Publication(bytes, message.HasKey ? message.Key : null, options);
+        bool opens = false;
+        lock (_lock)
+        {
+            if (_opened is not null)
+                Route(publication);
+            else
+            {
+                opens = _unrouted is null;
+                (_unrouted ??= []).Add(publication);
+            }
+        }
+        if (opens)
+            _ = OpenAsync();
+        return publication.Done.Task;
+    }
+
+    private async Task OpenAsync()
+    {
+        Task<TopicResult> opening = requests.OpenAsync(topic).AsTask();
+        await ((Task)opening).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        lock (_lock)
+        {
+            _opened = opening.IsCompletedSuccessfully ? opening.Result : null;
+            Exception? error = opening.Exception?.InnerException;
+            // Only the creation is in doubt.
+            if (error is WriteOutcomeUnknownException or null)
+                error = new TopicException(TopicError.Unavailable, $"topic {topic} could not be created; try again");
+            foreach (Publication publication in _unrouted!)
+            {
+                if (_opened is null)
+                    publication.Done.SetException(error);
+                else
+                    Route(publication);
+            }
+            _unrouted = null;
+        }
+    }
+
+    private void Route(Publication publication)
+    {
+        (TopicResult opened, PublishOptions options) = (_opened!, publication.Options);
+        int count = (int)opened.Partitions;
+        // A message that a named producer repeats must go where it went before.
+        int partition = options.Partition
+            ?? (publication.Key is { } key ? TopicCommand.PartitionOf(key.Span, count)
+                : options.Producer is not { } name ? (_turn = (_turn + 1) % count)
+                : (int)((ulong)(TopicCommand.PartitionOf(Encoding.UTF8.GetBytes(name), count) + options.Sequence - 1)
+                    % (ulong)count));
+        if (!_lanes.TryGetValue((partition, options.Producer), out PublishLane? lane))
+        {
+            Sweep();
+            var template = new TopicStep
+            {
+                Kind = TopicStep.Types.Kind.Publish,
+                Topic = topic,
+                TopicId = opened.TopicId,
+                Partition = (uint)partition,
+                Producer = options.Producer ?? Convert.ToBase64String(Guid.NewGuid().ToByteArray(), 0, 12),
+                Lasting = options is { Producer: not null, IsBrief: false },
+            };
+            lane = new PublishLane(requests, template, options.Producer is not null, _lock, () => Forget(opened));
+            _lanes[(partition, options.Producer)] = lane;
+        }
+        lane.Add(publication);
+    }
+
+    // The topic was deleted or restored: the next message looks it up again.
+    private void Forget(TopicResult opened)
+    {
+        if (!ReferenceEquals(opened, _opened))
+            return;
+        _opened = null;
+        _lanes.Clear();
+    }
+
+    // A caller may use a new producer for each message.
+    private void Sweep()
+    {
+        if (_lanes.Count < _sweepAt)
+            return;
+        foreach ((int, string?) idle in _lanes.Where(lane => lane.Value.IsIdle).Select(lane => lane.Key).ToArray())
+            _lanes.Remove(idle);
+        _sweepAt = Math.Max(LanesMin, 2 * _lanes.Count);
+    }
+}

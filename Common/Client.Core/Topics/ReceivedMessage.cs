@@ -1,0 +1,124 @@
+using System.Collections.ObjectModel;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>A message in a page, not parsed yet.</summary>
+/// <param name="TopicId">The id of its topic.</param>
+/// <param name="Partition">Its partition.</param>
+/// <param name="Offset">Its offset.</param>
+/// <param name="TimeMicros">The time of its record.</param>
+/// <param name="Bytes">A serialized <see cref="TopicMessage"/>.</param>
+internal readonly record struct StoredMessage(
+    ulong TopicId, int Partition, long Offset, long TimeMicros, ReadOnlyMemory<byte> Bytes)
+{
+    /// <summary>A field of the message, in place; null if it is absent.</summary>
+    public ReadOnlyMemory<byte>? Field(int number)
+    {
+        ReadOnlyMemory<byte>? found = null;
+        for (var fields = new WireReader(Bytes.Span); fields.Read();)
+        {
+            if (fields.Field == number)
+                found = Slice(Bytes, fields.Bytes);
+        }
+        return found;
+    }
+
+    /// <summary>The memory of a span that lies within other memory.</summary>
+    public static ReadOnlyMemory<byte> Slice(ReadOnlyMemory<byte> whole, ReadOnlySpan<byte> part) =>
+        whole.Span.Overlaps(part, out int start) ? whole.Slice(start, part.Length) : default;
+}
+
+/// <summary>A message of a topic.</summary>
+/// <typeparam name="T">The type of its value.</typeparam>
+public class ReceivedMessage<T>
+{
+    private readonly TopicClient _topic;
+    private readonly StoredMessage _stored;
+    private (T? Value, bool IsDecoded) _value;
+
+    internal ReceivedMessage(TopicClient topic, in StoredMessage stored) => (_topic, _stored) = (topic, stored);
+
+    /// <summary>The id of its topic, for <see cref="TopicPosition.At(ulong, IReadOnlyList{long})"/>.</summary>
+    public ulong TopicId => _stored.TopicId;
+
+    /// <summary>Its partition.</summary>
+    public int Partition => _stored.Partition;
+
+    /// <summary>Its number in the partition, from 0 and without gaps.</summary>
+    public long Offset => _stored.Offset;
+
+    /// <summary>When it was published, by the log's clock.</summary>
+    public DateTimeOffset Published => DateTimeOffset.UnixEpoch.AddTicks(_stored.TimeMicros * 10);
+
+    /// <summary>The producer's time; null if it gave none.</summary>
+    public DateTimeOffset? Time =>
+        Parsed.TimeMs is not 0 and >= -62_135_596_800_000 and <= 253_402_300_799_999 and var ms
+        ? DateTimeOffset.FromUnixTimeMilliseconds(ms)
+        : null;
+
+    /// <summary>Its key, as UTF-8; null if it has none.</summary>
+    public string? Key => _stored.Field(TopicMessage.KeyFieldNumber) is { } key
+        ? System.Text.Encoding.UTF8.GetString(key.Span)
+        : null;
+
+    /// <summary>Its headers, as UTF-8. Of several with one name, the last counts.</summary>
+    public IReadOnlyDictionary<string, string> Headers => field ??= Parsed.Headers.Count == 0
+        ? ReadOnlyDictionary<string, string>.Empty
+        : Parsed.Headers.GroupBy(header => header.Name.ToStringUtf8())
+            .ToDictionary(named => named.Key, named => named.Last().Value.ToStringUtf8());
+
+    /// <summary>The bytes of its value; null if it has none.</summary>
+    public ReadOnlyMemory<byte>? Data => _stored.Field(TopicMessage.ValueFieldNumber);
+
+    /// <summary>Its value. It is converted here, so that a bad message does not end the loop that reads it.</summary>
+    /// <exception cref="ValueFormatException">It has no value, or one of another type.</exception>
+    public T Value
+    {
+        get
+        {
+            if (!_value.IsDecoded)
+                _value = (_topic.Decode<T>(this), true);
+            return _value.Value!;
+        }
+    }
+
+    /// <summary>All its fields.</summary>
+    internal TopicMessage Parsed => field ??= TopicMessage.Parser.ParseFrom(_stored.Bytes.Span);
+}
+
+/// <summary>How a commit has ended.</summary>
+public enum CommitOutcome
+{
+    /// <summary>The offset is stored, and the transaction applied.</summary>
+    Committed,
+
+    /// <summary>A condition of the transaction does not hold. Nothing was changed; build it again, and retry.</summary>
+    ConditionFailed,
+
+    /// <summary>
+    /// This process no longer has the message. Nothing was changed, and the partition's owner continues at the stored
+    /// offset. Go on with the next message.
+    /// </summary>
+    Fenced,
+}
+
+/// <summary>A message that a consumer has received. It is delivered again unless it is committed.</summary>
+/// <typeparam name="T">The type of its value.</typeparam>
+public sealed class ConsumedMessage<T> : ReceivedMessage<T>
+{
+    private readonly OwnedPartition _owned;
+
+    internal ConsumedMessage(TopicClient topic, in StoredMessage stored, OwnedPartition owned)
+        : base(topic, stored) => _owned = owned;
+
+    /// <summary>Commits this message and all before it in its partition.</summary>
+    /// <param name="effects">Applied in the same record, so that they take place exactly once.</param>
+    /// <param name="cancellation">Ends the wait, not the commit.</param>
+    /// <exception cref="WriteOutcomeUnknownException">
+    /// The commit may have been applied. The loop can go on: it continues at the stored offset.
+    /// </exception>
+    public ValueTask<CommitOutcome> CommitAsync(
+        KeyValueTransaction? effects = null, CancellationToken cancellation = default) =>
+        _owned.CommitAsync((ulong)Offset + 1, effects, cancellation);
+}

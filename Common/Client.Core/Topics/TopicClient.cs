@@ -1,0 +1,182 @@
+using System.Runtime.CompilerServices;
+using Chorus.Common.Protocol;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Common.Client;
+
+/// <summary>One topic, from <see cref="KeyValueStore.Topic"/>. Needs Kvstore 0.3.0. Thread-safe.</summary>
+/// <remarks>
+/// Values are converted, and failures thrown, as by <see cref="IKeyValueStore"/>. What the topic itself refuses is a
+/// <see cref="TopicException"/>.
+/// </remarks>
+public sealed class TopicClient
+{
+    internal TopicClient(TopicRequests requests, string name, IStateSerializer serializer) =>
+        (Requests, Name, Serializer, Publisher) = (requests, name, serializer, new Publisher(requests, name));
+
+    /// <summary>The name of the topic.</summary>
+    public string Name { get; }
+
+    internal TopicRequests Requests { get; }
+
+    internal IStateSerializer Serializer { get; }
+
+    internal Publisher Publisher { get; }
+
+    /// <summary>Publishes a message, and creates the topic with the default settings if it is missing.</summary>
+    /// <param name="value">The value; null for none.</param>
+    /// <param name="options">Key, headers and more.</param>
+    /// <param name="cancellation">Ends the wait, not the publish.</param>
+    /// <returns>Its place, once a majority has flushed it.</returns>
+    /// <remarks>
+    /// Messages enter a partition in the order of the calls, each once. There is no need to await one before the next:
+    /// those that wait are sent together. If one fails, so do those that were waiting behind it for its partition.
+    /// </remarks>
+    public Task<PublishResult> PublishAsync<T>(
+        T? value, PublishOptions? options = null, CancellationToken cancellation = default)
+    {
+        if (cancellation.IsCancellationRequested)
+            return Task.FromCanceled<PublishResult>(cancellation);
+        options ??= PublishOptions.None;
+        byte[]? bytes = value is null ? null : ValueCodec.Encode(Serializer, value);
+        return Publisher.PublishAsync(options.ToMessage(bytes), options).WaitAsync(cancellation);
+    }
+
+    /// <summary>
+    /// Reads messages, each partition in order, and waits for more; also for the topic to be created.
+    /// </summary>
+    /// <exception cref="TopicGapException">The next messages are no longer kept.</exception>
+    public async IAsyncEnumerable<ReceivedMessage<T>> ReadAsync<T>(
+        TopicPosition from, ReadOptions? options = null,
+        [EnumeratorCancellation] CancellationToken cancellation = default)
+    {
+        var reading = new TopicReading(Requests, Name, options ??= new ReadOptions());
+        await foreach (List<StoredMessage> page in reading.ReadAsync(from, options.Partition, cancellation)
+            .ConfigureAwait(false))
+        {
+            foreach (StoredMessage message in page)
+            {
+                cancellation.ThrowIfCancellationRequested();
+                yield return new ReceivedMessage<T>(this, message);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Joins a consumer, which is created if it is missing, and reads from its stored offsets. The partitions are
+    /// divided among all loops that use the name. Commit within the loop: its end leaves the consumer.
+    /// </summary>
+    /// <exception cref="TopicGapException">The next messages are no longer kept.</exception>
+    public async IAsyncEnumerable<ConsumedMessage<T>> ConsumeAsync<T>(
+        string consumer, ConsumeOptions? options = null,
+        [EnumeratorCancellation] CancellationToken cancellation = default)
+    {
+        var member = new ConsumerMembership(this, consumer, options ?? new ConsumeOptions());
+        await foreach ((List<StoredMessage> page, OwnedPartition owned) in member.ReadAsync(cancellation)
+            .ConfigureAwait(false))
+        {
+            foreach (StoredMessage message in page.TakeWhile(_ => !owned.IsLost))
+            {
+                cancellation.ThrowIfCancellationRequested();
+                yield return new ConsumedMessage<T>(this, message, owned);
+            }
+        }
+    }
+
+    /// <summary>Creates the topic.</summary>
+    /// <returns>False if it exists; its settings then stay as they are.</returns>
+    public ValueTask<bool> CreateAsync(TopicOptions? options = null, CancellationToken cancellation = default) =>
+        TryAsync(new TopicStep { Kind = Kind.Create, Settings = options?.ToSettings() }, Failure.Exists, cancellation);
+
+    /// <summary>Changes the settings that are not null. Lower limits remove messages at once.</summary>
+    public async ValueTask ConfigureAsync(TopicOptions options, CancellationToken cancellation = default) =>
+        await TryAsync(new TopicStep { Kind = Kind.Set, Settings = options.ToSettings() }, null, cancellation)
+            .ConfigureAwait(false);
+
+    /// <summary>Describes the topic and its consumers; null if it does not exist.</summary>
+    public async ValueTask<TopicDescription?> DescribeAsync(CancellationToken cancellation = default) =>
+        await Requests.FindAsync(Name, true, cancellation).ConfigureAwait(false) is { } info
+            ? TopicDescription.Of(info)
+            : null;
+
+    /// <summary>Removes messages from the replicas, consumed or not. Loggers and backups keep their copies.</summary>
+    /// <param name="before">The first message to keep; <see cref="TopicPosition.End"/> removes all.</param>
+    /// <param name="partition">The only partition to trim; null for all.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    public ValueTask TrimAsync(TopicPosition before, int? partition = null, CancellationToken cancellation = default) =>
+        MoveAsync(new TopicStep { Kind = Kind.Trim }, before, partition, cancellation);
+
+    /// <summary>Deletes the topic with its messages and consumers.</summary>
+    /// <returns>Whether it existed.</returns>
+    public ValueTask<bool> DeleteAsync(CancellationToken cancellation = default) =>
+        TryAsync(new TopicStep { Kind = Kind.Delete }, Failure.NoTopic, cancellation);
+
+    /// <summary>Sets the offsets of a consumer that has no running members, and creates it if it is missing.</summary>
+    /// <param name="consumer">Its name.</param>
+    /// <param name="to">The next message to consume; the beginning is the oldest that the replicas keep.</param>
+    /// <param name="partition">The only partition to change; null for all.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    public ValueTask ResetConsumerAsync(
+        string consumer, TopicPosition to, int? partition = null, CancellationToken cancellation = default) =>
+        MoveAsync(new TopicStep { Kind = Kind.Reset, Consumer = consumer }, to, partition, cancellation);
+
+    /// <summary>Deletes a consumer that has no running members.</summary>
+    /// <returns>Whether it existed.</returns>
+    public ValueTask<bool> DeleteConsumerAsync(string consumer, CancellationToken cancellation = default) =>
+        TryAsync(new TopicStep { Kind = Kind.DeleteConsumer, Consumer = consumer }, Failure.NoConsumer, cancellation);
+
+    internal T Decode<T>(ReceivedMessage<T> message)
+    {
+        try
+        {
+            if (message.Data is { } data)
+                return ValueCodec.Decode<T>(Serializer, Name, data.Span);
+        }
+        catch (ValueFormatException error)
+        {
+            throw Malformed($"has a value that is not a {typeof(T).Name}; Data has its bytes", error.InnerException);
+        }
+        throw Malformed("has no value; its Data is null", null);
+
+        ValueFormatException Malformed(string problem, Exception? inner) =>
+            new(Name, inner, $"message {message.Offset} of partition {message.Partition} of topic {Name} {problem}");
+    }
+
+    private async ValueTask<bool> TryAsync(TopicStep step, Failure? harmless, CancellationToken cancellation)
+    {
+        step.Topic = Name;
+        TopicReply reply = await Requests.TryAsync(step, cancellation).ConfigureAwait(false);
+        return reply.Failure == Failure.None || (reply.Failure == harmless ? false : throw TopicException.Of(reply));
+    }
+
+    // All offsets are found before the first is changed, so a position that does not fit changes nothing.
+    private async ValueTask MoveAsync(TopicStep step, TopicPosition to, int? partition, CancellationToken cancellation)
+    {
+        var reading = new TopicReading(Requests, Name, new ReadOptions { StopAtEnd = true });
+        TopicInfo topic = await reading.FindAsync(mayWait: false, cancellation).ConfigureAwait(false);
+        List<TopicStep> steps = [];
+        foreach (int number in partition is { } one ? [one] : Enumerable.Range(0, topic.Partitions.Count))
+        {
+            ulong offset = reading.OffsetOf(topic, number, to);
+            if (to.IsBeginning)
+                offset = await FindFirstAsync(reading, topic, number, to, cancellation).ConfigureAwait(false);
+            steps.Add(
+                new TopicStep(step) { Topic = Name, TopicId = topic.Id, Partition = (uint)number, Offset = offset });
+        }
+        await Task.WhenAll(steps.Select(each => Requests.ApplyAsync(each, cancellation).AsTask()))
+            .ConfigureAwait(false);
+    }
+
+    private static async ValueTask<ulong> FindFirstAsync(
+        TopicReading reading, TopicInfo topic, int partition, TopicPosition from, CancellationToken cancellation)
+    {
+        PartitionReader reader = reading.ReaderOf(topic, partition, topic.Partitions[partition].First, from);
+        while (from.NotBeforeMicros > 0 && reader.Next < topic.Partitions[partition].End)
+        {
+            if (await reader.ReadAsync(cancellation).ConfigureAwait(false) is [var first, ..])
+                return (ulong)first.Offset;
+        }
+        return reader.Next;
+    }
+}

@@ -1,0 +1,75 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>Why an operation on a topic was refused.</summary>
+public enum TopicError
+{
+    /// <summary>Another reason, which a newer server may give.</summary>
+    Other,
+
+    /// <summary>The topic does not exist, or was deleted or restored since it was first used.</summary>
+    NoTopic,
+
+    /// <summary>The topic has no such partition.</summary>
+    NoPartition,
+
+    /// <summary>The topic has no such consumer.</summary>
+    NoConsumer,
+
+    /// <summary>There are too many topics, partitions, consumers or members.</summary>
+    Limit,
+
+    /// <summary>The topic is full of messages that are not consumed yet.</summary>
+    Full,
+
+    /// <summary>An offset is not the expected one, or lies after the end.</summary>
+    WrongOffset,
+
+    /// <summary>An earlier message of the producer has failed, and this one would have overtaken it.</summary>
+    OutOfOrder,
+
+    /// <summary>The consumer has running members.</summary>
+    Fenced,
+
+    /// <summary>No server could deliver the next messages for a while.</summary>
+    Unavailable,
+
+    /// <summary>The next messages are no longer kept: see <see cref="TopicGapException"/>.</summary>
+    Gap,
+}
+
+/// <summary>An operation on a topic was refused, and has changed nothing.</summary>
+/// <param name="error">Why.</param>
+/// <param name="message">The cause, and what to do about it.</param>
+public class TopicException(TopicError error, string message) : ChorusClientException(message)
+{
+    /// <summary>Why it was refused.</summary>
+    public TopicError Error => error;
+
+    internal static TopicException Of(TopicReply reply) => new(
+        Enum.TryParse(reply.Failure.ToString(), out TopicError error) && Enum.IsDefined(error)
+            && Enum.IsDefined(reply.Failure) ? error : TopicError.Other,
+        reply.Message);
+}
+
+/// <summary>Messages that a reader has not seen were trimmed, and no Logger that could be reached has them.</summary>
+/// <param name="topic">The topic.</param>
+/// <param name="partition">The partition.</param>
+/// <param name="from">The first offset that is missing.</param>
+/// <param name="until">The next offset that can be read.</param>
+/// <param name="remark">Added to the message.</param>
+public sealed class TopicGapException(string topic, int partition, long from, long until, string remark = "")
+    : TopicException(
+        TopicError.Gap,
+        $"the messages {from} to {until - 1} of partition {partition} of topic {topic} are no longer kept{remark}")
+{
+    /// <summary>The partition.</summary>
+    public int Partition => partition;
+
+    /// <summary>The first offset that is missing.</summary>
+    public long From => from;
+
+    /// <summary>The next offset that can be read.</summary>
+    public long Until => until;
+}

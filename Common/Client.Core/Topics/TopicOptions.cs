@@ -1,0 +1,82 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>Settings of a topic. What is null gets its default, or stays as it is.</summary>
+public sealed record TopicOptions
+{
+    /// <summary>The number of partitions, 1 to 256; it cannot be changed later. Default 1.</summary>
+    public int? Partitions { get; init; }
+
+    /// <summary>How long messages are kept; <see cref="TimeSpan.Zero"/> for no limit. Default seven days.</summary>
+    public TimeSpan? Age { get; init; }
+
+    /// <summary>How many bytes are kept, at least 1 MiB; 0 for no limit. Default 1 GiB.</summary>
+    public long? Bytes { get; init; }
+
+    /// <summary>
+    /// Whether messages are removed when all consumers have committed them, and not before. A full topic then refuses
+    /// publishes. Default false.
+    /// </summary>
+    public bool? UntilConsumed { get; init; }
+
+    internal static TopicOptions Of(TopicSettings settings) => new()
+    {
+        Partitions = (int)settings.Partitions,
+        Age = TimeSpan.FromMilliseconds((long)settings.AgeMs),
+        Bytes = (long)settings.Bytes,
+        UntilConsumed = settings.UntilConsumed,
+    };
+
+    internal TopicSettings ToSettings()
+    {
+        var settings = new TopicSettings();
+        if (Partitions is { } partitions)
+            settings.Partitions = (uint)partitions;
+        if (Age is { } age)
+            settings.AgeMs = age < TimeSpan.Zero ? ulong.MaxValue : (ulong)Math.Ceiling(age.TotalMilliseconds);
+        if (Bytes is { } bytes)
+            settings.Bytes = (ulong)bytes;
+        if (UntilConsumed is { } untilConsumed)
+            settings.UntilConsumed = untilConsumed;
+        return settings;
+    }
+}
+
+/// <summary>What a topic holds, at one index of the log.</summary>
+/// <param name="Name">Its name.</param>
+/// <param name="Id">Never used again, and different after a restore.</param>
+/// <param name="Options">Its settings; none is null.</param>
+/// <param name="Partitions">Its partitions, by number.</param>
+/// <param name="Consumers">Its consumers, by name.</param>
+public sealed record TopicDescription(
+    string Name, ulong Id, TopicOptions Options, IReadOnlyList<PartitionDescription> Partitions,
+    IReadOnlyList<ConsumerDescription> Consumers)
+{
+    internal static TopicDescription Of(TopicInfo info) => new(
+        info.Name, info.Id, TopicOptions.Of(info.Settings),
+        [.. info.Partitions.Select(one => new PartitionDescription((long)one.First, (long)one.End, (long)one.Bytes))],
+        [.. info.Consumers.Select(consumer => Of(consumer, info))]);
+
+    private static ConsumerDescription Of(ConsumerInfo consumer, TopicInfo topic) => new(
+        consumer.Name, [.. consumer.Positions.Select(position => (long)position.Offset)],
+        [.. consumer.Positions.Select(position => position.Owner.Length > 0 ? position.Owner : null)],
+        consumer.Members.Count,
+        consumer.Positions.Zip(topic.Partitions, (at, range) => (long)(range.End - Math.Max(at.Offset, range.First)))
+            .Sum());
+}
+
+/// <summary>The messages that the replicas keep of a partition.</summary>
+/// <param name="First">The offset of the oldest.</param>
+/// <param name="End">The offset that the next message will get.</param>
+/// <param name="Bytes">The space that they take on each replica.</param>
+public sealed record PartitionDescription(long First, long End, long Bytes);
+
+/// <summary>How far a consumer is.</summary>
+/// <param name="Name">Its name.</param>
+/// <param name="Offsets">For each partition, the next message to consume.</param>
+/// <param name="Owners">For each partition, the member that consumes it; null while there is none.</param>
+/// <param name="Members">The number of its processes.</param>
+/// <param name="Lag">Messages that are kept and not committed.</param>
+public sealed record ConsumerDescription(
+    string Name, IReadOnlyList<long> Offsets, IReadOnlyList<string?> Owners, int Members, long Lag);

@@ -1,0 +1,88 @@
+namespace Chorus.Common.Client;
+
+/// <summary>Where reading begins.</summary>
+public sealed record TopicPosition
+{
+    private TopicPosition()
+    {
+    }
+
+    /// <summary>The oldest message that a replica or a Logger has.</summary>
+    public static TopicPosition Beginning { get; } = new() { IsBeginning = true };
+
+    /// <summary>The next message that is published.</summary>
+    public static TopicPosition End { get; } = new();
+
+    internal bool IsBeginning { get; private init; }
+
+    internal long? Offset { get; private init; }
+
+    internal long NotBeforeMicros { get; private init; }
+
+    internal ulong TopicId { get; private init; }
+
+    internal IReadOnlyList<long>? Offsets { get; private init; }
+
+    /// <summary>An offset, in each partition that is read. It is a gap if the message is no longer kept.</summary>
+    public static TopicPosition At(long offset)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(offset);
+        return new TopicPosition { Offset = offset };
+    }
+
+    /// <summary>A stored position. Reading fails if the topic was deleted or restored since.</summary>
+    /// <param name="topicId">The id of the topic.</param>
+    /// <param name="offsets">For each of its partitions, the next message to read.</param>
+    public static TopicPosition At(ulong topicId, IReadOnlyList<long> offsets) => offsets.Any(offset => offset < 0)
+        ? throw new ArgumentOutOfRangeException(nameof(offsets), "an offset must not be negative")
+        : new TopicPosition { TopicId = topicId, Offsets = [.. offsets] };
+
+    /// <summary>The oldest message that is kept and was published at or after a time, by the log's clock.</summary>
+    public static TopicPosition At(DateTimeOffset time) => new()
+    {
+        IsBeginning = true,
+        NotBeforeMicros = Math.Max(0, (time - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond),
+    };
+}
+
+/// <summary>What a reader or consumer does when messages cannot be delivered.</summary>
+public abstract record DeliveryOptions
+{
+    private protected DeliveryOptions()
+    {
+    }
+
+    /// <summary>Called for messages that are no longer kept; reading continues after them. Null: it throws.</summary>
+    public Action<TopicGapException>? OnGap { get; init; }
+
+    /// <summary>
+    /// Called for every 20 seconds in which no server delivers; reading keeps trying. Null: it throws after the first.
+    /// </summary>
+    public Action<TopicException>? OnUnavailable { get; init; }
+
+    /// <summary>Ends when the messages are delivered that the topic had at the start. Default false.</summary>
+    public bool StopAtEnd { get; init; }
+
+    /// <summary>Called once if the topic does not exist yet, before the wait for it.</summary>
+    internal Action? OnMissing { get; init; }
+
+    /// <summary>How long no server may deliver.</summary>
+    internal TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(20);
+}
+
+/// <summary>How a topic is read.</summary>
+public sealed record ReadOptions : DeliveryOptions
+{
+    /// <summary>The only partition to read; null for all.</summary>
+    public int? Partition { get; init; }
+}
+
+/// <summary>How a topic is consumed.</summary>
+public sealed record ConsumeOptions : DeliveryOptions
+{
+    /// <summary>Whether a new consumer begins at the end, instead of at the oldest message. Default false.</summary>
+    public bool BeginsAtEnd { get; init; }
+
+    /// <summary>How long after a crash this member keeps its partitions: 100 ms to an hour. Default 10 s.</summary>
+    public TimeSpan Lease { get; init; } = TimeSpan.FromSeconds(10);
+}

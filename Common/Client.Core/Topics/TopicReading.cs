@@ -1,0 +1,88 @@
+using System.Runtime.CompilerServices;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>Reads a topic from a position.</summary>
+internal sealed class TopicReading(TopicRequests requests, string name, DeliveryOptions options)
+{
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
+
+    private readonly TopicSources _sources = new(requests.Client, name);
+
+    /// <summary>Whether <see cref="FindAsync"/> had to wait for the topic.</summary>
+    public bool WasMissing { get; private set; }
+
+    /// <summary>Describes the topic, and waits for it unless reading stops at the end; then it throws.</summary>
+    public async ValueTask<TopicInfo> FindAsync(bool mayWait, CancellationToken cancellation)
+    {
+        while (true)
+        {
+            if (await requests.FindAsync(name, false, cancellation).ConfigureAwait(false) is { } topic)
+                return topic;
+            if (!mayWait)
+                throw new TopicException(TopicError.NoTopic, $"there is no topic {name}");
+            if (!WasMissing)
+                options.OnMissing?.Invoke();
+            WasMissing = true;
+            await Task.Delay(Pause, cancellation).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Makes the reader of a partition.</summary>
+    public PartitionReader ReaderOf(TopicInfo topic, int partition, ulong offset, TopicPosition? from = null) => new(
+        name, _sources,
+        new TopicFetch
+        {
+            TopicId = topic.Id,
+            Partition = (uint)partition,
+            Offset = offset,
+            NotBeforeMicros = from?.NotBeforeMicros ?? 0,
+            BytesMax = (uint)Math.Clamp((4 << 20) / topic.Partitions.Count, 64 << 10, TopicLimits.DefaultPageBytes),
+            WaitMs = options.StopAtEnd ? 0 : (uint)Math.Min(1_000, requests.Timeout.TotalMilliseconds / 4),
+        },
+        options, from?.IsBeginning ?? false);
+
+    /// <summary>The offset of a position in a partition; 0 for one that the reader finds.</summary>
+    public ulong OffsetOf(TopicInfo topic, int partition, TopicPosition from)
+    {
+        if ((uint)partition >= topic.Partitions.Count)
+            throw new TopicException(TopicError.NoPartition, $"topic {name} has no partition {partition}");
+        if (from.Offsets is { } offsets && (from.TopicId != topic.Id || offsets.Count != topic.Partitions.Count))
+            throw new TopicException(
+                TopicError.NoTopic, $"the position is of a topic {name} that was deleted or restored");
+        ulong end = topic.Partitions[partition].End;
+        ulong offset = (ulong?)(from.Offsets?[partition] ?? from.Offset) ?? (from.IsBeginning || WasMissing ? 0 : end);
+        return offset <= end ? offset : throw new TopicException(
+            TopicError.WrongOffset, $"partition {partition} of topic {name} ends at offset {end}, before {offset}");
+    }
+
+    /// <summary>
+    /// The messages of one partition or all, page by page; an empty page now and then while none come.
+    /// </summary>
+    public async IAsyncEnumerable<List<StoredMessage>> ReadAsync(
+        TopicPosition from, int? partition, [EnumeratorCancellation] CancellationToken cancellation)
+    {
+        TopicInfo topic =
+            await FindAsync(!options.StopAtEnd && from.Offsets is null, cancellation).ConfigureAwait(false);
+        var poll = new PartitionPoll(cancellation);
+        await using ConfiguredAsyncDisposable polling = poll.ConfigureAwait(false);
+        Dictionary<PartitionReader, ulong> ends = [];
+        foreach (int number in partition is { } one ? [one] : Enumerable.Range(0, topic.Partitions.Count))
+        {
+            PartitionReader reader = ReaderOf(topic, number, OffsetOf(topic, number, from), from);
+            ends[reader] = options.StopAtEnd ? topic.Partitions[number].End : ulong.MaxValue;
+            if (reader.Next < ends[reader])
+                poll.Add(reader);
+        }
+        while (poll.Count > 0 && await poll.NextAsync().ConfigureAwait(false) is var (reader, page))
+        {
+            ulong end = ends[reader];
+            if (reader.Next < end)
+                poll.Add(reader);
+            else
+                page.RemoveAll(message => (ulong)message.Offset >= end);
+            yield return page;
+        }
+    }
+}

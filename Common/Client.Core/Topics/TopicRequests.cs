@@ -1,0 +1,112 @@
+using Chorus.Common.Protocol;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Common.Client;
+
+/// <summary>Sends the commands and queries of topics. A failure of the cluster throws as it does for keys.</summary>
+internal sealed class TopicRequests(ICommandClient client)
+{
+    private static readonly TimeSpan MovePause = TimeSpan.FromMilliseconds(200);
+
+    private readonly TracedRequests _traced = new(client);
+    private volatile bool _hasTopics;
+
+    /// <summary>The client.</summary>
+    public ICommandClient Client => client;
+
+    /// <summary>The time that one operation may take.</summary>
+    public TimeSpan Timeout => client is RoutedClient { First.Options.Timeout: { Ticks: > 0 } timeout }
+        ? timeout
+        : TimeSpan.FromSeconds(5);
+
+    /// <summary>Sends a step. The reply may be a failure.</summary>
+    public async ValueTask<TopicReply> TryAsync(TopicStep step, CancellationToken cancellation) =>
+        (await TryAsync(step.Kind.ToString().ToLowerInvariant(), TopicCommand.Write(step), cancellation)
+            .ConfigureAwait(false)).Reply!;
+
+    /// <summary>Sends a step, and throws if it is refused.</summary>
+    public async ValueTask<TopicResult> ApplyAsync(TopicStep step, CancellationToken cancellation) =>
+        await TryAsync(step, cancellation).ConfigureAwait(false) is var reply && reply.Failure == Failure.None
+            ? reply.Results[0]
+            : throw TopicException.Of(reply);
+
+    /// <summary>Sends steps with any number of edits.</summary>
+    /// <returns>The reply, or null if the condition of a key has failed; and the version of what was written.</returns>
+    public async ValueTask<(TopicReply? Reply, ulong Version)> TryAsync(
+        KeyEdit[] edits, TopicStep[] steps, CancellationToken cancellation)
+    {
+        // A server before 0.3.0 would apply the edits and ignore the steps, but it refuses this query.
+        if (edits.Length > 0 && !_hasTopics)
+            await FindAsync(steps[0].Topic, false, cancellation).ConfigureAwait(false);
+        byte[] command =
+            edits.Length == 0 ? TopicCommand.Write(steps) : TopicCommand.Write(KeyEdit.ToCommand(edits), steps);
+        return await TryAsync("commit", command, cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>Describes a topic, linearizably; null if it does not exist.</summary>
+    public async ValueTask<TopicInfo?> FindAsync(string name, bool withConsumers, CancellationToken cancellation)
+    {
+        byte[] query = TopicCommand.Query(name, new TopicQuery { Consumers = withConsumers });
+        TopicInfo[] found =
+            ListOf(await _traced.SendAsync("describe", query, false, cancellation).ConfigureAwait(false));
+        _hasTopics = true;
+        return found.FirstOrDefault();
+    }
+
+    /// <summary>The id and the partitions of a topic, which is created if it is missing.</summary>
+    public async ValueTask<TopicResult> OpenAsync(string name)
+    {
+        if (await FindAsync(name, false, default).ConfigureAwait(false) is { } found)
+            return new TopicResult { TopicId = found.Id, Partitions = found.Settings.Partitions };
+        TopicReply reply = await TryAsync(new TopicStep { Kind = Kind.Create, Topic = name }, default)
+            .ConfigureAwait(false);
+        return reply.Failure is Failure.None or Failure.Exists ? reply.Results[0] : throw TopicException.Of(reply);
+    }
+
+    /// <summary>Describes the topics of all groups that begin with a prefix, by name.</summary>
+    public async ValueTask<IReadOnlyList<TopicInfo>> ListAsync(string prefix, CancellationToken cancellation)
+    {
+        byte[] query = TopicCommand.Query(prefix, new TopicQuery { Prefix = true, Consumers = true });
+        var routed = client as RoutedClient;
+        if (routed is not { IsSharded: true })
+        {
+            ClientResult result = await _traced.SendAsync("list", query, false, cancellation).ConfigureAwait(false);
+            if (routed is null || !RefusalReason.IsMoved(result.Code, result.Payload.Span))
+                return ListOf(result);
+        }
+        await routed.Router.Routes.RefreshAsync().WaitAsync(cancellation).ConfigureAwait(false);
+        ShardLayout layout = routed.Router.Routes.Layout
+            ?? throw new TopicException(TopicError.Unavailable, "no group has sent the shard map; try again");
+        ClientResult[] results = await Task.WhenAll(layout.Present.Select(group => routed.Groups.ReadAsync(
+            group, RouteStamp.Of(group).AddTo(query), new ShardCall(Cancellation: cancellation)).AsTask()))
+            .ConfigureAwait(false);
+        return [.. results.SelectMany(result => ListOf(result)).OrderBy(topic => topic.Name, StringComparer.Ordinal)];
+    }
+
+    // Older servers, and DiskStorage, only say that they do not know the operation.
+    private static ClientResult Explain(in ClientResult result) =>
+        result is { Code: Code.BadRequest, Message: KvCommandView.UnknownOperation }
+            ? result with { Message = "the server has no topics", Cure = "Use Kvstore 0.3.0 or later" }
+            : result;
+
+    private static TopicInfo[] ListOf(in ClientResult result) =>
+        [.. TopicList.Parser.ParseFrom(Explain(result).EnsureAnswered().Payload.Span).Topics];
+
+    private async ValueTask<(TopicReply? Reply, ulong Version)> TryAsync(
+        string operation, byte[] command, CancellationToken cancellation)
+    {
+        for (long end = Environment.TickCount64 + (long)Timeout.TotalMilliseconds; ;)
+        {
+            ClientResult result = TracedRequests.EnsureWritten(
+                Explain(await _traced.SendAsync(operation, command, true, cancellation).ConfigureAwait(false)));
+            TopicReply reply = TopicReply.Parser.ParseFrom(result.Payload.Span);
+            // The leader has changed to a server before 0.3.0.
+            if (result.IsOk && reply.Results.Count == 0)
+                throw new WriteOutcomeUnknownException("the server has no topics, and has written only the keys");
+            if (reply.Failure != Failure.Moving || Environment.TickCount64 >= end)
+                return (result.IsOk || reply.Failure != Failure.None ? reply : null, result.Index);
+            await Task.Delay(MovePause, cancellation).ConfigureAwait(false);
+        }
+    }
+}

@@ -1,0 +1,76 @@
+using System.Collections.Concurrent;
+using System.Text;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>The servers that a topic can be fetched from: its leader, the other replicas, and Loggers.</summary>
+internal sealed class TopicSources(ICommandClient client, string topic)
+{
+    private const long RefreshMs = 10_000;
+    private const long AttemptMs = 2_000;
+
+    private readonly int _slot = ShardSlots.Of(Encoding.ASCII.GetBytes(topic));
+    private readonly ConcurrentDictionary<string, long> _avoidedUntil = new();
+    private readonly int _preference = Random.Shared.Next();
+    private (string[] Followers, string[] Loggers, long AtMs) _known = ([], [], long.MinValue / 2);
+
+    /// <summary>Asks the server that answers the client's reads; usually the leader.</summary>
+    public ValueTask<ClientResult> FetchAsync(TopicFetch fetch, CancellationToken cancellation) =>
+        client.ReadAsync(TopicCommand.Fetch(topic, fetch), cancellation);
+
+    /// <summary>Asks one of <see cref="FollowersAsync"/> or <see cref="LoggersAsync"/>; null if it fails.</summary>
+    public async ValueTask<FetchedPage?> FetchAsync(string address, TopicFetch fetch, CancellationToken cancellation)
+    {
+        var routed = (RoutedClient)client;
+        ShardRoute? route = routed.Router.Routes[_slot];
+        byte[] query = TopicCommand.Fetch(topic, new TopicFetch(fetch) { WaitMs = 0 });
+        if (route is not null)
+            query = RouteStamp.Of(route.Group, route.Epoch, route.VersionOffset).AddTo(query);
+        var call = new ShardCall(ReadMode.Stale, Environment.TickCount64 + AttemptMs, cancellation);
+        if (routed.Groups.ClientOf(route?.Group) is { } group
+            && await group.ReadAtAsync(address, query, call).ConfigureAwait(false) is { IsOk: true } result)
+            return new FetchedPage(result.Payload);
+        _avoidedUntil[address] = Environment.TickCount64 + RefreshMs;
+        return null;
+    }
+
+    /// <summary>The replicas that do not lead and have not failed lately; each reader has its own order.</summary>
+    public async ValueTask<string[]> FollowersAsync(CancellationToken cancellation)
+    {
+        await RefreshAsync(RefreshMs, cancellation).ConfigureAwait(false);
+        long now = Environment.TickCount64;
+        return [.. _known.Followers.Where(address => _avoidedUntil.GetValueOrDefault(address, long.MinValue) < now)];
+    }
+
+    /// <summary>The Loggers that are members.</summary>
+    public async ValueTask<string[]> LoggersAsync(CancellationToken cancellation)
+    {
+        await RefreshAsync(_known.Loggers.Length == 0 ? 0 : RefreshMs, cancellation).ConfigureAwait(false);
+        return _known.Loggers;
+    }
+
+    private async ValueTask RefreshAsync(long ageMs, CancellationToken cancellation)
+    {
+        if (client is not RoutedClient routed || Environment.TickCount64 - _known.AtMs < ageMs
+            || routed.Groups.ClientOf(routed.Router.Routes[_slot]?.Group) is not { } group)
+            return;
+        _known.AtMs = Environment.TickCount64;
+        if ((group.Leader ?? group.Options.ReadFrom) is not { } server
+            || await group.StatusAsync(server, cancellation).ConfigureAwait(false) is not { } status)
+            return;
+        Member[] others = [.. status.Members.Select(one => one.Member).Where(member => member.Id != status.Leader)];
+        _known.Followers =
+        [
+            .. others.Where(member => member.Kind != Member.Types.Kind.Observer && member.ClientAddress.Length > 0)
+                .Select(member => member.ClientAddress).OrderBy(address => HashCode.Combine(address, _preference)),
+        ];
+        _known.Loggers =
+            [.. others.Where(member => member.Kind == Member.Types.Kind.Observer).Select(TransferAddressOf)];
+    }
+
+    private static string TransferAddressOf(Member member) =>
+        member.TransferAddress.Length == 0 && Messaging.Endpoint.Parse(member.PeerAddress) is var peer
+            ? new Messaging.Endpoint(peer.Host, peer.Port + 2000).ToString()
+            : member.TransferAddress;
+}
