@@ -39,7 +39,7 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             Offset = offset,
             NotBeforeMicros = from?.NotBeforeMicros ?? 0,
             BytesMax = (uint)Math.Clamp((4 << 20) / topic.Partitions.Count, 64 << 10, TopicLimits.DefaultPageBytes),
-            WaitMs = options.StopAtEnd ? 0 : (uint)Math.Min(1_000, requests.Timeout.TotalMilliseconds / 4),
+            WaitMs = options.StopAtEnd ? 0 : (uint)Math.Min(1_000, requests.Timeout.TotalMilliseconds / 8),
         },
         options, from?.IsBeginning ?? false);
 
