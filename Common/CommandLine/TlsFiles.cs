@@ -35,6 +35,7 @@ internal sealed record TlsFiles(string Certificate, string Key, string? ClientCa
             throw Error($"-tls-client-ca: {ClientCa} has no root certificate", "Add the self-signed root of the CA");
         X509Certificate2 own = WithKey(content);
         chain.RemoveAt(0);
+        EnsureHome();
         try
         {
             return new TlsCredentials(SslStreamCertificateContext.Create(own, chain, offline: true), clientCas);
@@ -43,6 +44,14 @@ internal sealed record TlsFiles(string Certificate, string Key, string? ClientCa
         {
             throw Error($"-tls-cert: {Certificate} cannot be used for TLS: {error.Message}", "Use RSA or ECDSA");
         }
+    }
+
+    // .NET looks into the user's certificate stores for every chain, and throws if the user has no home directory, as
+    // with an arbitrary user id in a container. One that does not exist counts as empty.
+    private static void EnsureHome()
+    {
+        if (!OperatingSystem.IsWindows() && string.IsNullOrEmpty(Environment.GetEnvironmentVariable("HOME")))
+            Environment.SetEnvironmentVariable("HOME", "/nonexistent");
     }
 
     private static string Read(string flag, string path)

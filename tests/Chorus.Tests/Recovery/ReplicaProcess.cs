@@ -20,6 +20,9 @@ internal sealed class ReplicaProcess : IDisposable
         (_id, _folder) = (id, folder);
     }
 
+    /// <summary>A command that replaces itself with the rest of its arguments.</summary>
+    public string[] Wrapper { get; init; } = [];
+
     public string Client => At(0);
 
     public string Join => At(1);
@@ -39,10 +42,10 @@ internal sealed class ReplicaProcess : IDisposable
         string program = Path.Combine(AppContext.BaseDirectory, "Kvstore.dll");
         string[] arguments =
         [
-            program, "-id", _id, "-data", _folder, "-port", At(0), "-hjoin", At(1), "-raft", At(2), "-hrecov", At(3),
-            "-feed", At(4), "-quiet", .. more,
+            .. Wrapper, "dotnet", program, "-id", _id, "-data", _folder, "-port", At(0), "-hjoin", At(1),
+            "-raft", At(2), "-hrecov", At(3), "-feed", At(4), "-quiet", .. more,
         ];
-        var start = new ProcessStartInfo("dotnet", arguments) { RedirectStandardError = true };
+        var start = new ProcessStartInfo(arguments[0], arguments[1..]) { RedirectStandardError = true };
         if (variable is var (name, value))
             start.Environment[name] = value;
         _process = Process.Start(start)!;

@@ -7,6 +7,7 @@ using System.Text;
 using Chorus.Tests.Doors;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
+using Chorus.Tests.Recovery;
 
 namespace Chorus.Tests.Web;
 
@@ -98,6 +99,20 @@ public sealed class TlsPortTests : IDisposable
             Assert.Null(await TryAskAsync(http, certificate, Get("/key/a")));
             Assert.Null(await TryAskAsync(_memcached, certificate, "get a\r\n"));
         }
+    }
+
+    [UnknownUserFact]
+    public async Task A_user_without_a_home_directory_serves_its_chain_and_checks_that_of_a_client()
+    {
+        Issuer.Issue("first").WriteTo(_folder.Path);
+        await File.WriteAllTextAsync(In("ca.crt"), Root.ChainPem);
+        using var server = new ReplicaProcess("a", In("a")) { Wrapper = UnknownUserFactAttribute.Wrapper };
+        server.Start(
+            "-memcached", $":{_memcached}", "-tls-cert", In("tls.crt"), "-tls-key", In("tls.key"),
+            "-tls-client-ca", In("ca.crt"));
+        TestCertificate client = Issuer.Issue("client");
+        await Waiting.UntilAsync(
+            async () => await TryAskAsync(_memcached, client, "set a 0 0 1\r\nv\r\n") == "STORED", "a write by TLS");
     }
 
     private static string Get(string path) => $"GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n";
