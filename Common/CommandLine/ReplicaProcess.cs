@@ -47,7 +47,7 @@ public static class ReplicaProcess
                 MakeState = makeState,
                 View = beside is null ? null : view,
                 Started = manager.Ready,
-                WaitsForFounders = manager.WaitsForFounders,
+                WaitsFor = manager.WaitsFor,
             }.Run(stop);
         });
     }

@@ -11,7 +11,7 @@ internal sealed class ServiceManager : IDisposable
 {
     private readonly string? _address;
     private readonly CancellationTokenRegistration _stopping;
-    private bool _isWaiting;
+    private string? _awaited;
 
     /// <param name="stop">Cancelled when the server is asked to end.</param>
     /// <param name="address">Where systemd listens; null: it did not start the process.</param>
@@ -28,15 +28,16 @@ internal sealed class ServiceManager : IDisposable
     public void Ready()
     {
         Tell("READY=1");
-        if (_isWaiting)
+        if (_awaited is not null)
             Tell("STATUS=");
     }
 
-    /// <summary>Counts as started: the operator starts the next founder only after this start has returned.</summary>
-    public void WaitsForFounders()
+    /// <summary>Counts as started: the operator may act on the cause only after this start has returned.</summary>
+    /// <param name="what">What the server waits for; it may be repeated often.</param>
+    public void WaitsFor(string what)
     {
-        _isWaiting = true;
-        Tell("READY=1\nSTATUS=waiting for the other nodes of -peer");
+        if (what != _awaited)
+            Tell($"READY=1\nSTATUS=waiting for {_awaited = what}");
     }
 
     public void Dispose() => _stopping.Dispose();

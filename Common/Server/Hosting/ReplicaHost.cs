@@ -69,8 +69,8 @@ public sealed class ReplicaHost(
     /// <summary>Called once, on the loop's thread, when the node takes requests; for tests and for scripts.</summary>
     public Action? Started { get; init; }
 
-    /// <summary>Called when the node listens, and cannot go on before other nodes are started.</summary>
-    internal Action? WaitsForFounders { get; init; }
+    /// <summary>Called with the cause while the start depends on other nodes or on the operator.</summary>
+    internal Action<string>? WaitsFor { get; init; }
 
     /// <summary>Where other threads see how the node is; null: nobody looks.</summary>
     public ReplicaView? View { get; init; }
@@ -172,7 +172,7 @@ public sealed class ReplicaHost(
             OptionsOf(node, bootstrap) with { KnownSources = SourcesIn(storage), SessionProofs = _proofs };
         own = MemoryLimits.Fit(own, options);
         using RecordLog? opened = new ReplicaRepair(own, options, sockets, view, _clock, _logger)
-            .Open(storage, disk, snapshots, wakeup, stop);
+            .Open(storage, disk, snapshots, wakeup, _hasStarted ? null : WaitsFor, stop);
         if (opened is not { } log)
             return ExitCodes.Ok;
         // First to end: no file is closed under the disk's hands.
@@ -453,7 +453,7 @@ public sealed class ReplicaHost(
             return joined;
         }
         if (options.Peers.Any(peer => peer.Id.Value != options.Id))
-            WaitsForFounders?.Invoke();
+            WaitsFor?.Invoke("the other nodes of -peer");
         FoundingResult? result = new ClusterDiscovery(options, context, sockets, _clock, _logger).Enter(
             Self(incarnation), RequestFor(incarnation, Guid.Empty), stop);
         if (result is null)

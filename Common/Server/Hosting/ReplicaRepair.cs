@@ -20,7 +20,8 @@ internal sealed class ReplicaRepair(
 
     /// <summary>Opens the log; null when stopped.</summary>
     public RecordLog? Open(
-        IStorage storage, IDiskExecutor disk, SnapshotStore snapshots, Wakeup wakeup, CancellationToken stop)
+        IStorage storage, IDiskExecutor disk, SnapshotStore snapshots, Wakeup wakeup, Action<string>? waitsFor,
+        CancellationToken stop)
     {
         RepairRequestHandler? requests = null;
         var poller = new Poller();
@@ -51,6 +52,7 @@ internal sealed class ReplicaRepair(
             (repair, micros) =>
             {
                 DropWhatPeersSay();
+                waitsFor?.Invoke(repair is null ? "free disk space" : "other members to repair its log");
                 if (repair is null)
                 {
                     stop.WaitHandle.WaitOne(TimeSpan.FromMicroseconds(micros));

@@ -39,6 +39,7 @@ public sealed class DamagedReplicaTests : IDisposable
         Assert.Contains("records ", said.Repair, StringComparison.Ordinal);
         Assert.Contains("segment-", said.Repair, StringComparison.Ordinal);
         Assert.Equal(3, said.Members.Count);
+        Assert.Equal("other members to repair its log", damaged.Awaited);
 
         using var one = new RunningReplica("a", Folder("a"), endpoints: a.Endpoints);
         using var two = new RunningReplica("b", Folder("b"), endpoints: b.Endpoints);

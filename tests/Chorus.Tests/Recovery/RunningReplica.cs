@@ -57,6 +57,7 @@ internal sealed class RunningReplica : IDisposable
             NullLoggerFactory.Instance)
         {
             MakeState = make ?? (slots is null ? () => new KvStateMachine() : null),
+            WaitsFor = what => Awaited = what,
         };
         _thread = new Thread(() => _failure = Record.Exception(() => host.Run(_stop.Token))) { IsBackground = true };
         _thread.Start();
@@ -74,6 +75,9 @@ internal sealed class RunningReplica : IDisposable
     public HostEndpoint Feed { get; }
 
     public HostEndpoint Join { get; }
+
+    /// <summary>What it has told the service manager that its start waits for; null: nothing.</summary>
+    public string? Awaited { get; private set; }
 
     /// <summary>Whether it began with a state that had been restored while its snapshot came.</summary>
     public bool HasRestoredAhead { get; private set; }
