@@ -21,6 +21,14 @@ internal sealed partial class AccessLog(ILogger logger, IClock clock)
         logger, NameOf(caller), address ?? "an unknown address",
         action.Length > ActionCharsMax ? action[..ActionCharsMax] + "..." : action);
 
+    /// <summary>Logs a join that the cluster has accepted.</summary>
+    /// <param name="caller">As <see cref="Protocol.Principal.Description"/>; null: it is not authenticated.</param>
+    /// <param name="address">Its <c>host:port</c>; null: unknown.</param>
+    /// <param name="member">The node that has joined.</param>
+    public void Joined(string? caller, string? address, Protocol.Member member) => LogJoin(
+        logger, NameOf(caller), address ?? "an unknown address",
+        member.Kind == Protocol.Member.Types.Kind.Observer ? "logger" : "replica", member.Id, member.PeerAddress);
+
     /// <summary>
     /// Logs a refusal: at once, and then once a minute for the same caller, host and operation, with a count.
     /// </summary>
@@ -64,6 +72,10 @@ internal sealed partial class AccessLog(ILogger logger, IClock clock)
 
     [LoggerMessage(4000, LogLevel.Information, "administration by {Caller} from {Address}: {Action}")]
     private static partial void LogAction(ILogger logger, string caller, string address, string action);
+
+    [LoggerMessage(4300, LogLevel.Information, "join by {Caller} from {Address}: the {Kind} {Member} at {PeerAddress}")]
+    private static partial void LogJoin(
+        ILogger logger, string caller, string address, string kind, string member, string peerAddress);
 
     [LoggerMessage(4001, LogLevel.Warning, "refused {Operation} by {Caller} from {Address}: {Reason}")]
     private static partial void LogRefusal(

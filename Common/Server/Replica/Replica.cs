@@ -169,7 +169,8 @@ public sealed class Replica
             Watchers = watchers,
             Topics = Topics,
         };
-        _joins = new JoinRequestHandler(options, _node, ports.Joins, _forwarding, _membership, _link);
+        _joins = new JoinRequestHandler(
+            options, _node, ports.Joins, _forwarding, _membership, _link, new AccessLog(logger, clock));
         _addresses = new AddressUpdater(options, _node, _membership, _forwarding, _link, logger);
         _intake = new PeerIntake(options, Processes, _link, _forwarding, Counters, logger);
         if (ports.Fetch is { } fetch)

@@ -101,7 +101,8 @@ public sealed class AddressUpdaterTests : IDisposable
             options, node.Node, new PendingChanges(), link.PeerAddressOf, new Heard());
         return new Node(
             link, new AddressUpdater(options, node.Node, membership, forwarding, link, new Heard()),
-            new JoinRequestHandler(options, node.Node, null, forwarding, membership, link));
+            new JoinRequestHandler(
+                options, node.Node, null, forwarding, membership, link, new AccessLog(new Heard(), _clock)));
     }
 
     private sealed record Node(PeerLink Link, AddressUpdater Updater, JoinRequestHandler Joins);

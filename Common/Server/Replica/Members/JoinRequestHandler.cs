@@ -10,7 +10,7 @@ namespace Chorus.Common.Replica;
 /// </summary>
 internal sealed class JoinRequestHandler(
     ReplicaOptions options, RaftNode node, IClientTransport? joins, Forwarding forwarding,
-    MembershipChangeHandler membership, PeerLink link)
+    MembershipChangeHandler membership, PeerLink link, AccessLog access)
 {
     /// <summary>Version of the join protocol.</summary>
     public const uint ProtocolVersion = 1;
@@ -26,15 +26,26 @@ internal sealed class JoinRequestHandler(
             if (!joins.TryReceive(out ClientConnection connection, out ReadOnlySpan<byte> frame))
                 break;
             worked = true;
+            (Protocol.Member? member, string? caller, string? address) =
+                (Parse(frame)?.Member, connection.Caller?.Description, connection.Traffic?.Address);
             if (node.Role == Role.Leader)
-                Decide(frame, reply => joins.Send(connection, reply));
+                Decide(frame, reply => Return(reply));
             else if (node.Leader.IsNone)
             {
                 Introduce(frame);
                 joins.Send(connection, Refusal(Code.NotLeader, "the cluster has no leader at the moment", "Try again"));
             }
             else
-                forwarding.ToLeader(PeerMessageType.ForwardedJoin, frame, reply => Return(connection, reply));
+                forwarding.ToLeader(PeerMessageType.ForwardedJoin, frame, reply => Return(reply));
+
+            // Without an answer the node that joins asks again.
+            void Return(ReadOnlySpan<byte> reply)
+            {
+                if (reply.IsEmpty)
+                    return;
+                Audit(caller, address, member, reply);
+                joins?.Send(connection, reply);
+            }
         }
         return worked;
     }
@@ -47,20 +58,33 @@ internal sealed class JoinRequestHandler(
     public void TakeFounder(PeerMessage question, ReadOnlySpan<byte> body)
     {
         // Nobody brings somebody else in: keys say who sends, not what is sent.
-        if (Parse(body)?.Member?.Id != question.Envelope.From.Value)
+        if (Parse(body)?.Member is not { } member || member.Id != question.Envelope.From.Value)
             return;
         if (node.Role == Role.Leader)
-            Decide(body, reply => link.AnswerFounder(question, reply));
+            Decide(body, reply => AnswerFounder(question, member, reply));
         else if (!node.Leader.IsNone)
-            forwarding.ToLeader(PeerMessageType.ForwardedJoin, body, reply => AnswerFounder(question, reply));
+            forwarding.ToLeader(PeerMessageType.ForwardedJoin, body, reply => AnswerFounder(question, member, reply));
         else if (Parse(body) is { } request && BeginsWith(request) && Objection(request) is null)
             link.AnswerFounder(question, Welcome(isFounding: true));
     }
 
-    private void AnswerFounder(in PeerMessage question, ReadOnlySpan<byte> reply)
+    // A message between replicas does not say on which connection it came, so the address is the announced one.
+    private void AnswerFounder(in PeerMessage question, Protocol.Member member, ReadOnlySpan<byte> reply)
     {
-        if (!reply.IsEmpty)
-            link.AnswerFounder(question, reply);
+        if (reply.IsEmpty)
+            return;
+        Audit($"the peer {member.Id}", member.PeerAddress, member, reply);
+        link.AnswerFounder(question, reply);
+    }
+
+    // Only accepted joins: a node repeats its request many times a second while the cluster has no leader.
+    private void Audit(string? caller, string? address, Protocol.Member? member, ReadOnlySpan<byte> reply)
+    {
+        var code = Code.Ok;
+        for (var fields = new WireReader(reply); fields.Read();)
+            code = fields.Field == JoinReply.CodeFieldNumber ? (Code)fields.Number : code;
+        if (code == Code.Ok && member is not null)
+            access.Joined(caller, address, member);
     }
 
     // Nothing but the first record is there, and it counts on the node: all founders have to vote before there is more.
@@ -70,13 +94,6 @@ internal sealed class JoinRequestHandler(
         && request.Founders.SequenceEqual(
             node.Configuration.Members.Where(member => member.Kind == MemberKind.Voter)
                 .Select(member => $"{member.Id}={member.PeerAddress}"));
-
-    // Without an answer the node that joins asks again.
-    private void Return(ClientConnection connection, ReadOnlySpan<byte> reply)
-    {
-        if (!reply.IsEmpty)
-            joins?.Send(connection, reply);
-    }
 
     // Where so many members have moved that they find no majority any more, nobody can change the configuration: a
     // member that shows itself here is spoken to where it is.
