@@ -182,7 +182,10 @@ internal sealed class ClientRelay(
         try
         {
             return _links.GetValueOrDefault(target)
-                ?? (_links[target] = new RelayLink(context, poller, target, cluster, _replies, NowMs));
+                ?? (_links[target] = new RelayLink(context, poller, target, cluster, _replies, NowMs)
+                {
+                    Proofs = options.SessionProofs,
+                });
         }
         catch (ZmqException refused)
         {

@@ -2,6 +2,7 @@ using System.Buffers;
 using Chorus.Common.Client;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 using Google.Protobuf;
 
 namespace Chorus.Common.Relaying;
@@ -34,7 +35,9 @@ internal sealed class RelayLink : IDisposable
     private ulong _lastSentId;
     private long _usedAtMs;
     private long _expireAtMs;
+    private bool _isConnected;
     private bool _isVerified;
+    private string? _trouble;
 
     /// <exception cref="ZmqException">No socket can be opened.</exception>
     public RelayLink(ZmqContext context, Poller poller, Endpoint target, Guid cluster, RelayReplies replies, long nowMs)
@@ -47,6 +50,9 @@ internal sealed class RelayLink : IDisposable
 
     /// <summary>The cluster that the replica must belong to.</summary>
     public Guid Cluster => _cluster;
+
+    /// <summary>Proves the sessions that callers open through it; null without a keyring.</summary>
+    public SessionProofs? Proofs { get; init; }
 
     /// <summary>Requests that wait for a response.</summary>
     public int Count => _pending.Count;
@@ -64,7 +70,8 @@ internal sealed class RelayLink : IDisposable
             || _filling.Frame.WrittenCount + request.Length > RequestFrame.SizeBytesMax)
             _unsent.Enqueue(_filling = new Batch(_lastId + 1));
         RelayFormat.Append(_filling.Frame, request, _filling.LastId = ++_lastId);
-        _pending.Add(_lastId, new Pending(caller, request.Length, nowMs + ResponseTimeoutMs));
+        bool isProved = Proofs is not null && SessionProofs.ChangesSession(request);
+        _pending.Add(_lastId, new Pending(caller, request.Length, nowMs + ResponseTimeoutMs, isProved));
         Bytes += request.Length;
         // While it connects, this is the time of the first request.
         if (_isVerified)
@@ -80,7 +87,7 @@ internal sealed class RelayLink : IDisposable
         Watch();
         if (!_isVerified && (_connection.Monitor.WasRefused && !_connection.Endpoint.IsName
             || nowMs - _usedAtMs > ConnectTimeoutMs))
-            EndReason ??= "it does not answer";
+            EndReason ??= _trouble ?? "it does not answer";
         if (_pending.Count == 0 && nowMs - _usedAtMs > IdleTimeoutMs)
             EndReason ??= "it is not used";
         while (_isVerified && EndReason is null && _unsent.TryPeek(out Batch? batch)
@@ -109,11 +116,17 @@ internal sealed class RelayLink : IDisposable
         {
             if (happened.Kind == SocketEventKind.HandshakeSucceeded)
             {
+                _isConnected = true;
                 // Receiving first makes the socket see the new connection.
                 TryReceive();
                 var question = new RequestFrame();
                 question.Add(StatusId, Request.StatusFieldNumber, RelayFormat.StatusRequest);
                 _connection.TrySend(question.Bytes);
+            }
+            else if (!_isConnected && _connection.Socket.Context.Keys is not null)
+            {
+                // The socket tries the next key of the cluster by itself; a new link would begin with the first again.
+                _trouble = happened.IsTrouble ? happened.Sentence(_connection.Endpoint) : _trouble;
             }
             else if (happened.Kind == SocketEventKind.Disconnected)
             {
@@ -139,8 +152,8 @@ internal sealed class RelayLink : IDisposable
             ulong id = RelayFormat.IdOf(reader.Bytes);
             if (id == StatusId)
                 Verify(reader.Bytes);
-            else if (TryRemove(id, out RelayCaller caller))
-                _replies.Reply(caller, reader.Bytes);
+            else if (TryRemove(id, out Pending asked))
+                _replies.Reply(asked.Caller, asked.IsProved ? Proofs!.Replace(reader.Bytes, _cluster) : reader.Bytes);
         }
         _connection.Socket.SkipRest(_message);
         return true;
@@ -180,7 +193,8 @@ internal sealed class RelayLink : IDisposable
 
     private void GiveUp(ulong id, string why)
     {
-        TryRemove(id, out RelayCaller caller);
+        TryRemove(id, out Pending pending);
+        RelayCaller caller = pending.Caller;
         if (id > _lastSentId)
         {
             _replies.Fail(caller, Code.NotLeader, $"the request was not relayed to {_connection.Endpoint}: {why}",
@@ -193,15 +207,14 @@ internal sealed class RelayLink : IDisposable
         }
     }
 
-    private bool TryRemove(ulong id, out RelayCaller caller)
+    private bool TryRemove(ulong id, out Pending pending)
     {
-        bool isFound = _pending.Remove(id, out Pending pending);
+        bool isFound = _pending.Remove(id, out pending);
         Bytes -= pending.Bytes;
-        caller = pending.Caller;
         return isFound;
     }
 
-    private readonly record struct Pending(RelayCaller Caller, int Bytes, long DeadlineMs);
+    private readonly record struct Pending(RelayCaller Caller, int Bytes, long DeadlineMs, bool IsProved);
 
     private sealed class Batch(ulong firstId)
     {

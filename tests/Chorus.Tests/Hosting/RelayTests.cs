@@ -1,13 +1,15 @@
+using System.Collections.Concurrent;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 using Chorus.Tests.Keys;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
 using Google.Protobuf;
-using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Logging;
 
 namespace Chorus.Tests.Hosting;
 
@@ -18,7 +20,9 @@ public sealed class RelayTests : IDisposable
 
     private readonly TemporaryDirectory _folder = new();
     private readonly List<(int[] Ports, CancellationTokenSource Stop, Task Run)> _nodes = [];
+    private readonly Lines _log = new();
     private KeyFolder? _keys;
+    private KeyFolder? _keysOfRelay;
 
     public void Dispose()
     {
@@ -100,12 +104,7 @@ public sealed class RelayTests : IDisposable
     [Trait("Needs", "libzmq")]
     public async Task A_relay_encrypts_both_hops_and_does_not_lend_its_rights()
     {
-        _keys = new KeyFolder(Path.Combine(_folder.Path, "keys"));
-        foreach (string name in new[] { "n0", "n1", "n2" })
-            _keys.Make(name, KeyRole.Member);
-        _keys.Make("client", KeyRole.Client);
-        _keys.Make("reader", KeyRole.Reader);
-        _keys.Make("limited").Trust(_keys.TrustedFile("limited"), new Grant(KeyRole.Writer, ["own/"]));
+        _keys = MakeKeys();
         await StartAsync();
         await using KvClient client = new(Options(Address(1)) with { ListedServersOnly = true });
         Assert.True((await client.SetAsync("key", "first")).IsOk);
@@ -122,16 +121,67 @@ public sealed class RelayTests : IDisposable
         Assert.Equal("first", reader.Ask(Wrap(Address(2), new() { Read = get })).Payload.ToStringUtf8());
         using var limited = new RawClient(Address(1), _keys.Open("limited"));
         Assert.Contains("is limited to keys", limited.Ask(Wrap(Address(2), new() { Read = get })).Message);
+        Waiting.Until(() => _log.All.Count(line => line.StartsWith("join by", StringComparison.Ordinal)) > 1, "joins");
+        Assert.Contains(_log.All, line => line.StartsWith("join by the CURVE key of n2 from 127.0.0.1:")
+            && line.EndsWith($": the replica n2 at 127.0.0.1:{_nodes[2].Ports[1]}"));
+    }
+
+    [Fact]
+    [Trait("Needs", "libzmq")]
+    public async Task A_limited_key_uses_only_its_own_sessions_through_a_relay_that_has_the_next_key_of_the_cluster()
+    {
+        _keys = MakeKeys();
+        _keysOfRelay = new KeyFolder(Path.Combine(_folder.Path, "rotated"));
+        foreach (string file in Directory.GetFiles(_keys.Path, "*", SearchOption.AllDirectories))
+        {
+            string name = Path.GetRelativePath(_keys.Path, file);
+            if (name != "server.key_secret")
+                File.Copy(file, Path.Combine(_keysOfRelay.Path, name == "server.key" ? "server.old.key" : name));
+        }
+        File.Copy(Path.Combine(_keysOfRelay.Path, "server.key"), Path.Combine(_keys.Path, "server.new.key"));
+        await StartAsync();
+        // A socket that has no poller tries only the first key of the cluster.
+        using RawClient owner = new(Address(1), _keysOfRelay.Open("client"));
+        using RawClient limited = new(Address(1), _keysOfRelay.Open("limited"));
+        SessionOpened Open(RawClient caller)
+        {
+            Response? opened = null;
+            Waiting.Until(() => (opened = caller.Ask(Wrap("", new() { ChangeSession = new() }))).Code == Code.Ok, "Ok");
+            return SessionOpened.Parser.ParseFrom(opened!.Payload);
+        }
+        (SessionOpened theirs, SessionOpened own) = (Open(owner), Open(limited));
+        Code Write(ulong session, ulong proof) => limited.Ask(Wrap("", new()
+        {
+            Write = SetOf("own/key"),
+            Session = session,
+            Sequence = 1,
+            SessionProof = proof,
+        })).Code;
+
+        Assert.Equal(Code.Ok, Write(own.Session, own.Proof));
+        Assert.Equal(Code.BadRequest, Write(theirs.Session, 0));
+        Assert.Equal(Code.SessionExpired, Write(theirs.Session, own.Proof));
+        var close = new ChangeSession { Action = ChangeSession.Types.Action.Close, Session = theirs.Session };
+        Assert.Equal(
+            Code.SessionExpired, limited.Ask(Wrap("", new() { ChangeSession = close, SessionProof = own.Proof })).Code);
+        Assert.False(SessionProofs.ChangesSession(
+            [.. new Request { ChangeSession = new() }.ToByteArray(), .. new Request { Read = Set }.ToByteArray()]));
+
+        await using KvClient client =
+            new(Options(Address(1)) with { Keys = _keys.Open("limited"), ListedServersOnly = true });
+        Assert.Equal(1, (await client.IncrementAsync("own/count", 1)).Number);
     }
 
     [Fact]
     public void The_status_request_of_a_client_says_that_it_uses_relays() =>
         Assert.True(StatusRequest.Parser.ParseFrom(RelayFormat.StatusRequest).UsesRelays);
 
-    private static ByteString Set => new KvCommand
+    private static ByteString Set => SetOf("key");
+
+    private static ByteString SetOf(string key) => new KvCommand
     {
         Operation = KvCommand.Types.Operation.Set,
-        Key = ByteString.CopyFromUtf8("key"),
+        Key = ByteString.CopyFromUtf8(key),
     }.ToByteString();
 
     private static Requests Wrap(string address, Request request) =>
@@ -145,6 +195,17 @@ public sealed class RelayTests : IDisposable
     private ChorusClientOptions Options(string server) =>
         new() { Servers = [server], Keys = _keys?.Open("client"), Timeout = TimeSpan.FromSeconds(60) };
 
+    private KeyFolder MakeKeys()
+    {
+        var keys = new KeyFolder(Path.Combine(_folder.Path, "keys"));
+        foreach (string name in new[] { "n0", "n1", "n2" })
+            keys.Make(name, KeyRole.Member);
+        keys.Make("client", KeyRole.Client);
+        keys.Make("reader", KeyRole.Reader);
+        keys.Make("limited").Trust(keys.TrustedFile("limited"), new Grant(KeyRole.Writer, ["own/"]));
+        return keys;
+    }
+
     private async Task StartAsync()
     {
         foreach (int[] ports in RunningCluster.FreePorts(15).Chunk(5))
@@ -157,7 +218,7 @@ public sealed class RelayTests : IDisposable
                 DataDirectory = "",
                 InMemory = true,
                 QuietTime = TimeSpan.Zero,
-                Keys = _keys?.Open(id),
+                Keys = (id == "n1" ? _keysOfRelay ?? _keys : _keys)?.Open(id),
                 Raft = new() { ElectionTimeoutTicks = 300, DiskStallTicks = 6_000 },
                 ClientEndpoint = at[0],
                 PeerEndpoint = at[1],
@@ -167,7 +228,7 @@ public sealed class RelayTests : IDisposable
                 JoinEndpoint = _nodes.Count == 0 ? null : new HostEndpoint("127.0.0.1", _nodes[0].Ports[2]),
             };
             var stop = new CancellationTokenSource();
-            var host = new ReplicaHost(options, () => new KvStateMachine(), NullLoggerFactory.Instance);
+            var host = new ReplicaHost(options, () => new KvStateMachine(), _log);
             _nodes.Add((ports, stop, Task.Factory.StartNew(
                 () => host.Run(stop.Token), default, TaskCreationOptions.LongRunning, TaskScheduler.Default)));
         }
@@ -176,6 +237,28 @@ public sealed class RelayTests : IDisposable
             async () => await client.StatusAsync(Address(1)) is { Leader: "n0" } status
                 && status.Members.Count(one => one.Member.Kind == Member.Types.Kind.Voter) == 3,
             "three voters");
+    }
+
+    private sealed class Lines : ILoggerFactory, ILogger
+    {
+        public ConcurrentQueue<string> All { get; } = [];
+
+        public ILogger CreateLogger(string categoryName) => this;
+
+        public IDisposable? BeginScope<TState>(TState state)
+            where TState : notnull => null;
+
+        public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Information;
+
+        public void Log<TState>(
+            LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+            Func<TState, Exception?, string> formatter) => All.Enqueue(formatter(state, exception));
+
+        public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
+
+        public void Dispose()
+        {
+        }
     }
 
     private sealed class RawClient : IDisposable

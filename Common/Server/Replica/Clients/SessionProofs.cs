@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
 using Chorus.Common.Protocol;
+using Google.Protobuf;
 
 namespace Chorus.Common.Replica;
 
@@ -34,6 +35,44 @@ internal sealed class SessionProofs(byte[] serverSecret)
         Span<byte> field = stackalloc byte[11];
         int length = WireWriter.WriteField(field, SessionOpened.ProofFieldNumber, Of(cluster, session));
         return [.. opened, .. field[..length]];
+    }
+
+    /// <summary>
+    /// Whether a serialized request can only be taken as a <see cref="ChangeSession"/>. The response to any other may
+    /// hold bytes that the caller has chosen.
+    /// </summary>
+    public static bool ChangesSession(ReadOnlySpan<byte> request)
+    {
+        bool isFound = false;
+        for (var fields = new WireReader(request); fields.Read();)
+        {
+            if (fields.IsDelimited && fields.Field != Request.ChangeSessionFieldNumber)
+                return false;
+            isFound |= fields.IsDelimited;
+        }
+        return isFound;
+    }
+
+    /// <summary>
+    /// For a relay: the serialized response to such a request, with this server's proof. The relay checks it, and has
+    /// another key than the leader while the cluster's key is being replaced.
+    /// </summary>
+    public ReadOnlySpan<byte> Replace(ReadOnlySpan<byte> response, Guid cluster)
+    {
+        try
+        {
+            Response parsed = Response.Parser.ParseFrom(response);
+            if (parsed.Code != Code.Ok || parsed.Payload.IsEmpty)
+                return response;
+            SessionOpened opened = SessionOpened.Parser.ParseFrom(parsed.Payload);
+            opened.Proof = Of(cluster, opened.Session);
+            parsed.Payload = opened.ToByteString();
+            return parsed.ToByteArray();
+        }
+        catch (InvalidProtocolBufferException)
+        {
+            return response;
+        }
     }
 
     /// <summary>Why a caller may not use the session that a serialized request names; null if it may.</summary>
