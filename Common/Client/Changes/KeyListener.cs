@@ -67,6 +67,10 @@ internal sealed class KeyListener : IDisposable
     /// <summary>Renews the watch, and looks for an outage.</summary>
     public void Work(TimeSpan unavailableAfter)
     {
+        // Only a socket that hears of its failed handshakes tries the next key of the cluster.
+        while (!IsHeard && _monitor!.TryReceive(out _))
+        {
+        }
         _survey?.Work();
         _clientPorts?.Renew(_socket);
         Outage = _survey is null ? Silence(unavailableAfter) : _survey.Judge(unavailableAfter);
@@ -218,7 +222,7 @@ internal sealed class KeyListener : IDisposable
     {
         Endpoint endpoint = Endpoint.Parse(feed);
         ZmqSocket socket = _clientPorts is null ? new SubscriberSocket(_context) : new DealerSocket(_context);
-        // Tells which of a name's addresses answers.
+        // Tells which of a name's addresses answers, and which CURVE key fails.
         _monitor = new SocketMonitor(socket, endpoint.IsName);
         socket.Options.MaxMessageSizeBytes = FrameSizeBytesMax;
         socket.Options.ReconnectIntervalMaxMs = ReconnectIntervalMaxMs;

@@ -18,8 +18,8 @@ internal sealed record KeyFault(string Message, string Cure, bool IsFinal);
 /// <param name="server">The address as the user knows it.</param>
 internal sealed class KeyDiagnosis(ZmqContext context, Endpoint server)
 {
-    // NetMQ: a connection that ends this soon has failed its handshake.
-    private const int HandshakeMsMax = 1_000;
+    /// <summary>NetMQ: a connection that ends this soon has failed its handshake.</summary>
+    internal const int HandshakeMsMax = 1_000;
 
     // While the cluster's key is rotated, a client fails with one server key before it tries the next.
     private const int RotationMsMax = 400;
