@@ -83,6 +83,7 @@ internal static class BackupCommand
                 : [],
             Directory = directory,
             Cluster = named is null ? null : new Guid(named.ClusterId.Span),
+            IsClusterUp = named is null && sources.Count == 0,
         };
         using var zeroMq = new ZmqContext();
         BackupResult result = new BackupRun(options, stop).Run(zeroMq);

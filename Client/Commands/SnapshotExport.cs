@@ -14,7 +14,7 @@ namespace Chorus.Client.Commands;
 internal sealed record SnapshotExport(KvStateMachine Store, ulong Index)
 {
     /// <summary>Makes it from a backup in a temporary directory, which is removed again.</summary>
-    /// <param name="sources">Transfer addresses.</param>
+    /// <param name="sources">Transfer addresses, which a replica has just named.</param>
     /// <param name="stop">Ends it early.</param>
     public static SnapshotExport Fetch(IReadOnlyList<HostEndpoint> sources, CancellationToken stop)
     {
@@ -22,7 +22,7 @@ internal sealed record SnapshotExport(KvStateMachine Store, ulong Index)
         try
         {
             using var zeroMq = new ZmqContext();
-            var options = new BackupOptions { Sources = sources, Directory = folder.FullName };
+            var options = new BackupOptions { Sources = sources, Directory = folder.FullName, IsClusterUp = true };
             BackupResult backup = new BackupRun(options, stop).Run(zeroMq);
             if (backup.State.Store.Shards.Table is { ServesAll: false })
             {

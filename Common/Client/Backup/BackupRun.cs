@@ -34,7 +34,7 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
     {
         using var pump = new Pump(context, _clock, stop);
         SourceChoice sources = SourceChoice.Of(
-            pump.Survey([.. options.Sources.Select(source => source.ToString())]));
+            pump.Survey([.. options.Sources.Select(source => source.ToString())]), options.IsClusterUp);
         if (options.Cluster is { } wanted && wanted != sources.ClusterId)
         {
             throw ChorusException.Failed(
@@ -179,6 +179,9 @@ public sealed record BackupOptions
 
     /// <summary>The cluster that the sources must belong to; null: any.</summary>
     internal Guid? Cluster { get; init; }
+
+    /// <summary>Whether a replica has just named <see cref="Sources"/> at its client port.</summary>
+    internal bool IsClusterUp { get; init; }
 }
 
 /// <summary>What a backup holds, and what was done for it.</summary>

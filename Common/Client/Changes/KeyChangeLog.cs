@@ -332,6 +332,7 @@ public sealed class KeyChangeLog
             var options = new LogSubscriptionOptions
             {
                 Sources = cluster.Sources,
+                IsClusterUp = cluster.Store is null,
                 Cursor = _start = cursor,
                 Keys = log.Keys,
                 Unavailable = log.Report,

@@ -253,7 +253,7 @@ public sealed class LogSubscription : ILogSink, IDisposable
             new FollowerLogFilter(_logger, () => _follower?.State == FollowerState.Gap));
         _follower.Use(_sources);
         _follower.SkipTo(LogIndex.Max(_options.From, position.Index.Next));
-        var diagnosis = new SubscriptionDiagnosis(_clusterId, _follower, probe);
+        var diagnosis = new SubscriptionDiagnosis(_clusterId, _follower, probe, _options.IsClusterUp);
         (LogIndex Index, long Micros) progress = (_follower.Position.Index, 0);
         long examineMicros = 0;
         while (!_isStopping)

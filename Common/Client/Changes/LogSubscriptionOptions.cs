@@ -70,6 +70,9 @@ public sealed record LogSubscriptionOptions
     /// <summary>Called after each round with the outage, if any.</summary>
     internal Action<ChangesUnavailableException?>? RoundEnded { get; init; }
 
+    /// <summary>Whether a replica has just named the sources at its client port.</summary>
+    internal bool IsClusterUp { get; init; }
+
     /// <summary>Changes the limits of the follower.</summary>
     internal Func<LogFollowerOptions, LogFollowerOptions>? Limits { get; init; }
 

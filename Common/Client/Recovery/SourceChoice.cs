@@ -33,7 +33,13 @@ public sealed record SourceChoice
 
     /// <summary>Judges the answers.</summary>
     /// <exception cref="ChorusException">There are none, or they are of several clusters.</exception>
-    public static SourceChoice Of(IReadOnlyList<SurveyedSource> survey)
+    public static SourceChoice Of(IReadOnlyList<SurveyedSource> survey) => Of(survey, isClusterUp: false);
+
+    /// <summary>Judges the answers.</summary>
+    /// <param name="survey">The answers.</param>
+    /// <param name="isClusterUp">Whether a replica has just named these addresses at its client port.</param>
+    /// <exception cref="ChorusException">There are none, or they are of several clusters.</exception>
+    internal static SourceChoice Of(IReadOnlyList<SurveyedSource> survey, bool isClusterUp)
     {
         SurveyedSource[] answered = [.. survey.Where(source => source.Description is not null)];
         if (answered.Length == 0)
@@ -42,10 +48,19 @@ public sealed record SourceChoice
                 throw new ChorusException(ExitCodes.Unreachable, "key_refused", message, cure);
             if (survey.FirstOrDefault(source => source.Objection.Length > 0) is { } wrong)
                 throw new ChorusException(ExitCodes.Unreachable, "wrong_port", wrong.Objection);
+            string addresses = string.Join(", ", survey.Select(source => source.Address));
+            if (isClusterUp && !survey.Any(source => source.HasRefused))
+            {
+                throw new ChorusException(
+                    ExitCodes.Unreachable, "unreachable",
+                    $"the cluster is running, but its transfer ports cannot be reached from here: {addresses}",
+                    "Run this command on a machine that reaches them. For a backup it is enough to forward one of "
+                        + "them, and to name the forwarded address with -recov");
+            }
             throw new ChorusException(
-                ExitCodes.Unreachable, "unreachable",
-                $"no source answers at {string.Join(", ", survey.Select(source => source.Address))}",
-                "Start a replica or a logger, and name its -hrecov address (of a replica: -raft port + 2000)");
+                ExitCodes.Unreachable, "unreachable", $"no source answers at {addresses}",
+                "Check that a replica or a logger is running, and that this machine reaches its -hrecov address (of a "
+                    + "replica: -raft port + 2000). Name a forwarded port with -recov");
         }
         if (answered.FirstOrDefault(source => source.ClusterId != answered[0].ClusterId) is { } other)
         {

@@ -10,7 +10,7 @@ internal sealed class SubscriberStatus(
     private long _notAheadMicros = startMicros;
     private long _foundMicros = startMicros;
     private long _notGapMicros = startMicros;
-    private FollowerState _saidState;
+    private FollowerState? _saidState;
 
     public FollowerState State { get; private set; }
 
@@ -123,7 +123,8 @@ internal sealed class SubscriberStatus(
         _ => (
             "none of its sources can be followed: "
                 + Each(s => s.Trouble.Length > 0 ? s.Trouble : "it does not answer"),
-            "Start a replica, or correct the addresses; it resumes automatically"),
+            "Check that a replica is running, and that this machine reaches its feed and transfer ports at the "
+                + "addresses that it announces; it resumes automatically"),
     };
 
     private string Each(Func<FeedSource, string> say) => sources.All.Count == 0

@@ -158,6 +158,51 @@ public sealed class KeyedClusterTests : IDisposable
             "the key is named");
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_watch_tries_the_second_key_of_the_cluster(bool atClientPort)
+    {
+        await using KvClient client = Client("client", seconds: 60);
+        Assert.True((await client.SetAsync("key", "value")).IsOk);
+        var cluster = new Guid((await client.Client.StatusAsync(_ports[0].ToString()))!.ClusterId.Span);
+        File.Move(Path.Combine(_keys.Path, "server.key"), Path.Combine(_keys.Path, "server.old.key"));
+        _keys.Make("server");
+        using var watch = new KeyWatch(
+            cluster, [_ports[atClientPort ? 0 : 4].ToString()], [], _keys.Open("client"), atClientPort);
+        await Waiting.UntilAsync(
+            async () => (await client.SetAsync("key", "value")).IsOk
+                && watch.TryReceive(TimeSpan.FromMilliseconds(100), out _),
+            "a change");
+    }
+
+    [Fact]
+    public async Task A_reader_that_reaches_only_the_client_port_is_told_which_ports_it_needs()
+    {
+        HostEndpoint[] ports = [.. RunningCluster.FreePorts(5).Select(port => new HostEndpoint("127.0.0.1", port))];
+        // It listens at 127.0.0.1 only.
+        ReplicaHostOptions options = Options("b", ports) with { Keys = _keys.Open("b"), AdvertisedHost = "127.0.0.2" };
+        using var stop = new CancellationTokenSource();
+        Task run = Task.Factory.StartNew(() => Host(options).Run(stop.Token), TaskCreationOptions.LongRunning);
+        try
+        {
+            var log = new KeyChangeLog(ports[0].ToString())
+            {
+                Keys = _keys.Open("client"),
+                UnavailableAfter = TimeSpan.FromTicks(1),
+            };
+            await Waiting.UntilAsync(
+                async () => (await Record.ExceptionAsync(async () => await log.ReadAsync().FirstAsync()))
+                    is ChangesUnavailableException outage && outage.Cure.Contains("has answered at its client port"),
+                "the ports are named");
+        }
+        finally
+        {
+            await stop.CancelAsync();
+            await run;
+        }
+    }
+
     [Fact]
     public void A_hosted_replica_takes_its_keys_from_its_options()
     {

@@ -30,6 +30,15 @@ public sealed class SourceChoiceTests
     }
 
     [Fact]
+    public void Silent_sources_of_a_cluster_that_has_just_answered_are_unreachable_and_not_stopped()
+    {
+        ChorusException error = Assert.Throws<ChorusException>(
+            () => SourceChoice.Of([new SurveyedSource("s0", null)], isClusterUp: true));
+        Assert.Equal("the cluster is running, but its transfer ports cannot be reached from here: s0", error.Message);
+        Assert.Contains("-recov", error.Cure);
+    }
+
+    [Fact]
     public void Sources_of_two_clusters_are_refused()
     {
         ChorusException error = Assert.Throws<ChorusException>(
