@@ -15,6 +15,7 @@ internal static class KeyRequest
     /// <summary>Most bytes of a body.</summary>
     public const int BodyBytesMax = 5 << 20;
 
+    private const int PartBytes = 16 << 10;
     private const string Path = "/key/";
 
     /// <summary>
@@ -83,7 +84,7 @@ internal static class KeyRequest
         RefusePartialOrEncoded(context);
         RefuseLong(context.Request.ContentLength ?? 0);
         using var body = new MemoryStream();
-        byte[] part = new byte[16 << 10];
+        byte[] part = new byte[Math.Clamp(context.Request.ContentLength ?? PartBytes, 1, PartBytes)];
         int read;
         while ((read = await context.Request.Body.ReadAsync(part, context.RequestAborted).ConfigureAwait(false)) > 0)
         {
