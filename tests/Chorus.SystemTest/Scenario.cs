@@ -49,7 +49,9 @@ internal sealed class Scenario(Run run, World world)
             }
         }
         run.Say("verifying");
-        await run.AllAsync(VerifyAsync(watchers), world.Logger.VerifyAsync(), PortAccess.VerifyAsync(run, world.Kv));
+        await run.AllAsync(
+            VerifyAsync(watchers), world.Logger.VerifyAsync(),
+            new Refusals(run, world.Programs, world.Kv).VerifyAsync());
 
         run.Say("backup and restore");
         await RestoreAsync(watchers);

@@ -43,7 +43,9 @@ internal sealed class ShardedScenario(Run run, World world)
             while (run.Now < run.Time || !_faults.IsComplete);
         }
         run.Say("verifying");
-        await run.AllAsync(VerifyAsync(kv), watchers.CaughtUpAsync(), PortAccess.VerifyAsync(run, world.Groups[1]));
+        await run.AllAsync(
+            VerifyAsync(kv), watchers.CaughtUpAsync(),
+            new Refusals(run, world.Programs, world.Groups[1]).VerifyAsync());
         await logger.VerifyAsync(await _counters.VerifyAsync(kv));
 
         run.Say("backup and restore");

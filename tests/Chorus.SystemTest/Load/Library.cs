@@ -5,9 +5,10 @@ using Chorus.Common.Protocol;
 namespace Chorus.SystemTest;
 
 /// <summary>The .NET client. It reads from the leader or one replica, and may reach one relay only.</summary>
+/// <remarks>A relayed client has a prefix limit, so it must prove its sessions.</remarks>
 internal sealed class Library(Cluster cluster, bool isKvstore, Node? readFrom = null, Node? relay = null) : IProtocol
 {
-    private readonly KvClient _kv = new(cluster.Options with
+    private readonly KvClient _kv = new((relay is null ? cluster.Options : cluster.LimitedOptions) with
     {
         Servers = [relay?.Port ?? cluster.Servers],
         ListedServersOnly = relay is not null,

@@ -44,21 +44,4 @@ internal static class PortAccess
         File.WriteAllText($"{_pem}.new", $"{certificate.ExportCertificatePem()}\n{key.ExportPkcs8PrivateKeyPem()}\n");
         File.Move($"{_pem}.new", _pem, overwrite: true);
     }
-
-    /// <summary>Every replica refuses a caller without a token, and the token outside its prefix.</summary>
-    public static async Task VerifyAsync(Run run, Cluster cluster)
-    {
-        if (Token is null)
-            return;
-        using var anonymous = new HttpClient(new SocketsHttpHandler { UseProxy = false, SslOptions = Tls });
-        foreach (Node node in cluster.Nodes)
-        {
-            using HttpResponseMessage response =
-                await anonymous.GetAsync($"https://{node.Http}/key?prefix={Store.Prefix}", run.Stop);
-            Run.Expect((int)response.StatusCode == 401, $"{node.Name} answers {response.StatusCode} without a token");
-            (var status, string body) = await Web.SendAsync(HttpMethod.Get, $"https://{node.Http}/key?keys");
-            Run.Expect((int)status == 403, $"{node.Name} answers a listing beyond the prefix with {status}: {body}");
-            Run.Expect(!node.Server.Output.Contains(Token), $"{node.Name} has logged a token");
-        }
-    }
 }

@@ -25,6 +25,9 @@ internal sealed class Cluster : IDisposable
 
     public ChorusClientOptions Options => new() { Servers = [Servers], Keys = _programs.Keys };
 
+    /// <summary>The same with a writer's CURVE key that is limited to the keys of the model.</summary>
+    public ChorusClientOptions LimitedOptions => Options with { Keys = _programs.KeysOf("limited") };
+
     public async Task StartAsync()
     {
         Nodes[0].Start();

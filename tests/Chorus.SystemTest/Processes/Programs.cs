@@ -18,7 +18,9 @@ internal sealed class Programs(Run run) : IDisposable
     public string KeyFolder => Path.Combine(run.Folder, "keys");
 
     /// <summary>Null where libzmq is missing: scripts/system-test then creates no keyring.</summary>
-    public Keyring? Keys => Directory.Exists(KeyFolder) ? Keyring.Open(KeyFolder, Keyring.ClientName) : null;
+    public Keyring? Keys => KeysOf(Keyring.ClientName);
+
+    public Keyring? KeysOf(string name) => Directory.Exists(KeyFolder) ? Keyring.Open(KeyFolder, name) : null;
 
     public string PathOf(string program) => Path.Combine(run.Root, "bin", program);
 
