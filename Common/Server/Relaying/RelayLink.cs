@@ -85,8 +85,9 @@ internal sealed class RelayLink : IDisposable
         {
         }
         Watch();
-        if (!_isVerified && (_connection.Monitor.WasRefused && !_connection.Endpoint.IsName
-            || nowMs - _usedAtMs > ConnectTimeoutMs))
+        // A failed handshake is followed by the same event as a refused connection.
+        bool isDown = _connection.Monitor.WasRefused && !_connection.Endpoint.IsName && _trouble is null;
+        if (!_isVerified && (isDown || nowMs - _usedAtMs > ConnectTimeoutMs))
             EndReason ??= _trouble ?? "it does not answer";
         if (_pending.Count == 0 && nowMs - _usedAtMs > IdleTimeoutMs)
             EndReason ??= "it is not used";

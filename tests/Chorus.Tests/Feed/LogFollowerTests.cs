@@ -366,6 +366,14 @@ public sealed class LogFollowerTests
     }
 
     [Fact]
+    public void Having_no_source_from_the_start_is_logged_once()
+    {
+        var world = new SubscriberWorld(100);
+        world.Pass(20 * Second);
+        Assert.Contains("none of its sources", Assert.Single(world.Heard.Warnings), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Sources_may_come_and_go()
     {
         var world = new SubscriberWorld(100);

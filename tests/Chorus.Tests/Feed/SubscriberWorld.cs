@@ -1,7 +1,7 @@
 using Chorus.Common.Feed;
 using Chorus.Common.Log;
+using Chorus.Tests.Hosting;
 using Chorus.Tests.Transfer;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Feed;
 
@@ -15,8 +15,10 @@ internal sealed class SubscriberWorld : FeedWorld, ILogSink
     {
         options ??= new LogFollowerOptions { ClusterId = FakeSource.Cluster, Name = "log0" };
         First = position.Index.Value + 1;
-        Follower = new LogFollower(options, position, this, this, this, this, NullLogger.Instance);
+        Follower = new LogFollower(options, position, this, this, this, this, Heard);
     }
+
+    public Heard Heard { get; } = new();
 
     public LogFollower Follower { get; }
 

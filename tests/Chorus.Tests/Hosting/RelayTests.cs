@@ -145,8 +145,9 @@ public sealed class RelayTests : IDisposable
         using RawClient limited = new(Address(1), _keysOfRelay.Open("limited"));
         SessionOpened Open(RawClient caller)
         {
+            Requests open = Wrap("", new() { ChangeSession = new() });
             Response? opened = null;
-            Waiting.Until(() => (opened = caller.Ask(Wrap("", new() { ChangeSession = new() }))).Code == Code.Ok, "Ok");
+            Waiting.Until(() => (opened = caller.Ask(open)).Code == Code.Ok, "a session");
             return SessionOpened.Parser.ParseFrom(opened!.Payload);
         }
         (SessionOpened theirs, SessionOpened own) = (Open(owner), Open(limited));
