@@ -79,6 +79,11 @@ public sealed class AccessTableTests(GuardedServer server)
         Query(Operation.ShardReport, Trusted, Limit.Irrelevant),
         Query(Operation.ShardExport, Members, Limit.Excludes),
         Request("write", Writers, Limit.OwnKeys, key => new() { Write = Further(Operation.Edit, key) }),
+        Command(Operation.TopicWrite, Writers),
+        Query(Operation.TopicQuery, Readers),
+        Query(Operation.TopicFetch, Readers),
+        Request("write", Writers, Limit.OwnKeys, key => new() { Write = FurtherTopic(Operation.TopicWrite, key) }),
+        Request("write", Writers, Limit.OwnKeys, key => new() { Write = FurtherTopic(Operation.Edit, key) }),
         Edit(KvEdit.Put, Writers),
         Edit(KvEdit.Delete, Writers),
         Edit(KvEdit.Check, Writers),
@@ -96,6 +101,7 @@ public sealed class AccessTableTests(GuardedServer server)
         Transfer(TransferMessageType.Credit, Readers, Limit.Excludes),
         Transfer(TransferMessageType.Close, Readers, Limit.Excludes),
         Transfer(TransferMessageType.Report, Readers, Limit.Excludes),
+        Transfer(TransferMessageType.Topic, Readers, Limit.Excludes),
 
         .. Http("GET HEAD", "/livez", Anyone, Limit.Irrelevant),
         .. Http("GET HEAD", "/readyz", Anyone, Limit.Irrelevant),
@@ -230,6 +236,16 @@ public sealed class AccessTableTests(GuardedServer server)
         Key = ByteString.CopyFromUtf8("also/k"),
         MoreKeys = { operation == Operation.Edit ? [] : new[] { key } },
         Also = { operation == Operation.Edit ? new[] { Bytes(Operation.Get, key, KvEdit.Check) } : [] },
+    }.ToByteString();
+
+    private static ByteString FurtherTopic(Operation operation, ByteString topic) => new KvCommand
+    {
+        Operation = operation,
+        Key = ByteString.CopyFromUtf8("also/k"),
+        Topic = new TopicSteps
+        {
+            Steps = { new TopicStep { Topic = "also/k" }, new TopicStep { Topic = topic.ToStringUtf8() } },
+        }.ToByteString(),
     }.ToByteString();
 
     // Opens Kvstore's HTTP port without a replica, and finds the application among the objects that it owns.

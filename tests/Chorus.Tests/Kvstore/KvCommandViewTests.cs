@@ -73,8 +73,8 @@ public sealed class KvCommandViewTests
         Assert.False(KvCommandView.TryRead(deep, out _));
     }
 
-    // The operations of sharding are read by ShardCommand.
-    private static bool HasKey(Operation operation) => operation is < Operation.ShardChange or > Operation.ShardExport;
+    // The operations of sharding and of topics have readers of their own.
+    private static bool HasKey(Operation operation) => operation is < Operation.ShardChange or > Operation.TopicFetch;
 
     private static bool Compare(byte[] bytes)
     {

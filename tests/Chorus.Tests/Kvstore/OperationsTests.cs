@@ -40,9 +40,9 @@ public sealed class OperationsTests
         {
             IStateMachine machine = Make(inFile);
             Apply(machine, 1, SessionWorld.Set("3", "4").ToByteArray());
-            // The operations of sharding take no key; tests/Chorus.Tests/Shards has their effects.
-            bool isOfShards = operation is >= Operation.ShardChange and <= Operation.ShardExport;
-            if (isOfShards || Queries.Contains(operation) || (inFile && InMemoryOnly.Contains(operation)))
+            // The operations of sharding and of topics change no key; their own folders test their effects.
+            bool isKeyless = operation is >= Operation.ShardChange and <= Operation.TopicFetch;
+            if (isKeyless || Queries.Contains(operation) || (inFile && InMemoryOnly.Contains(operation)))
             {
                 Assert.Equal((operation, Code.BadRequest), (operation, machine.Validate(Command(operation), out _)));
                 continue;
