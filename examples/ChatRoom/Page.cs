@@ -1,5 +1,5 @@
 using System.Text.Json;
-using Chorus.Common.Feed;
+using Chorus.Common.Client;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
@@ -20,7 +20,7 @@ internal static class Page
         web.Use(RefuseOtherSites);
         web.MapGet("/", () => Results.Stream(
             typeof(Page).Assembly.GetManifestResourceStream("page.html")!, "text/html; charset=utf-8"));
-        web.MapGet("/lines", (string room, ulong? from, HttpContext http) =>
+        web.MapGet("/lines", (string room, long? from, HttpContext http) =>
             SendLinesAsync(rooms, room, from ?? 0, http, stop));
         web.MapPost("/say", async ([FromBody] Saying saying, CancellationToken gone) =>
             await rooms.SayAsync(saying.Room, saying.Nick, saying.Text, gone) is { } error
@@ -31,24 +31,24 @@ internal static class Page
         await Task.Delay(Timeout.Infinite, stop).ContinueWith(static _ => { }, TaskScheduler.Default);
     }
 
-    // A browser that lost its connection sends the cursor of its last line, and misses nothing.
+    // A browser that lost its connection sends the id of its last line, and misses nothing.
     private static async Task SendLinesAsync(
-        Rooms rooms, string room, ulong from, HttpContext http, CancellationToken stop)
+        Rooms rooms, string room, long from, HttpContext http, CancellationToken stop)
     {
-        string? id = http.Request.Headers["Last-Event-ID"];
-        FeedCursor? cursor = FeedCursor.TryParse(id, out FeedCursor after) ? after : null;
-        if (ulong.TryParse(id, out ulong last))
-            from = last + 1;
+        TopicPosition position = http.Request.Headers["Last-Event-ID"].ToString().Split('/') is [var topic, var next]
+            && ulong.TryParse(topic, out ulong topicId) && uint.TryParse(next, out uint offset)
+                ? TopicPosition.At(topicId, [offset])
+                : TopicPosition.At(Math.Max(0, from));
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(stop, http.RequestAborted);
         http.Response.ContentType = "text/event-stream";
         http.Response.Headers.CacheControl = "no-store";
         await http.Response.Body.FlushAsync(ended.Token);
-        await foreach (Line line in rooms.ListenAsync(room, from, cursor, ended.Token))
+        await foreach (Line line in rooms.ListenAsync(room, position, ended.Token))
         {
             string json = JsonSerializer.Serialize(
                 new { line.Index, line.Time, line.Nick, line.Text }, JsonSerializerOptions.Web);
-            string position = line.Cursor is null ? "" : $"id: {line.Cursor}\n";
-            await http.Response.WriteAsync($"{position}data: {json}\n\n", ended.Token);
+            string id = line.TopicId == 0 ? "" : $"id: {line.TopicId}/{line.Index + 1}\n";
+            await http.Response.WriteAsync($"{id}data: {json}\n\n", ended.Token);
         }
     }
 

@@ -1,12 +1,13 @@
-// A chat on a replicated log, in the terminal and in the browser.
+// A chat on topics, in the terminal and in the browser.
 //
 //   dotnet run --project examples/ChatRoom -- -nick ada -http 8080
 //
 //   -config FILE  the replicas, by rep and svrIps as in client-config.toml, which is the default
-//   -nick NAME    -room ROOM    -from INDEX: begin there in the log    -http PORT: serve the page as well
+//   -nick NAME    -room ROOM    -from INDEX: begin with that line    -http PORT: serve the page as well
 //
 // In the terminal: a line says itself. /join ROOM [INDEX], /nick NAME, /quit.
 using System.Runtime.InteropServices;
+using Chorus.Common.Client;
 using Chorus.Examples.ChatRoom;
 using Tomlyn;
 
@@ -78,11 +79,11 @@ async Task<string?> SayAsync(string text)
 CancellationTokenSource Join(string from)
 {
     var left = CancellationTokenSource.CreateLinkedTokenSource(stop.Token);
-    _ = PrintAsync(room, ulong.TryParse(from, out ulong index) ? index : 0, left.Token);
+    _ = PrintAsync(room, TopicPosition.At(uint.TryParse(from, out uint index) ? index : 0), left.Token);
     return left;
 }
 
-async Task PrintAsync(string where, ulong from, CancellationToken left)
+async Task PrintAsync(string where, TopicPosition from, CancellationToken left)
 {
     try
     {

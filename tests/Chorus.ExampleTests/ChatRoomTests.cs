@@ -13,28 +13,25 @@ public sealed class ChatRoomTests
         using var folder = new TemporaryDirectory();
         using var cluster = new RunningCluster(folder.Path);
         await using var rooms = new Rooms(cluster.ClientAddress);
-        await using var other = new KvClient(cluster.ClientAddress);
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(30));
         Task<Line[]> first = HearAsync(rooms, 0, 3, deadline.Token);
 
         Assert.Null(await rooms.SayAsync("lobby", "ada", "hello", deadline.Token));
-        Assert.Null(await rooms.SayAsync("elsewhere", "eve", "psst", deadline.Token));
+        Assert.Null(await rooms.SayAsync("Grüner Salon", "eve", "psst", deadline.Token));
         Assert.Null(await rooms.SayAsync("lobby", "grace", "hello", deadline.Token));
-        // Not everything under the key of a room was said there.
-        (await other.SetAsync("chat/lobby", "no line")).EnsureAnswered();
         Assert.Null(await rooms.SayAsync("lobby", "ada", "<b>bye</b>", deadline.Token));
 
         Line[] heard = await first;
         Assert.Equal(
             ["ada: hello", "grace: hello", "ada: <b>bye</b>"], heard.Select(line => $"{line.Nick}: {line.Text}"));
-        // Who comes later, or was away, hears the rest from the log.
+        // Who comes later, or was away, hears the rest from the topic.
         Assert.Equal(heard[1..], await HearAsync(rooms, heard[0].Index + 1, 2, deadline.Token));
     }
 
-    private static async Task<Line[]> HearAsync(Rooms rooms, ulong from, int count, CancellationToken stop)
+    private static async Task<Line[]> HearAsync(Rooms rooms, long from, int count, CancellationToken stop)
     {
         List<Line> lines = [];
-        await foreach (Line line in rooms.ListenAsync("lobby", from, stop))
+        await foreach (Line line in rooms.ListenAsync("lobby", TopicPosition.At(from), stop))
         {
             lines.Add(line);
             if (lines.Count == count)
