@@ -35,6 +35,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether the store has three groups, between which slots move.</summary>
     public bool IsSharded { get; init; }
 
+    /// <summary>Whether the order pipeline runs instead of the load on keys.</summary>
+    public bool HasTopics { get; init; }
+
     public TimeSpan Now => _clock.Elapsed;
 
     /// <summary>Cancelled at the first violation and at the end.</summary>

@@ -21,7 +21,9 @@ internal sealed class Scenario(Run run, World world)
         {
             await run.Spawn(
                 "the scenario",
-                run.IsSharded ? new ShardedScenario(run, world).PlayAsync : new Scenario(run, world).PlayAsync);
+                run.IsSharded ? new ShardedScenario(run, world).PlayAsync
+                : run.HasTopics ? new TopicScenario(run, world).PlayAsync
+                : new Scenario(run, world).PlayAsync);
             run.End();
         }
         run.Say(string.Join(", ", run.Counts.OrderBy(count => count.Key).Select(c => $"{c.Value} {c.Key}")));

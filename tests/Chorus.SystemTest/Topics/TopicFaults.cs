@@ -1,0 +1,117 @@
+using Chorus.Common.Client;
+using Chorus.Examples.Orders;
+
+namespace Chorus.SystemTest;
+
+/// <summary>What goes wrong while the order pipeline runs.</summary>
+internal sealed class TopicFaults(Run run, Cluster cluster, Pipeline pipeline, LateLogger logger)
+{
+    private readonly Random _random = run.RandomFor("faults");
+
+    /// <summary>Rounds of all faults, each round in a new order; at least one.</summary>
+    public IEnumerable<(string Name, Func<Task> Play)> Schedule()
+    {
+        (string, Func<Task>)[] faults =
+        [
+            ("kill the producer", KillProducerAsync), ("kill a consumer", KillConsumerAsync),
+            ("freeze a consumer", FreezeConsumerAsync), ("kill the leader", KillLeaderAsync),
+            ("kill all servers", KillAllAsync), ("partition", PartitionAsync), ("replace all members", ReplaceAllAsync),
+            ("damage a message file", DamageAsync),
+        ];
+        for (int i = 0; i < faults.Length || run.Now < run.Time; i++)
+        {
+            if (i % faults.Length == 0)
+                _random.Shuffle(faults);
+            yield return faults[i % faults.Length];
+        }
+    }
+
+    private async Task KillProducerAsync()
+    {
+        for (int i = 0; i < 4; i++)
+        {
+            await run.PauseAsync(_random.Next(200, 1200));
+            pipeline.KillProducer();
+        }
+    }
+
+    private async Task KillConsumerAsync()
+    {
+        Server biller = pipeline.Billers[_random.Next(2)];
+        await biller.KillAsync();
+        pipeline.Start(biller);
+        await run.PauseAsync(2000);
+    }
+
+    // For longer than its lease, so it wakes up with partitions that it no longer owns.
+    private async Task FreezeConsumerAsync()
+    {
+        Server biller = pipeline.Billers[_random.Next(2)];
+        biller.Freeze();
+        await run.PauseAsync(5000);
+        biller.Thaw();
+    }
+
+    private async Task KillLeaderAsync()
+    {
+        Node leader = await cluster.LeaderAsync();
+        await leader.Server.KillAsync();
+        await cluster.LeaderAsync();
+        leader.Start();
+    }
+
+    private async Task KillAllAsync()
+    {
+        await Task.WhenAll(cluster.Nodes.Select(node => node.Server.KillAsync()).Append(logger.Server.KillAsync()));
+        foreach (Node node in cluster.Nodes)
+            node.Start();
+        logger.Start();
+    }
+
+    private async Task PartitionAsync()
+    {
+        await cluster.ClientAsync("chaos", "partition", "1");
+        await run.PauseAsync(1500);
+        await cluster.ClientAsync("chaos", "heal");
+    }
+
+    private async Task ReplaceAllAsync()
+    {
+        foreach (Node node in cluster.Nodes)
+        {
+            await cluster.ReplaceAsync(node);
+            await cluster.HealthyAsync();
+        }
+    }
+
+    // The node is down meanwhile, so that it has the messages in no cache. Reading them must find and repair the
+    // damage.
+    private async Task DamageAsync()
+    {
+        await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
+        ulong id = (await store.Topic(Shop.Orders).DescribeAsync())!.Id;
+        Node node = cluster.Nodes[_random.Next(3)];
+        await node.Server.StopAsync();
+        string[] files = Directory.GetFiles(Path.Combine(node.Data, "topics"), $"{id:x16}-*-{0:x16}.messages");
+        string file = files.Order().ElementAt(_random.Next(files.Length));
+        byte[] whole = await File.ReadAllBytesAsync(file);
+        byte[] damaged = _random.Next(2) == 0 ? [.. whole] : whole[..((whole.Length + 1) / 2)];
+        damaged[_random.Next(damaged.Length)] ^= 0x10;
+        await File.WriteAllBytesAsync(file, damaged);
+        node.Start();
+        await cluster.HealthyAsync();
+        await using var there = new KeyValueStore(cluster.Options with { ReadFrom = node.Port });
+        await Pipeline.ReadAsync(there, Shop.Orders);
+        await run.UntilAsync($"{node.Name} has repaired {file}", () => Read(file).AsSpan().StartsWith(whole));
+        if (node.Server.Output.Contains("damaged or missing"))
+            run.Count("files repaired from other members");
+    }
+
+    private static byte[] Read(string path)
+    {
+        using var file = new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
+        using var bytes = new MemoryStream();
+        file.CopyTo(bytes);
+        return bytes.ToArray();
+    }
+}

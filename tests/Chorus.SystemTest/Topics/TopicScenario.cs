@@ -1,0 +1,105 @@
+using Chorus.Common.Client;
+using Chorus.Examples.Orders;
+
+namespace Chorus.SystemTest;
+
+/// <summary>
+/// The order pipeline under faults, beside a small topic whose history only the Logger keeps. Then backup and restore.
+/// </summary>
+internal sealed class TopicScenario(Run run, World world)
+{
+    private const string Small = "readings";
+    private const int ReadingBytes = 20_000;
+
+    private readonly Cluster _cluster = world.Kv;
+    private volatile bool _isEnding;
+
+    public async Task PlayAsync()
+    {
+        var logger = new LateLogger(run, world.Programs, [_cluster]);
+        var pipeline = new Pipeline(run, world.Programs, _cluster);
+        await _cluster.StartAsync();
+        logger.Start();
+        await using var store = new KeyValueStore(_cluster.Options);
+        await _cluster.ClientAsync("topic", "create", Shop.Orders, "-partitions", "4", "-size", "64M");
+        await _cluster.ClientAsync("topic", "create", Small, "-size", "1M");
+        Array.ForEach(pipeline.Billers, pipeline.Start);
+        Task placing = run.Spawn("the producer", () => pipeline.PlaceAsync(store));
+        Task<int> readings = PublishReadingsAsync(store);
+        await CutLogAsync();
+        run.Say("the log is cut");
+
+        foreach ((string name, Func<Task> play) in new TopicFaults(run, _cluster, pipeline, logger).Schedule())
+        {
+            run.Say(name);
+            await play();
+            await _cluster.HealthyAsync();
+            run.Count(name);
+        }
+        pipeline.EndPlacing();
+        _isEnding = true;
+        await run.AllAsync(placing, readings);
+        run.Say("verifying");
+        await pipeline.VerifyAsync(store);
+        await VerifyReadingsAsync(store, await readings);
+        await logger.VerifyAsync();
+
+        run.Say("backup and restore");
+        await Task.WhenAll(pipeline.Billers.Select(biller => biller.KillAsync()).Append(logger.Server.StopAsync()));
+        await RestoreAsync((await store.Topic(Shop.Orders).DescribeAsync())!.Id, pipeline);
+        await run.AllAsync(_cluster.Nodes.Select(node => node.Server.StopAsync()));
+    }
+
+    // New members must then get the messages from files, since the log no longer has them.
+    private async Task CutLogAsync()
+    {
+        await using var kv = new KvClient(_cluster.Options);
+        byte[] value = new byte[32 << 10];
+        await run.UntilAsync("all replicas have cut their logs", async () =>
+        {
+            await Task.WhenAll(Enumerable.Range(0, 32).Select(_ => kv.SetAsync("ballast", value, run.Stop).AsTask()));
+            return !_cluster.Nodes.Any(node => File.Exists(Path.Combine(node.Data, "segment-0000000000000001.log")));
+        });
+    }
+
+    // Slowly, so that the replicas keep each message for longer than the Logger is ever down.
+    private async Task<int> PublishReadingsAsync(KeyValueStore store)
+    {
+        int count = 0;
+        for (; !_isEnding || count * ReadingBytes < 3 << 19; await run.PauseAsync(_isEnding ? 10 : 1000))
+        {
+            try
+            {
+                var options = new PublishOptions { Producer = "sensor", Sequence = count + 1 };
+                await store.Topic(Small).PublishAsync($"{count}".PadRight(ReadingBytes), options, run.Stop);
+                count++;
+            }
+            catch (ChorusClientException)
+            {
+                run.Count("publishes that were repeated");
+            }
+        }
+        return count;
+    }
+
+    private static async Task VerifyReadingsAsync(KeyValueStore store, int count)
+    {
+        Run.Expect((await store.Topic(Small).DescribeAsync())!.Partitions[0].First > 0, $"{Small} was never trimmed");
+        List<string> all = await store.Topic(Small).ReadAsync<string>(TopicPosition.At(0), new() { StopAtEnd = true })
+            .Select(message => message.Value.TrimEnd()).ToListAsync();
+        Run.Expect(
+            all.SequenceEqual(Enumerable.Range(0, count).Select(number => $"{number}")),
+            $"Logger and replicas serve {all.Count} readings instead of {count}, or others");
+    }
+
+    private async Task RestoreAsync(ulong idBefore, Pipeline pipeline)
+    {
+        string backup = Path.Combine(run.Folder, "backup");
+        await _cluster.ClientAsync("backup", "-out", backup);
+        await _cluster.RestoreAsync(backup);
+        await using var store = new KeyValueStore(_cluster.Options);
+        Run.Expect(
+            (await store.Topic(Shop.Orders).DescribeAsync())!.Id != idBefore, "a restored topic has kept its id");
+        await pipeline.VerifyAsync(store);
+    }
+}
