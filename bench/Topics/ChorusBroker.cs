@@ -1,0 +1,38 @@
+using Chorus.Common.Client;
+
+namespace Chorus.Bench.Topics;
+
+/// <summary>A topic of Chorus; or its keys, for comparison.</summary>
+internal sealed class ChorusBroker(string servers, bool setsKeys) : IBroker
+{
+    private const string Topic = "bench";
+
+    private static readonly string[] Keys = [.. Enumerable.Range(0, 10_000).Select(number => $"{number}")];
+
+    private readonly ChorusClient _client = new(new() { Servers = [servers], Timeout = TimeSpan.FromSeconds(30) });
+
+    public async Task<IBroker> OpenAsync()
+    {
+        await new KeyValueStore(_client).Topic(Topic).CreateAsync(new TopicOptions { Bytes = 0 });
+        return this;
+    }
+
+    // A store for each producer, so that the messages of different producers are not batched into one record.
+    public Func<byte[], Task> NewProducer()
+    {
+        var store = new KeyValueStore(_client);
+        TopicClient topic = store.Topic(Topic);
+        return setsKeys
+            ? value => store.SetAsync(Keys[Random.Shared.Next(Keys.Length)], value).AsTask()
+            : value => topic.PublishAsync(value);
+    }
+
+    public async IAsyncEnumerable<int> ReadAsync(bool fromStart)
+    {
+        await foreach (ReceivedMessage<byte[]> message in new KeyValueStore(_client).Topic(Topic)
+            .ReadAsync<byte[]>(fromStart ? TopicPosition.At(0) : TopicPosition.End))
+            yield return message.Value.Length;
+    }
+
+    public ValueTask DisposeAsync() => _client.DisposeAsync();
+}
