@@ -5,6 +5,7 @@ using System.Text.Unicode;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
+using Chorus.Web;
 using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Doors;
@@ -26,8 +27,8 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
     /// <summary><c>GET /key?prefix=...&amp;after=...&amp;limit=...</c></summary>
     public async Task ListAsync(HttpContext context)
     {
-        bool keysOnly = KeyRequest.IsOn(context, "keys");
-        bool withDetails = KeyRequest.IsOn(context, "details");
+        bool keysOnly = context.Request.IsOn("keys");
+        bool withDetails = context.Request.IsOn("details");
         var listing = new KeyListing
         {
             Prefix = KeyRequest.PrefixOf(context),
@@ -64,7 +65,7 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
     /// <summary><c>GET /keys?key=a&amp;key=b</c>, or <c>POST /keys</c> with <c>["a", "b"]</c>.</summary>
     public async Task ReadManyAsync(HttpContext context)
     {
-        bool withDetails = KeyRequest.IsOn(context, "details");
+        bool withDetails = context.Request.IsOn("details");
         List<ReadOnlyMemory<byte>> keys = HttpMethods.IsPost(context.Request.Method)
             ? KeysOf(await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false))
             : [.. KeyRequest.AllBytesOf(context, "key").Select(key => (ReadOnlyMemory<byte>)key)];
@@ -75,7 +76,7 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
                 "Write /keys?key=a&key=b; GET /key?keys lists those that exist"));
         }
         foreach (ReadOnlyMemory<byte> key in keys)
-            KeyRequest.Permit(context, key.Span);
+            DataGuard.Permit(context, key.Span);
         KeyQueries queries = await QueriesAsync(context, withDetails).ConfigureAwait(false);
         KeyReads reads = await ReadAsync(context, queries, keys).ConfigureAwait(false);
         (ReadOnlyMemory<byte> Key, KeyEntry? Entry)[] pairs = withDetails

@@ -42,16 +42,6 @@ internal static class KeyRequest
     /// <summary>The parameter <c>prefix</c>, if the caller may use all keys that begin with it.</summary>
     public static byte[] PrefixOf(HttpContext context) => Permitted(context, BytesOf(context, "prefix"));
 
-    /// <summary>Refuses the request if its token is limited to other keys.</summary>
-    public static void Permit(HttpContext context, ReadOnlySpan<byte> key)
-    {
-        if (context.Features.Get<TokenCaller>() is not { } token || token.Caller.Covers(key))
-            return;
-        Denial denial = token.Caller.OutsidePrefixes;
-        TokenGate.Log(context, token.Tokens, token.Caller, denial);
-        throw new ProblemException(Problem.Forbidden(denial.Message, denial.Cure));
-    }
-
     /// <summary>The bytes of a parameter, which need not be text; none where it is not given.</summary>
     public static byte[] BytesOf(HttpContext context, string name) =>
         AllBytesOf(context, name) is [var first, ..] ? first : [];
@@ -68,11 +58,6 @@ internal static class KeyRequest
         }
         return values;
     }
-
-    /// <summary>Whether a boolean parameter is given, and is neither <c>false</c> nor <c>0</c>.</summary>
-    public static bool IsOn(HttpContext context, string name) =>
-        context.Request.Query[name].FirstOrDefault() is { } text
-        && text != "0" && !text.Equals("false", StringComparison.OrdinalIgnoreCase);
 
     /// <summary>Bytes as they stand in a parameter.</summary>
     public static string Escape(ReadOnlyMemory<byte> bytes) => string.Concat(bytes.ToArray().Select(
@@ -126,7 +111,7 @@ internal static class KeyRequest
 
     private static byte[] Permitted(HttpContext context, byte[] key)
     {
-        Permit(context, key);
+        DataGuard.Permit(context, key);
         return key;
     }
 

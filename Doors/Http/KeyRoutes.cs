@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Net;
 using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
@@ -8,7 +7,6 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
-using Chorus.Common.Storage;
 using Chorus.Web;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
@@ -25,58 +23,42 @@ public sealed class KeyRoutes
 
     private readonly KeyDoor _door;
     private readonly KvClient _store;
-    private readonly ReplicaProcessOptions _options;
     private readonly KeyListRoutes _lists;
     private readonly KeyWatchRoute _watch;
     private readonly AccessLog _access;
-    private readonly BodyBudget _budget = new(MemoryBudget.Process);
+    private readonly BodyBudget _budget;
 
-    private KeyRoutes(KeyDoor door, ReplicaSurroundings replica)
+    private KeyRoutes(KeyDoor door, ReplicaSurroundings replica, DataGuard guard)
     {
-        (_door, _store, _options) = (door, door.Store, replica.Options);
+        (_door, _store, _budget) = (door, door.Store, guard.Budget);
         _lists = new KeyListRoutes(door, _budget);
-        _watch = new KeyWatchRoute(door.Store, replica);
+        _watch = new KeyWatchRoute(door.Store, replica, guard);
         _access = new AccessLog(replica.Loggers.CreateLogger("access"), new SystemClock());
     }
 
-    /// <summary>Adds the routes to the web server of a replica.</summary>
+    /// <summary>Adds the routes, and those of topics, to the web server of a replica.</summary>
     public static void Map(IEndpointRouteBuilder routes, KeyDoor door, ReplicaSurroundings replica)
     {
-        var own = new KeyRoutes(door, replica);
-        routes.MapMethods("/key/{**key}", [HttpMethods.Get, HttpMethods.Head], own.Guard(own.GetAsync));
-        routes.MapPut("/key/{**key}", own.Guard(own.PutAsync));
-        routes.MapDelete("/key/{**key}", own.Guard(own.DeleteAsync));
-        routes.MapPost("/key", own.Guard(own.PostAsync));
-        routes.MapMethods("/key/{**key}", [HttpMethods.Post, HttpMethods.Patch], own.Guard(RefuseMethod));
+        ReplicaProcessOptions options = replica.Options;
+        var guard = new DataGuard(
+            options.Http!.Value, options.RequiresTokens || options.Tls?.ClientCa is not null, options.Host.Insecure)
+        {
+            AdvertisedHost = options.Host.AdvertisedHost,
+            Leader = () => door.Store.Client.Leader,
+        };
+        var own = new KeyRoutes(door, replica, guard);
+        routes.MapMethods("/key/{**key}", [HttpMethods.Get, HttpMethods.Head], guard.Wrap(own.GetAsync));
+        routes.MapPut("/key/{**key}", guard.Wrap(own.PutAsync));
+        routes.MapDelete("/key/{**key}", guard.Wrap(own.DeleteAsync));
+        routes.MapPost("/key", guard.Wrap(own.PostAsync));
+        routes.MapMethods("/key/{**key}", [HttpMethods.Post, HttpMethods.Patch], guard.Wrap(RefuseMethod));
         routes.MapMethods(
-            "/keys", [HttpMethods.Get, HttpMethods.Head, HttpMethods.Post], own.Guard(own._lists.ReadManyAsync));
-        routes.MapPost("/join", own.Guard(own.JoinAsync));
-        routes.MapGetAndHead("/watch", own.Guard(own._watch.AnswerAsync));
+            "/keys", [HttpMethods.Get, HttpMethods.Head, HttpMethods.Post], guard.Wrap(own._lists.ReadManyAsync));
+        routes.MapPost("/join", guard.Wrap(own.JoinAsync));
+        routes.MapGetAndHead("/watch", guard.Wrap(own._watch.AnswerAsync));
+        TopicRoutes.Map(routes, door, guard, replica.Stop);
         routes.MapGetAndHead("/openapi.json", OpenApi.AnswerAsync);
     }
-
-    private RequestDelegate Guard(Func<HttpContext, Task> answer) => async context =>
-    {
-        try
-        {
-            if (Objection(context.Request) is { } objection)
-                throw new ProblemException(objection);
-            context.Response.Headers.CacheControl = "no-store";
-            await answer(context).ConfigureAwait(false);
-        }
-        catch (ProblemException refused)
-        {
-            await refused.Problem.AnswerAsync(context, _store.Client.Leader).ConfigureAwait(false);
-        }
-        catch (ClientException failed)
-        {
-            await Problem.Of(failed.Result).AnswerAsync(context, _store.Client.Leader).ConfigureAwait(false);
-        }
-        finally
-        {
-            _budget.Hold(context, 0);
-        }
-    };
 
     private static Task RefuseMethod(HttpContext context)
     {
@@ -85,50 +67,6 @@ public sealed class KeyRoutes
             StatusCodes.Status405MethodNotAllowed, "method_not_allowed", "Method not allowed",
             $"{context.Request.Method} is not supported for a "
                 + "key", "Write with PUT /key/KEY, or with POST /key and JSON"));
-    }
-
-    // Pages of others must not read and write here by way of somebody's browser.
-    private Problem? Objection(HttpRequest request)
-    {
-        HostEndpoint endpoint = _options.Http!.Value;
-        // Also with a token: a browser adds Basic credentials to the requests of any page.
-        if (IsOfOtherSite(request))
-        {
-            return Problem.Forbidden(
-                "this is a cross-origin request from a browser", "Send it from that site's server");
-        }
-        if (_options.RequiresTokens || _options.Tls?.ClientCa is not null
-            || (_options.Host.Insecure && !endpoint.IsLoopback))
-            return null;
-        if (!endpoint.IsLoopback
-            && !(request.HttpContext.Connection.RemoteIpAddress is { } peer && PeerAddresses.IsLoopback(peer)))
-        {
-            return Problem.Forbidden(
-                $"-http at {endpoint} has no authentication, so it serves keys only to its own machine",
-                "Start the replica with -auth and TLS, or with -insecure if the network is trusted");
-        }
-        string host = request.Host.Host.Trim('[', ']');
-        bool isKnown = host.Length == 0 || IPAddress.TryParse(host, out _) || host == endpoint.Host
-            || host == _options.Host.AdvertisedHost
-            || string.Equals(host, "localhost", StringComparison.OrdinalIgnoreCase);
-        // With TLS the browser has checked the name against the certificate.
-        return isKnown || request.IsHttps
-            ? null
-            : Problem.Forbidden($"the request was sent to '{host}', which is not a name of this server",
-                "Use localhost, or have your proxy set the Host header");
-    }
-
-    // Without TLS, browsers send Sec-Fetch-Site to their own machine only; Origin comes with every write. A page at
-    // another port of the same host counts as same-site: it must not write, and the browser keeps responses from it.
-    private static bool IsOfOtherSite(HttpRequest request)
-    {
-        bool isRead = HttpMethods.IsGet(request.Method) || HttpMethods.IsHead(request.Method);
-        if (request.Headers["Sec-Fetch-Site"] is { Count: > 0 } site)
-            return site == "cross-site" || (site == "same-site" && !isRead);
-        return request.Headers.Origin.Count > 0
-            && !(Uri.TryCreate(request.Headers.Origin, UriKind.Absolute, out Uri? origin)
-                && string.Equals(origin.Host, request.Host.Host, StringComparison.OrdinalIgnoreCase)
-                && (isRead || origin.Port == (request.Host.Port ?? origin.Port)));
     }
 
     private static ProblemException ConditionFailed() =>
@@ -158,7 +96,7 @@ public sealed class KeyRoutes
         }
         if (entry.Expires is { } expires)
             context.Response.Headers["X-Chorus-Expires"] = KeyJson.TimeOf(expires);
-        bool isRaw = KeyRequest.IsOn(context, "raw") || !Utf8.IsValid(entry.Value.Span) || !Utf8.IsValid(key);
+        bool isRaw = context.Request.IsOn("raw") || !Utf8.IsValid(entry.Value.Span) || !Utf8.IsValid(key);
         context.Response.ContentType = isRaw ? "application/octet-stream" : "application/json; charset=utf-8";
         context.Response.Headers.XContentTypeOptions = "nosniff";
         ReadOnlyMemory<byte> body = isRaw ? entry.Value : KeyJson.Make(json =>
@@ -221,7 +159,7 @@ public sealed class KeyRoutes
                 $"the object names {edits.Count} keys, and must name 1 to 128", "Send several requests"));
         }
         foreach (KeyEdit edit in edits)
-            KeyRequest.Permit(context, edit.Key.Span);
+            DataGuard.Permit(context, edit.Key.Span);
         ClientResult result = edits is [{ Edit: KvEdit.Put, Lifetime: null } single]
             ? await _store.SetAsync(single.Key, single.Value).ConfigureAwait(false)
             : await _store.EditAsync(edits).ConfigureAwait(false);

@@ -2,8 +2,8 @@ using System.Globalization;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
-using Chorus.Common.Storage;
 using Chorus.Raft;
+using Chorus.Web;
 using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Doors;
@@ -12,35 +12,17 @@ namespace Chorus.Doors;
 /// <c>GET /watch?prefix=&amp;from=POSITION</c>: the changes of keys as server-sent events, each once, in the order of
 /// the log. A client that reconnects continues after its last event.
 /// </summary>
-internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
+internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica, DataGuard guard)
 {
-    // A stream whose client does not read holds some tens of KiB. Other requests need connections, too.
-    private static readonly long StreamsMax = Math.Min(9_000, MemoryBudget.LimitBytes / (96 << 10));
-
     private readonly WatchHub _hub = new(store, replica);
     private readonly SharedSnapshot _snapshot = new();
-    private int _streams;
 
-    public async Task AnswerAsync(HttpContext context)
+    public Task AnswerAsync(HttpContext context)
     {
         byte[] prefix = KeyRequest.PrefixOf(context);
         FeedCursor? from = PositionOf(context.Request.Headers["Last-Event-ID"].FirstOrDefault())
             ?? PositionOf(context.Request.Query["from"].FirstOrDefault());
-        try
-        {
-            if (Interlocked.Increment(ref _streams) > StreamsMax)
-            {
-                throw new ProblemException(new Problem(
-                    StatusCodes.Status503ServiceUnavailable, "overloaded", "Too many streams",
-                    $"this replica already has {StreamsMax} watch streams open",
-                    "Use another replica, or open only one stream per page"));
-            }
-            await StreamAsync(context, prefix, from).ConfigureAwait(false);
-        }
-        finally
-        {
-            Interlocked.Decrement(ref _streams);
-        }
+        return guard.StreamAsync(() => StreamAsync(context, prefix, from));
     }
 
     // A bare index has no cluster id.
@@ -55,16 +37,11 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica)
     private async Task StreamAsync(HttpContext context, byte[] prefix, FeedCursor? from)
     {
         HttpResponse response = context.Response;
-        response.ContentType = "text/event-stream";
-        response.Headers.CacheControl = "no-store";
-        // Or nginx keeps the events for minutes.
-        response.Headers["X-Accel-Buffering"] = "no";
+        PieceWriter.BeginEvents(response);
         if (HttpMethods.IsHead(context.Request.Method))
             return;
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, replica.Stop);
-        bool isEventSource =
-            context.Request.Headers.Accept.ToString().Contains("text/event-stream", StringComparison.OrdinalIgnoreCase);
-        var writer = new EventWriter(response.BodyWriter, isEventSource, stop.Token);
+        var writer = new EventWriter(response.BodyWriter, PieceWriter.AcceptsEvents(context.Request), stop.Token);
         try
         {
             await new WatchStream(_hub, _snapshot, store, writer, prefix, () => _ = stop.CancelAsync(), stop.Token)

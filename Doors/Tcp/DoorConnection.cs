@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Net;
 using System.Text;
 using Chorus.Common.Storage;
+using Chorus.Web;
 
 namespace Chorus.Doors;
 

@@ -4,6 +4,7 @@ using Chorus.Common.Client;
 using Chorus.Common.Feed;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
+using Chorus.Web;
 
 namespace Chorus.Doors;
 

@@ -1,6 +1,7 @@
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
 using Chorus.Common.Protocol;
+using Chorus.Web;
 
 namespace Chorus.Doors;
 

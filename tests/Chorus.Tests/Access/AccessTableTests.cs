@@ -121,6 +121,15 @@ public sealed class AccessTableTests(GuardedServer server)
         .. Http("PUT DELETE", "/key/KEY", Writers, Limit.OwnKeys, "1"),
         .. Http("POST PATCH", "/key/KEY", Writers, Limit.Irrelevant, "405"),
         .. Http("POST", "/key", Writers, Limit.OwnKeys, """{"own/k": "1", "KEY": "1"}"""),
+        .. Http("GET HEAD", "/topics?prefix=KEY", Readers, Limit.OwnKeys),
+        .. Http("GET", "/topics", Readers, Limit.Excludes),
+        .. Http("GET HEAD", "/topic/{topic}", Readers, Limit.OwnKeys),
+        .. Http("GET HEAD", "/topic/{topic}/messages", Readers, Limit.OwnKeys),
+        .. Http("GET HEAD", "/topic/{topic}/consumer/{consumer}", Readers, Limit.OwnKeys),
+        .. Http("POST", "/topic/{topic}/messages", Writers, Limit.OwnKeys, "1"),
+        .. Http("PUT DELETE", "/topic/{topic}/consumer/{consumer}", Writers, Limit.OwnKeys),
+        .. Http("PUT DELETE", "/topic/{topic}", Writers, Limit.OwnKeys),
+        .. Http("GET HEAD PUT POST DELETE", "/topic/{**unknown}", Trusted, Limit.Irrelevant),
         .. Http("POST", "/join", Administrators, Limit.Excludes, "{}"),
 
         .. Memcached(Anyone, Limit.Irrelevant, "quit"),
@@ -208,8 +217,9 @@ public sealed class AccessTableTests(GuardedServer server)
         methods.Split(' ').Select(method => new Row(
             $"http {method} {path.Split('?')[0]}", roles, limit, async (user, key) =>
             {
-                using HttpResponseMessage response =
-                    await user.SendAsync(method, path.Replace("KEY", key), body?.Replace("KEY", key));
+                string url = path.Replace("KEY", key).Replace("{topic}", Uri.EscapeDataString(key))
+                    .Replace("{**unknown}", "a/b");
+                using HttpResponseMessage response = await user.SendAsync(method, url, body?.Replace("KEY", key));
                 return response.StatusCode is not (HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden);
             }, path));
 

@@ -4,6 +4,7 @@ using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
 using Chorus.Doors;
+using Chorus.Web;
 using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Tests.Doors;

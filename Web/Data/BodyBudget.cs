@@ -1,7 +1,7 @@
 using Chorus.Common.Storage;
 using Microsoft.AspNetCore.Http;
 
-namespace Chorus.Doors;
+namespace Chorus.Web;
 
 /// <summary>
 /// Limits the memory of the bodies that slow clients send or wait for. Small ones always pass. Thread-safe.
@@ -12,7 +12,11 @@ internal sealed class BodyBudget(MemoryBudget budget)
     /// <summary>How many copies of a received value exist on its way to the leader.</summary>
     public const int Copies = 4;
 
-    private const int SmallBytes = 16 << 10;
+    /// <summary>A body up to this size is not counted.</summary>
+    public const int SmallBytes = 16 << 10;
+
+    /// <summary>Whether readers that can choose should take small pieces.</summary>
+    public bool IsHalfUsed => budget.UsedBytes >= budget.BytesMax / 2;
 
     /// <summary>As <see cref="Hold"/>, for a request body with its copies.</summary>
     public void HoldReceived(HttpContext context, long bytes) => Hold(context, bytes > SmallBytes ? Copies * bytes : 0);
@@ -31,7 +35,7 @@ internal sealed class BodyBudget(MemoryBudget budget)
         {
             throw new ProblemException(new Problem(
                 StatusCodes.Status503ServiceUnavailable, "overloaded", "Too many large bodies",
-                $"the {budget.BytesMax} bytes that this replica has for buffers are in use",
+                $"the {budget.BytesMax} bytes that this server has for buffers are in use",
                 "Try again, or use another replica"));
         }
         context.Features.Set(new Held(now));

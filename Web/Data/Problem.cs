@@ -4,7 +4,7 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Microsoft.AspNetCore.Http;
 
-namespace Chorus.Doors;
+namespace Chorus.Web;
 
 /// <summary>What went wrong, as RFC 9457 has it, with what to do about it.</summary>
 /// <param name="Status">Status of HTTP.</param>
@@ -17,6 +17,9 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
     /// <summary>The version of the value that is there, where a condition did not hold; 0: not told.</summary>
     public ulong Version { get; init; }
 
+    /// <summary>Further fields of its JSON.</summary>
+    public JsonObject? Fields { get; init; }
+
     /// <summary>What a request that makes no sense is told.</summary>
     public static Problem BadRequest(string detail, string cure = "") =>
         new(StatusCodes.Status400BadRequest, "bad_request", "Invalid request", detail, cure);
@@ -24,6 +27,20 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
     /// <summary>A request that this caller may not make.</summary>
     public static Problem Forbidden(string detail, string cure) =>
         new(StatusCodes.Status403Forbidden, "forbidden", "Request not allowed", detail, cure);
+
+    /// <summary>What a failure of a route means; null if it is unexpected.</summary>
+    public static Problem? Of(Exception error) => error switch
+    {
+        ProblemException refused => refused.Problem,
+        ClientException failed => Of(failed.Result),
+        WriteOutcomeUnknownException => new(
+            StatusCodes.Status504GatewayTimeout, "outcome_unknown", "Outcome unknown", error.Message,
+            "A publish with an Idempotency-Key can be sent again; otherwise read the state first"),
+        TopicException { Error: TopicError.Limit } =>
+            TopicProblems.Of(Common.Protocol.TopicReply.Types.Failure.Limit, error.Message),
+        TopicException => TopicProblems.Unavailable(error.Message).Problem,
+        _ => null,
+    };
 
     /// <summary>What an answer of the store that is no success means.</summary>
     public static Problem Of(in ClientResult result)
@@ -56,10 +73,9 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
         };
     }
 
-    /// <summary>Sends it.</summary>
-    /// <param name="context">The request.</param>
+    /// <summary>One line of JSON.</summary>
     /// <param name="leader">Client address of the leader as far as known.</param>
-    public Task AnswerAsync(HttpContext context, string? leader = null)
+    public string ToJson(string? leader = null)
     {
         var json = new JsonObject
         {
@@ -74,16 +90,25 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
         if (leader is not null)
             json["leader"] = leader;
         if (Version > 0)
-        {
             json["version"] = Version;
+        foreach ((string name, JsonNode? value) in Fields ?? [])
+            json[name] = value?.DeepClone();
+        return json.ToJsonString(JsonSerializerOptions.Default);
+    }
+
+    /// <summary>Sends it.</summary>
+    /// <param name="context">The request.</param>
+    /// <param name="leader">Client address of the leader as far as known.</param>
+    public Task AnswerAsync(HttpContext context, string? leader = null)
+    {
+        if (Version > 0)
             context.Response.Headers.ETag = string.Create(CultureInfo.InvariantCulture, $"\"{Version}\"");
-        }
         context.Response.StatusCode = Status;
         if (Status == StatusCodes.Status503ServiceUnavailable)
             context.Response.Headers.RetryAfter = "1";
         context.Response.ContentType = "application/problem+json";
         context.Response.Headers.CacheControl = "no-store";
-        return context.Response.WriteAsync(json.ToJsonString(JsonSerializerOptions.Default) + "\n");
+        return context.Response.WriteAsync(ToJson(leader) + "\n");
     }
 }
 

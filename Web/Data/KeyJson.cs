@@ -5,7 +5,7 @@ using System.Text.Json;
 using System.Text.Unicode;
 using Chorus.Common.Client;
 
-namespace Chorus.Doors;
+namespace Chorus.Web;
 
 /// <summary>
 /// Keys and values in JSON: what is UTF-8 as text, anything else in base 64 under a name that ends in <c>_base64</c>.

@@ -1,0 +1,25 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Web;
+
+namespace Chorus.Doors;
+
+/// <summary>The messages of this replica; in a sharded store, also those of the other groups.</summary>
+internal sealed class ClusterPages(TopicRequests requests) : ITopicPages
+{
+    public bool MayLag => false;
+
+    public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) =>
+        requests.FindAsync(topic, false, cancellation);
+
+    public async ValueTask<TopicPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
+    {
+        ValueTask<ClientResult> Read() => requests.Client.ReadAsync(TopicCommand.Fetch(topic, fetch), cancellation);
+        // A fetch that waits would keep other reads from their turn.
+        ClientResult result = fetch.WaitMs > 0
+            ? await Read().ConfigureAwait(false)
+            : await ReadGate.Process.RunAsync(Read).ConfigureAwait(false);
+        cancellation.ThrowIfCancellationRequested();
+        return result.IsOk ? TopicPage.Parser.ParseFrom(result.Payload.Span) : throw new ClientException(result);
+    }
+}

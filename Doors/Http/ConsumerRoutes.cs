@@ -1,0 +1,108 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Web;
+using Microsoft.AspNetCore.Http;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Doors;
+
+/// <summary><c>/topic/NAME/consumer/NAME</c>: stored offsets, for clients that do not join as members.</summary>
+internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, BodyBudget budget)
+{
+    /// <summary>A consumer without its partitions.</summary>
+    public static JsonObject Summarize(TopicInfo topic, ConsumerInfo consumer) => new()
+    {
+        ["consumer"] = consumer.Name,
+        ["lag"] = consumer.Positions.Sum(position => LagOf(topic, position)),
+        ["members"] = consumer.Members.Count,
+    };
+
+    public async Task GetAsync(HttpContext context)
+    {
+        (string name, string consumer) = (TopicRequest.TopicOf(context), TopicRequest.NameOf(context, "consumer"));
+        TopicInfo topic = await TopicRoutes.FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
+        ConsumerInfo found = topic.Consumers.FirstOrDefault(one => one.Name == consumer)
+            ?? throw new ProblemException(
+                TopicProblems.Of(TopicReply.Types.Failure.NoConsumer, $"topic {name} has no consumer {consumer}"));
+        JsonObject json = Summarize(topic, found);
+        json["cursor"] = new TopicCursor(topic.Id, null, [.. found.Positions.Select(one => one.Offset)]).ToString();
+        json["partitions"] = new JsonArray([.. found.Positions.Select(position => new JsonObject
+        {
+            ["partition"] = position.Partition,
+            ["offset"] = position.Offset,
+            ["end"] = topic.Partitions[(int)position.Partition].End,
+            ["lag"] = LagOf(topic, position),
+            ["owner"] = position.Owner.Length > 0 ? position.Owner : null,
+        })]);
+        await TopicRoutes.RespondAsync(context, budget, json).ConfigureAwait(false);
+    }
+
+    /// <summary>Commits with <c>from</c> and <c>to</c>, resets with <c>to</c>, and creates with neither.</summary>
+    public async Task PutAsync(HttpContext context)
+    {
+        (string name, string consumer) = (TopicRequest.TopicOf(context), TopicRequest.NameOf(context, "consumer"));
+        byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
+        var fields = new JsonFields(JsonFields.Parse(body), "from", "to", "partition");
+        (TopicPlace? from, TopicPlace? to) = (PlaceOf(fields, "from"), PlaceOf(fields, "to"));
+        int? partition = (int?)fields.Integer("partition", 0, TopicLimits.PartitionsMax - 1)
+            ?? to?.Cursor?.Only ?? from?.Cursor?.Only;
+        if (from is not null && (to is null || from is { Cursor: null, Offset: null }))
+            throw JsonFields.Invalid("a commit needs to, and an offset or a cursor in from");
+        TopicInfo topic = await TopicRoutes.FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
+        bool exists = topic.Consumers.Any(one => one.Name == consumer);
+        var template = new TopicStep { Kind = Kind.Reset, Topic = name, TopicId = topic.Id, Consumer = consumer };
+        if (to is not null)
+        {
+            TopicCursor after = await FindAsync(to).ConfigureAwait(false);
+            await (from is null
+                ? Task.WhenAll(StepsTo(after, template).Select(step => TopicRoutes.ApplyAsync(requests, step)))
+                : CommitAsync(await FindAsync(from).ConfigureAwait(false), after, template)).ConfigureAwait(false);
+        }
+        else if (!exists)
+            await TopicRoutes.ApplyAsync(requests, template).ConfigureAwait(false);
+        if (!exists)
+            context.Response.StatusCode = StatusCodes.Status201Created;
+        await GetAsync(context).ConfigureAwait(false);
+
+        ValueTask<TopicCursor> FindAsync(TopicPlace place) =>
+            place.FindAsync(pages, name, topic, partition, context.RequestAborted);
+    }
+
+    public Task DeleteAsync(HttpContext context) => TopicRoutes.RemoveAsync(requests, new TopicStep
+    {
+        Kind = Kind.DeleteConsumer,
+        Topic = TopicRequest.TopicOf(context),
+        Consumer = TopicRequest.NameOf(context, "consumer"),
+    });
+
+    private static long LagOf(TopicInfo topic, ConsumerPosition position)
+    {
+        PartitionInfo range = topic.Partitions[(int)position.Partition];
+        return (long)(range.End - Math.Max(position.Offset, range.First));
+    }
+
+    private static TopicPlace? PlaceOf(JsonFields fields, string name) => fields[name] switch
+    {
+        null => null,
+        { ValueKind: JsonValueKind.Number } number => TopicPlace.Parse(number.GetRawText()),
+        _ => TopicPlace.Parse(fields.Text(name)!),
+    };
+
+    private static TopicStep[] StepsTo(TopicCursor cursor, TopicStep template) =>
+    [
+        .. cursor.Offsets.Select(
+            (offset, i) => new TopicStep(template) { Partition = (uint)cursor.PartitionAt(i), Offset = offset }),
+    ];
+
+    // Only the partitions that move are compared: a transaction has fewer steps than a topic may have partitions.
+    private async Task CommitAsync(TopicCursor from, TopicCursor to, TopicStep template)
+    {
+        TopicStep[] steps = StepsTo(to, template);
+        foreach ((TopicStep step, ulong offset) in steps.Zip(from.Offsets))
+            (step.Kind, step.From) = (Kind.Commit, offset);
+        TopicStep[] moving = [.. steps.Where(step => step.Offset != step.From)];
+        await TopicRoutes.ApplyAsync(requests, moving.Length > 0 ? moving : steps[..1]).ConfigureAwait(false);
+    }
+}

@@ -1,0 +1,145 @@
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Json.Nodes;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Web;
+using Google.Protobuf;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Primitives;
+
+namespace Chorus.Doors;
+
+/// <summary><c>POST /topic/NAME/messages</c>: one value, or with <c>?batch</c> several messages.</summary>
+internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
+{
+    private const int IdempotencyKeyLengthMax = 255;
+
+    public async Task AnswerAsync(HttpContext context)
+    {
+        string topic = TopicRequest.TopicOf(context);
+        long? offset = TopicRequest.IntegerOf(context, "offset", 0, long.MaxValue);
+        bool isBatch = context.Request.IsOn("batch");
+        byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
+        PostedMessage[] messages =
+            isBatch ? PostedMessages.OfBatch(context, body) : [PostedMessages.OfRaw(context, body)];
+        if (BatchOf(messages).CalculateSize() is > TopicLimits.BatchBytesMax and var bytes)
+        {
+            throw new ProblemException(new Problem(
+                StatusCodes.Status413PayloadTooLarge, "too_large", "Messages too large",
+                $"the messages have {bytes} bytes and the limit is {TopicLimits.BatchBytesMax}",
+                "Publish less at once, or store the data elsewhere and publish its address"));
+        }
+        string producer = ProducerOf(context, messages);
+        // The cluster creates the topic and chooses the partition of a single message itself.
+        TopicResult? opened = messages.Length > 1 ? await requests.OpenAsync(topic).ConfigureAwait(false) : null;
+        IGrouping<int?, int>[] parts = [.. Divide(messages, (int?)opened?.Partitions, producer)];
+        if (offset is not null && parts.Length > 1)
+            throw new ProblemException(Problem.BadRequest("offset needs one partition", "Add ?partition=N"));
+        TopicResult[] results = await PublishAsync([.. parts.Select(StepOf)]).ConfigureAwait(false);
+        var places = new JsonNode[messages.Length];
+        foreach ((IGrouping<int?, int> part, TopicResult result) in parts.Zip(results))
+        {
+            foreach ((int number, int message) in part.Index())
+            {
+                places[message] = new JsonObject
+                {
+                    ["partition"] = result.Partition,
+                    ["offset"] = result.Offset + (ulong)number,
+                    ["duplicate"] = result.Skipped > 0,
+                };
+            }
+        }
+        await TopicRoutes.RespondAsync(context, budget, isBatch ? new JsonArray(places) : places[0])
+            .ConfigureAwait(false);
+
+        TopicStep StepOf(IGrouping<int?, int> part)
+        {
+            var step = new TopicStep
+            {
+                Kind = TopicStep.Types.Kind.Publish,
+                Topic = topic,
+                TopicId = opened?.TopicId ?? 0,
+                Messages = BatchOf(part.Select(index => messages[index])).ToByteString(),
+                Producer = producer,
+            };
+            if (producer.Length > 0)
+                step.Sequences.Add(1);
+            if (part.Key is { } partition)
+                step.Partition = (uint)partition;
+            if (offset is { } expected)
+                step.Offset = (ulong)expected;
+            return step;
+        }
+    }
+
+    private static TopicMessages BatchOf(IEnumerable<PostedMessage> messages) =>
+        new() { Messages = { messages.Select(one => one.Message) } };
+
+    // The name covers the caller, so that one cannot suppress the messages of another, and the messages, so that a key
+    // that is used again by mistake loses none. Empty without the header.
+    private static string ProducerOf(HttpContext context, PostedMessage[] messages)
+    {
+        if (!context.Request.Headers.TryGetValue("Idempotency-Key", out StringValues keys))
+            return "";
+        if (keys is not [{ Length: > 0 and <= IdempotencyKeyLengthMax } key])
+        {
+            throw new ProblemException(Problem.BadRequest(
+                $"Idempotency-Key must be given once, with 1 to {IdempotencyKeyLengthMax} characters", "Use a UUID"));
+        }
+        string? caller =
+            context.Features.Get<TokenCaller>()?.Caller.Description ?? context.Connection.ClientCertificate?.Subject;
+        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        hash.AppendData(Encoding.UTF8.GetBytes(
+            $"{caller?.Length} {caller}{key}\n{string.Join(',', messages.Select(one => one.Partition))}\n"));
+        hash.AppendData(BatchOf(messages).ToByteArray());
+        return "http:" + Convert.ToHexStringLower(hash.GetHashAndReset(), 0, 16);
+    }
+
+    // The indexes of the messages by partition. Those without a key stay together, and a retry puts them where it did.
+    private static IEnumerable<IGrouping<int?, int>> Divide(PostedMessage[] messages, int? partitions, string producer)
+    {
+        if (partitions is not { } count)
+            return Enumerable.Range(0, messages.Length).GroupBy(index => messages[index].Partition);
+        if (messages.Max(one => one.Partition) is { } highest && highest >= count)
+        {
+            throw new ProblemException(TopicProblems.Of(
+                TopicReply.Types.Failure.NoPartition, $"the topic has no partition {highest}"));
+        }
+        int keyless = producer.Length > 0
+            ? TopicCommand.PartitionOf(Encoding.ASCII.GetBytes(producer), count)
+            : Random.Shared.Next(count);
+        int? PartitionOf(PostedMessage one) =>
+            one.Partition ?? (one.Message.HasKey ? TopicCommand.PartitionOf(one.Message.Key.Span, count) : keyless);
+        return Enumerable.Range(0, messages.Length).GroupBy(index => PartitionOf(messages[index]));
+    }
+
+    // A transaction cannot name a producer, so with one each partition gets its own command.
+    private async Task<TopicResult[]> PublishAsync(TopicStep[] steps)
+    {
+        if (steps.Length == 1 || steps[0].Producer.Length == 0)
+        {
+            if (steps.Length > TopicLimits.StepsMax)
+            {
+                throw new ProblemException(Problem.BadRequest(
+                    $"the batch goes to {steps.Length} partitions, and a transaction covers {TopicLimits.StepsMax}",
+                    "Split it, or send an Idempotency-Key"));
+            }
+            return await TopicRoutes.ApplyAsync(requests, steps).ConfigureAwait(false);
+        }
+        try
+        {
+            TopicResult[][] results =
+                await Task.WhenAll(steps.Select(step => TopicRoutes.ApplyAsync(requests, step))).ConfigureAwait(false);
+            return [.. results.Select(one => one[0])];
+        }
+        catch (Exception error) when (Problem.Of(error) is { } problem)
+        {
+            throw new ProblemException(problem with
+            {
+                Detail = $"{problem.Detail}. Some partitions may have their messages; the same request adds the rest",
+                Fields = new() { ["partial"] = true },
+            });
+        }
+    }
+}

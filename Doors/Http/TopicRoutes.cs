@@ -1,0 +1,161 @@
+using System.Text;
+using System.Text.Json.Nodes;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Web;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Doors;
+
+/// <summary>Topics by HTTP: adds all their routes, and answers those that list, create and delete them.</summary>
+internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
+{
+    /// <summary>Adds the routes.</summary>
+    public static void Map(IEndpointRouteBuilder routes, KeyDoor door, DataGuard guard, CancellationToken stop)
+    {
+        const string Topic = "/topic/{topic}";
+        const string Consumer = Topic + "/consumer/{consumer}";
+        string[] reads = [HttpMethods.Get, HttpMethods.Head];
+        var requests = new TopicRequests(door.Store.Routed);
+        var pages = new ClusterPages(requests);
+        var topics = new TopicRoutes(requests, guard.Budget);
+        var consumers = new ConsumerRoutes(requests, pages, guard.Budget);
+        routes.MapMethods("/topics", reads, guard.Wrap(topics.ListAsync));
+        routes.MapMethods(Topic, reads, guard.Wrap(topics.GetAsync));
+        routes.MapPut(Topic, guard.Wrap(topics.PutAsync));
+        routes.MapDelete(Topic, guard.Wrap(topics.DeleteAsync));
+        routes.MapPost(TopicReadRoute.Pattern, guard.Wrap(new PublishRoute(requests, guard.Budget).AnswerAsync));
+        TopicReadRoute.Map(routes, pages, guard, stop);
+        routes.MapMethods(Consumer, reads, guard.Wrap(consumers.GetAsync));
+        routes.MapPut(Consumer, guard.Wrap(consumers.PutAsync));
+        routes.MapDelete(Consumer, guard.Wrap(consumers.DeleteAsync));
+        routes.MapMethods(
+            "/topic/{**unknown}", [.. reads, HttpMethods.Put, HttpMethods.Post, HttpMethods.Delete],
+            guard.Wrap(RefuseUnknown));
+    }
+
+    /// <summary>Applies steps, all or none.</summary>
+    /// <exception cref="ProblemException">They were refused.</exception>
+    public static async Task<TopicResult[]> ApplyAsync(TopicRequests requests, params TopicStep[] steps)
+    {
+        TopicReply reply = (await requests.TryAsync([], steps, default).ConfigureAwait(false)).Reply!;
+        return reply.Failure == Failure.None ? [.. reply.Results] : throw new ProblemException(TopicProblems.Of(reply));
+    }
+
+    /// <summary>Deletes a topic or a consumer. As for keys, that succeeds if it does not exist.</summary>
+    public static async Task RemoveAsync(TopicRequests requests, TopicStep step)
+    {
+        TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
+        if (reply.Failure is not (Failure.None or Failure.NoTopic or Failure.NoConsumer))
+            throw new ProblemException(TopicProblems.Of(reply));
+    }
+
+    /// <summary>Describes a topic with its consumers.</summary>
+    /// <exception cref="ProblemException">It does not exist.</exception>
+    public static async Task<TopicInfo> FindAsync(TopicRequests requests, string topic, CancellationToken stop) =>
+        await requests.FindAsync(topic, true, stop).ConfigureAwait(false) ?? throw TopicProblems.NoTopic(topic);
+
+    /// <summary>Sends JSON, which counts against the budget until the client has read it.</summary>
+    public static Task RespondAsync(HttpContext context, BodyBudget budget, JsonNode node)
+    {
+        byte[] body = KeyJson.Make(json => node.WriteTo(json));
+        // The outcome of a write must reach its client.
+        if (HttpMethods.IsGet(context.Request.Method))
+            budget.Hold(context, body.Length);
+        context.Response.ContentType = "application/json; charset=utf-8";
+        context.Response.ContentLength = body.Length;
+        return context.Response.Body.WriteAsync(body, context.RequestAborted).AsTask();
+    }
+
+    private static Task RefuseUnknown(HttpContext context) => throw new ProblemException(new Problem(
+        StatusCodes.Status404NotFound, "no_route", "Route not found", "topics have no such route and method",
+        "Write a slash in a name as %2F, as in POST /topic/shop%2Forders/messages"));
+
+    private static JsonObject Summarize(TopicInfo topic) => new()
+    {
+        ["topic"] = topic.Name,
+        ["id"] = topic.Id,
+        ["age_ms"] = topic.Settings.AgeMs,
+        ["limit_bytes"] = topic.Settings.Bytes,
+        ["until_consumed"] = topic.Settings.UntilConsumed,
+        ["messages"] = topic.Partitions.Sum(range => (long)(range.End - range.First)),
+        ["bytes"] = topic.Partitions.Sum(range => (long)range.Bytes),
+    };
+
+    private static JsonObject Describe(TopicInfo topic)
+    {
+        JsonObject json = Summarize(topic);
+        json["partitions"] = new JsonArray([.. topic.Partitions.Select((range, number) => new JsonObject
+        {
+            ["partition"] = number,
+            ["first"] = range.First,
+            ["end"] = range.End,
+            ["bytes"] = range.Bytes,
+        })]);
+        json["consumers"] = new JsonArray([.. topic.Consumers.Select(one => ConsumerRoutes.Summarize(topic, one))]);
+        return json;
+    }
+
+    private static TopicSettings SettingsOf(byte[] body)
+    {
+        var fields = new JsonFields(JsonFields.Parse(body), "partitions", "age_ms", "limit_bytes", "until_consumed");
+        var settings = new TopicSettings();
+        if (fields.Integer("partitions", 1, TopicLimits.PartitionsMax) is { } partitions)
+            settings.Partitions = (uint)partitions;
+        if (fields.Integer("age_ms", 0, (long)TopicLimits.AgeMsMax) is { } age)
+            settings.AgeMs = (ulong)age;
+        if (fields.Integer("limit_bytes", 0, (long)TopicLimits.BytesMax) is { } bytes)
+            settings.Bytes = (ulong)bytes;
+        if (fields.Boolean("until_consumed") is { } untilConsumed)
+            settings.UntilConsumed = untilConsumed;
+        return settings;
+    }
+
+    private async Task ListAsync(HttpContext context)
+    {
+        string prefix = Encoding.UTF8.GetString(KeyRequest.PrefixOf(context));
+        IReadOnlyList<TopicInfo> topics =
+            await requests.ListAsync(prefix, context.RequestAborted).ConfigureAwait(false);
+        await RespondAsync(context, budget, new JsonArray([.. topics.Select(Summarize)])).ConfigureAwait(false);
+    }
+
+    private async Task GetAsync(HttpContext context)
+    {
+        string name = TopicRequest.TopicOf(context);
+        TopicInfo topic = await FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
+        await RespondAsync(context, budget, Describe(topic)).ConfigureAwait(false);
+    }
+
+    // Creates the topic, or changes the settings that the body names.
+    private async Task PutAsync(HttpContext context)
+    {
+        string name = TopicRequest.TopicOf(context);
+        TopicSettings settings = SettingsOf(await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false));
+        var step = new TopicStep { Kind = Kind.Create, Topic = name, Settings = settings };
+        TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
+        if (reply.Failure == Failure.None)
+            context.Response.StatusCode = StatusCodes.Status201Created;
+        else if (reply.Failure != Failure.Exists || context.Request.Headers.IfNoneMatch == "*")
+            throw new ProblemException(TopicProblems.Of(reply));
+        else if (settings.HasPartitions && settings.Partitions != reply.Results[0].Partitions)
+        {
+            throw new ProblemException(new Problem(
+                StatusCodes.Status409Conflict, "partitions_fixed", "The number of partitions cannot be changed",
+                $"topic {name} has {reply.Results[0].Partitions}", "Leave partitions out, or create another topic"));
+        }
+        else
+        {
+            settings.ClearPartitions();
+            (step.Kind, step.TopicId) = (Kind.Set, reply.Results[0].TopicId);
+            await ApplyAsync(requests, step).ConfigureAwait(false);
+        }
+        await GetAsync(context).ConfigureAwait(false);
+    }
+
+    private Task DeleteAsync(HttpContext context) =>
+        RemoveAsync(requests, new TopicStep { Kind = Kind.Delete, Topic = TopicRequest.TopicOf(context) });
+}

@@ -1,0 +1,125 @@
+using System.Net;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
+using Microsoft.AspNetCore.Http;
+
+namespace Chorus.Web;
+
+/// <summary>
+/// Wraps the routes that serve keys or messages: decides who may reach them, limits their buffers and streams, and
+/// turns their failures into problems.
+/// </summary>
+/// <param name="endpoint">The address of <c>-http</c>.</param>
+/// <param name="authenticates">Whether callers need a token or a client certificate.</param>
+/// <param name="isInsecure">Whether the server has <c>-insecure</c>.</param>
+internal sealed class DataGuard(HostEndpoint endpoint, bool authenticates, bool isInsecure)
+{
+    // A stream whose client does not read holds some tens of KiB. Other requests need connections, too.
+    private static readonly long StreamsMax = Math.Min(9_000, MemoryBudget.LimitBytes / (96 << 10));
+
+    private int _streams;
+
+    /// <summary>Another name of this server.</summary>
+    public string? AdvertisedHost { get; init; }
+
+    /// <summary>The client address of the leader, as far as known.</summary>
+    public Func<string?>? Leader { get; init; }
+
+    /// <summary>What a request holds here is released at its end.</summary>
+    public BodyBudget Budget { get; init; } = new(MemoryBudget.Process);
+
+    /// <summary>Refuses the request if its token is limited to other keys or topics.</summary>
+    public static void Permit(HttpContext context, ReadOnlySpan<byte> key)
+    {
+        if (context.Features.Get<TokenCaller>() is not { } token || token.Caller.Covers(key))
+            return;
+        Denial denial = token.Caller.OutsidePrefixes;
+        TokenGate.Log(context, token.Tokens, token.Caller, denial);
+        throw new ProblemException(Problem.Forbidden(denial.Message, denial.Cure));
+    }
+
+    /// <summary>Makes the handler of a route.</summary>
+    public RequestDelegate Wrap(Func<HttpContext, Task> answer) => async context =>
+    {
+        try
+        {
+            if (Objection(context.Request) is { } objection)
+                throw new ProblemException(objection);
+            context.Response.Headers.CacheControl = "no-store";
+            await answer(context).ConfigureAwait(false);
+        }
+        catch (Exception error) when (Problem.Of(error) is { } problem)
+        {
+            await problem.AnswerAsync(context, Leader?.Invoke()).ConfigureAwait(false);
+        }
+        finally
+        {
+            Budget.Hold(context, 0);
+        }
+    };
+
+    /// <summary>Runs a request that stays open, unless there are too many.</summary>
+    public async Task StreamAsync(Func<Task> stream)
+    {
+        try
+        {
+            if (Interlocked.Increment(ref _streams) > StreamsMax)
+            {
+                throw new ProblemException(new Problem(
+                    StatusCodes.Status503ServiceUnavailable, "overloaded", "Too many streams",
+                    $"this server already has {StreamsMax} streams open",
+                    "Use another replica, or open only one stream per page"));
+            }
+            await stream().ConfigureAwait(false);
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _streams);
+        }
+    }
+
+    // Pages of other sites must not read or write here through a user's browser.
+    private Problem? Objection(HttpRequest request)
+    {
+        // Also with a token: a browser adds Basic credentials to the requests of any page.
+        if (IsOfOtherSite(request))
+        {
+            return Problem.Forbidden(
+                "this is a cross-origin request from a browser", "Send it from that site's server");
+        }
+        if (authenticates || (isInsecure && !endpoint.IsLoopback))
+            return null;
+        if (!endpoint.IsLoopback
+            && !(request.HttpContext.Connection.RemoteIpAddress is { } peer && PeerAddresses.IsLoopback(peer)))
+        {
+            return Problem.Forbidden(
+                $"-http at {endpoint} has no authentication, so it serves data only to its own machine",
+                "Start the server with -auth and TLS, or with -insecure if the network is trusted");
+        }
+        string host = request.Host.Host.Trim('[', ']');
+        bool isKnown = host.Length == 0 || IPAddress.TryParse(host, out _) || host == endpoint.Host
+            || host == AdvertisedHost
+            || string.Equals(host, "localhost", StringComparison.OrdinalIgnoreCase);
+        // With TLS the browser has checked the name against the certificate.
+        return isKnown || request.IsHttps
+            ? null
+            : Problem.Forbidden($"the request was sent to '{host}', which is not a name of this server",
+                "Use localhost, or have your proxy set the Host header");
+    }
+
+    // Without TLS, browsers send Sec-Fetch-Site to their own machine only; Origin comes with every write. A page at
+    // another port of the same host counts as same-site: it must not write, and the browser keeps responses from it.
+    private static bool IsOfOtherSite(HttpRequest request)
+    {
+        bool isRead = HttpMethods.IsGet(request.Method) || HttpMethods.IsHead(request.Method);
+        if (request.Headers["Sec-Fetch-Site"] is { Count: > 0 } site)
+            return site == "cross-site" || (site == "same-site" && !isRead);
+        return request.Headers.Origin.Count > 0
+            && !(Uri.TryCreate(request.Headers.Origin, UriKind.Absolute, out Uri? origin)
+                && string.Equals(origin.Host, request.Host.Host, StringComparison.OrdinalIgnoreCase)
+                && (isRead || origin.Port == (request.Host.Port ?? origin.Port)));
+    }
+}

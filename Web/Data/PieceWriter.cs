@@ -1,0 +1,65 @@
+using System.Buffers;
+using System.Diagnostics;
+using System.IO.Pipelines;
+using System.Text;
+using Microsoft.AspNetCore.Http;
+
+namespace Chorus.Web;
+
+/// <summary>Writes a long response in small pieces, so that a client that does not read holds little memory.</summary>
+/// <param name="output">The response.</param>
+/// <param name="stop">Ends all writing.</param>
+internal sealed class PieceWriter(PipeWriter output, CancellationToken stop)
+{
+    private const int PieceBytes = 8 << 10;
+    private const string EventStream = "text/event-stream";
+
+    // A stream sends something at least this often, so that clients and proxies keep it open.
+    private static readonly TimeSpan KeepAlive = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan WriteTimeout = TimeSpan.FromSeconds(30);
+
+    private int _unflushedBytes;
+    private long _flushedAt = Stopwatch.GetTimestamp();
+
+    /// <summary>The time until the next keep-alive is due; zero if it is.</summary>
+    public TimeSpan UntilKeepAlive =>
+        KeepAlive - Stopwatch.GetElapsedTime(_flushedAt) is { TotalSeconds: > 1 } left ? left : TimeSpan.Zero;
+
+    /// <summary>Whether the client has asked for server-sent events, as libraries do.</summary>
+    public static bool AcceptsEvents(HttpRequest request) =>
+        request.Headers.Accept.ToString().Contains(EventStream, StringComparison.OrdinalIgnoreCase);
+
+    /// <summary>Sets the headers of server-sent events.</summary>
+    public static void BeginEvents(HttpResponse response)
+    {
+        response.ContentType = EventStream;
+        // Or nginx keeps the events for minutes.
+        response.Headers["X-Accel-Buffering"] = "no";
+    }
+
+    public void Write(string text) => _unflushedBytes += (int)Encoding.UTF8.GetBytes(text, output);
+
+    public async ValueTask WriteAsync(ReadOnlyMemory<byte> bytes)
+    {
+        for (int at = 0; at < bytes.Length; at += PieceBytes)
+        {
+            int length = Math.Min(PieceBytes, bytes.Length - at);
+            output.Write(bytes.Span.Slice(at, length));
+            if ((_unflushedBytes += length) >= PieceBytes)
+                await FlushAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <exception cref="OperationCanceledException">The client has gone.</exception>
+    /// <exception cref="TimeoutException">The client does not read.</exception>
+    public async ValueTask FlushAsync()
+    {
+        ValueTask<FlushResult> flush = output.FlushAsync(stop);
+        FlushResult result = flush.IsCompleted
+            ? await flush.ConfigureAwait(false)
+            : await flush.AsTask().WaitAsync(WriteTimeout, CancellationToken.None).ConfigureAwait(false);
+        if (result.IsCompleted || result.IsCanceled)
+            throw new OperationCanceledException("the client has gone");
+        (_unflushedBytes, _flushedAt) = (0, Stopwatch.GetTimestamp());
+    }
+}

@@ -1,0 +1,92 @@
+using System.Diagnostics;
+using Chorus.Common.Protocol;
+using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
+
+namespace Chorus.Web;
+
+/// <summary>Fetches what follows a cursor: one page at a time, from the partitions in turn.</summary>
+internal sealed class CursorReader
+{
+    private readonly SharedFetches _fetches;
+    private readonly string _name;
+    private readonly ulong[] _ends;
+    private readonly Task<bool>?[] _waits;
+    private int _turn;
+
+    public CursorReader(SharedFetches fetches, string name, TopicInfo topic, TopicCursor cursor)
+    {
+        (_fetches, _name, Cursor) = (fetches, name, cursor);
+        PartitionInfo[] ranges = [.. cursor.Offsets.Select((_, i) => topic.Partitions[cursor.PartitionAt(i)])];
+        _ends = [.. ranges.Select(range => range.End)];
+        _waits = new Task<bool>?[ranges.Length];
+        // A gap comes first. Otherwise the start is random, so that short requests starve no partition.
+        _turn = Enumerable.Range(0, ranges.Length)
+            .FirstOrDefault(i => cursor.Offsets[i] < ranges[i].First, Random.Shared.Next(ranges.Length));
+    }
+
+    /// <summary>The caller advances it.</summary>
+    public TopicCursor Cursor { get; }
+
+    /// <summary>Whether messages are known to follow the cursor.</summary>
+    public bool HasMore => _ends.Where((end, i) => Cursor.Offsets[i] < end).Any();
+
+    /// <summary>A page with messages, or a trimmed one, and its index in the cursor; null if none has come.</summary>
+    /// <exception cref="ProblemException">The topic is gone, or this server cannot deliver.</exception>
+    public async ValueTask<(int Index, TopicPage Page)?> NextAsync(
+        uint pageBytes, TimeSpan wait, CancellationToken cancellation)
+    {
+        for (long start = Stopwatch.GetTimestamp(); ;)
+        {
+            for (int tried = 0; tried < _ends.Length; tried++)
+            {
+                int index = _turn;
+                _turn = (_turn + 1) % _ends.Length;
+                if (await TryFetchAsync(index, pageBytes, cancellation).ConfigureAwait(false) is { } page)
+                    return (index, page);
+            }
+            TimeSpan left = wait - Stopwatch.GetElapsedTime(start);
+            if (left < TimeSpan.FromMilliseconds(1))
+                return null;
+            for (int i = 0; i < _waits.Length; i++)
+                _waits[i] ??= _fetches.WaitAsync(_name, FetchOf(i, 0));
+            Task any = Task.WhenAny(_waits.OfType<Task>()).WaitAsync(left, cancellation);
+            await any.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellation.ThrowIfCancellationRequested();
+        }
+    }
+
+    private async ValueTask<TopicPage?> TryFetchAsync(int index, uint pageBytes, CancellationToken cancellation)
+    {
+        ulong offset = Cursor.Offsets[index];
+        bool hasNews = offset < _ends[index];
+        if (_waits[index] is { IsCompleted: true } wait)
+        {
+            _waits[index] = null;
+            hasNews |= await wait.ConfigureAwait(false);
+        }
+        if (!hasNews)
+            return null;
+        TopicPage page =
+            await _fetches.FetchAsync(_name, FetchOf(index, pageBytes)).WaitAsync(cancellation).ConfigureAwait(false);
+        if (page.State == PageState.NoTopic)
+            throw TopicProblems.Gone(_name);
+        if (page is { State: PageState.Ok, Batches.Count: 0 })
+        {
+            _ends[index] = offset;
+            return null;
+        }
+        _ends[index] = Math.Max(_ends[index], page.End);
+        return page.State == PageState.Ok || (page.State == PageState.Trimmed && page.First > offset)
+            ? page
+            : throw TopicProblems.Unavailable(
+                $"offset {offset} of partition {Cursor.PartitionAt(index)} is damaged or missing at this server");
+    }
+
+    private TopicFetch FetchOf(int index, uint pageBytes) => new()
+    {
+        TopicId = Cursor.TopicId,
+        Partition = (uint)Cursor.PartitionAt(index),
+        Offset = Cursor.Offsets[index],
+        BytesMax = pageBytes,
+    };
+}

@@ -1,0 +1,19 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Web;
+
+/// <summary>
+/// Where <see cref="TopicReadRoute"/> gets messages: the cluster, or the files of a Logger. Thread-safe. A failure is a
+/// <see cref="ProblemException"/> or a <see cref="Common.Client.ClientException"/>.
+/// </summary>
+internal interface ITopicPages
+{
+    /// <summary>Whether a reader may know offsets that <see cref="FindAsync"/> does not show yet.</summary>
+    bool MayLag { get; }
+
+    /// <summary>The id of a topic, and the first and end offset of each partition; null if there is none.</summary>
+    ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation);
+
+    /// <summary>Answers a fetch. It may ignore <see cref="TopicFetch.WaitMs"/>, and is then polled.</summary>
+    ValueTask<TopicPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation);
+}

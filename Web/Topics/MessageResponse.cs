@@ -1,0 +1,176 @@
+using System.Diagnostics;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Microsoft.AspNetCore.Http;
+using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
+
+namespace Chorus.Web;
+
+/// <summary>
+/// One response with messages. It holds one page at a time, which counts against the budget, and fetches the next only
+/// when the client has taken that.
+/// </summary>
+internal sealed class MessageResponse(
+    HttpContext context, ITopicPages pages, SharedFetches fetches, BodyBudget budget, string topic,
+    CancellationToken stop)
+{
+    private const int PageBytes = 128 << 10;
+    private const int JsonBytesMax = 4 << 20;
+
+    private static readonly TimeSpan CreationPause = TimeSpan.FromMilliseconds(500);
+
+    private readonly PieceWriter _writer = new(context.Response.BodyWriter, stop);
+    private bool _isStream;
+    private long _count;
+    private long _bytes;
+
+    public required TopicPlace From { get; set; }
+
+    public int? Partition { get; init; }
+
+    /// <summary>Whether a part of the body is written, so that the status cannot change.</summary>
+    public bool HasBegun { get; private set; }
+
+    private bool IsHead => HttpMethods.IsHead(context.Request.Method);
+
+    /// <summary>Sends the messages that there are as JSON; if there are none, it waits for the first.</summary>
+    public async Task PageAsync(long limit, TimeSpan wait)
+    {
+        long start = Stopwatch.GetTimestamp();
+        TimeSpan Left() => _count > 0 || IsHead ? TimeSpan.Zero : wait - Stopwatch.GetElapsedTime(start);
+        CursorReader? reader;
+        while ((reader = await TryOpenAsync().ConfigureAwait(false)) is null)
+        {
+            if (Left() <= TimeSpan.Zero)
+                throw TopicProblems.NoTopic(topic);
+            await Task.Delay(CreationPause, stop).ConfigureAwait(false);
+        }
+        context.Response.ContentType = "application/json; charset=utf-8";
+        if (IsHead)
+            return;
+        try
+        {
+            // One commit can then cover the partitions of a response.
+            for (int i = 0; i < TopicLimits.StepsMax && _count < limit && _bytes < JsonBytesMax; i++)
+            {
+                if (!await CopyAsync(reader, limit, Left()).ConfigureAwait(false))
+                    break;
+            }
+        }
+        catch (Exception error) when (HasBegun && Problem.Of(error) is not null)
+        {
+            // The cursor ends before the problem, so the next request meets it.
+        }
+        _writer.Write(HasBegun ? "" : "{\"messages\":[");
+        _writer.Write($"],\"cursor\":\"{reader.Cursor}\",\"more\":{(reader.HasMore ? "true" : "false")}}}\n");
+    }
+
+    /// <summary>Sends events until the limit is reached, the client goes, or an event has said why it ends.</summary>
+    public async Task StreamAsync(long limit)
+    {
+        _isStream = true;
+        PieceWriter.BeginEvents(context.Response);
+        if (IsHead)
+            return;
+        try
+        {
+            CursorReader? reader;
+            while ((reader = await TryOpenAsync().ConfigureAwait(false)) is null)
+            {
+                if (!HasBegun)
+                    await WritePositionAsync(From.Resume).ConfigureAwait(false);
+                await KeepAliveAsync().ConfigureAwait(false);
+                await Task.Delay(CreationPause, stop).ConfigureAwait(false);
+            }
+            await WritePositionAsync($"{reader.Cursor}").ConfigureAwait(false);
+            while (_count < limit)
+            {
+                if (await CopyAsync(reader, limit, _writer.UntilKeepAlive).ConfigureAwait(false))
+                    await _writer.FlushAsync().ConfigureAwait(false);
+                await KeepAliveAsync().ConfigureAwait(false);
+            }
+        }
+        // A browser reconnects after a stream that ends, but never after a status: that is for lasting problems.
+        catch (Exception error) when (Problem.Of(error) is { } problem && (HasBegun || problem.Status >= 500))
+        {
+            _writer.Write($"event: {(problem.Status >= 500 ? "unavailable" : "gone")}\ndata: {problem.ToJson()}\n\n");
+        }
+    }
+
+    // Null if the topic does not exist yet.
+    private async ValueTask<CursorReader?> TryOpenAsync()
+    {
+        if (await pages.FindAsync(topic, stop).ConfigureAwait(false) is { } info)
+        {
+            TopicCursor cursor = await From.FindAsync(pages, topic, info, Partition, stop).ConfigureAwait(false);
+            return new CursorReader(fetches, topic, info, cursor);
+        }
+        if (From.Cursor is not null && !pages.MayLag)
+            throw TopicProblems.Gone(topic);
+        // All its messages will be new.
+        if (From.IsEnd)
+            From = TopicPlace.Parse("0");
+        return null;
+    }
+
+    // Writes the next page or gap; false if none has come.
+    private async ValueTask<bool> CopyAsync(CursorReader reader, long limit, TimeSpan wait)
+    {
+        uint pageBytes = (uint)(budget.IsHalfUsed ? BodyBudget.SmallBytes / 2 : PageBytes);
+        if (await reader.NextAsync(pageBytes, wait, stop).ConfigureAwait(false) is not var (index, page))
+            return false;
+        TopicCursor cursor = reader.Cursor;
+        if (page.State == PageState.Trimmed)
+        {
+            SkipGap(cursor, index, page.First);
+            return true;
+        }
+        long heldBytes = page.Batches.Sum(batch => (long)batch.Messages.Length);
+        foreach (StoredMessage message in MessageJson.Split(page, cursor.PartitionAt(index), cursor.Offsets[index]))
+        {
+            byte[] json = MessageJson.Of(message);
+            budget.Hold(context, heldBytes + json.Length);
+            cursor.Offsets[index] = (ulong)message.Offset + 1;
+            _writer.Write(_isStream ? $"id: {cursor}\ndata: " : HasBegun ? "," : "{\"messages\":[\n");
+            HasBegun = true;
+            await _writer.WriteAsync(json).ConfigureAwait(false);
+            _writer.Write(_isStream ? "\n" : "");
+            _bytes += json.Length;
+            if (++_count >= limit || (!_isStream && _bytes >= JsonBytesMax))
+                break;
+        }
+        budget.Hold(context, 0);
+        return true;
+    }
+
+    private void SkipGap(TopicCursor cursor, int index, ulong until)
+    {
+        ulong from = cursor.Offsets[index];
+        cursor.Offsets[index] = until;
+        if (From.IsOldest && _count == 0)
+            return;
+        Problem gap = TopicProblems.Gap(topic, cursor.PartitionAt(index), from, until, cursor);
+        if (!_isStream)
+        {
+            cursor.Offsets[index] = from;
+            throw new ProblemException(gap);
+        }
+        _writer.Write($"event: gap\nid: {cursor}\ndata: {gap.ToJson()}\n\n");
+    }
+
+    // With data, because many libraries ignore an id without it.
+    private ValueTask WritePositionAsync(string position)
+    {
+        HasBegun = true;
+        _writer.Write($"event: position\nid: {position}\ndata: {{\"cursor\":\"{position}\"}}\n\n");
+        return _writer.FlushAsync();
+    }
+
+    private ValueTask KeepAliveAsync()
+    {
+        if (_writer.UntilKeepAlive > TimeSpan.Zero)
+            return default;
+        _writer.Write(":\n\n");
+        return _writer.FlushAsync();
+    }
+}

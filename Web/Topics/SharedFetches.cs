@@ -1,0 +1,80 @@
+using System.Diagnostics;
+using Chorus.Common.Protocol;
+using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
+
+namespace Chorus.Web;
+
+/// <summary>
+/// Lets the readers at one offset share a fetch, and a wait. Thousands of subscribers at the end of a partition then
+/// cost the server's loop about as much as one. Thread-safe.
+/// </summary>
+internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
+{
+    // A fetch must be answered well within the timeout of a client.
+    private const uint FetchWaitMs = 1_000;
+
+    private static readonly TimeSpan WaitTime = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
+
+    private readonly Dictionary<(string, TopicFetch), Task<TopicPage>> _fetches = [];
+    private readonly Dictionary<(string, TopicFetch), Task<bool>> _waits = [];
+
+    /// <summary>Fetches a page without waiting. Neither the fetch nor the page may be changed afterwards.</summary>
+    public Task<TopicPage> FetchAsync(string topic, TopicFetch fetch) =>
+        Share(_fetches, (topic, fetch), () => pages.FetchAsync(topic, fetch, stop).AsTask());
+
+    /// <summary>
+    /// Waits some seconds until a fetch would not be empty, and returns whether that is so. It keeps no page, so a
+    /// reader that has stalled holds nothing for the partitions that it waits for.
+    /// </summary>
+    /// <exception cref="ProblemException">The server was cut off or failed during all that time.</exception>
+    public Task<bool> WaitAsync(string topic, TopicFetch fetch) =>
+        Share(_waits, (topic, fetch), () => PollAsync(topic, new(fetch) { BytesMax = 1, WaitMs = FetchWaitMs }));
+
+    private static Task<T> Share<T>(
+        Dictionary<(string, TopicFetch), Task<T>> running, (string, TopicFetch) key, Func<Task<T>> start)
+    {
+        lock (running)
+        {
+            if (!running.TryGetValue(key, out Task<T>? task))
+                running[key] = task = Task.Run(RunAsync);
+            return task;
+        }
+
+        async Task<T> RunAsync()
+        {
+            try
+            {
+                return await start().ConfigureAwait(false);
+            }
+            finally
+            {
+                lock (running)
+                    running.Remove(key);
+            }
+        }
+    }
+
+    private async Task<bool> PollAsync(string topic, TopicFetch fetch)
+    {
+        string trouble = "this server is cut off from the cluster, or catching up";
+        bool wasCurrent = false;
+        for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < WaitTime;)
+        {
+            var pause = Task.Delay(Pause, stop);
+            try
+            {
+                TopicPage page = await pages.FetchAsync(topic, fetch, stop).ConfigureAwait(false);
+                if (page.State != PageState.Ok || page.Batches.Count > 0)
+                    return true;
+                wasCurrent |= !page.Lagging;
+            }
+            catch (Exception error) when (Problem.Of(error) is { } problem)
+            {
+                trouble = problem.Detail;
+            }
+            await pause.ConfigureAwait(false);
+        }
+        return wasCurrent ? false : throw TopicProblems.Unavailable(trouble);
+    }
+}

@@ -1,0 +1,44 @@
+using System.Globalization;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Web;
+
+/// <summary>
+/// The next offset to read in all partitions of a topic, as <c>ID_0.5.7</c>, or in one of them, as <c>ID_p2.7</c>.
+/// </summary>
+/// <param name="topicId">Keeps it from fitting a topic that was created again, or restored.</param>
+/// <param name="only">The one partition; null for all.</param>
+/// <param name="offsets">One for each partition that it covers.</param>
+internal sealed class TopicCursor(ulong topicId, int? only, ulong[] offsets)
+{
+    public ulong TopicId => topicId;
+
+    public int? Only => only;
+
+    /// <summary>A reader advances them in place.</summary>
+    public ulong[] Offsets => offsets;
+
+    /// <summary>Reads a cursor; null if the text is not one.</summary>
+    public static TopicCursor? Parse(string text)
+    {
+        if (text.Split('_', 2) is not [var id, var rest])
+            return null;
+        bool isSingle = rest.StartsWith('p');
+        string[] parts = [id, .. rest[(isSingle ? 1 : 0)..].Split('.', TopicLimits.PartitionsMax)];
+        ulong[] numbers = new ulong[parts.Length];
+        for (int i = 0; i < parts.Length; i++)
+        {
+            if (!ulong.TryParse(parts[i], NumberStyles.None, CultureInfo.InvariantCulture, out numbers[i]))
+                return null;
+        }
+        return !isSingle ? new TopicCursor(numbers[0], null, numbers[1..])
+            : numbers is [_, < TopicLimits.PartitionsMax, _] ? new(numbers[0], (int)numbers[1], numbers[2..])
+            : null;
+    }
+
+    /// <summary>The partition of one of <see cref="Offsets"/>.</summary>
+    public int PartitionAt(int index) => only ?? index;
+
+    public override string ToString() =>
+        only is null ? $"{topicId}_{string.Join('.', offsets)}" : $"{topicId}_p{only}.{offsets[0]}";
+}

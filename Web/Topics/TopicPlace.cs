@@ -1,0 +1,113 @@
+using System.Globalization;
+using Chorus.Common.Protocol;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
+
+namespace Chorus.Web;
+
+/// <summary>A place in a topic as a request names it: the start, the end, an offset, a time or a cursor.</summary>
+internal sealed record TopicPlace
+{
+    /// <summary>The oldest message that is kept.</summary>
+    public static TopicPlace Start { get; } = new() { IsOldest = true };
+
+    /// <summary>Whether it means the oldest message that fits, so that trimming before it is not a gap.</summary>
+    public bool IsOldest { get; private init; }
+
+    /// <summary>Whether it is the next message to be published.</summary>
+    public bool IsEnd { get; private init; }
+
+    public TopicCursor? Cursor { get; private init; }
+
+    public ulong? Offset { get; private init; }
+
+    /// <summary>The text from which a stream resumes before the topic exists.</summary>
+    public string Resume => NotBeforeMicros > 0
+        ? KeyJson.TimeOf(DateTimeOffset.FromUnixTimeMilliseconds(NotBeforeMicros / 1_000))
+        : Cursor?.ToString() ?? Offset?.ToString(CultureInfo.InvariantCulture) ?? "start";
+
+    private long NotBeforeMicros { get; init; }
+
+    /// <exception cref="ProblemException">The text names no place.</exception>
+    public static TopicPlace Parse(string text) => text switch
+    {
+        "start" => Start,
+        "end" => new() { IsEnd = true },
+        _ when ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong offset) =>
+            new() { Offset = offset },
+        _ when TopicCursor.Parse(text) is { } cursor => new() { Cursor = cursor },
+        // A plus sign in a URL arrives as a space.
+        _ when TimeOf(text.Replace(' ', '+')) is { } time =>
+            Start with { NotBeforeMicros = Math.Max(0, time.ToUnixTimeMilliseconds() * 1_000) },
+        _ => throw new ProblemException(Problem.BadRequest(
+            "a position must be start, end, an offset, a time or a cursor",
+            "Write a time as 2026-01-31T12:00:00Z, and send a cursor unchanged")),
+    };
+
+    /// <summary>Finds the offsets in one partition or in all.</summary>
+    public async ValueTask<TopicCursor> FindAsync(
+        ITopicPages pages, string name, TopicInfo topic, int? partition, CancellationToken cancellation)
+    {
+        int count = topic.Partitions.Count;
+        if (Cursor is not null
+            && (Cursor.TopicId != topic.Id || (Cursor.Only is null && Cursor.Offsets.Length != count)))
+            throw TopicProblems.Gone(name);
+        if (Cursor?.Only is { } own && (partition ??= own) != own)
+            throw new ProblemException(Problem.BadRequest($"the cursor is of partition {own}", "Leave partition out"));
+        if (partition >= count)
+        {
+            throw new ProblemException(
+                TopicProblems.Of(Failure.NoPartition, $"topic {name} has no partition {partition}"));
+        }
+        var found = new TopicCursor(topic.Id, partition, new ulong[partition is null ? count : 1]);
+        for (int i = 0; i < found.Offsets.Length; i++)
+        {
+            int number = found.PartitionAt(i);
+            PartitionInfo range = topic.Partitions[number];
+            found.Offsets[i] = Cursor?.Offsets[Cursor.Only is null ? number : 0] ?? Offset
+                ?? (IsEnd ? range.End : await FindOldestAsync(pages, name, topic, number, cancellation)
+                    .ConfigureAwait(false));
+            if (found.Offsets[i] > range.End && !pages.MayLag)
+            {
+                throw new ProblemException(Problem.BadRequest(
+                    $"partition {number} of topic {name} ends at offset {range.End}, before {found.Offsets[i]}",
+                    count > 1 ? "Each partition has its own offsets: name one, or use a cursor" : ""));
+            }
+        }
+        return found;
+    }
+
+    // In UTC unless it names a zone.
+    private static DateTimeOffset? TimeOf(string text) => DateTimeOffset.TryParseExact(
+        text, ["yyyy-MM-dd", "yyyy-MM-dd'T'HH:mm:ss.FFFFFFFK"], CultureInfo.InvariantCulture,
+        DateTimeStyles.AssumeUniversal, out DateTimeOffset time) ? time : null;
+
+    private async ValueTask<ulong> FindOldestAsync(
+        ITopicPages pages, string name, TopicInfo topic, int partition, CancellationToken cancellation)
+    {
+        var fetch = new TopicFetch
+        {
+            TopicId = topic.Id,
+            Partition = (uint)partition,
+            Offset = topic.Partitions[partition].First,
+            NotBeforeMicros = NotBeforeMicros,
+            BytesMax = 1,
+        };
+        while (NotBeforeMicros > 0 && fetch.Offset < topic.Partitions[partition].End)
+        {
+            TopicPage page = await pages.FetchAsync(name, fetch, cancellation).ConfigureAwait(false);
+            if (page.Batches is [var first, ..])
+                return Math.Max(fetch.Offset, first.Offset);
+            ulong next = page.State switch
+            {
+                PageState.Ok => page.Next,
+                PageState.Trimmed => page.First,
+                PageState.NoTopic => throw TopicProblems.Gone(name),
+                _ => 0,
+            };
+            fetch.Offset = next > fetch.Offset ? next : throw TopicProblems.Unavailable(
+                $"this server lacks messages of partition {partition} of topic {name}");
+        }
+        return fetch.Offset;
+    }
+}

@@ -1,0 +1,57 @@
+using System.Text.Json.Nodes;
+using Chorus.Common.Protocol;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+
+namespace Chorus.Web;
+
+/// <summary>The failures of topics as HTTP problems.</summary>
+internal static class TopicProblems
+{
+    /// <summary>A step that was refused.</summary>
+    public static Problem Of(TopicReply reply) =>
+        Of(reply.Failure, reply.Message) is var problem && reply.Results is [{ HasOffset: true } actual]
+            ? problem with { Fields = new JsonObject { ["offset"] = actual.Offset } }
+            : problem;
+
+    /// <summary>A refusal with its cause.</summary>
+    public static Problem Of(Failure failure, string detail) => failure switch
+    {
+        Failure.NoTopic => new(404, "no_topic", "Topic not found", detail, "GET /topics lists those that exist"),
+        Failure.NoPartition => new(404, "no_partition", "Partition not found", detail, "Partitions count from 0"),
+        Failure.NoConsumer => new(404, "no_consumer", "Consumer not found", detail, "Create it with PUT and no body"),
+        Failure.Exists => new(412, "condition_failed", "Condition failed", detail),
+        Failure.WrongOffset => new(412, "wrong_offset", "Condition failed", detail, "Read the offsets again"),
+        Failure.Limit => new(409, "limit_reached", "Limit reached", detail),
+        Failure.Fenced => new(409, "fenced", "The consumer is in use", detail),
+        Failure.Full => new(507, "topic_full", "Topic full", detail),
+        Failure.Moving => new(503, "moving", "The slot is moving", detail),
+        _ => new(409, "refused", "Not possible in the current cluster state", detail),
+    };
+
+    /// <summary>A topic that does not exist.</summary>
+    public static ProblemException NoTopic(string topic) => new(Of(Failure.NoTopic, $"there is no topic {topic}"));
+
+    /// <summary>The topic of a cursor no longer exists.</summary>
+    public static ProblemException Gone(string topic) => new(new Problem(
+        410, "topic_gone", "The topic is gone",
+        $"the cursor is of another topic, or topic {topic} was deleted or restored since",
+        "Read again with from=start or from=end"));
+
+    /// <summary>This server cannot deliver at the moment.</summary>
+    public static ProblemException Unavailable(string detail) =>
+        new(new Problem(503, "unavailable", "Messages are unavailable", detail, "Try again, or use another server"));
+
+    /// <summary>Messages are no longer kept.</summary>
+    /// <param name="topic">The topic.</param>
+    /// <param name="partition">The partition.</param>
+    /// <param name="from">The first offset that is missing.</param>
+    /// <param name="until">The next offset that can be read.</param>
+    /// <param name="after">The cursor after the gap.</param>
+    public static Problem Gap(string topic, int partition, ulong from, ulong until, TopicCursor after) => new(
+        410, "gap", "Messages are no longer kept",
+        $"this server no longer has the messages {from} to {until - 1} of partition {partition} of topic {topic}",
+        "Read them from a Logger, or continue after them at the cursor")
+    {
+        Fields = new() { ["partition"] = partition, ["from"] = from, ["until"] = until, ["cursor"] = $"{after}" },
+    };
+}

@@ -1,0 +1,74 @@
+using System.Globalization;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
+
+namespace Chorus.Web;
+
+/// <summary><c>GET /topic/NAME/messages</c>, at a replica or a Logger: a page of JSON, or server-sent events.</summary>
+internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, CancellationToken stopping)
+{
+    /// <summary>The route.</summary>
+    public const string Pattern = "/topic/{topic}/messages";
+
+    private const int LimitDefault = 1_000;
+    private const int LimitMax = 10_000;
+    private const int WaitSecondsMax = 60;
+
+    private readonly SharedFetches _fetches = new(pages, stopping);
+
+    /// <summary>Adds the route.</summary>
+    /// <param name="routes">The server.</param>
+    /// <param name="pages">Has the messages.</param>
+    /// <param name="guard">Of the server.</param>
+    /// <param name="stopping">Cancelled when the process is to stop.</param>
+    public static void Map(
+        IEndpointRouteBuilder routes, ITopicPages pages, DataGuard guard, CancellationToken stopping) =>
+        routes.MapMethods(
+            Pattern, [HttpMethods.Get, HttpMethods.Head],
+            guard.Wrap(new TopicReadRoute(pages, guard, stopping).AnswerAsync));
+
+    private static TimeSpan WaitOf(HttpContext context) =>
+        context.Request.Query["wait"].FirstOrDefault() is not { } text ? TimeSpan.Zero
+        : double.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double seconds)
+            && seconds is >= 0 and <= WaitSecondsMax ? TimeSpan.FromSeconds(seconds)
+        : throw new ProblemException(
+            Problem.BadRequest($"wait must be a number of seconds up to {WaitSecondsMax}", "Write ?wait=30"));
+
+    private async Task AnswerAsync(HttpContext context)
+    {
+        HttpRequest request = context.Request;
+        string topic = TopicRequest.TopicOf(context);
+        bool isStream = PieceWriter.AcceptsEvents(request) || request.IsOn("stream");
+        string from = request.Headers["Last-Event-ID"].FirstOrDefault() is { Length: > 0 } last
+            ? last
+            : request.Query["from"].FirstOrDefault() is { Length: > 0 } named ? named
+            : isStream ? "end" : "start";
+        long? limit = TopicRequest.IntegerOf(context, "limit", 1, LimitMax);
+        TimeSpan wait = WaitOf(context);
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
+        var response = new MessageResponse(context, pages, _fetches, guard.Budget, topic, stop.Token)
+        {
+            From = TopicPlace.Parse(from),
+            Partition = TopicRequest.PartitionOf(context),
+        };
+        try
+        {
+            await (isStream ? guard.StreamAsync(() => response.StreamAsync(limit ?? long.MaxValue))
+                : wait > TimeSpan.Zero ? guard.StreamAsync(() => response.PageAsync(limit ?? LimitDefault, wait))
+                : response.PageAsync(limit ?? LimitDefault, wait)).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (stopping.IsCancellationRequested && !response.HasBegun)
+        {
+            // A browser reconnects after an empty stream, but never after another status than 200.
+            if (!isStream)
+                throw TopicProblems.Unavailable("this server is stopping");
+        }
+        catch (Exception error) when (error is TimeoutException or OperationCanceledException)
+        {
+            // An orderly end would wait for a client that does not read.
+            if (!isStream || !stopping.IsCancellationRequested)
+                context.Abort();
+        }
+    }
+}

@@ -1,0 +1,43 @@
+using System.Globalization;
+using System.Text;
+using Chorus.Common.Protocol;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+
+namespace Chorus.Web;
+
+/// <summary>Reads the names and numbers in the URL of a request for a topic.</summary>
+internal static class TopicRequest
+{
+    /// <summary>The name of the topic, if the caller may use it.</summary>
+    public static string TopicOf(HttpContext context)
+    {
+        string topic = NameOf(context, "topic");
+        DataGuard.Permit(context, Encoding.ASCII.GetBytes(topic));
+        return topic;
+    }
+
+    /// <summary>A name in the path. It is one segment, so that <c>a/messages</c> can be a name.</summary>
+    public static string NameOf(HttpContext context, string what)
+    {
+        // The server has decoded all but %2F, so only the raw path tells that from %252F.
+        string raw = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0];
+        string name = (string)context.Request.RouteValues[what]!;
+        if (!raw.Contains("%25", StringComparison.Ordinal))
+            name = name.Replace("%2F", "/", StringComparison.OrdinalIgnoreCase);
+        return TopicRules.CheckName(what, name) is { } error
+            ? throw new ProblemException(Problem.BadRequest(error, "Write a slash in a name as %2F"))
+            : name;
+    }
+
+    /// <summary>The parameter <c>partition</c>; null if it is not given.</summary>
+    public static int? PartitionOf(HttpContext context) =>
+        (int?)IntegerOf(context, "partition", 0, TopicLimits.PartitionsMax - 1);
+
+    /// <summary>An integer parameter; null if it is not given.</summary>
+    public static long? IntegerOf(HttpContext context, string name, long least, long most) =>
+        context.Request.Query[name].FirstOrDefault() is not { } text ? null
+        : long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number)
+            && number >= least && number <= most ? number
+        : throw new ProblemException(Problem.BadRequest($"{name} must be an integer from {least} to {most}"));
+}
