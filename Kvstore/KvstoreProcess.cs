@@ -19,9 +19,8 @@ internal static class KvstoreProcess
             options.Process with
             {
                 Host = options.Host with { OpenPorts = [.. options.OpenPorts()] },
-                Beside = replica => new Beside(
-                    FrontDoors.Open(options, replica, CountKeys), ShardWorker.Mover(replica, Table),
-                    ShardWorker.Sentry(replica, Table, permit)),
+                Beside = replica => FrontDoors.Open(options, replica, CountKeys),
+                ShardWorkers = replica => [ShardWorker.Mover(replica), ShardWorker.Sentry(replica, Table, permit)],
             },
             setting =>
             {
@@ -44,15 +43,5 @@ internal static class KvstoreProcess
         if (!setting.HasSnapshot)
             options.Preload.Fill(store);
         return new HostedState(store);
-    }
-
-    private sealed class Beside(FrontDoors? doors, ShardWorker mover, ShardWorker sentry) : IDisposable
-    {
-        public void Dispose()
-        {
-            sentry.Dispose();
-            mover.Dispose();
-            doors?.Dispose();
-        }
     }
 }

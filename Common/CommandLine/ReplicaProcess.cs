@@ -33,7 +33,7 @@ public static class ReplicaProcess
             using var manager = new ServiceManager(stop);
             using ServerTls? tls = ServerTls.Open(options.Tls, logging.Factory);
             using var tokens = TrustedTokens.Open(options.RequiresTokens, host.Insecure, logging.Factory);
-            using IDisposable? beside = options.Beside?.Invoke(new ReplicaSurroundings
+            var surroundings = new ReplicaSurroundings
             {
                 Options = options,
                 View = view,
@@ -41,11 +41,13 @@ public static class ReplicaProcess
                 Stop = stop,
                 Tls = tls,
                 Tokens = tokens,
-            });
+            };
+            using IDisposable? beside = options.Beside?.Invoke(surroundings);
             return new ReplicaHost(host, openLogged, logging.Factory)
             {
                 MakeState = makeState,
                 View = beside is null ? null : view,
+                ShardWorkers = options.ShardWorkers?.Invoke(surroundings) ?? [],
                 Started = manager.Ready,
                 WaitsFor = manager.WaitsFor,
             }.Run(stop);
@@ -110,6 +112,9 @@ public sealed record ReplicaProcessOptions
     /// Null from this function, or in its place: nothing does.
     /// </summary>
     public Func<ReplicaSurroundings, IDisposable?>? Beside { get; init; }
+
+    /// <summary>Creates the jobs of sharding, which cannot rely on the view; null: there are none.</summary>
+    internal Func<ReplicaSurroundings, IShardWorker[]>? ShardWorkers { get; init; }
 
     /// <summary>Checks what the flags say together.</summary>
     /// <exception cref="ChorusException">They contradict each other.</exception>

@@ -72,6 +72,9 @@ public sealed class ReplicaHost(
     /// <summary>Called with the cause while the start depends on other nodes or on the operator.</summary>
     internal Action<string>? WaitsFor { get; init; }
 
+    /// <summary>Jobs that the loop starts and stops; disposed when <see cref="Run"/> ends.</summary>
+    internal IShardWorker[] ShardWorkers { get; init; } = [];
+
     /// <summary>Where other threads see how the node is; null: nobody looks.</summary>
     public ReplicaView? View { get; init; }
 
@@ -108,6 +111,11 @@ public sealed class ReplicaHost(
             if (files.TryTake() is { } lost)
                 throw lost.ToError();
             throw;
+        }
+        finally
+        {
+            foreach (IShardWorker worker in ShardWorkers)
+                worker.Dispose();
         }
         _installation?.Dispose();
         return code.Value;
@@ -284,6 +292,8 @@ public sealed class ReplicaHost(
             sockets.Fetch.LookAfter();
             trimmer?.Work(_clock.MonotonicMicros);
             TakeLostFiles(replica);
+            foreach (IShardWorker worker in ShardWorkers)
+                worker.Update(stop.IsCancellationRequested ? null : replica.Shards, replica.Node.Role == Role.Leader);
             return !stop.IsCancellationRequested && replica.Installed is null;
         }
     }
