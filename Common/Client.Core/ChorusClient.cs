@@ -165,7 +165,8 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             return new ValueTask<ClientResult>(Outcomes.TooLarge(body.Length, RequestSizeBytesMax));
         (Endpoint? target, ReadMode reads) =
             kind == OperationKind.Read ? (_readFrom, call.Reads ?? _reads) : (null, ReadMode.Server);
-        return _thread.Submit(kind, body, target, call.Cancellation, reads, call.DeadlineMs, call.IsUnrouted);
+        return _thread.Submit(
+            kind, body, target, call.Cancellation, reads, call.DeadlineMs, call.IsUnrouted, call.Router);
     }
 
     /// <summary>Sends a stale read to one server.</summary>

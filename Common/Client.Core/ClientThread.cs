@@ -70,7 +70,8 @@ internal sealed class ClientThread
     /// <summary>Hands an operation over. Any thread.</summary>
     internal ValueTask<ClientResult> Submit(
         OperationKind kind, ReadOnlyMemory<byte> body, Endpoint? target, CancellationToken cancellation,
-        ReadMode reads = ReadMode.Server, long? earlierDeadlineMs = null, bool isUnrouted = false)
+        ReadMode reads = ReadMode.Server, long? earlierDeadlineMs = null, bool isUnrouted = false,
+        ShardRouter? router = null)
     {
         if (cancellation.IsCancellationRequested)
         {
@@ -83,7 +84,7 @@ internal sealed class ClientThread
             ? long.MaxValue
             : Environment.TickCount64 + (long)_options.Timeout.TotalMilliseconds;
         operation.Begin(kind, body, target, earlierDeadlineMs ?? deadlineMs, _options.CompleteInline, reads);
-        operation.IsUnrouted = isUnrouted;
+        (operation.IsUnrouted, operation.Router) = (isUnrouted, router);
         short version = operation.Version;
         ValueTask<ClientResult> task = new(operation, version);
         operation.WatchCancellation(cancellation);

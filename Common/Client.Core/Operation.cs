@@ -61,6 +61,9 @@ internal sealed class Operation(ClientThread owner) : IValueTaskSource<ClientRes
     /// <summary>Told how it ended, where the client itself asks; null for a caller's.</summary>
     internal Action<ClientResult>? Ended { get; set; }
 
+    /// <summary>See <see cref="ShardCall.Router"/>.</summary>
+    internal ShardRouter? Router { get; set; }
+
     /// <summary>Next in the queue of operations handed over.</summary>
     internal Operation? Next { get; set; }
 
@@ -111,6 +114,7 @@ internal sealed class Operation(ClientThread owner) : IValueTaskSource<ClientRes
     internal void End(in ClientResult result, bool isCancelled = false)
     {
         CancellationToken cancellation = Cancellation.Token;
+        ReadOnlyMemory<byte> body = Body;
         // Waits for a cancellation that is running, so that none strikes the next use.
         Cancellation.Dispose();
         Cancellation = default;
@@ -124,6 +128,8 @@ internal sealed class Operation(ClientThread owner) : IValueTaskSource<ClientRes
             ended(result);
         else if (isCancelled && owner.ThrowsWhenCancelled)
             _source.SetException(new OperationCanceledException(result.Message, cancellation));
+        else if (Router is { } router && (result.NeedsRoute || RefusalReason.IsMoved(result.Code, result.Payload.Span)))
+            _ = FollowAsync(router, result, body, new ShardCall(Reads, DeadlineMs, cancellation));
         else
             _source.SetResult(result);
     }
@@ -149,6 +155,27 @@ internal sealed class Operation(ClientThread owner) : IValueTaskSource<ClientRes
     void IValueTaskSource<ClientResult>.OnCompleted(
         Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
         _source.OnCompleted(continuation, state, token, flags);
+
+    private async Task FollowAsync(
+        ShardRouter router, ClientResult redirection, ReadOnlyMemory<byte> body, ShardCall call)
+    {
+        // The router may have to connect to a group, which should not hold up the client's thread.
+        if (_source.RunContinuationsAsynchronously)
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        ClientResult result;
+        try
+        {
+            result = await router.FollowAsync(redirection, body, IsWrite, call).ConfigureAwait(false);
+        }
+#pragma warning disable CA1031 // passed on to the caller
+        catch (Exception error)
+#pragma warning restore CA1031
+        {
+            _source.SetException(error);
+            return;
+        }
+        _source.SetResult(result);
+    }
 
     private void Cancel() => owner.Cancel(this, Version);
 

@@ -3,6 +3,10 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Client;
 
 /// <summary>Commands of the key-value store, sent to a cluster or, if that is sharded, to the right group.</summary>
+/// <remarks>
+/// The router allocates for every request. So until the store is known to be sharded, a request reaches the router
+/// only when it needs another route.
+/// </remarks>
 internal sealed class RoutedClient : ICommandClient
 {
     /// <summary>Routes for a client, which owns it: see <see cref="ChorusClient.Routed"/>.</summary>
@@ -39,14 +43,25 @@ internal sealed class RoutedClient : ICommandClient
 
     /// <inheritdoc/>
     public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>
-        Prepared.WriteAsync(command, cancellation);
+        IsSharded
+            ? Prepared.WriteAsync(command, cancellation)
+            : Groups.WriteAsync(null, command, Unrouted(null, cancellation));
 
     /// <inheritdoc/>
     public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation = default) =>
-        Prepared.ReadAsync(query, null, cancellation);
+        QueryAsync(query, null, cancellation);
 
     /// <summary>Queries with a read mode.</summary>
     public ValueTask<ClientResult> ReadAsync(
         ReadOnlyMemory<byte> query, ReadMode reads, CancellationToken cancellation = default) =>
-        Prepared.ReadAsync(query, reads, cancellation);
+        QueryAsync(query, reads, cancellation);
+
+    private ValueTask<ClientResult> QueryAsync(
+        ReadOnlyMemory<byte> query, ReadMode? reads, CancellationToken cancellation) =>
+        IsSharded
+            ? Prepared.ReadAsync(query, reads, cancellation)
+            : Groups.ReadAsync(null, query, Unrouted(reads, cancellation));
+
+    private ShardCall Unrouted(ReadMode? reads, CancellationToken cancellation) =>
+        new(reads, null, cancellation) { IsUnrouted = true, Router = Router };
 }

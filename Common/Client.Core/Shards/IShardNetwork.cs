@@ -40,4 +40,7 @@ internal readonly record struct ShardCall(
 {
     /// <summary>Whether it ends unsent if the cluster turns out to be a group without a leader.</summary>
     public bool IsUnrouted { get; init; }
+
+    /// <summary>Takes the request over if it needs another route; null: the caller gets that result.</summary>
+    public ShardRouter? Router { get; init; }
 }

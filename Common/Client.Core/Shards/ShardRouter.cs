@@ -42,6 +42,17 @@ internal sealed class ShardRouter
         ReadOnlyMemory<byte> query, ReadMode? reads, CancellationToken cancellation) =>
         SendAsync(query, isWrite: false, new ShardCall(reads, null, cancellation));
 
+    /// <summary>Continues a request that was sent without this router, and that needs another route.</summary>
+    public ValueTask<ClientResult> FollowAsync(
+        in ClientResult redirection, ReadOnlyMemory<byte> command, bool isWrite, ShardCall call)
+    {
+        if (Judge(redirection, command.Span, route: null) == Next.End)
+            return new(redirection);
+        if (Routes.Layout is null)
+            _ = Routes.RefreshAsync();
+        return SendAsync(command, isWrite, call);
+    }
+
     private static int SlotOf(ReadOnlySpan<byte> command) =>
         KvCommandView.TryRead(command, out KvCommandView view)
             ? view.Operation == KvOperation.Scan ? -1 : ShardSlots.Of(view.Key)
@@ -52,7 +63,7 @@ internal sealed class ShardRouter
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ClientResult> SendAsync(ReadOnlyMemory<byte> command, bool isWrite, ShardCall call)
     {
-        long deadlineMs = _network.NowMs + _timeoutMs;
+        long deadlineMs = Math.Min(call.DeadlineMs ?? long.MaxValue, _network.NowMs + _timeoutMs);
         for (long pauseMs = PauseMsMin; ; call = call with { DeadlineMs = deadlineMs })
         {
             (ClientResult result, Next next) = await AttemptAsync(command, isWrite, call).ConfigureAwait(false);
