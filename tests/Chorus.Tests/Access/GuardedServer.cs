@@ -84,14 +84,18 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
     internal TextLine Memcached() => new(_ports[1]);
 
     internal Task<HttpResponseMessage> SendAsync(
-        AuthenticationHeaderValue? credentials, string method, string path, string? body = null) =>
-        _http.SendAsync(
-            new HttpRequestMessage(new HttpMethod(method), path)
-            {
-                Headers = { Authorization = credentials },
-                Content = body is null ? null : new StringContent(body),
-            },
-            HttpCompletionOption.ResponseHeadersRead);
+        AuthenticationHeaderValue? credentials, string method, string path, string? body = null,
+        (string Name, string Value)? header = null)
+    {
+        var request = new HttpRequestMessage(new HttpMethod(method), path)
+        {
+            Headers = { Authorization = credentials },
+            Content = body is null ? null : new StringContent(body),
+        };
+        if (header is var (name, value))
+            request.Headers.Add(name, value);
+        return _http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
+    }
 
     public void Dispose()
     {

@@ -138,6 +138,7 @@ public sealed class GuardedServerTests(GuardedServer server)
             "the new files to be read");
         using HttpResponseMessage watch = await server.SendAsync(bearer, "GET", "/watch");
         using HttpResponseMessage page = await server.SendAsync(bearer, "GET", "/events");
+        using HttpResponseMessage topic = await server.SendAsync(bearer, "GET", "/topic/quiet/messages?stream");
         using TextLine memcached = server.Memcached();
         memcached.Ask($"set auth 0 0 {token.Length}\r\n{token}\r\n", "STORED\r\n");
         // libzmq reports only the first subscriber of a topic unless it is asked for all.
@@ -165,7 +166,24 @@ public sealed class GuardedServerTests(GuardedServer server)
         using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         await Assert.ThrowsAsync<HttpRequestException>(() => watch.Content.ReadAsStringAsync(patience.Token));
         await Assert.ThrowsAsync<HttpRequestException>(() => page.Content.ReadAsStringAsync(patience.Token));
+        await Assert.ThrowsAsync<HttpRequestException>(() => topic.Content.ReadAsStringAsync(patience.Token));
         Assert.Equal(HttpStatusCode.Unauthorized, (await server.SendAsync(bearer, "HEAD", "/")).StatusCode);
+    }
+
+    [Fact]
+    public async Task An_idempotency_key_of_one_token_does_not_suppress_the_message_of_another()
+    {
+        List<string> replies = [];
+        foreach (string user in (string[])["writer", "client", "writer"])
+        {
+            using HttpResponseMessage response = await server.SendAsync(
+                new AuthenticationHeaderValue("Bearer", server[user].Token), "POST", "/topic/scoped/messages", "x",
+                ("Idempotency-Key", "1"));
+            replies.Add(await response.Content.ReadAsStringAsync());
+        }
+        Assert.Equal(
+            ["0,\"duplicate\":false}\n", "1,\"duplicate\":false}\n", "0,\"duplicate\":true}\n"],
+            replies.Select(reply => reply.Split("\"offset\":")[1]));
     }
 
     private static KeyEdit Put(string key, string value) =>

@@ -1,0 +1,203 @@
+using System.Net.ServerSentEvents;
+using System.Text.Json.Nodes;
+using Chorus.Common.Client;
+
+namespace Chorus.Tests.Doors;
+
+/// <summary>Topics by HTTP, at a running replica.</summary>
+[Collection(DoorServers.Collection)]
+public sealed class TopicRouteTests(DoorServers servers) : IDisposable
+{
+    private readonly CancellationTokenSource _stop = new(TimeSpan.FromMinutes(2));
+
+    public void Dispose() => _stop.Dispose();
+
+    [Fact]
+    public async Task A_message_comes_back_with_all_its_fields()
+    {
+        await AskAsync("POST fields/messages?key=%FF&header=a=b=c&producer_time_ms=7", "one\n");
+        await AskAsync(
+            "POST fields/messages?batch",
+            """[{"value_base64":"/w==","headers":{"h":"é"}}, {"key":"","headers":[{"name":"n"}]}, {}]""");
+        JsonArray messages = (await AskAsync("GET fields/messages"))["messages"]!.AsArray();
+        Assert.All(messages, message => Assert.True(message!.AsObject().Remove("time")));
+        JsonNode? expected = JsonNode.Parse("""
+            [{"partition":0,"offset":0,"producer_time_ms":7,"key_base64":"/w==","value":"one\n",
+              "headers":[{"name":"a","value":"b=c"}]},
+             {"partition":0,"offset":1,"value_base64":"/w==","headers":[{"name":"h","value":"é"}]},
+             {"partition":0,"offset":2,"key":"","headers":[{"name":"n"}]},
+             {"partition":0,"offset":3}]
+            """);
+        Assert.True(JsonNode.DeepEquals(expected, messages), messages.ToJsonString());
+    }
+
+    [Fact]
+    public async Task A_name_is_one_segment_whatever_it_contains()
+    {
+        await AskAsync("PUT %7Bshop%7D%2Fmessages", """{"partitions":2}""", 201);
+        Assert.Equal(9, (int)(await AskAsync("PUT %7Bshop%7D%2fmessages", """{"age_ms":9}"""))["age_ms"]!);
+        await RefusedAsync("PUT %7Bshop%7D%2Fmessages", """{"partitions":3}""", 409, "partitions_fixed");
+        await RefusedAsync("GET %7Bshop%7D/messages", null, 404, "no_topic");
+        JsonNode listed = JsonNode.Parse(await servers.Http.GetStringAsync("topics?prefix=%7Bshop"))!;
+        Assert.Equal("{shop}/messages", (string?)Assert.Single(listed.AsArray())!["topic"]);
+        await AskAsync("DELETE %7Bshop%7D%2Fmessages");
+        await AskAsync("DELETE %7Bshop%7D%2Fmessages");
+        await RefusedAsync("GET %7Bshop%7D%2Fmessages", null, 404, "no_topic");
+    }
+
+    [Theory]
+    [InlineData("POST a/b/messages", "x", 404, "no_route")]
+    [InlineData("GET a%252Fb", null, 400, "bad_request")]
+    [InlineData("PUT bad", """{"partition":2}""", 400, "bad_request")]
+    [InlineData("PUT bad", """{"limit_bytes":1}""", 400, "bad_request")]
+    [InlineData("POST bad/messages?batch", """[{"value":1}]""", 400, "bad_request")]
+    [InlineData("POST bad/messages?batch", """[{"value":"\ud800"}]""", 400, "bad_request")]
+    [InlineData("POST bad/messages?batch", """[{"value_base64":"*"}]""", 400, "bad_request")]
+    [InlineData("POST bad/messages?batch", "[]", 400, "bad_request")]
+    [InlineData("POST bad/messages?partition=1", "x", 404, "no_partition")]
+    [InlineData("POST bad/messages?offset=1", "x", 412, "wrong_offset")]
+    [InlineData("GET bad/messages?from=yesterday", null, 400, "bad_request")]
+    [InlineData("GET bad/messages?from=1_0", null, 410, "topic_gone")]
+    [InlineData("GET bad/messages?wait=NaN", null, 400, "bad_request")]
+    [InlineData("GET bad/messages?limit=0", null, 400, "bad_request")]
+    public Task Bad_input_gets_a_problem(string request, string? body, int status, string code) =>
+        RefusedAsync(request, body, status, code);
+
+    [Fact]
+    public async Task Limits_of_size_have_their_statuses()
+    {
+        await AskAsync("PUT full", """{"limit_bytes":1048576,"until_consumed":true}""", 201);
+        await AskAsync("PUT full/consumer/idle", null, 201);
+        await RefusedAsync("POST full/messages", new string('x', 1 << 20), 413, "too_large");
+        await AskAsync("POST full/messages", new string('x', 600_000));
+        await AskAsync("POST full/messages", new string('y', 600_000));
+        await RefusedAsync("POST full/messages", "z", 507, "topic_full");
+        Assert.Equal([600_000, 600_000], ValuesOf(await AskAsync("GET full/messages")).Select(value => value.Length));
+    }
+
+    [Fact]
+    public async Task A_retry_adds_nothing_and_cursors_deliver_each_message_once()
+    {
+        await AskAsync("PUT retried", """{"partitions":4}""", 201);
+        IEnumerable<string> keyed = Enumerable.Range(0, 20).Select(i => $$"""{"key":"{{i}}","value":"{{i}}"}""");
+        string batch = $"[{string.Join(',', keyed)}]";
+        JsonNode first = await AskAsync("POST retried/messages?batch", batch, key: "k");
+        JsonNode again = await AskAsync("POST retried/messages?batch", batch, key: "k");
+        Assert.Equal(first.ToJsonString().Replace("false", "true"), again.ToJsonString());
+        Assert.False((bool)(await AskAsync("POST retried/messages", "20", key: "k"))["duplicate"]!);
+        await AskAsync(
+            "POST retried/messages?batch", """[{"value":"21","partition":0},{"value":"22","partition":3}]""");
+        List<string> values = [];
+        for (var page = JsonNode.Parse("""{"cursor":"start","more":true}""")!; (bool)page["more"]!;)
+            values.AddRange(ValuesOf(page = await AskAsync($"GET retried/messages?limit=3&from={page["cursor"]}")));
+        Assert.Equal(Enumerable.Range(0, 23), values.Select(int.Parse).Order());
+        Assert.Equal(23, ValuesOf(await AskAsync("GET retried/messages?from=2001-01-01T01:00:00+01:00")).Length);
+        Assert.Empty(ValuesOf(await AskAsync("GET retried/messages?from=2999-01-01")));
+    }
+
+    [Fact]
+    public async Task A_request_waits_for_the_next_message_of_any_partition()
+    {
+        await AskAsync("PUT waited", """{"partitions":3}""", 201);
+        JsonNode end = await AskAsync("GET waited/messages?from=end&wait=0.05");
+        Task<JsonNode> waiting = AskAsync($"GET waited/messages?from={end["cursor"]}&wait=60");
+        await AskAsync("POST waited/messages?partition=2", "late");
+        Assert.Equal(["late"], ValuesOf(await waiting));
+    }
+
+    [Fact]
+    public async Task A_stream_waits_for_its_topic_resumes_and_ends_with_the_topic()
+    {
+        await using IAsyncEnumerator<SseItem<string>> live = StreamAsync("streamed", null).GetAsyncEnumerator();
+        Assert.True(await live.MoveNextAsync());
+        string before = live.Current.EventId!;
+        await AskAsync("POST streamed/messages?batch", """[{"value":"a"},{"value":"b"}]""");
+        SseItem<string> first = await NextAsync(live, "message");
+        Assert.Equal("a", (string?)JsonNode.Parse(first.Data)!["value"]);
+        Assert.Equal(first.Data, (await StreamAsync("streamed", before).FirstAsync(IsMessage)).Data);
+        Assert.Contains("\"b\"", (await StreamAsync("streamed", first.EventId).FirstAsync(IsMessage)).Data);
+        await AskAsync("DELETE streamed");
+        Assert.Contains("topic_gone", (await NextAsync(live, "gone")).Data);
+        await AskAsync("POST streamed/messages", "new");
+        await RefusedAsync($"GET streamed/messages?from={first.EventId}", null, 410, "topic_gone");
+    }
+
+    [Fact]
+    public async Task A_gap_is_a_problem_or_an_event()
+    {
+        await AskAsync("POST trimmed/messages?batch", """[{"value":"a"},{"value":"b"},{"value":"c"}]""");
+        await using (var store = new KeyValueStore(servers.ClientAddress))
+            await store.Topic("trimmed").TrimAsync(TopicPosition.At(2));
+        JsonNode gap = await RefusedAsync("GET trimmed/messages?from=0", null, 410, "gap");
+        Assert.Equal((0, 2), ((int)gap["from"]!, (int)gap["until"]!));
+        Assert.Equal(["c"], ValuesOf(await AskAsync($"GET trimmed/messages?from={gap["cursor"]}")));
+        Assert.Equal(["c"], ValuesOf(await AskAsync("GET trimmed/messages")));
+        Assert.Equal(
+            ["position", "gap", "message"],
+            await StreamAsync("trimmed", "0").Select(one => one.EventType).Take(3).ToArrayAsync());
+    }
+
+    [Fact]
+    public async Task A_commit_counts_only_from_the_stored_offsets()
+    {
+        await AskAsync("PUT billed", """{"partitions":2}""", 201);
+        await AskAsync("POST billed/messages?batch", """[{"partition":0},{"partition":1},{"partition":1}]""");
+        JsonNode created = await AskAsync("PUT billed/consumer/a%2Fb", null, 201);
+        Assert.Equal(3, (int)created["lag"]!);
+        JsonNode page = await AskAsync($"GET billed/messages?from={created["cursor"]}");
+        string commit = $$"""{"from":"{{created["cursor"]}}","to":"{{page["cursor"]}}"}""";
+        Assert.Equal(0, (int)(await AskAsync("PUT billed/consumer/a%2Fb", commit))["lag"]!);
+        await RefusedAsync("PUT billed/consumer/a%2Fb", commit, 412, "wrong_offset");
+        Assert.Equal(0, (int)(await AskAsync("PUT billed/consumer/a%2Fb"))["lag"]!);
+        Assert.Equal(3, (int)(await AskAsync("PUT billed/consumer/a%2Fb", """{"to":"start"}"""))["lag"]!);
+        await AskAsync("PUT billed/consumer/a%2Fb", """{"partition":1,"from":0,"to":1}""");
+        Assert.Equal(2, (int)(await AskAsync("GET billed"))["consumers"]![0]!["lag"]!);
+        await AskAsync("DELETE billed/consumer/a%2Fb");
+        await RefusedAsync("GET billed/consumer/a%2Fb", null, 404, "no_consumer");
+    }
+
+    private static bool IsMessage(SseItem<string> one) => one.EventType == "message";
+
+    private static string[] ValuesOf(JsonNode page) =>
+        [.. page["messages"]!.AsArray().Select(message => (string)message!["value"]!)];
+
+    private static async Task<SseItem<string>> NextAsync(IAsyncEnumerator<SseItem<string>> events, string type)
+    {
+        do
+            Assert.True(await events.MoveNextAsync());
+        while (events.Current.EventType != type);
+        return events.Current;
+    }
+
+    private async Task<JsonNode> RefusedAsync(string line, string? body, int status, string code)
+    {
+        JsonNode problem = await AskAsync(line, body, status);
+        Assert.Equal(code, (string?)problem["code"]);
+        return problem;
+    }
+
+    private async Task<JsonNode> AskAsync(string line, string? body = null, int status = 200, string? key = null)
+    {
+        using var request = new HttpRequestMessage(new HttpMethod(line.Split(' ')[0]), $"topic/{line.Split(' ')[1]}");
+        request.Content = body is null ? null : new StringContent(body);
+        if (key is not null)
+            request.Headers.Add("Idempotency-Key", key);
+        using HttpResponseMessage response = await servers.Http.SendAsync(request, _stop.Token);
+        string text = await response.Content.ReadAsStringAsync(_stop.Token);
+        Assert.True((int)response.StatusCode == status, $"{line}: {response.StatusCode} {text}");
+        return JsonNode.Parse(text.Length > 0 ? text : "{}")!;
+    }
+
+    private async IAsyncEnumerable<SseItem<string>> StreamAsync(string topic, string? lastId)
+    {
+        using var request = new HttpRequestMessage(HttpMethod.Get, $"topic/{topic}/messages");
+        request.Headers.Add("Accept", "text/event-stream");
+        if (lastId is not null)
+            request.Headers.Add("Last-Event-ID", lastId);
+        using HttpResponseMessage response =
+            await servers.Http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, _stop.Token);
+        Stream body = await response.EnsureSuccessStatusCode().Content.ReadAsStreamAsync(_stop.Token);
+        await foreach (SseItem<string> one in SseParser.Create(body).EnumerateAsync(_stop.Token))
+            yield return one;
+    }
+}

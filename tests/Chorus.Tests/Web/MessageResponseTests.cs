@@ -1,0 +1,66 @@
+using System.IO.Pipelines;
+using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
+using Chorus.Web;
+using Google.Protobuf;
+using Microsoft.AspNetCore.Http;
+
+namespace Chorus.Tests.Web;
+
+/// <summary>Responses with messages, from a source that the test controls.</summary>
+public sealed class MessageResponseTests : ITopicPages, IDisposable
+{
+    private const int ValueBytes = 200_000;
+
+    private readonly CancellationTokenSource _stop = new(TimeSpan.FromMinutes(1));
+    private readonly MemoryBudget _budget = new(3 * ValueBytes);
+    private ulong _damagedFrom = ulong.MaxValue;
+    private int _fetches;
+
+    bool ITopicPages.MayLag => false;
+
+    public void Dispose() => _stop.Dispose();
+
+    [Fact]
+    public async Task A_client_that_stops_reading_holds_one_page_of_the_budget()
+    {
+        Task stalled = Respond(new Pipe().Writer.AsStream()).StreamAsync(long.MaxValue);
+        await Waiting.UntilAsync(() => Task.FromResult(_budget.UsedBytes > 0), "the first page");
+        Assert.Equal(1, _fetches);
+        Assert.InRange(_budget.UsedBytes, 2 * ValueBytes, (2 * ValueBytes) + 1_000);
+        ProblemException refused =
+            await Assert.ThrowsAsync<ProblemException>(() => Respond(Stream.Null).PageAsync(1, TimeSpan.Zero));
+        Assert.Equal("overloaded", refused.Problem.Code);
+        await _stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => stalled);
+    }
+
+    [Fact]
+    public async Task Damage_is_reported_and_never_skipped()
+    {
+        _damagedFrom = 0;
+        ProblemException refused =
+            await Assert.ThrowsAsync<ProblemException>(() => Respond(Stream.Null).PageAsync(1, TimeSpan.Zero));
+        Assert.Equal((503, "unavailable"), (refused.Problem.Status, refused.Problem.Code));
+    }
+
+    ValueTask<TopicInfo?> ITopicPages.FindAsync(string topic, CancellationToken cancellation) =>
+        new(new TopicInfo { Id = 1, Partitions = { Enumerable.Repeat(new PartitionInfo { End = 1_000 }, 8) } });
+
+    ValueTask<TopicPage> ITopicPages.FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
+    {
+        Interlocked.Increment(ref _fetches);
+        var message = new TopicMessage { Value = ByteString.CopyFromUtf8(new string('x', ValueBytes)) };
+        ByteString batch = new TopicMessages { Messages = { message } }.ToByteString();
+        return new(fetch.Offset >= _damagedFrom
+            ? new TopicPage { State = TopicPage.Types.State.Unavailable }
+            : new TopicPage { End = 1_000, Batches = { new TopicBatch { Offset = fetch.Offset, Messages = batch } } });
+    }
+
+    private MessageResponse Respond(Stream body) => new(
+        new DefaultHttpContext { Response = { Body = body } }, this, new SharedFetches(this, _stop.Token),
+        new BodyBudget(_budget), "t", _stop.Token)
+    {
+        From = TopicPlace.Start,
+    };
+}
