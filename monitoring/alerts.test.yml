@@ -143,3 +143,16 @@ tests:
           {labels: '{alertname="ChorusShardMoveStuck",severity="critical"}', value: 1},
           {labels: '{alertname="ChorusShardMovesObstructed",severity="warning"}', value: 1},
           {labels: '{alertname="ChorusShardMisroutedWrites",severity="critical"}', value: 1}]}
+  - name: a repair of messages ends, another does not, and the disk reaches the reserve
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_topics_missing_bytes{job="chorus",instance="a"}', values: '900-90x10 4096+0x40'}
+      - {series: 'chorus_topics_disk_at_reserve{job="chorus",instance="a"}', values: '0+0x30 1+0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 20m, exp_samples: []}
+      - {expr: *firing, eval_time: 28m, exp_samples: [
+          {labels: '{alertname="ChorusMessagesMissing",severity="critical"}', value: 1}]}
+      - {expr: *firing, eval_time: 35m, exp_samples: [
+          {labels: '{alertname="ChorusMessagesMissing",severity="critical"}', value: 1},
+          {labels: '{alertname="ChorusNoRoomForMessages",severity="critical"}', value: 1}]}

@@ -89,6 +89,20 @@ groups:
         annotations:
           summary: "The state of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of the memory quota"
           description: At the quota, writes that grow the state are refused. Delete keys, or raise -maxmemory.
+      - alert: ChorusMessagesMissing
+        expr: chorus_topics_missing_bytes > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has lacked messages for 15 minutes, now {{ $value | humanize1024 }}B"
+          description: It fetches them from members and Loggers; start those that are down. Its log names the files.
+      - alert: ChorusNoRoomForMessages
+        expr: chorus_topics_disk_at_reserve == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has no room for messages"
+          description: It refuses publishes while it leads. Trim or delete a topic, lower its size, or enlarge the disk.
       - alert: ChorusShardMoveStuck
         expr: >-
           chorus_shard_decided_move > 0 and chorus_shard_decided_move == chorus_shard_decided_move offset 1m

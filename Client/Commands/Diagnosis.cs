@@ -4,6 +4,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
 
 namespace Chorus.Client.Commands;
 
@@ -22,6 +23,7 @@ internal static class Diagnosis
         .. status.Problems(only: false).Select(problem => new Finding("cluster", problem, CureOf(problem, status))),
         .. Voters(status),
         .. Memory(status),
+        .. TopicSpace(status),
         .. status.Answered.SelectMany(node => OfNode(node.Status!)),
         .. Clocks(status),
         .. Versions(status),
@@ -32,8 +34,15 @@ internal static class Diagnosis
                 logger.Id ?? logger.Address, logger.Following!.Why, logger.Following.Cure)),
     ];
 
+    /// <summary>The cure for a problem if it is about a replica's messages; otherwise null.</summary>
+    public static string? TopicCureOf(string? problem, ClusterStatus status) => status.Answered
+        .Where(node => TopicStatus.ProblemOf(node.Status!) == problem)
+        .Select(node => TopicStatus.TroubleOf(node.Status!)?.Cure).FirstOrDefault();
+
     private static string CureOf(string problem, ClusterStatus status)
     {
+        if (TopicCureOf(problem, status) is { } cure)
+            return cure;
         if (status.Answered.Any(node => problem == ClusterStatus.DiskFullText(node.Status!.Id)))
             return "Make room on it, or enlarge it; the node resumes without a restart";
         Status newest = (status.Leader ?? status.Answered.MaxBy(node => node.Status!.ConfigurationIndex)!).Status!;
@@ -66,6 +75,16 @@ internal static class Diagnosis
                     "Delete keys, or restart it with more memory or a higher -maxmemory");
         }
     }
+
+    private static IEnumerable<Finding> TopicSpace(ClusterStatus status) =>
+        from node in status.Answered
+        let topics = TopicStatus.Of(node.Status)
+        where topics is not null && topics.LimitBytes > topics.RoomBytes
+        select new Finding(
+            node.Status!.Id,
+            $"the size limits of the topics add up to {ShardText.Size(topics.LimitBytes)}, but beside the log its "
+                + $"disk has room for {ShardText.Size(topics.RoomBytes)}, after which publishes are refused",
+            "Lower them with Client topic set NAME -size SIZE, lower -keep, or enlarge the disk");
 
     private static IEnumerable<Finding> Voters(ClusterStatus status)
     {

@@ -2,6 +2,8 @@ using System.Globalization;
 using System.Text;
 using Chorus.Client.Report;
 using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
 
 namespace Chorus.Client.Commands;
 
@@ -9,11 +11,13 @@ namespace Chorus.Client.Commands;
 internal static class PictureText
 {
     private const int EventsShown = 8;
+    private const int TopicsShown = 5;
 
     /// <summary>Draws it.</summary>
     /// <param name="picture">The cluster.</param>
     /// <param name="events">What happened, the oldest first.</param>
-    public static string Of(ClusterPicture picture, IReadOnlyList<PictureEvent> events)
+    /// <param name="topics">Its topics; null if it has none.</param>
+    public static string Of(ClusterPicture picture, IReadOnlyList<PictureEvent> events, TopicSummary? topics = null)
     {
         var text = new StringBuilder();
         text.Append(picture.Summary.Text).Append(' ').Append(picture.Summary.Detail).Append('\n')
@@ -30,6 +34,8 @@ internal static class PictureText
         text.Append(table).Append('\n');
         foreach (PictureNode ill in picture.Nodes.Where(node => node.Trouble.Length > 0))
             text.Append(ill.Id).Append(": ").Append(ill.Trouble).Append('\n');
+        if (topics is { Topics: > 0 })
+            AppendTopics(text, topics);
         if (events.Count > 0)
             text.Append('\n').AppendJoin('\n', events.TakeLast(EventsShown).Reverse()).Append('\n');
         return text.ToString();
@@ -55,6 +61,24 @@ internal static class PictureText
         }
         // Two that follow each other hang below nobody.
         return Below("", 0).Concat(picture.Nodes.Where(node => placed.Add(node.Id)).Select(node => ("", node)));
+    }
+
+    private static void AppendTopics(StringBuilder text, TopicSummary summary)
+    {
+        var topics = new TextTable("TOPIC", "MESSAGES", "PUBLISHED", "SIZE");
+        foreach (TopicUsage topic in summary.Largest.Take(TopicsShown))
+            topics.Add(topic.Name, Number(topic.Messages), Number(topic.Published), ShardText.Size(topic.Bytes));
+        text.Append('\n').Append(topics).Append('\n');
+        if (summary.Topics > TopicsShown)
+            text.Append("and ").Append(summary.Topics - TopicsShown).Append(" more: Client topic list\n");
+        if (summary.Lags.Count == 0)
+            return;
+        var consumers = new TextTable("CONSUMER", "TOPIC", "LAG", "MEMBERS");
+        foreach (ConsumerLag one in summary.Lags.Take(TopicsShown))
+            consumers.Add(one.Consumer, one.Topic, Number(one.Lag), Number(one.Members));
+        text.Append('\n').Append(consumers).Append('\n');
+        if (summary.Lags.Count > TopicsShown)
+            text.Append("and more with less lag: Client consumer list\n");
     }
 
     private static string SpeedOf(ClusterPicture picture)

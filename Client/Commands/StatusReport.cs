@@ -38,6 +38,7 @@ internal static class StatusReport
             return answer.Fail(new ChorusException(
                 ExitCodes.CheckFailed, "not_healthy", string.Join("; ", [.. problems, .. ofLoggers]),
                 (problems.Length == 0 ? LoggerReport.Cure(status.Loggers) : null)
+                    ?? Diagnosis.TopicCureOf(problems.FirstOrDefault(), status)
                     ?? "Start the members that do not answer; remove those that are gone for good"));
         bool hasLeader = status.Answered.Any(node => node.Status!.Leader.Length > 0);
         return hasLeader || only ? ExitCodes.Ok : answer.Fail(new ChorusException(
@@ -80,6 +81,7 @@ internal static class StatusReport
             [
                 table.ToString(), .. Group(status),
                 .. Waiting(status), .. Deaf(status), .. Repairs(status), .. Digests(status),
+                .. status.Answered.Select(node => TopicStatus.ProblemOf(node.Status!)).OfType<string>(),
                 .. Clocks(status),
                 .. Libraries(status), .. LoggerReport.Lines(status.Loggers),
             ]);

@@ -5,6 +5,7 @@ using Chorus.Client.CommandLine;
 using Chorus.Client.Shards;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 
 namespace Chorus.Client.Commands;
@@ -32,7 +33,7 @@ internal static class TopCommand
             "count", "N", "stop after N refreshes (default: never)", 0, 0, int.MaxValue);
         return new Command(
             "top", "Shows the cluster live: the leader, the source and lag of each member, write throughput and "
-                + "latency, and recent events. It runs until Ctrl-C, or for -count refreshes.")
+                + "latency, topics, consumer lag, and recent events. It runs until Ctrl-C, or for -count refreshes.")
             .WithFlags([.. context.MemberFlags, every, count])
             .WithExamples(
                 new("Client top", "the cluster, every second"),
@@ -65,7 +66,8 @@ internal static class TopCommand
             if (status.Shards is not null)
                 probe ??= new ShardProbe(cluster.Groups!, stop);
             ShardOverview? shards = await LatestAsync(probe, stop).ConfigureAwait(false);
-            string text = answer.IsJson ? "" : TextOf(shards, status) + PictureText.Of(picture, events);
+            TopicSummary? topics = TopicStatus.Of(status);
+            string text = answer.IsJson ? "" : TextOf(shards, status) + PictureText.Of(picture, events, topics);
             if (answer.IsJson || !terminal.IsOutputTerminal)
             {
                 ClusterPicture told = picture;
@@ -74,6 +76,8 @@ internal static class TopCommand
                     JsonNode node = JsonSerializer.SerializeToNode(told, Names) ?? new JsonObject();
                     if (shards is not null)
                         node["shards"] = ShardText.Json(shards);
+                    if (topics is not null)
+                        node["topics"] = TopicStatus.Json(topics);
                     return node;
                 });
             }

@@ -94,6 +94,9 @@ internal sealed class ClusterWatch : IAsyncDisposable
         [.. "event: "u8, .. System.Text.Encoding.ASCII.GetBytes(name), .. "\ndata: "u8,
             .. JsonSerializer.SerializeToUtf8Bytes(data, Names), .. "\n\n"u8];
 
+    private static byte[] Topics(ClusterStatus status) =>
+        TopicStatus.Of(status) is { } topics ? Message("topics", TopicStatus.Json(topics)) : [];
+
     private async Task LookAsync()
     {
         while (!_stop.IsCancellationRequested)
@@ -102,7 +105,7 @@ internal sealed class ClusterWatch : IAsyncDisposable
             {
                 ClusterStatus status = await _ask().ConfigureAwait(false);
                 var picture = ClusterPicture.Of(status, _newest, DateTimeOffset.UtcNow);
-                Take(picture, await ShardsAsync(status.Shards).ConfigureAwait(false));
+                Take(picture, [.. await ShardsAsync(status.Shards).ConfigureAwait(false), .. Topics(status)]);
                 _hasFailed = false;
                 await _arrival.WaitAsync(Volatile.Read(ref _watching) > 0 ? Watched : Unwatched, _stop.Token)
                     .ConfigureAwait(false);
@@ -133,7 +136,7 @@ internal sealed class ClusterWatch : IAsyncDisposable
             })
             : [];
 
-    private void Take(ClusterPicture picture, byte[] shards)
+    private void Take(ClusterPicture picture, byte[] further)
     {
         TaskCompletionSource<byte[]> turn;
         lock (_gate)
@@ -150,7 +153,7 @@ internal sealed class ClusterWatch : IAsyncDisposable
             _past = null;
             (turn, _next) = (_next, NewTurn());
         }
-        turn.SetResult([.. Message("now", picture), .. shards]);
+        turn.SetResult([.. Message("now", picture), .. further]);
     }
 
     private sealed class Leaving(ClusterWatch watch) : IDisposable

@@ -132,8 +132,9 @@ public sealed record ClusterPicture
             Last = state.LastIndex,
             Applied = state.AppliedIndex,
             Trouble = state.DiskFull ? "its disk is full: make room"
-                : state.Repair.Length > 0 || unheard.Length == 0 ? state.Repair
-                : $"does not hear from {string.Join(", ", unheard)}",
+                : state.Repair.Length > 0 ? state.Repair
+                : unheard.Length > 0 ? $"does not hear from {string.Join(", ", unheard)}"
+                : TopicStatus.TroubleOf(state)?.Text ?? "",
             Unheard = unheard,
             Snapshots = state.Counters.GetValueOrDefault("chorus_snapshots_total"),
             Refusals = RefusalsOf(state),

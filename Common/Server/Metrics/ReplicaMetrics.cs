@@ -51,6 +51,8 @@ public static class ReplicaMetrics
             AddMembers(set, status);
         if (ShardSummaries.Of(status) is { } shards)
             AddShards(set, shards);
+        if (TopicStatus.Of(status) is { } topics)
+            AddTopics(set, topics);
         AddCounters(set, status);
         foreach ((string name, Durations durations) in status.Durations)
             set.Add(name, durations);
@@ -64,6 +66,26 @@ public static class ReplicaMetrics
         set.Add("chorus_shard_map_version", shards.MapVersion);
         set.Add("chorus_shard_decided_move", shards.DecidedMove);
         set.Add("chorus_shard_moves_obstructed", shards.Obstructed);
+    }
+
+    private static void AddTopics(MetricSet set, TopicSummary topics)
+    {
+        set.Add("chorus_topics", topics.Topics);
+        set.Add("chorus_topics_bytes", topics.Bytes);
+        set.Add("chorus_topics_missing_bytes", topics.MissingBytes);
+        set.Add("chorus_topics_fetched_files_total", topics.FetchedFiles);
+        set.Add("chorus_topics_disk_at_reserve", topics.AtReserve);
+        foreach (TopicUsage topic in topics.Largest)
+        {
+            set.Add("chorus_topic_bytes", topic.Bytes, ("topic", topic.Name));
+            set.Add("chorus_topic_messages", topic.Messages, ("topic", topic.Name));
+            set.Add("chorus_topic_published_total", topic.Published, ("topic", topic.Name));
+        }
+        foreach (ConsumerLag one in topics.Lags)
+        {
+            set.Add("chorus_consumer_lag_messages", one.Lag, ("topic", one.Topic), ("consumer", one.Consumer));
+            set.Add("chorus_consumer_members", one.Members, ("topic", one.Topic), ("consumer", one.Consumer));
+        }
     }
 
     private static void AddMembers(MetricSet set, Status leader)

@@ -121,7 +121,12 @@ public sealed class Replica
             Groups = () => (stateMachine as KeyValue.IShardedState)?.Shards?.Table?.Layout.Groups,
         };
         if (ports.Topics is { } topicPort && (stateMachine as ITopicState)?.Topics is { } topics)
-            Topics = new TopicService(options, topicPort, topics, _node, _link, _responder, clock, logger);
+        {
+            Topics = new TopicService(options, topicPort, topics, _node, _link, _responder, clock, logger)
+            {
+                LogBytes = () => log.BytesBetween(log.FirstIndex, log.LastIndex.Next),
+            };
+        }
         if (ports.Snapshots is not null)
         {
             _snapshots = new SnapshotCoordinator(

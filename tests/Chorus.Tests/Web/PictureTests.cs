@@ -2,6 +2,7 @@ using Chorus.Client.Commands;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Google.Protobuf;
 
 namespace Chorus.Tests.Web;
 
@@ -92,6 +93,30 @@ public sealed class PictureTests
             .. from row in PictureText.Tree(Picture("b", "abc", follows: "a")) select row.Indent + row.Node.Id,
         ];
         Assert.Equal(["b", "└ a", "  └ log", "└ c"], rows);
+    }
+
+    [Fact]
+    public void Missing_messages_consumer_lag_and_limits_beyond_the_disk_are_reported()
+    {
+        ClusterStatus status = Status("b", "abc");
+        status.Nodes[0].Status!.AppliedIndex = 10;
+        status.Nodes[0].Status!.Topics = new TopicSummary
+        {
+            Topics = 1,
+            MissingBytes = 3 << 20,
+            LimitBytes = 9ul << 30,
+            RoomBytes = 2ul << 30,
+            Largest = { new TopicUsage { Name = "orders", Messages = 70, Published = 80 } },
+            Lags = { new ConsumerLag { Topic = "orders", Consumer = "billing", Lag = 41 } },
+        }.ToByteString();
+
+        string top = PictureText.Of(ClusterPicture.Of(status, null, Start), [], TopicStatus.Of(status));
+        Finding[] findings = [.. Diagnosis.Of(status)];
+
+        Assert.Matches(@"(?s)a needs attention.*lacks 3.0 MiB.*orders +70 +80.*billing +orders +41", top);
+        Assert.StartsWith("a lacks 3.0 MiB of messages", Assert.Single(status.Problems(only: false)));
+        Assert.Contains(findings, one => one.Message.Contains("lacks") && one.Cure.Contains("topic trim"));
+        Assert.Contains(findings, one => one.About == "a" && one.Message.Contains("room for 2.0 GiB"));
     }
 
     private static ClusterPicture Picture(string leader, string answering, string follows = "") =>

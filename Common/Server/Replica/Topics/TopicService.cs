@@ -51,6 +51,9 @@ internal sealed class TopicService : ITopicSource
         _store.Appended = _reads.Wake;
     }
 
+    /// <summary>The present size of the log.</summary>
+    public Func<long> LogBytes { private get; init; } = () => 0;
+
     /// <summary>Whether more may be applied.</summary>
     public bool HasRoom => _store.HasRoom;
 
@@ -144,7 +147,9 @@ internal sealed class TopicService : ITopicSource
         return piece;
     }
 
-    private TopicSummary Summary() => TopicSummaries.Of(_state, _store, _repair.FetchedTotal);
+    private TopicSummary Summary() => TopicSummaries.Of(
+        _state, _store, _repair.FetchedTotal,
+        _port.ReserveBytes + Math.Max(0, _options.Snapshots.KeepBytes - LogBytes()));
 
     private bool IsLagging() => _node.Leader.IsNone || _node.LeaderCommit.Value > _applied.Value + LagEntriesMax;
 

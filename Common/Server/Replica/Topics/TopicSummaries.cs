@@ -9,8 +9,15 @@ internal static class TopicSummaries
     private const int ListedMax = 100;
 
     /// <summary>Makes the summary; needs the lock of the state.</summary>
-    public static TopicSummary Of(TopicState state, MessageStore store, long fetchedFiles) => new()
+    /// <param name="state">The topics.</param>
+    /// <param name="store">Their files.</param>
+    /// <param name="fetchedFiles">Files that were completed from other nodes.</param>
+    /// <param name="claimedBytes">The free space that is not for messages.</param>
+    public static TopicSummary Of(TopicState state, MessageStore store, long fetchedFiles, long claimedBytes) => new()
     {
+        AtReserve = store.IsShortOfSpace,
+        RoomBytes = (ulong)Math.Max(
+            0, (decimal)store.FreeBytes - claimedBytes + state.Topics.Sum(topic => topic.Bytes)),
         FetchedFiles = (ulong)fetchedFiles,
         Topics = (uint)state.Topics.Count,
         Bytes = (ulong)state.Topics.Sum(topic => topic.Bytes),
