@@ -2,6 +2,7 @@ using System.CommandLine;
 using Chorus.Client.Cluster;
 using Chorus.Client.Commands;
 using Chorus.Client.Shards;
+using Chorus.Client.Topics;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Client;
@@ -21,12 +22,14 @@ internal static class ClientProgram
     public static RootCommand Create(CommandContext context)
     {
         var root = new RootCommand(
-            "Client: reads and writes the keys of a cluster, shows its members, and runs loads against it. Without a "
-                + "command, flags go to 'load'. Servers come from -servers, then from client-config.toml in this "
-                + "folder; the default is :11000. See 'Client COMMAND -help'.").WithExamples(
+            "Client: reads and writes the keys and topics of a cluster, shows its members, and runs loads against it. "
+                + "Without a command, flags go to 'load'. Servers come from -servers, then from client-config.toml in "
+                + "this folder; the default is :11000. See 'Client COMMAND -help'.").WithExamples(
             new("Client init", "write a client-config.toml for the quick start"),
             new("Client set greeting hello", "write"),
             new("Client get greeting -servers :11000,:11001,:11002", "read it (linearizable)"),
+            new("Client publish orders coffee", "append a message to a topic"),
+            new("Client subscribe orders -from start", "print its messages, and wait for more"),
             new("Client status", "all members: role, indexes, lag, digest"),
             new("Client -config=client-config.toml", "run the load in the file, the same as 'Client load'"));
         var load = new LoadCommand(context);
@@ -36,6 +39,10 @@ internal static class ClientProgram
             TransactionCommand.Create(context),
             new ExportCommand(context).Create(),
             new ImportCommand(context).Create(),
+            new PublishCommand(context).Create(),
+            new SubscribeCommand(context).Create(),
+            new TopicCommands(context).Create(),
+            new ConsumerCommands(context).Create(),
             .. ClusterCommands.All(context),
             TopCommand.Create(context),
             WaitCommand.Create(context),
@@ -64,6 +71,7 @@ internal static class ClientProgram
         CommandHelp.SetGroups(
             root,
             new("data", "get", "set", "delete", "cas", "incr", "ls", "txn", "watch", "export", "import", "repl"),
+            new("topics", "publish", "subscribe", "topic", "consumer"),
             new("monitoring", "status", "top", "wait", "doctor"),
             new("administration", "cluster", "members", "transfer-leader", "shards", "access", "keys", "backup",
                 "restore", "force-recovery"),

@@ -51,6 +51,12 @@ internal sealed record ClusterAccess : IAsyncDisposable
     /// <summary>The groups, if the store is sharded; null for a cluster in memory.</summary>
     public GroupClients? Groups { get; init; }
 
+    /// <summary>The client that <see cref="Send"/> uses; null for a cluster in memory.</summary>
+    public RoutedClient? Routed { get; init; }
+
+    /// <summary>Sends the requests of topics.</summary>
+    public TopicRequests Topics => field ??= new TopicRequests(Routed ?? throw new NotSupportedException());
+
     /// <summary>Whether the store has shown that it is sharded.</summary>
     public Func<bool> IsSharded { get; init; } = () => false;
 
@@ -80,6 +86,7 @@ internal sealed record ClusterAccess : IAsyncDisposable
         return new ClusterAccess
         {
             Send = (write, command) => write ? routed.WriteAsync(command, stop) : routed.ReadAsync(command, stop),
+            Routed = routed,
             Groups = routed.Groups,
             IsSharded = () => routed.IsSharded,
             Status = address => ClusterProbe.AskStatusAsync(client, address, stop),

@@ -24,7 +24,7 @@ internal sealed class ExportCommand(CommandContext context)
         return new Command(
             "export", "Prints keys and values as JSON, one per line, each key once and in order: key, value, version, "
                 + "flags, expires. It reads page by page while writes continue; -consistent prints a point-in-time "
-                + "snapshot.")
+                + "snapshot. Topics are not exported; backup copies them.")
         {
             prefix,
         }

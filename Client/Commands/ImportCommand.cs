@@ -21,7 +21,8 @@ internal sealed class ImportCommand(CommandContext context)
 
     public Command Create() => new Command(
         "import", "Sets the keys in a dump of 'Client export', etcdctl or Consul. Flags and expiry are kept; versions "
-            + "are new. Stops at the first entry that is invalid, and names its line and field.")
+            + "are new. Stops at the first entry that is invalid, and names its line and field. Topics "
+            + "are not imported.")
         .WithFlags([.. context.ClusterFlags, _file, _format, _dryRun])
         .WithExamples(
             new("Client import < keys.ndjson", "the output of Client export"),

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
+using Chorus.Client.Topics;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
@@ -165,13 +166,14 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         return ExitCodes.Ok;
     }
 
-    /// <summary>Checks and writes several keys, all or none.</summary>
-    public async Task<int> TransactAsync(IReadOnlyList<KeyEdit> steps)
+    /// <summary>Checks and writes several keys, publishes and commits; all or none.</summary>
+    public async Task<int> TransactAsync(IReadOnlyList<KeyEdit> steps, IReadOnlyList<TopicStep> topicSteps)
     {
+        TopicTransaction? topics = topicSteps.Count > 0 ? new TopicTransaction(cluster, [.. topicSteps]) : null;
         KeyEdit[] reads = [.. steps.Where(TransactionReads.IsRead)];
         (ClientResult result, KeyEntry?[] found) = reads.Length > 0
-            ? await TransactionReads.RunAsync(cluster, steps, text).ConfigureAwait(false)
-            : (await cluster.EditAsync(steps).ConfigureAwait(false), []);
+            ? await TransactionReads.RunAsync(cluster, steps, text, topics).ConfigureAwait(false)
+            : (await (topics?.SendAsync(steps) ?? cluster.EditAsync(steps)).ConfigureAwait(false), []);
         // The answer to a single step names no key, and is NotFound for a missing one.
         if (result.Code == Code.NotFound && steps[0].Edit == KvEdit.Check)
             return FailedCondition(steps[0].Key.ToArray(), "does not exist");
@@ -193,6 +195,8 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
             var node = new JsonObject { ["index"] = result.Index };
             if (reads.Length > 0)
                 node["entries"] = new JsonArray([.. found.Select(one => one is null ? null : EntryJson.Of(one, text))]);
+            if (topics is not null)
+                node["published"] = topics.Published;
             return node;
         });
         return ExitCodes.Ok;

@@ -5,6 +5,7 @@ using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Prompt;
+using Chorus.Client.Topics;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 
@@ -31,6 +32,11 @@ internal sealed class Repl(
         txn                begin a transaction: conditions, then get, set and delete, then commit or abort
                            conditions: value(KEY) = VALUE, version(KEY) = NUMBER, exists(KEY), missing(KEY)
         txn 'LINE' ...     a whole transaction: txn 'missing(a)' 'set a 1' 'delete b'
+                           for topics: publish TOPIC VALUE, commit TOPIC CONSUMER FROM TO
+        publish TOPIC VALUE  append a message; add -key KEY, -header NAME=VALUE or -partition N
+        subscribe TOPIC    print the messages that are kept; add -from OFFSET or -from TIME
+        topic list         show all topics; topic show TOPIC shows one
+        consumer list      show offsets and lag; add TOPIC for one topic
         status             show all members
         version            print the version
         help               show this help
@@ -44,10 +50,15 @@ internal sealed class Repl(
     private const int LinesAtOnce = 1_000;
 
     private static readonly string[] Names =
-        ["get", "set", "put", "delete", "del", "ls", "keys", "cas", "incr", "txn", "status", "version", "help", "exit"];
+    [
+        "get", "set", "put", "delete", "del", "ls", "keys", "cas", "incr", "txn", "publish", "subscribe", "topic",
+        "consumer", "status", "version", "help", "exit",
+    ];
 
     private static readonly string[] TransactionNames =
-        ["value(", "version(", "exists(", "missing(", "get", "set", "put", "delete", "del", "commit", "abort"];
+    [
+        "value(", "version(", "exists(", "missing(", "get", "set", "put", "delete", "del", "publish", "commit", "abort",
+    ];
 
     private static readonly TimeSpan CompletionPatience = TimeSpan.FromMilliseconds(500);
 
@@ -73,7 +84,7 @@ internal sealed class Repl(
             if (!terminal.IsInputTerminal && _transaction is null && TryBegin(line))
                 continue;
             worst = Math.Max(worst, await FinishAsync().ConfigureAwait(false));
-            worst = Math.Max(worst, await RunLineAsync(line).ConfigureAwait(false));
+            worst = Math.Max(worst, await RunLineAsync(line, stop).ConfigureAwait(false));
         }
         if (_transaction is not null)
         {
@@ -157,7 +168,7 @@ internal sealed class Repl(
         return codes.Append(ExitCodes.Ok).Max();
     }
 
-    private async Task<int> RunLineAsync(string line)
+    private async Task<int> RunLineAsync(string line, CancellationToken stop)
     {
         try
         {
@@ -171,7 +182,9 @@ internal sealed class Repl(
                 throw ChorusException.Usage(error);
             if (words.Count == 0 || words[0].StartsWith('#'))
                 return ExitCodes.Ok;
-            return await RunWordsAsync(words).ConfigureAwait(false);
+            var topics = new TopicOperations(terminal, cluster, answer, text, stop);
+            return await TopicErrors.GuardAsync(TryRunTopics(topics, words) ?? RunWordsAsync(words))
+                .ConfigureAwait(false);
         }
         catch (ChorusException wrong)
         {
@@ -208,7 +221,9 @@ internal sealed class Repl(
             _transaction = null;
         else
             transaction.Add(line);
-        return word == "commit" ? _keys.TransactAsync(transaction.Finish()) : Task.FromResult(ExitCodes.Ok);
+        return word == "commit"
+            ? _keys.TransactAsync(transaction.Finish(), transaction.TopicSteps)
+            : Task.FromResult(ExitCodes.Ok);
     }
 
     /// <summary>Runs a command in the text form of the wire protocol, which means here what it means there.</summary>
@@ -233,6 +248,25 @@ internal sealed class Repl(
             _ => _keys.GetAsync(key),
         };
     }
+
+    private static Task<int>? TryRunTopics(TopicOperations topics, List<string> words) => words switch
+    {
+        ["publish", ..] when TopicWords.Step(words, topics.Text) is { } step => topics.PublishAsync(step),
+        ["subscribe", string name, .. var flags] when flags is [] or ["-from", _] =>
+            new Subscription(topics, topics.Topic(name))
+            {
+                From = flags is [_, string from] ? TopicWords.Position("-from", from) : null,
+                StopsAtEnd = true,
+            }.RunAsync(),
+        ["topic", "list"] => topics.ListAsync(""),
+        ["topic", "show", string name] => topics.ShowAsync(name),
+        ["consumer", "list"] => topics.ListConsumersAsync(null),
+        ["consumer", "list", string name] => topics.ListConsumersAsync(name),
+        ["topic" or "consumer", ..] => throw ChorusException.Usage(
+            "the REPL has only topic list, topic show TOPIC and consumer list [TOPIC]",
+            $"Run Client {words[0]} for the other commands."),
+        _ => null,
+    };
 
     private Task<int> RunWordsAsync(List<string> words)
     {
@@ -267,7 +301,7 @@ internal sealed class Repl(
             case ["txn", .. var lines]:
                 var transaction = new TransactionReader(text);
                 lines.ForEach(transaction.Add);
-                return _keys.TransactAsync(transaction.Finish());
+                return _keys.TransactAsync(transaction.Finish(), transaction.TopicSteps);
             case ["status"]:
                 return StatusReport.RunAsync(cluster, answer, servers, only: false, check: false);
             case ["version"]:
@@ -298,9 +332,9 @@ internal static class ReplCommand
         FlagOption<string?> history = Flag.Path(
             "history", "FILE|off", "command history file (default: ~/.local/state/chorus/history)");
         return new Command(
-            "repl", "Reads commands line by line: get, set, delete, ls, cas, incr, txn, status, help, exit. On a "
-                + "terminal, Tab completes commands and keys, and the arrow keys recall earlier lines. Without a "
-                + "terminal there is no prompt. The exit code is that of the worst failure.")
+            "repl", "Reads commands line by line: get, set, delete, ls, cas, incr, txn, publish, subscribe, status, "
+                + "help, exit. On a terminal, Tab completes commands, keys and topics, and the arrow keys recall "
+                + "earlier lines. Without a terminal there is no prompt. The exit code is that of the worst failure.")
             .WithFlags([.. context.ClusterFlags, .. context.Reads.All, context.Hex, history])
             .WithExamples(
                 new("Client repl", "type commands"),

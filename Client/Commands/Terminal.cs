@@ -12,6 +12,9 @@ internal sealed record Terminal
     /// <summary>Standard output, for text. Flushed by who writes.</summary>
     public required TextWriter Out { get; init; }
 
+    /// <summary>Standard output as a pipe that reports when it is closed; null if it is something else.</summary>
+    public Func<OutputPipe?> OpenPipe { get; init; } = () => null;
+
     public required TextWriter Error { get; init; }
 
     /// <summary>Standard input, line by line, as <see cref="Common.Protocol.ByteText"/>.</summary>
@@ -61,6 +64,7 @@ internal sealed record Terminal
         {
             OutBytes = output,
             Out = new StreamWriter(output) { NewLine = "\n" },
+            OpenPipe = OutputPipe.OfProcess,
             Error = Console.Error,
             // Not Console.In, which changes the mode of the terminal even for commands that read nothing.
             In = new ByteLineReader(input),

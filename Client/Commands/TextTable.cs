@@ -13,13 +13,18 @@ internal sealed class TextTable(params string[] heads)
     {
         StringBuilder text = new();
         string[][] all = [heads, .. _rows];
+        (int Width, bool IsRight)[] columns =
+        [
+            .. heads.Select((_, column) => (
+                all.Max(cells => cells[column].Length),
+                _rows.Count > 0 && _rows.All(cells => IsNumber(cells[column])))),
+        ];
         for (int row = 0; row < all.Length; row++)
         {
             StringBuilder line = new();
             for (int column = 0; column < heads.Length; column++)
             {
-                int width = all.Max(cells => cells[column].Length);
-                bool right = _rows.Count > 0 && _rows.All(cells => IsNumber(cells[column]));
+                (int width, bool right) = columns[column];
                 string cell = all[row][column];
                 line.Append(right ? cell.PadLeft(width) : cell.PadRight(width)).Append("  ");
             }

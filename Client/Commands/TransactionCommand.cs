@@ -20,7 +20,9 @@ internal static class TransactionCommand
                 + "version(KEY) = NUMBER, exists(KEY), missing(KEY). Writes follow: set KEY VALUE [-ttl SECONDS], "
                 + $"delete KEY. The maximum number of conditions and writes is {TransactionReader.StepsMax}. If a "
                 + "condition fails, it changes nothing, shows that key, and exits with code 1. Among the writes, or "
-                + "instead of them, get KEY prints a key with its value; all keys are read at one index.")
+                + "instead of them, get KEY prints a key with its value; all keys are read at one index. These are "
+                + "writes, too: publish TOPIC VALUE [-key KEY] [-header NAME=VALUE] [-partition N], and commit TOPIC "
+                + "CONSUMER FROM TO [-partition N], which moves a consumer's offset.")
         {
             lines,
         }
@@ -29,6 +31,7 @@ internal static class TransactionCommand
                 new("Client txn 'value(alice) = 10' 'missing(bob)' 'set alice 7' 'set bob 3'", "both or neither"),
                 new("Client txn 'version(lock) = 12' 'delete lock'", "'get lock -details' shows the version"),
                 new("Client txn 'get alice' 'get bob'", "both as of the same moment"),
+                new("Client txn 'set paid/7 yes' 'publish mails 7' 'commit orders billing 41 42'", "all three or none"),
                 new("Client txn -o json < lines.txt", "JSON output, with the log index"))
             .Does((parsed, stop) => RunAsync(context, parsed, parsed.GetValue(lines) ?? [], stop));
     }
@@ -51,8 +54,8 @@ internal static class TransactionCommand
         stop.ThrowIfCancellationRequested();
         IReadOnlyList<KeyEdit> steps = reader.Finish();
         await using ClusterAccess cluster = context.Open(parsed, stop);
-        return await new KeyOperations(terminal, cluster, context.AnswerFor(parsed), text).TransactAsync(steps)
-            .ConfigureAwait(false);
+        return await new KeyOperations(terminal, cluster, context.AnswerFor(parsed), text)
+            .TransactAsync(steps, reader.TopicSteps).ConfigureAwait(false);
 
         void Add(string line)
         {

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
+using Chorus.Client.Topics;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
@@ -15,15 +16,22 @@ internal sealed partial class TransactionReader(KeyText text)
     private const string Conditions = "Conditions are value(KEY) = VALUE, version(KEY) = NUMBER, exists(KEY) and "
         + "missing(KEY).";
 
-    private const string Writes = "Writes are set KEY VALUE [-ttl SECONDS] and delete KEY; get KEY reads.";
+    private const string Writes = "Writes are set KEY VALUE [-ttl SECONDS] and delete KEY; get KEY reads. "
+        + "For topics there are publish TOPIC VALUE and commit TOPIC CONSUMER FROM TO.";
 
     private readonly List<KeyEdit> _steps = [];
+    private readonly List<TopicStep> _topicSteps = [];
     private ChorusException? _mistake;
     private long _lines;
     private long _emptyLines;
 
-    private bool HasWrites =>
-        _steps is [.., var last] && (last.Edit != KvEdit.Check || TransactionReads.IsRead(last));
+    /// <summary>The publishes and commits, which <see cref="Finish"/> leaves out.</summary>
+    public IReadOnlyList<TopicStep> TopicSteps => _topicSteps;
+
+    private int Count => _steps.Count + _topicSteps.Count;
+
+    private bool HasWrites => _topicSteps.Count > 0
+        || (_steps is [.., var last] && (last.Edit != KvEdit.Check || TransactionReads.IsRead(last)));
 
     /// <summary>Whether a line has the form of a condition. A call such as <c>get(a)</c> has not.</summary>
     public static bool IsCondition(string line) =>
@@ -33,7 +41,7 @@ internal sealed partial class TransactionReader(KeyText text)
     /// <summary>Whether a line begins like a write or a read.</summary>
     public static bool IsWrite(string line) =>
         line.Split([' ', '\t'], 2, StringSplitOptions.RemoveEmptyEntries)
-            is ["set" or "put" or "delete" or "del" or "get", _];
+            is ["set" or "put" or "delete" or "del" or "get" or "publish" or "commit", _];
 
     /// <summary>
     /// Takes a line. A mistake waits for <see cref="Finish"/>, so that a REPL does not run the lines behind it as
@@ -54,11 +62,11 @@ internal sealed partial class TransactionReader(KeyText text)
         }
     }
 
-    /// <summary>The steps, at least one.</summary>
+    /// <summary>The steps for keys; at least one unless there are <see cref="TopicSteps"/>.</summary>
     /// <exception cref="ChorusException">A line was wrong, or there was none.</exception>
     public IReadOnlyList<KeyEdit> Finish() =>
         _mistake is not null ? throw _mistake
-        : _steps.Count == 0 ? throw ChorusException.Usage("the transaction is empty", $"{Conditions} {Writes}")
+        : Count == 0 ? throw ChorusException.Usage("the transaction is empty", $"{Conditions} {Writes}")
         : _steps;
 
     private void Read(string line)
@@ -67,9 +75,12 @@ internal sealed partial class TransactionReader(KeyText text)
             _emptyLines++;
         if (line is "" or ['#', ..])
             return;
-        if (_steps.Count == StepsMax)
+        if (Count == StepsMax)
             throw ChorusException.Usage($"there are more than {StepsMax} conditions and writes", "Split it up.");
-        _steps.Add(ConditionPattern().Match(line) is { Success: true } match ? ReadCondition(match) : ReadWrite(line));
+        if (ConditionPattern().Match(line) is { Success: true } match)
+            _steps.Add(ReadCondition(match));
+        else
+            AddWrite(line);
         _emptyLines = 0;
     }
 
@@ -97,7 +108,7 @@ internal sealed partial class TransactionReader(KeyText text)
         };
     }
 
-    private KeyEdit ReadWrite(string line)
+    private void AddWrite(string line)
     {
         // Here etcdctl has its third section. To take it for the second would do the opposite of what was meant.
         if (_emptyLines > (HasWrites ? 0 : 1))
@@ -106,7 +117,13 @@ internal sealed partial class TransactionReader(KeyText text)
                 "an empty line starts a failure branch, which transactions do not support",
                 "Remove the empty line, or run another command after condition_failed.");
         }
-        return WordsOf(line) switch
+        List<string> words = WordsOf(line);
+        if (TopicWords.Step(words, text) is { } step)
+        {
+            _topicSteps.Add(step);
+            return;
+        }
+        _steps.Add(words switch
         {
             ["set" or "put", string key, string value] => Put(key, value),
             ["set" or "put", string key, string value, "-ttl", string seconds] =>
@@ -116,7 +133,7 @@ internal sealed partial class TransactionReader(KeyText text)
             _ => throw ChorusException.Usage(
                 $"'{KeyText.Printable(line)}' is neither a condition nor a write",
                 $"{Conditions} {Writes} Each is one line, or one argument in quotes."),
-        };
+        });
     }
 
     private KeyEdit Get(byte[] key) =>

@@ -1,3 +1,4 @@
+using Chorus.Client.Topics;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
@@ -22,11 +23,12 @@ internal static class TransactionReads
     /// <summary>Returns what an edit would, and the entry of each read; null for a key that does not exist.</summary>
     /// <exception cref="ChorusException">The cluster has not answered, or the keys keep changing.</exception>
     public static async Task<(ClientResult Result, KeyEntry?[] Found)> RunAsync(
-        ClusterAccess cluster, IReadOnlyList<KeyEdit> steps, KeyText text)
+        ClusterAccess cluster, IReadOnlyList<KeyEdit> steps, KeyText text, TopicTransaction? topics = null)
     {
         KeyEdit[] checks = [.. steps.Where(step => step.Edit == KvEdit.Check)];
         KeyEdit[] writes = [.. steps.Where(step => step.Edit != KvEdit.Check)];
-        bool needsVersions = writes.Length > 0 || checks.Any(check => check.Version is not null);
+        bool isWrite = writes.Length > 0 || topics is not null;
+        bool needsVersions = isWrite || checks.Any(check => check.Version is not null);
         for (int i = 0; i < TriesMax; i++)
         {
             KeyReads reads = await cluster.Queries().ReadManyAsync([.. checks.Select(check => check.Key)])
@@ -49,9 +51,10 @@ internal static class TransactionReads
             foreach ((KeyEdit check, KeyEntry? entry) in seen.Where(pair => !Holds(pair.Check, pair.Entry)))
                 return (Failure(check, entry, text), []);
             KeyEntry?[] found = [.. seen.Where(pair => IsRead(pair.Check)).Select(pair => pair.Entry)];
-            if (writes.Length == 0)
+            if (!isWrite)
                 return (new ClientResult(Code.Ok, default, reads.Index, "", ""), found);
-            ClientResult result = await cluster.EditAsync([.. seen.Select(Pinned), .. writes]).ConfigureAwait(false);
+            KeyEdit[] edits = [.. seen.Select(Pinned), .. writes];
+            ClientResult result = await (topics?.SendAsync(edits) ?? cluster.EditAsync(edits)).ConfigureAwait(false);
             if (!result.IsConditionFailed)
                 return (result, found);
         }

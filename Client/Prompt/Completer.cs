@@ -1,5 +1,7 @@
 using System.Text.RegularExpressions;
 using Chorus.Client.Commands;
+using Chorus.Client.Topics;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 
@@ -11,7 +13,7 @@ namespace Chorus.Client.Prompt;
 /// <param name="Note">Why they are not all; null: they are.</param>
 internal sealed record Completion(string Text, IReadOnlyList<string> Choices, string? Note = null);
 
-/// <summary>Completes commands, and keys that it asks the cluster for.</summary>
+/// <summary>Completes commands, and keys and topics that it asks the cluster for.</summary>
 /// <param name="cluster">Has the keys.</param>
 /// <param name="text">How they are written.</param>
 /// <param name="patience">After this time it lists what it has found, and completes nothing.</param>
@@ -33,11 +35,33 @@ internal sealed partial class Completer(ClusterAccess cluster, KeyText text, Tim
             return new Completion(
                 before + shared[typed.Length..] + end, names.Length > 1 && shared == typed ? names : []);
         }
+        if (TopicPattern().Match(before) is { Success: true } topic)
+            return await CompleteTopicAsync(before, topic.Groups["name"].Value).ConfigureAwait(false);
         string head = BeforeKeyPattern().Match(before).Value;
         return head.Length > 0 && OpenWord(before[head.Length..]) is { } prefix
             ? await CompleteKeyAsync(before, head, text.IsHex ? prefix.ToLowerInvariant() : prefix)
                 .ConfigureAwait(false)
             : new Completion(before, []);
+    }
+
+    private async Task<Completion> CompleteTopicAsync(string before, string prefix)
+    {
+        using var limit = new CancellationTokenSource(patience);
+        string[] names;
+        try
+        {
+            IReadOnlyList<TopicInfo> found = await cluster.Topics.ListAsync(prefix, limit.Token).ConfigureAwait(false);
+            names = [.. found.Select(topic => topic.Name)];
+        }
+        catch (Exception error) when (error is OperationCanceledException or ChorusClientException)
+        {
+            return new Completion(
+                before, [],
+                error is ChorusClientException known ? TopicErrors.Explain(known).Message : "the listing timed out");
+        }
+        string rest = names.DefaultIfEmpty(prefix).Aggregate(Shared)[prefix.Length..] + (names.Length == 1 ? " " : "");
+        return rest.Length > 0 ? new Completion(before + rest, [])
+            : new Completion(before, [.. names.Take(ChoicesMax)], names.Length > ChoicesMax ? "more match" : null);
     }
 
     private async Task<Completion> CompleteKeyAsync(string before, string head, string prefix)
@@ -100,4 +124,7 @@ internal sealed partial class Completer(ClusterAccess cluster, KeyText text, Tim
     [GeneratedRegex(
         @"^\s*((get(\s+-prefix)?|set|put|delete|del|ls|keys|cas|incr)\s+|(value|version|exists|missing)\()")]
     private static partial Regex BeforeKeyPattern();
+
+    [GeneratedRegex(@"^\s*(publish|subscribe|commit|topic\s+show|consumer\s+list)\s+(?<name>\S*)$")]
+    private static partial Regex TopicPattern();
 }

@@ -18,6 +18,10 @@ internal static class WindowsProcess
 
     private static int _isPrepared;
 
+    /// <summary>The handle of standard output.</summary>
+    [SupportedOSPlatform("windows")]
+    public static nint OutputHandle => GetHandle(StandardOutput);
+
     /// <summary>Call before the first use of <see cref="Console"/>. Does nothing on other systems, or again.</summary>
     public static void Prepare()
     {

@@ -36,6 +36,15 @@ internal sealed class TopicRequests(ICommandClient client)
     public async ValueTask<(TopicReply? Reply, ulong Version)> TryAsync(
         KeyEdit[] edits, TopicStep[] steps, CancellationToken cancellation)
     {
+        (TopicReply? reply, ClientResult result) =
+            await TransactAsync(edits, steps, cancellation).ConfigureAwait(false);
+        return (reply, result.Index);
+    }
+
+    /// <summary>The same with the whole result, which names the key whose condition has failed.</summary>
+    public async ValueTask<(TopicReply? Reply, ClientResult Result)> TransactAsync(
+        KeyEdit[] edits, TopicStep[] steps, CancellationToken cancellation)
+    {
         // A server before 0.3.0 would apply the edits and ignore the steps, but it refuses this query.
         if (edits.Length > 0 && !_hasTopics)
             await FindAsync(steps[0].Topic, false, cancellation).ConfigureAwait(false);
@@ -93,7 +102,7 @@ internal sealed class TopicRequests(ICommandClient client)
     private static TopicInfo[] ListOf(in ClientResult result) =>
         [.. TopicList.Parser.ParseFrom(Explain(result).EnsureAnswered().Payload.Span).Topics];
 
-    private async ValueTask<(TopicReply? Reply, ulong Version)> TryAsync(
+    private async ValueTask<(TopicReply? Reply, ClientResult Result)> TryAsync(
         string operation, byte[] command, CancellationToken cancellation)
     {
         for (long end = Environment.TickCount64 + (long)Timeout.TotalMilliseconds; ;)
@@ -105,7 +114,7 @@ internal sealed class TopicRequests(ICommandClient client)
             if (result.IsOk && reply.Results.Count == 0)
                 throw new WriteOutcomeUnknownException("the server has no topics, and has written only the keys");
             if (reply.Failure != Failure.Moving || Environment.TickCount64 >= end)
-                return (result.IsOk || reply.Failure != Failure.None ? reply : null, result.Index);
+                return (result.IsOk || reply.Failure != Failure.None ? reply : null, result);
             await Task.Delay(MovePause, cancellation).ConfigureAwait(false);
         }
     }

@@ -5,7 +5,7 @@ namespace Chorus.Tests.ClientProgram;
 public sealed class ShellCompletionTests
 {
     [Theory]
-    [InlineData("pu", "put")]
+    [InlineData("pu", "put publish")]
     [InlineData("del", "delete del")]
     [InlineData("hel", "help")]
     [InlineData("get -hel", "-help")]

@@ -1,0 +1,70 @@
+using System.CommandLine;
+using Chorus.Client.Commands;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Topics;
+
+/// <summary><c>consumer</c>.</summary>
+internal sealed class ConsumerCommands(CommandContext context)
+{
+    private readonly Argument<string> _topic = TopicCommandParts.TopicArgument();
+    private readonly Argument<string> _name = new("NAME") { Description = "name of the consumer" };
+
+    public Command Create() => new("consumer", "Shows, moves and deletes the stored offsets of consumers.")
+    {
+        List(), Reset(), Delete(),
+    };
+
+    private Command List()
+    {
+        var topic = new Argument<string?>("TOPIC")
+        {
+            Description = "name of the topic (default: all topics)",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        return new Command("list", "Shows offset, lag and owner for each partition of each consumer.") { topic }.Does(
+            context, [], [new("Client consumer list orders", "LAG counts the messages that are not committed")],
+            (parsed, topics) => topics.ListConsumersAsync(parsed.GetValue(topic)));
+    }
+
+    private Command Reset()
+    {
+        FlagOption<TopicPosition?> to = Flag.Value(
+            "to", TopicWords.Positions, "the next message to consume", TopicCommandParts.PositionOf("-to"), null, null)
+            .WithoutVariable().AsRequired();
+        FlagOption<int?> partition = TopicCommandParts.PartitionFlag("only this partition (default: all)");
+        return new Command(
+            "reset", "Sets the offsets of a consumer, and creates it if it is missing. Stop its processes first.")
+        {
+            _topic, _name,
+        }
+            .Does(
+                context, [to, partition],
+                [
+                    new("Client consumer reset orders billing -to start", "consume everything again"),
+                    new("Client consumer reset orders billing -to 42 -partition 3", "one partition"),
+                ],
+                async (parsed, topics) =>
+                {
+                    TopicClient topic = topics.Topic(parsed.GetRequiredValue(_topic));
+                    string name = NameOf(parsed);
+                    await topic.ResetConsumerAsync(name, parsed.GetValue(to)!, parsed.GetValue(partition), topics.Stop)
+                        .ConfigureAwait(false);
+                    return await topics.ListConsumersAsync(topic.Name, name).ConfigureAwait(false);
+                });
+    }
+
+    private Command Delete() =>
+        new Command("delete", "Deletes a consumer with its offsets. Stop its processes first.") { _topic, _name }.Does(
+            context, [], [new("Client consumer delete orders billing", "also succeeds if it does not exist")],
+            async (parsed, topics) =>
+            {
+                TopicClient topic = topics.Topic(parsed.GetRequiredValue(_topic));
+                string name = NameOf(parsed);
+                return topics.TellDeleted(
+                    await topic.DeleteConsumerAsync(name, topics.Stop).ConfigureAwait(false), topic.Name, name);
+            });
+
+    private string NameOf(ParseResult parsed) => TopicWords.Name("consumer", parsed.GetRequiredValue(_name));
+}

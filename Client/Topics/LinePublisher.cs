@@ -1,0 +1,141 @@
+using System.Text;
+using System.Text.Json.Nodes;
+using Chorus.Client.Report;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+
+namespace Chorus.Client.Topics;
+
+/// <summary>Publishes the lines of standard input, pipelined. The number of a line is its sequence.</summary>
+/// <param name="topics">The cluster and the terminal.</param>
+/// <param name="topic">The topic.</param>
+/// <param name="message">Has the key and the headers of all lines; its value is replaced.</param>
+/// <param name="options">Names the producer.</param>
+internal sealed class LinePublisher(
+    TopicOperations topics, TopicClient topic, TopicMessage message, PublishOptions options)
+{
+    // Memory of the unacknowledged lines; at this limit no more are read.
+    private const int WindowBytes = 16 << 20;
+    private const int BytesPerLine = 256;
+
+    // The tag and the length of a message in its batch.
+    private const int FramingBytes = 4;
+
+    private readonly Queue<(Task<PublishResult> Result, int Bytes)> _pending = new();
+    private long _pendingBytes;
+    private long _acknowledged;
+    private long _duplicates;
+
+    private int LineBytesMax => TopicLimits.BatchBytesMax * (topics.Text.IsHex ? 2 : 1);
+
+    public async Task<int> RunAsync()
+    {
+        if (topics.Terminal.IsInputTerminal)
+            topics.Warn("Type one message per line. Ctrl-D ends.");
+        try
+        {
+            await PublishAllAsync().ConfigureAwait(false);
+        }
+        catch (Exception error)
+            when (error is ChorusClientException or ChorusException or OperationCanceledException or IOException)
+        {
+            throw Explain(error);
+        }
+        long added = _acknowledged - _duplicates;
+        topics.Answer.Tell(
+            $"published {Units.Count(added)} {(added == 1 ? "message" : "messages")}"
+                + (_duplicates > 0 ? $", and skipped {Units.Count(_duplicates)} that this producer had published" : ""),
+            () => new JsonObject { ["topic"] = topic.Name, ["published"] = added, ["duplicates"] = _duplicates });
+        return ExitCodes.Ok;
+    }
+
+    private async Task PublishAllAsync()
+    {
+        var input = new InputLines(topics.Terminal.InBytes, LineBytesMax);
+        while (await ReadAsync(input).ConfigureAwait(false) is { Count: > 0 } lines)
+        {
+            foreach (byte[] line in lines)
+            {
+                while (_pendingBytes > WindowBytes || (_pending.Count > 0 && _pending.Peek().Result.IsCompleted))
+                    await AwaitOldestAsync().ConfigureAwait(false);
+                try
+                {
+                    Publish(line);
+                }
+                catch (ChorusException)
+                {
+                    // An earlier line may fail too.
+                    await AwaitAllAsync().ConfigureAwait(false);
+                    throw;
+                }
+            }
+        }
+        await AwaitAllAsync().ConfigureAwait(false);
+    }
+
+    // A failure is noticed at once, also while the input is idle.
+    private async Task<List<byte[]>> ReadAsync(InputLines input)
+    {
+        Task<List<byte[]>> reading = Task.Run(input.Read, CancellationToken.None).WaitAsync(topics.Stop);
+        while (_pending.Count > 0 && !reading.IsCompleted
+            && await Task.WhenAny(_pending.Peek().Result, reading).ConfigureAwait(false) != reading)
+            await AwaitOldestAsync().ConfigureAwait(false);
+        return await reading.ConfigureAwait(false);
+    }
+
+    private void Publish(byte[] line)
+    {
+        long number = _acknowledged + _pending.Count + 1;
+        if (topics.Text.IsHex && line.Length <= LineBytesMax)
+            line = FromHex(line, number);
+        message.Value = UnsafeByteOperations.UnsafeWrap(line);
+        int bytes = message.CalculateSize() + FramingBytes;
+        if (bytes > TopicLimits.BatchBytesMax)
+        {
+            throw ChorusException.Failed(
+                "too_large", $"line {number} exceeds the limit of {TopicLimits.BatchBytesMax} bytes for a message",
+                "Shorten it");
+        }
+        _pending.Enqueue((topic.Publisher.PublishAsync(message, options with { Sequence = number }), bytes));
+        _pendingBytes += bytes + BytesPerLine;
+    }
+
+    private static byte[] FromHex(byte[] line, long number)
+    {
+        try
+        {
+            return Convert.FromHexString(Encoding.Latin1.GetString(line));
+        }
+        catch (FormatException)
+        {
+            throw ChorusException.Usage($"line {number} is not hexadecimal", "Write two digits for each byte");
+        }
+    }
+
+    private async ValueTask AwaitAllAsync()
+    {
+        while (_pending.Count > 0)
+            await AwaitOldestAsync().ConfigureAwait(false);
+    }
+
+    private async ValueTask AwaitOldestAsync()
+    {
+        PublishResult result = await _pending.Peek().Result.WaitAsync(topics.Stop).ConfigureAwait(false);
+        _pendingBytes -= _pending.Dequeue().Bytes + BytesPerLine;
+        _acknowledged++;
+        _duplicates += result.IsDuplicate ? 1 : 0;
+    }
+
+    private ChorusException Explain(Exception error)
+    {
+        ChorusException cause =
+            error is ChorusClientException known ? TopicErrors.Explain(known) : CommandErrors.Explain(error);
+        string again = "To continue without duplicates, publish the same lines again with "
+            + (options.IsBrief ? $"-producer {options.Producer} within ten minutes" : "the same -producer");
+        return new ChorusException(
+            cause.ExitCode, cause.Code, $"line {_acknowledged + 1} is the first that may be missing: {cause.Message}",
+            cause.Cure.Length > 0 ? $"{cause.Cure.TrimEnd('.')}. {again}" : again);
+    }
+}

@@ -1,0 +1,136 @@
+using System.Buffers;
+using System.Globalization;
+using System.Text;
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using System.Text.Unicode;
+using Chorus.Client.Commands;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Client.Topics;
+
+/// <summary>Prints pages of messages, one line for each message and one write for each page.</summary>
+internal sealed class MessagePrinter(TopicOperations topics)
+{
+    private const string TimeForm = "yyyy-MM-ddTHH:mm:ss.ffffffZ";
+
+    // After Ctrl-C, a write that takes longer is abandoned.
+    private static readonly TimeSpan LastWrite = TimeSpan.FromSeconds(1);
+
+    private static readonly JsonWriterOptions JsonOptions =
+        new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, SkipValidation = true };
+
+    // The control characters except tab, and the first byte of those above 127.
+    private static readonly SearchValues<byte> Suspect = SearchValues.Create(
+        [.. Enumerable.Range(0, 32).Where(code => code != '\t').Select(code => (byte)code), (byte)0x7F, (byte)0xC2]);
+
+    private readonly ArrayBufferWriter<byte> _lines = new();
+    private readonly OutputPipe? _pipe = topics.Terminal.OpenPipe();
+    private (long Micros, string Text) _time = (-1, "");
+    private bool _hasReplaced;
+
+    /// <summary>Prints and flushes a page, which may be empty.</summary>
+    /// <returns>False if the reader of the output has closed it.</returns>
+    public async Task<bool> PrintAsync(List<StoredMessage> page)
+    {
+        if (page.Count == 0)
+            return _pipe is not { IsClosed: true };
+        _lines.ResetWrittenCount();
+        if (topics.Answer.IsJson)
+            AddJson(page);
+        else
+            page.ForEach(message => AddValue(message.Field(TopicMessage.ValueFieldNumber).GetValueOrDefault().Span));
+        Task<bool> write = Task.Run(Write, CancellationToken.None);
+        await ((Task)write).WaitAsync(topics.Stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await ((Task)write).WaitAsync(LastWrite).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return write.IsCompleted && await write.ConfigureAwait(false);
+    }
+
+    private static bool IsPrintable(ReadOnlySpan<byte> value)
+    {
+        for (ReadOnlySpan<byte> rest = value; rest.IndexOfAny(Suspect) is >= 0 and var at; rest = rest[(at + 1)..])
+        {
+            if (rest[at..] is not [0xC2, >= 0xA0, ..])
+                return false;
+        }
+        return Utf8.IsValid(value);
+    }
+
+    private static void AddBytes(Utf8JsonWriter json, string name, ReadOnlySpan<byte> bytes, bool isHex)
+    {
+        if (!isHex && Utf8.IsValid(bytes))
+            json.WriteString(name, bytes);
+        else
+            json.WriteString(isHex ? name : name + "_hex", Convert.ToHexStringLower(bytes));
+    }
+
+    private static void AddHeaders(Utf8JsonWriter json, IEnumerable<TopicHeader> headers)
+    {
+        json.WriteStartObject("headers");
+        foreach (TopicHeader header in headers)
+        {
+            if (header.HasValue)
+                AddBytes(json, header.Name.ToStringUtf8(), header.Value.Span, isHex: false);
+            else
+                json.WriteNull(header.Name.ToStringUtf8());
+        }
+        json.WriteEndObject();
+    }
+
+    private bool Write()
+    {
+        if (_pipe is not null)
+            return _pipe.TryWrite(_lines.WrittenSpan);
+        topics.Terminal.OutBytes.Write(_lines.WrittenSpan);
+        topics.Terminal.OutBytes.Flush();
+        return true;
+    }
+
+    private void AddValue(ReadOnlySpan<byte> value)
+    {
+        if (topics.Text.IsHex)
+            Encoding.UTF8.GetBytes(topics.Text.Show(value), _lines);
+        else if (IsPrintable(value))
+            _lines.Write(value);
+        else
+        {
+            string line = string.Join('\t', topics.Text.Show(value).Split('\t').Select(KeyText.Printable));
+            Encoding.UTF8.GetBytes(line, _lines);
+            if (!_hasReplaced)
+                topics.Warn("note: control characters and invalid UTF-8 are replaced; -o json and -hex are exact");
+            _hasReplaced = true;
+        }
+        _lines.Write("\n"u8);
+    }
+
+    private void AddJson(List<StoredMessage> page)
+    {
+        using var json = new Utf8JsonWriter(_lines, JsonOptions);
+        foreach (StoredMessage stored in page)
+        {
+            TopicMessage message = TopicMessage.Parser.ParseFrom(stored.Bytes.Span);
+            if (stored.TimeMicros != _time.Micros)
+            {
+                DateTime time = DateTime.UnixEpoch.AddTicks(stored.TimeMicros * TimeSpan.TicksPerMicrosecond);
+                _time = (stored.TimeMicros, time.ToString(TimeForm, CultureInfo.InvariantCulture));
+            }
+            json.WriteStartObject();
+            json.WriteNumber("partition"u8, stored.Partition);
+            json.WriteNumber("offset"u8, stored.Offset);
+            json.WriteString("time"u8, _time.Text);
+            if (message.TimeMs != 0)
+                json.WriteNumber("producer_time_ms"u8, message.TimeMs);
+            if (message.HasKey)
+                AddBytes(json, "key", message.Key.Span, topics.Text.IsHex);
+            if (message.HasValue)
+                AddBytes(json, "value", message.Value.Span, topics.Text.IsHex);
+            if (message.Headers.Count > 0)
+                AddHeaders(json, message.Headers);
+            json.WriteEndObject();
+            json.Flush();
+            json.Reset();
+            _lines.Write("\n"u8);
+        }
+    }
+}

@@ -1,0 +1,152 @@
+using System.CommandLine;
+using Chorus.Client.Commands;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Client.Topics;
+
+/// <summary><c>topic</c>.</summary>
+internal sealed class TopicCommands(CommandContext context)
+{
+    private readonly Argument<string> _topic = TopicCommandParts.TopicArgument();
+
+    private readonly FlagOption<TimeSpan?> _age = Flag.Value<TimeSpan?>(
+        "age", "DURATION", "remove older messages, such as 12h; or none (a new topic: 7d)",
+        text => TopicWords.Age(text), null, null).WithoutVariable();
+
+    private readonly FlagOption<long?> _size = Flag.Value<long?>(
+        "size", "SIZE", "remove the oldest messages above this size, such as 500M; or none (a new topic: 1G)",
+        text => TopicWords.Size(text), null, null).WithoutVariable();
+
+    private readonly FlagOption<bool> _untilConsumed = Flag.Switch(
+        "until-consumed", "remove messages only when all consumers have committed them; a full topic refuses publishes")
+        .WithoutVariable();
+
+    public Command Create() => new("topic", "Creates, shows, changes and deletes topics.")
+    {
+        New(), List(), Show(), Set(), Trim(), Delete(),
+    };
+
+    private static bool Fits(TopicOptions wanted, TopicOptions actual) => actual == new TopicOptions
+    {
+        Partitions = wanted.Partitions ?? actual.Partitions,
+        Age = wanted.Age ?? actual.Age,
+        Bytes = wanted.Bytes ?? actual.Bytes,
+        UntilConsumed = wanted.UntilConsumed ?? actual.UntilConsumed,
+    };
+
+    private TopicOptions OptionsOf(ParseResult parsed) => new()
+    {
+        Age = parsed.GetValue(_age),
+        Bytes = parsed.GetValue(_size),
+        UntilConsumed =
+            parsed.GetResult(_untilConsumed) is { Implicit: false } ? parsed.GetValue(_untilConsumed) : null,
+    };
+
+    private Command New()
+    {
+        FlagOption<int?> partitions = Flag.Value<int?>(
+            "partitions", "N", "number of partitions; it cannot be changed later",
+            text => Flag.ParseNumber("-partitions", text, 1, TopicLimits.PartitionsMax), null, "1").WithoutVariable();
+        return new Command(
+            "create", "Creates a topic. If it exists with the given settings, nothing changes. The first publish "
+                + "creates a topic with the defaults.")
+        {
+            _topic,
+        }
+            .Does(
+                context, [partitions, _age, _size, _untilConsumed],
+                [
+                    new("Client topic create orders -partitions 4 -age 30d -size 20G", "keep 30 days, up to 20 GiB"),
+                    new("Client topic create jobs -until-consumed", "a work queue"),
+                ],
+                async (parsed, topics) =>
+                {
+                    string name = parsed.GetRequiredValue(_topic);
+                    TopicOptions options = OptionsOf(parsed) with { Partitions = parsed.GetValue(partitions) };
+                    if (!await topics.Topic(name).CreateAsync(options, topics.Stop).ConfigureAwait(false))
+                    {
+                        if (!Fits(options, (await topics.DescribeAsync(name).ConfigureAwait(false)).Options))
+                        {
+                            throw ChorusException.Failed(
+                                "exists", $"topic {name} already exists with other settings",
+                                "Client topic set changes its limits. For other partitions, use a new topic");
+                        }
+                        topics.Warn($"note: topic {name} already exists");
+                    }
+                    await DiskSpaceCheck.WarnAsync(topics, name).ConfigureAwait(false);
+                    return await topics.ShowAsync(name).ConfigureAwait(false);
+                });
+    }
+
+    private Command List()
+    {
+        var prefix = new Argument<string?>("PREFIX")
+        {
+            Description = "beginning of the names (default: all topics)",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        return new Command("list", "Shows the topics with their sizes and limits.") { prefix }.Does(
+            context, [], [new("Client topic list", "all topics")],
+            (parsed, topics) => topics.ListAsync(parsed.GetValue(prefix) ?? ""));
+    }
+
+    private Command Show() =>
+        new Command("show", "Shows a topic with the offsets of its partitions and consumers.") { _topic }.Does(
+            context, [], [new("Client topic show orders", "END is the offset of the next message")],
+            (parsed, topics) => topics.ShowAsync(parsed.GetRequiredValue(_topic)));
+
+    private Command Set() =>
+        new Command("set", "Changes the limits of a topic. Lower limits remove messages at once.") { _topic }.Does(
+            context, [_age, _size, _untilConsumed],
+            [
+                new("Client topic set orders -age none -size 100G", "keep the newest 100 GiB"),
+                new("Client topic set jobs -until-consumed=false", "remove messages by age and size again"),
+            ],
+            async (parsed, topics) =>
+            {
+                (string name, TopicOptions options) = (parsed.GetRequiredValue(_topic), OptionsOf(parsed));
+                if (options == new TopicOptions())
+                    throw ChorusException.Usage("there is nothing to set", "Pass -age, -size or -until-consumed");
+                await topics.Topic(name).ConfigureAsync(options, topics.Stop).ConfigureAwait(false);
+                await DiskSpaceCheck.WarnAsync(topics, name).ConfigureAwait(false);
+                return await topics.ShowAsync(name).ConfigureAwait(false);
+            });
+
+    private Command Trim()
+    {
+        FlagOption<TopicPosition?> before = Flag.Value(
+            "before", TopicWords.Positions, "the first message to keep; end removes all",
+            TopicCommandParts.PositionOf("-before"), null, null).WithoutVariable().AsRequired();
+        FlagOption<int?> partition = TopicCommandParts.PartitionFlag("only this partition (default: all)");
+        return new Command(
+            "trim", "Removes messages from the replicas, consumed or not. Loggers and backups keep their copies.")
+        {
+            _topic,
+        }
+            .Does(
+                context, [before, partition],
+                [
+                    new("Client topic trim orders -before 1000", "keep the messages from offset 1000 on"),
+                    new("Client topic trim orders -before 2h", "keep the last two hours"),
+                ],
+                async (parsed, topics) =>
+                {
+                    string name = parsed.GetRequiredValue(_topic);
+                    await topics.Topic(name)
+                        .TrimAsync(parsed.GetValue(before)!, parsed.GetValue(partition), topics.Stop)
+                        .ConfigureAwait(false);
+                    return await topics.ShowAsync(name).ConfigureAwait(false);
+                });
+    }
+
+    private Command Delete() =>
+        new Command("delete", "Deletes a topic with its messages and consumers.") { _topic }.Does(
+            context, [], [new("Client topic delete orders", "also succeeds if it does not exist")],
+            async (parsed, topics) =>
+            {
+                TopicClient topic = topics.Topic(parsed.GetRequiredValue(_topic));
+                return topics.TellDeleted(await topic.DeleteAsync(topics.Stop).ConfigureAwait(false), topic.Name);
+            });
+}

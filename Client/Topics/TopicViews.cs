@@ -1,0 +1,104 @@
+using System.Text.Json.Nodes;
+using Chorus.Client.Commands;
+using Chorus.Client.Report;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
+
+namespace Chorus.Client.Topics;
+
+/// <summary>Topics and consumers as tables and as JSON. Offsets have no commas, so that they can be pasted.</summary>
+internal static class TopicViews
+{
+    public static string Topics(IEnumerable<TopicDescription> topics)
+    {
+        TextTable table = new("TOPIC", "PARTITIONS", "MESSAGES", "SIZE", "SIZE LIMIT", "KEPT", "CONSUMERS");
+        foreach (TopicDescription topic in topics)
+        {
+            TopicOptions options = topic.Options;
+            table.Add(
+                topic.Name, $"{topic.Partitions.Count}", Units.Count(MessagesOf(topic)), Size(BytesOf(topic)),
+                options.Bytes is > 0 and long limit ? Size(limit) : "none",
+                options.UntilConsumed == true ? "until consumed"
+                : options.Age is { Ticks: > 0 } age ? TopicWords.AgeText(age) : "forever",
+                $"{topic.Consumers.Count}");
+        }
+        return table.ToString();
+    }
+
+    public static string Details(TopicDescription topic)
+    {
+        TextTable table = new("PARTITION", "FIRST", "END", "SIZE");
+        foreach ((int number, PartitionDescription partition) in topic.Partitions.Index())
+            table.Add($"{number}", $"{partition.First}", $"{partition.End}", Size(partition.Bytes));
+        return $"{Topics([topic])}\n\n{table}"
+            + (topic.Consumers.Count == 0 ? "" : $"\n\n{Consumers(topic.Consumers.Select(one => (topic, one)))}");
+    }
+
+    public static string Consumers(IEnumerable<(TopicDescription Topic, ConsumerDescription Consumer)> consumers)
+    {
+        TextTable table = new("TOPIC", "CONSUMER", "PARTITION", "OFFSET", "END", "LAG", "OWNER");
+        foreach ((TopicDescription topic, ConsumerDescription consumer) in consumers)
+        {
+            foreach ((int number, PartitionDescription partition) in topic.Partitions.Index())
+            {
+                table.Add(
+                    topic.Name, consumer.Name, $"{number}", $"{consumer.Offsets[number]}", $"{partition.End}",
+                    Units.Count(LagOf(partition, consumer.Offsets[number])), consumer.Owners[number] ?? "-");
+            }
+        }
+        return table.ToString();
+    }
+
+    public static JsonObject Node(TopicDescription topic) => new()
+    {
+        ["topic"] = topic.Name,
+        ["id"] = topic.Id,
+        ["age_ms"] = (long?)topic.Options.Age?.TotalMilliseconds,
+        ["limit_bytes"] = topic.Options.Bytes,
+        ["until_consumed"] = topic.Options.UntilConsumed,
+        ["messages"] = MessagesOf(topic),
+        ["bytes"] = BytesOf(topic),
+        ["partitions"] = new JsonArray([.. topic.Partitions.Select((partition, number) => new JsonObject
+        {
+            ["partition"] = number,
+            ["first"] = partition.First,
+            ["end"] = partition.End,
+            ["bytes"] = partition.Bytes,
+        })]),
+        ["consumers"] = new JsonArray([.. topic.Consumers.Select(consumer => Node(topic, consumer))]),
+    };
+
+    public static JsonObject Node(TopicDescription topic, ConsumerDescription consumer) => new()
+    {
+        ["topic"] = topic.Name,
+        ["consumer"] = consumer.Name,
+        ["members"] = consumer.Members,
+        ["lag"] = consumer.Lag,
+        ["partitions"] = new JsonArray([.. topic.Partitions.Select((partition, number) => new JsonObject
+        {
+            ["partition"] = number,
+            ["offset"] = consumer.Offsets[number],
+            ["end"] = partition.End,
+            ["lag"] = LagOf(partition, consumer.Offsets[number]),
+            ["owner"] = consumer.Owners[number],
+        })]),
+    };
+
+    /// <summary>Where a message was published.</summary>
+    public static JsonObject Place(string topic, TopicResult result) => new()
+    {
+        ["topic"] = topic,
+        ["partition"] = result.Partition,
+        ["offset"] = result.HasOffset ? result.Offset : (ulong?)null,
+    };
+
+    private static string Size(long bytes) => ShardText.Size((ulong)bytes);
+
+    private static long MessagesOf(TopicDescription topic) => topic.Partitions.Sum(one => one.End - one.First);
+
+    private static long BytesOf(TopicDescription topic) => topic.Partitions.Sum(one => one.Bytes);
+
+    private static long LagOf(PartitionDescription partition, long offset) =>
+        partition.End - Math.Max(offset, partition.First);
+}

@@ -1,0 +1,203 @@
+using System.Text;
+using System.Text.Json.Nodes;
+using Chorus.Client.Commands;
+using Chorus.Client.Prompt;
+using Chorus.Client.Topics;
+using Chorus.Common.Hosting;
+using Chorus.Tests.ClientProgram;
+using Chorus.Tests.Shards;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>Client's commands for topics, against one replica that all tests share.</summary>
+public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassFixture<TopicCommandTests.Server>
+{
+    private RunningStore Store => server.Store;
+
+    private ProgramRun Program => Store.Program;
+
+    [Fact]
+    public void A_message_keeps_its_parts_and_its_value_stays_one_line()
+    {
+        Assert.Equal("published to partition 0 at offset 0\n", Store.Run("publish", "parts", "a\tb °"));
+        Store.Run("publish", "parts", "x\n\u001b[2J\u009b", "-key", "k", "-header", "a=b=c", "-header", "d=");
+        Store.Run("publish", "parts", "ff00", "-hex");
+
+        Assert.Equal("a\tb °\nx\ufffd\ufffd[2J\ufffd\n\\xff\ufffd\n", Store.Run("subscribe", "parts", "-stop-at-end"));
+        Assert.Contains("-o json", Program.Error, StringComparison.Ordinal);
+        JsonNode[] all = Json("consume", "parts", "-from", "1", "-count", "2");
+        Assert.Equal([1, 2], all.Select(message => (int)message["offset"]!));
+        Assert.Equal(("k", "x\n\u001b[2J\u009b"), ((string)all[0]["key"]!, (string)all[0]["value"]!));
+        Assert.Equal("""{"a":"b=c","d":""}""", all[0]["headers"]!.ToJsonString());
+        Assert.Equal("ff00", (string)all[1]["value_hex"]!);
+        Assert.Equal(
+            "ff00\n", Store.Run("subscribe", "parts", "-from", (string)all[1]["time"]!, "-count", "1", "-hex"));
+        Assert.Equal(3, Json("subscribe", "parts", "-from", "1h", "-stop-at-end").Length);
+    }
+
+    [Fact]
+    public void Lines_keep_their_order_and_a_rerun_with_the_producer_adds_only_the_new_ones()
+    {
+        Store.Run("topic", "create", "spread", "-partitions", "3");
+        foreach (string topic in (string[])["ordered", "spread"])
+        {
+            Assert.Equal(0, WithInput(Lines(0, 2_000), "publish", topic, "-producer", "p"));
+            Assert.Equal(0, WithInput(Lines(0, 3_000), "publish", topic, "-producer", "p", "-o", "json"));
+            Assert.Equal($$"""{"topic":"{{topic}}","published":1000,"duplicates":2000}""" + "\n", Program.Out);
+        }
+
+        Assert.Equal(Lines(0, 3_000), Store.Run("subscribe", "ordered", "-stop-at-end"));
+        Assert.Equal(3_000, Store.Run("subscribe", "spread", "-stop-at-end").TrimEnd().Split('\n').Distinct().Count());
+        Assert.Equal(1_000, Json("subscribe", "spread", "-stop-at-end", "-partition", "2").Length);
+    }
+
+    [Fact]
+    public void A_failure_names_the_line_and_the_producer_with_which_to_continue()
+    {
+        Assert.Equal(1, WithInput($"a\nb\n{new string('x', 3 << 20)}\nd\n", "publish", "stops"));
+        Assert.Contains("line 3 is the first that may be missing", Program.Error, StringComparison.Ordinal);
+        string producer = Program.Error.Split("-producer ")[1].Split(' ')[0];
+        Assert.Equal("a\nb\n", Store.Run("subscribe", "stops", "-stop-at-end"));
+
+        Assert.Equal(0, WithInput("a\nb\nc\nd\n", "publish", "stops", "-producer", producer));
+
+        Assert.Equal("a\nb\nc\nd\n", Store.Run("subscribe", "stops", "-stop-at-end"));
+        Assert.Equal(1, WithInput("e\n", "publish", "stops", "-partition", "1"));
+        Assert.Matches("line 1 .* no partition 1", Program.Error);
+    }
+
+    [Theory]
+    [InlineData("a\r\n\nb", "a||b")]
+    [InlineData("\n", "")]
+    [InlineData("12345678\r\n\r1\n", "12345678|\r1")]
+    public void Input_is_split_at_line_ends(string input, string expected)
+    {
+        var lines = new InputLines(new MemoryStream(Encoding.UTF8.GetBytes(input)), 8);
+
+        Assert.Equal(expected.Split('|'), lines.Read().Concat(lines.Read()).Select(Encoding.UTF8.GetString));
+        Assert.Empty(lines.Read());
+    }
+
+    [Fact]
+    public void A_consumer_commits_what_it_has_printed_and_a_gap_names_the_fix()
+    {
+        WithInput(Lines(0, 10), "publish", "work");
+        string[] consume = ["subscribe", "work", "-consumer", "c"];
+
+        Assert.Equal(Lines(1, 2), Store.Run([.. consume, "-from", "1", "-count", "2"]));
+        Assert.Equal(Lines(3, 2), Store.Run([.. consume, "-from", "1", "-count", "2"]));
+        Assert.Matches(@"work +c +0 +5 +10 +5 +-", Store.Run("consumer", "list"));
+        Store.Run("topic", "trim", "work", "-before", "7");
+        Refused("-skip-gaps, or run Client consumer reset work c", consume);
+        Refused("messages 0 to 6 .* -from start", "subscribe", "work", "-from", "0");
+        Assert.Equal(Lines(7, 3), Store.Run([.. consume, "-skip-gaps", "-stop-at-end"]));
+        Assert.Contains("messages 5 to 6", Program.Error, StringComparison.Ordinal);
+        Assert.Equal("", Store.Run([.. consume, "-stop-at-end"]));
+        Assert.Equal(3, (int)Json("consumer", "reset", "work", "c", "-to", "start")[0]["lag"]!);
+        Assert.True((bool)Json("consumer", "delete", "work", "c")[0]["existed"]!);
+        Assert.Empty(Json("consumer", "list", "work"));
+    }
+
+    [Fact]
+    public void Topics_are_created_changed_and_deleted()
+    {
+        string[] create = ["topic", "create", "managed", "-partitions", "2", "-age", "36h", "-until-consumed"];
+        Assert.Matches(@"managed +2 +0 +0 B +1.0 GiB +until consumed", Store.Run(create));
+        Store.Run(create);
+        Refused("other settings", "topic", "create", "managed", "-partitions", "3");
+
+        Assert.Contains("until consumed", Store.Run("topic", "set", "managed", "-size", "100000T"));
+        Assert.Contains("leader's disk has", Program.Error, StringComparison.Ordinal);
+        Store.Run("topic", "set", "managed", "-size", "none", "-until-consumed=false");
+
+        Assert.Matches(@"managed +2 +0 +0 B +none +36h", Store.Run("topic", "list", "man"));
+        Assert.Equal("OK\n", Store.Run("topic", "delete", "managed"));
+        Refused("no topic managed", "topic", "show", "managed");
+        Refused("no topic managed", "subscribe", "managed", "-stop-at-end");
+    }
+
+    [Theory]
+    [InlineData("publish", "bad name", "v")]
+    [InlineData("publish", "t", "v", "-header", "nameless")]
+    [InlineData("subscribe", "t", "-from", "yesterday")]
+    [InlineData("subscribe", "t", "-from", "99999999999d")]
+    [InlineData("subscribe", "t", "-consumer", "c", "-partition", "0")]
+    [InlineData("topic", "create", "t", "-age", "7")]
+    [InlineData("topic", "create", "t", "-size", "1K")]
+    [InlineData("topic", "set", "t")]
+    [InlineData("topic", "trim", "t")]
+    [InlineData("consumer", "reset", "t", "c")]
+    [InlineData("txn", "publish t two words")]
+    [InlineData("txn", "commit t c 1")]
+    [InlineData("txn", "publish t v", "exists(a)")]
+    public void A_wrong_command_line_is_a_usage_error(params string[] args) =>
+        Assert.Equal(ExitCodes.Usage, Store.TryRun(args));
+
+    [Fact]
+    public void A_transaction_writes_publishes_and_commits_together_and_watchers_see_its_keys()
+    {
+        Store.Run("topic", "create", "in", "-partitions", "2");
+        Store.Run("publish", "in", "7", "-partition", "1");
+        Store.Run("consumer", "reset", "in", "c", "-to", "start");
+        string[] steps = ["publish out 7 -key k", "commit in c 0 1 -partition 1"];
+
+        Refused("'paid/7' does not exist", ["txn", "exists(paid/7)", .. steps]);
+        JsonNode done = Json(["txn", "missing(paid/7)", "get other", "set paid/7 yes", .. steps])[0];
+        Refused("nothing was changed: .* offset 1, not at 0", ["txn", "set paid/7 twice", .. steps]);
+        Store.Run("txn", "set paid/8 yes", "publish out 8");
+        Store.Run("txn", "publish out 9");
+
+        Assert.Equal("""[{"topic":"out","partition":0,"offset":0}]""", done["published"]!.ToJsonString());
+        Assert.Equal("7\n8\n9\n", Store.Run("subscribe", "out", "-stop-at-end"));
+        Assert.Matches(
+            @"^\d+ \w+ paid/7 yes\n\d+ \w+ paid/8 yes\n$", Store.Run("watch", "paid/", "-from", "1", "-count", "2"));
+    }
+
+    [Fact]
+    public async Task The_REPL_publishes_reads_and_completes_topics()
+    {
+        const string Input = """
+            publish typed "a b" -key k
+            consumer list missing
+            txn
+            publish typed c
+            commit
+            subscribe typed -from 0
+            """;
+
+        Assert.Equal(1, WithInput(Input, "repl"));
+
+        Assert.Equal("published to partition 0 at offset 0\nOK\na b\nc\n", Program.Out);
+        TimeSpan patience = TimeSpan.FromSeconds(30);
+        await using ClusterAccess cluster =
+            ClusterAccess.Connect([Store.Home.ClientAddress], patience, false, false, default, default);
+        Completion completion =
+            await new Completer(cluster, new KeyText(hex: false), patience).CompleteAsync("subscribe ty", []);
+        Assert.Equal("subscribe typed ", completion.Text);
+    }
+
+    private static string Lines(int first, int count) =>
+        string.Concat(Enumerable.Range(first, count).Select(number => $"{number}\n"));
+
+    private int WithInput(string input, params string[] args) =>
+        Program.RunWithInput(input, [.. args, "-servers", Store.Home.ClientAddress, "-timeout", "30"]);
+
+    private JsonNode[] Json(params string[] args) =>
+    [
+        .. Store.Run([.. args, "-o", "json"]).Split('\n', StringSplitOptions.RemoveEmptyEntries)
+            .Select(line => JsonNode.Parse(line)!),
+    ];
+
+    private void Refused(string cause, params string[] args)
+    {
+        Assert.Equal(ExitCodes.Failed, Store.TryRun(args));
+        Assert.Matches(cause, Program.Error);
+    }
+
+    public sealed class Server : IDisposable
+    {
+        internal RunningStore Store { get; } = new();
+
+        public void Dispose() => Store.Dispose();
+    }
+}
