@@ -68,8 +68,9 @@ internal static class RebindCommand
 
     private static string Text(RebindPlan plan, bool isDry)
     {
+        string stranded = string.Concat(plan.Stranded.Select(one => KeyText.Printable($"note: {one}") + "\n"));
         if (!plan.IsNeeded)
-            return "nothing to rebind: all groups are running at the addresses in the map";
+            return $"{stranded}nothing to rebind: all groups are running at the addresses in the map";
         TextTable table = new("GROUP", "WAS", "SLOTS", "ADDRESSES");
         foreach (ShardGroup group in plan.After.Present)
         {
@@ -78,6 +79,7 @@ internal static class RebindCommand
                 Units.Count(plan.After.SlotsOf(group).Count()), KeyText.Printable(plan.Groups[group.Number].Addresses));
         }
         return $"{table}\n{string.Concat(plan.Losses.Select(loss => KeyText.Printable($"loss in {loss}") + "\n"))}"
+            + stranded
             + (isDry ? "nothing was changed" : "all slots are served. Make the next backup in a new directory");
     }
 
@@ -98,5 +100,6 @@ internal static class RebindCommand
             ["group"] = loss.Group,
             ["slots"] = ShardSlots.Text(loss.Slots),
         })]),
+        ["stranded_topics"] = ShardText.Json(plan.Stranded),
     };
 }

@@ -15,7 +15,7 @@ internal static class ShardCommands
 {
     private static readonly string[] Consequences =
     [
-        "All keys of a transaction must have the same tag, as in {order7}/state and {order7}/total.",
+        "All keys and topics of a transaction must have the same tag, as in {order7}/state and {order7}/total.",
         "Clients older than 0.3.0 get an error for keys that have moved to another group, and for listings. Upgrade "
             + "them, or let them use an HTTP or memcached port.",
         "Subscribers and Loggers older than 0.3.0 see this group only, and are not told what they miss. Upgrade them "
@@ -124,7 +124,8 @@ internal static class ShardCommands
         return Does(
             new Command(
                 "leave", "Moves all slots of a group to the others. Keep it running until status or wait says that it "
-                    + "may be switched off. The home can give away its slots, but must keep running.")
+                    + "may be switched off. The home can give away its slots, but must keep running. A group "
+                    + "with topics cannot leave.")
             {
                 name,
             },
@@ -147,7 +148,8 @@ internal static class ShardCommands
         Argument<string> name = Name("the group, or auto to remove the pin");
         return Does(
             new Command(
-                "move", "Moves a slot to a group and pins it there. Other slots may move to keep the shares equal.")
+                "move", "Moves a slot to a group and pins it there. Other slots may move to keep the shares equal. "
+                    + "A slot with a topic cannot move.")
             {
                 slot, name,
             },

@@ -60,7 +60,7 @@ internal static class ShardViews
     {
         var key = new Argument<string>("KEY") { Description = "text, or hexadecimal with -hex; it need not exist" };
         return ShardCommands.Does(
-            new Command("where", "Shows the slot of a key, and the group that owns it.") { key }, context,
+            new Command("where", "Shows the slot of a key or topic, and the group that owns it.") { key }, context,
             [context.Hex], [new("Client shards where '{order7}/state'", "only the tag in braces decides the slot")],
             async (parsed, answer, calls) =>
             {
@@ -103,6 +103,7 @@ internal static class ShardViews
         [
             $"map version {overview.Layout.Map.Version}: {ShardText.Progress(overview)}{paused}",
             .. ShardText.Problems(overview),
+            .. overview.Stranded.Select(one => $"note: {one}"),
         ];
         return $"{table}\n{string.Join('\n', lines.Select(KeyText.Printable))}";
     }

@@ -137,6 +137,8 @@ internal static class Permissions
         if (ShardCommand.IsShardOperation(body))
         {
             Rights carrier = field == Request.WriteFieldNumber ? Rights.Write : Rights.None;
+            if (ShardCommand.TryReadQuery(body, out _, out ShardQuery? query) && query.WithTopics)
+                carrier |= Rights.Read | Rights.AllKeys;
             return caller.Check(needed = carrier | OfCommand(KvCommandView.OperationOf(body)));
         }
         if (TopicCommand.IsTopicOperation(body))

@@ -72,6 +72,8 @@ internal sealed class RebindPlan
         Losses = Assign(planner);
         if (planner.Map.FirstReleaseIndex == 0 && Tables.Any(table => table.State.Progress is not null))
             planner.Map.FirstReleaseIndex = 1;
+        foreach ((uint number, FoundGroup cluster) in _groups)
+            planner.NoteTopics(number, cluster.Report);
         planner.Balance();
         planner.Note("the groups were rebound");
         After = planner.ToLayout();
@@ -91,6 +93,10 @@ internal sealed class RebindPlan
 
     /// <summary>What the operator must accept.</summary>
     public IReadOnlyList<SlotLoss> Losses { get; }
+
+    /// <summary>Topics that groups store, and will not serve.</summary>
+    public IEnumerable<StrandedTopics> Stranded =>
+        After.Present.SelectMany(group => StrandedTopics.Of(After, group, _groups[group.Number].Report));
 
     /// <summary>False if all groups work, and are where the map says.</summary>
     public bool IsNeeded => _groups.Any(one => !one.Value.IsRunning || one.Value.Table!.State.PreparedGeneration != 0

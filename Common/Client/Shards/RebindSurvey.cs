@@ -126,6 +126,12 @@ internal sealed class RebindSurvey(ShardCalls calls, bool followsCallers)
                 "Name a cluster that was restored from a later backup. Or name an empty one, then copy the keys with "
                     + "Client export and import");
         }
+        if (named is { Table: null, Report.Topics.Count: > 0 })
+        {
+            throw new ShardException(
+                $"the cluster at {named.Addresses} holds {ShardTopics.Text(named.Report.Topics)} and is not sharded",
+                "Name a cluster that was restored from a backup made after init, or an empty one");
+        }
         return IsOfStore(named)
             ? named
             : throw new ShardException(
@@ -175,7 +181,8 @@ internal sealed class RebindSurvey(ShardCalls calls, bool followsCallers)
     private async Task<FoundGroup> AskAsync(ShardGroup? at, string name)
     {
         Status status = await calls.StatusAsync(at).ConfigureAwait(false);
-        ShardReport report = await calls.ReportAsync(ShardCalls.GroupOf(at?.Name ?? name, status), withSlots: true)
+        ShardReport report = await calls
+            .ReportAsync(ShardCalls.GroupOf(at?.Name ?? name, status), withSlots: true, withTopics: true)
             .ConfigureAwait(false);
         return new FoundGroup(ShardCalls.GroupOf(name, status), report);
     }

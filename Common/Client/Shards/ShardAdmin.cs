@@ -44,10 +44,18 @@ internal sealed class ShardAdmin(ShardCalls calls)
         var named = new ShardGroup { Name = name };
         named.Members.AddRange(addresses.Select(address => new Member { ClientAddress = address }));
         ShardGroup group = ShardCalls.GroupOf(name, await calls.StatusAsync(named).ConfigureAwait(false));
-        ShardLayout planned = Preview(layout, planner => planner.Join(group));
+        Action<ShardPlanner> join =
+            await WithTopicsAsync(layout, null, planner => planner.Join(group)).ConfigureAwait(false);
+        ShardLayout planned = Preview(layout, join);
         if (SharesKeyring)
             CheckNodeNames(layout, group);
-        ShardReport report = await calls.ReportAsync(group).ConfigureAwait(false);
+        ShardReport report = await calls.ReportAsync(group, withTopics: true).ConfigureAwait(false);
+        if (report.State is null && report.Topics.Count > 0)
+        {
+            throw new ShardException(
+                $"that cluster is not empty ({ShardTopics.Text(report.Topics)}), and a group must join without data",
+                "Delete its topics, or join a new cluster");
+        }
         if (report.State is null && report.Keys > 0)
         {
             throw new ShardException(
@@ -66,15 +74,19 @@ internal sealed class ShardAdmin(ShardCalls calls)
             VersionsFrom = home.VersionsFrom,
         };
         group.JoinIndex = (await calls.StepAsync(group, step).ConfigureAwait(false)).Index;
-        return await ChangeAsync(layout.Home, planner => planner.Join(group)).ConfigureAwait(false);
+        return await ChangeAsync(layout.Home, join).ConfigureAwait(false);
     }
 
     /// <summary>Moves all slots away from a group.</summary>
-    public Task<ShardLayout> LeaveAsync(string name) => ChangeWithRoomAsync(planner => planner.Leave(name));
+    public Task<ShardLayout> LeaveAsync(string name) => ChangeWithRoomAsync(
+        layout => layout.Find(name) is { } group && layout.SlotsOf(group).Any() ? group : null,
+        planner => planner.Leave(name));
 
     /// <summary>Moves a slot and pins it; with null, removes the pin.</summary>
-    public Task<ShardLayout> MoveAsync(int slot, string? name) =>
-        ChangeWithRoomAsync(planner => planner.Pin(slot, name));
+    public Task<ShardLayout> MoveAsync(int slot, string? name) => ChangeWithRoomAsync(
+        layout => name is not null && (uint)slot < ShardSlots.Count && layout.Group(layout[slot].Owner) is var owner
+            && owner.Name != name ? owner : null,
+        planner => planner.Pin(slot, name));
 
     /// <summary>Holds all moves that are not decided, or lets them go on.</summary>
     public Task<ShardLayout> PauseAsync(bool isPaused) => ChangeAsync(null, planner =>
@@ -115,11 +127,38 @@ internal sealed class ShardAdmin(ShardCalls calls)
         return planner.ToLayout();
     }
 
-    private async Task<ShardLayout> ChangeWithRoomAsync(Action<ShardPlanner> change)
+    private async Task<ShardLayout> ChangeWithRoomAsync(
+        Func<ShardLayout, ShardGroup?> source, Action<ShardPlanner> change)
     {
         (ShardLayout layout, _) = await calls.MapAsync().ConfigureAwait(false);
+        change = await WithTopicsAsync(layout, source(layout), change).ConfigureAwait(false);
         await CheckRoomAsync(layout, Preview(layout, change)).ConfigureAwait(false);
         return await ChangeAsync(layout.Home, change).ConfigureAwait(false);
+    }
+
+    // The source of the change must report its topics. Groups with marked slots are asked too, in case their topics
+    // are gone. The mover asks the others before it moves their slots.
+    private async Task<Action<ShardPlanner>> WithTopicsAsync(
+        ShardLayout layout, ShardGroup? source, Action<ShardPlanner> change)
+    {
+        List<(uint Group, ShardReport Report)> reports = [];
+        foreach (ShardGroup group in layout.Present.Where(group => group.Number == source?.Number
+            || layout.Map.Ranges.Any(range => range.HasTopics && range.Owner == group.Number)))
+        {
+            try
+            {
+                reports.Add((group.Number, await calls.ReportAsync(group, withTopics: true).ConfigureAwait(false)));
+            }
+            catch (ShardException) when (group.Number != source?.Number)
+            {
+                // Its marks stay as they are.
+            }
+        }
+        return planner =>
+        {
+            reports.ForEach(one => planner.NoteTopics(one.Group, one.Report));
+            change(planner);
+        };
     }
 
     private Task<ShardLayout> ChangeAsync(ShardGroup? home, Action<ShardPlanner> change) =>

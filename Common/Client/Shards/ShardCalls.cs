@@ -55,11 +55,12 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
     }
 
     /// <summary>A group's report, read linearizably unless it may be stale.</summary>
-    public async Task<ShardReport> ReportAsync(ShardGroup? group, bool withSlots = false, bool isStale = false)
+    public async Task<ShardReport> ReportAsync(
+        ShardGroup? group, bool withSlots = false, bool isStale = false, bool withTopics = false)
     {
         ShardCall call = isStale ? _call with { Reads = ReadMode.Stale } : _call;
         ClientResult result =
-            await network.ReadAsync(group, ShardCommand.Report(withSlots), call).ConfigureAwait(false);
+            await network.ReadAsync(group, ShardCommand.Report(withSlots, withTopics), call).ConfigureAwait(false);
         if (result.Code == Code.BadRequest && !result.IsDenied)
         {
             throw new ShardException(

@@ -114,15 +114,23 @@ internal sealed partial class ShardMover(IShardNetwork network, ShardMoverOption
         var planner = new ShardPlanner(layout);
         try
         {
-            ShardReport report = await calls.ReportAsync(source, withSlots: true).ConfigureAwait(false);
+            ShardReport report = await calls.ReportAsync(source, withSlots: true, withTopics: true)
+                .ConfigureAwait(false);
             ulong room = ShardAdmin.RoomOf(await calls.StatusAsync(target).ConfigureAwait(false));
             // The source is still finding the slots of its keys.
             if (report.SlotBytes.Count != ShardSlots.Count)
                 return false;
-            (List<uint> slots, ulong bytes) = Choose(pair, report, room);
+            bool hasNews = planner.NoteTopics(source.Number, report);
+            if (hasNews)
+                planner.Balance();
+            (List<uint> slots, ulong bytes) = Choose(
+                pair.Where(slot => planner[slot].Wanted == target.Number && !planner[slot].HasTopics), report, room);
             if (bytes > room)
                 throw ShardAdmin.NoRoom(target, bytes, room);
-            planner.Plan(slots, source.Number, target.Number, bytes);
+            if (slots.Count > 0)
+                planner.Plan(slots, source.Number, target.Number, bytes);
+            else if (!hasNews)
+                throw HeldByTopics(layout, source, report);
         }
         catch (ShardException error)
         {
@@ -132,6 +140,21 @@ internal sealed partial class ShardMover(IShardNetwork network, ShardMoverOption
         }
         await calls.TrySetMapAsync(planner.ToLayout()).ConfigureAwait(false);
         return true;
+    }
+
+    // The topics were created after an operator's leave or move; the balance alone never wants their slots to move.
+    private static ShardException HeldByTopics(ShardLayout layout, ShardGroup source, ShardReport report)
+    {
+        string[] topics =
+        [
+            .. report.Topics.Where(topic => layout[ShardTopics.SlotOf(topic)] is var slot
+                && slot.Owner == source.Number && slot.Wanted != slot.Owner),
+        ];
+        return new ShardException(
+            $"slots of group {source.Name} cannot move, because they hold {ShardTopics.Text(topics)}",
+            "Delete the topics, or " + (source.Leaving
+                ? "keep the group with Client shards join"
+                : "remove the pins with Client shards move SLOT auto"));
     }
 
     private (List<uint> Slots, ulong Bytes) Choose(IEnumerable<int> wanted, ShardReport source, ulong room)

@@ -62,6 +62,10 @@ internal sealed class ShardOverview
     public ulong BytesLeft => (ulong)PendingSlots.Sum(
         slot => (long)(ReportOf(Layout[slot].Owner)?.SlotBytes.ElementAtOrDefault(slot) ?? 0));
 
+    /// <summary>Topics that groups store and do not serve, without their names.</summary>
+    public IEnumerable<StrandedTopics> Stranded => Layout.Present.SelectMany(
+        group => ReportOf(group.Number) is { } report ? StrandedTopics.Of(Layout, group, report) : []);
+
     /// <summary>Why moves do not advance; empty if they do, or if none is wanted.</summary>
     public string Obstacle =>
         !IsBusy(Layout) ? ""

@@ -19,6 +19,7 @@ internal sealed class ShardPlanner
     private const int GoneGroupsMax = 64;
 
     private readonly ShardRange[] _slots;
+    private readonly List<string> _topics = [];
 
     /// <summary>Begins the version after a map.</summary>
     public ShardPlanner(ShardLayout layout)
@@ -103,6 +104,7 @@ internal sealed class ShardPlanner
                 $"slots are pinned to {name}: {ShardSlots.Text(pinned)}",
                 "Remove each pin: Client shards move SLOT auto");
         }
+        RefuseTopics(slot => _slots[slot].Owner == group.Number, $"{name} cannot leave: it holds");
         group.Leaving = true;
         Balance();
         Note($"{name} leaves");
@@ -129,9 +131,26 @@ internal sealed class ShardPlanner
         ShardGroup? group = name is null ? null : Named(name);
         if (group is { Leaving: true })
             throw new ShardException($"{name} is leaving, and takes no slots", "Name another group");
+        if (group is not null && group.Number != _slots[slot].Owner)
+            RefuseTopics(other => other == slot, $"slot {slot} cannot move: it holds");
         (_slots[slot].Pinned, _slots[slot].Wanted) = (group is not null, group?.Number ?? _slots[slot].Wanted);
         Balance();
         Note(group is null ? $"slot {slot} is no longer pinned" : $"slot {slot} is pinned to {name}");
+    }
+
+    /// <summary>Marks the slots in which a group has topics. <see cref="Balance"/> then moves others.</summary>
+    /// <param name="group">Its number.</param>
+    /// <param name="report">Its report, with the topics.</param>
+    /// <returns>Whether that changed the map.</returns>
+    public bool NoteTopics(uint group, ShardReport report)
+    {
+        _topics.AddRange(report.Topics.Where(topic => _slots[ShardTopics.SlotOf(topic)].Owner == group));
+        HashSet<uint> held = [.. report.TopicSlots];
+        uint[] changed =
+            [.. SlotsWhere(slot => slot.Owner == group).Where(slot => _slots[slot].HasTopics != held.Contains(slot))];
+        foreach (uint slot in changed)
+            _slots[slot].HasTopics = held.Contains(slot);
+        return changed.Length > 0;
     }
 
     /// <summary>Begins a move.</summary>
@@ -162,7 +181,10 @@ internal sealed class ShardPlanner
     {
         ShardMove move = Map.Move;
         foreach (ShardRange slot in move.Slots.Select(slot => _slots[slot]))
+        {
             (slot.Owner, slot.Epoch, slot.VersionOffset) = (move.Target, slot.Epoch + 1, versionOffset);
+            slot.HasTopics = false;
+        }
         (Map.Move, Map.Obstacle) = (null, "");
         ShardEvent moved = Note($"moved from {Group(move.Source).Name} to {Group(move.Target).Name}");
         moved.Slots.AddRange(move.Slots);
@@ -204,7 +226,7 @@ internal sealed class ShardPlanner
             ?? throw new ShardException($"the shard map would exceed {ShardLayout.BytesMax} bytes, or be inconsistent");
     }
 
-    /// <summary>Chooses the fewest moves that give the groups equal shares, as far as pins allow.</summary>
+    /// <summary>Chooses the fewest moves that give the groups equal shares, as far as pins and topics allow.</summary>
     public void Balance()
     {
         // From the owners and not from earlier wishes, so that a second join does not move a slot twice.
@@ -219,7 +241,7 @@ internal sealed class ShardPlanner
         for (int at = _slots.Length - 1; at >= 0; at--)
         {
             ShardRange slot = _slots[at];
-            if (slot.Pinned || surplus[slot.Wanted] <= 0)
+            if (IsFixed(slot) || surplus[slot.Wanted] <= 0)
                 continue;
             surplus[slot.Wanted]--;
             slot.Wanted = Staying.First(group => surplus[group.Number] < 0).Number;
@@ -238,12 +260,26 @@ internal sealed class ShardPlanner
         }
     }
 
-    // Each unpinned slot goes to a group with the smallest share: first one that has a slot to keep, then the oldest.
+    private void RefuseTopics(Func<int, bool> inSlot, string cause)
+    {
+        if (_topics.FindAll(topic => inSlot(ShardTopics.SlotOf(topic))) is { Count: > 0 } topics)
+        {
+            throw new ShardException(
+                $"{cause} {ShardTopics.Text(topics)}",
+                "Topics do not move between groups. Delete them first, with Client topic delete");
+        }
+    }
+
+    // A leaving group has no share, so its slots stay wanted elsewhere, and the mover reports their topics.
+    private bool IsFixed(ShardRange slot) =>
+        slot.Pinned || (slot.HasTopics && slot.Wanted == slot.Owner && !Group(slot.Owner).Leaving);
+
+    // Each other slot goes to a group with the smallest share: first one that has a slot to keep, then the oldest.
     private Dictionary<uint, int> Shares(Dictionary<uint, int> present)
     {
         Dictionary<uint, int> shares = Staying.ToDictionary(
-            group => group.Number, group => _slots.Count(slot => slot.Pinned && slot.Wanted == group.Number));
-        for (int left = _slots.Count(slot => !slot.Pinned); left > 0; left--)
+            group => group.Number, group => _slots.Count(slot => slot.Wanted == group.Number && IsFixed(slot)));
+        for (int left = _slots.Count(slot => !IsFixed(slot)); left > 0; left--)
             shares[shares.Keys.MinBy(number => (shares[number], shares[number] >= present[number], number))]++;
         return shares;
     }

@@ -150,7 +150,8 @@ internal sealed class ShardRebind(ShardCalls calls)
             }
             var step = new ShardStep { Kind = Kind.PrepareRebind, ClusterId = group.ClusterId, Number = generation };
             await calls.StepAsync(group, step).ConfigureAwait(false);
-            ShardReport report = await calls.ReportAsync(group, withSlots: true).ConfigureAwait(false);
+            ShardReport report =
+                await calls.ReportAsync(group, withSlots: true, withTopics: true).ConfigureAwait(false);
             if (report.State?.PreparedGeneration != generation)
                 throw new ShardException("another rebind has begun meanwhile");
             prepared.Add(new FoundGroup(found.Cluster, report));

@@ -70,8 +70,20 @@ internal static class ShardText
             ["slots_left"] = overview.SlotsLeft,
             ["bytes_left"] = overview.BytesLeft,
             ["obstacle"] = overview.Obstacle,
+            ["stranded_topics"] = Json(overview.Stranded),
         };
     }
+
+    /// <summary>Topics that are not served, for programs.</summary>
+    public static JsonArray Json(IEnumerable<StrandedTopics> stranded) =>
+    [
+        .. stranded.Select(one => (JsonNode)new JsonObject
+        {
+            ["group"] = one.Group,
+            ["slot"] = one.Slot,
+            ["topics"] = one.Topics.Count == 0 ? null : new JsonArray([.. one.Topics.Select(name => (JsonNode)name)]),
+        }),
+    ];
 
     /// <summary>The client addresses of a group, for programs.</summary>
     public static JsonArray Addresses(ShardGroup group) =>

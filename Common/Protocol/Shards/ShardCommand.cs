@@ -23,8 +23,8 @@ internal static class ShardCommand
     }.ToByteArray();
 
     /// <summary>Encodes the query for a <see cref="ShardReport"/>.</summary>
-    public static byte[] Report(bool withSlots = false) =>
-        Encode(Operation.ShardReport, new ShardQuery { WithSlots = withSlots });
+    public static byte[] Report(bool withSlots = false, bool withTopics = false) =>
+        Encode(Operation.ShardReport, new ShardQuery { WithSlots = withSlots, WithTopics = withTopics });
 
     /// <summary>Encodes a group's query for a report that has a map only if that is of a later generation.</summary>
     public static byte[] Check(ShardGroup caller, ulong generation) =>

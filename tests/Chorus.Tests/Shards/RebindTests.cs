@@ -62,6 +62,28 @@ public sealed class RebindTests
     }
 
     [Fact]
+    public async Task A_restored_topic_in_a_slot_that_has_moved_is_reported_and_comes_back_with_the_slot()
+    {
+        await BeginAsync();
+        string topic = ShardedTopicTests.TopicIn(1023);
+        var step = new TopicStep { Kind = TopicStep.Types.Kind.Create, Topic = topic };
+        Assert.True((await _groups.Router.WriteAsync(TopicCommand.Write(step), default)).IsOk);
+        Records backup = BackUp("b");
+        step.Kind = TopicStep.Types.Kind.Delete;
+        Assert.True((await _groups.Router.WriteAsync(TopicCommand.Write(step), default)).IsOk);
+        await JoinAsync("c");
+        Restore("b", backup);
+
+        StrandedTopics stranded = Assert.Single((await RebindAsync()).Stranded);
+
+        Assert.Equal(("b", 1023, topic), (stranded.Group, stranded.Slot, Assert.Single(stranded.Topics)));
+        Assert.Single((await ShardOverview.AskAsync(new ShardCalls(_groups, default), _groups.Layout)).Stranded);
+        await _groups.Admin.MoveAsync(1023, "b");
+        await _groups.SettleAsync(Large);
+        Assert.True((await _groups.Router.WriteAsync(TopicCommand.Write(step), default)).IsOk);
+    }
+
+    [Fact]
     public async Task Versions_stay_small_when_slots_move_between_restored_groups_and_others()
     {
         await BeginAsync();

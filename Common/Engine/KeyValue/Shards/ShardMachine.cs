@@ -133,6 +133,8 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
         ShardReport report = Report(query.WithSlots);
         if (query.WithSlots)
             report.Callers.AddRange(_callers.Recent(store.TimeMicros));
+        if (query.WithSlots || query.WithTopics)
+            AddTopics(report, query.WithTopics);
         if (query.Caller is { } caller && (Table is not { State.Unbound: false } bound
             || bound.Layout.Find(caller.ClusterId) is null))
             _callers.Note(caller, store.TimeMicros);
@@ -195,6 +197,16 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
             ? $"{refusal.Message}. {refusal.Cure}"
             : refusal.Message;
         return refusal.Code;
+    }
+
+    private void AddTopics(ShardReport report, bool withNames)
+    {
+        lock (store.Topics.Lock)
+        {
+            report.TopicSlots.AddRange(store.Topics.Topics.Select(topic => (uint)topic.Slot).Distinct().Order());
+            if (withNames)
+                report.Topics.AddRange(store.Topics.Topics.Select(topic => topic.Name));
+        }
     }
 
     private Code Export(ShardQuery query, RouteStamp stamp, IBufferWriter<byte> response, out string message)
