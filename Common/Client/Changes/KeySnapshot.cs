@@ -164,7 +164,10 @@ public sealed class KeySnapshot : IDisposable
                     throw new IOException("the store was sharded meanwhile, and the snapshot has one group; try again");
             }
             else if (isSound && key.IsEmpty)
-                isSound = KvPieces.TryReadBegin(value, out versions.From, out versions.TimeMicros);
+            {
+                isSound = KvPieces.IsTopics(key, attributes)
+                    || KvPieces.TryReadBegin(value, out versions.From, out versions.TimeMicros);
+            }
             else if (isSound && !attributes.IsDue(versions.TimeMicros))
                 entries.Add(EntryOf(key, value, attributes, versions));
             if (!isSound)
