@@ -66,6 +66,7 @@ internal static class FileRecovery
             ClusterId = Guid.Empty,
             StateBase = stateBase,
             Keys = store.Count,
+            Topics = store.Topics.Topics.Count,
             Part = ShardPart.Of(store),
             Digest = digest,
             Comparison = Compare(options, reader.Header.Index, digest, store.Shards.Table),

@@ -63,6 +63,12 @@ internal static class RecoveryReport
             Row("digest", result.Digest),
             Row("replicas", Verdict(result)),
         };
+        if (result.Topics > 0)
+        {
+            lines.Insert(lines.Count - 2, Row("topics", Count(result.Topics) + (options.OutDirectory is null
+                ? "; their message files were not fetched, which -out does"
+                : ", with their messages")));
+        }
         if (result.Part is { } part)
             lines.Insert(0, Row("state of", options.Shards ? $"{part}" : $"{part}; -shards recovers all groups"));
         foreach (FetchSourceReport source in result.Sources)
@@ -107,6 +113,8 @@ internal static class RecoveryReport
             ["first_index"] = result.First.Value,
             ["last_index"] = result.Last.Value,
             ["keys"] = result.Keys,
+            ["topics"] = result.Topics,
+            ["messages_fetched"] = options.OutDirectory is not null,
             ["digest"] = result.Digest,
             ["replicas_digest"] = result.Comparison.Digest,
             ["equal"] = result.IsEqual,

@@ -45,6 +45,9 @@ internal sealed record RecoveryResult
     /// <summary>Keys of the state.</summary>
     public required int Keys { get; init; }
 
+    /// <summary>Topics of the state.</summary>
+    public int Topics { get; init; }
+
     /// <summary>The part of a sharded store that the state is; null if it is not sharded.</summary>
     public ShardPart? Part { get; init; }
 

@@ -89,7 +89,7 @@ internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress prog
         return Result(sources, pumped, records, comparison) with
         {
             First = plan.From,
-            Bytes = records.Bytes + snapshot.LengthBytes,
+            Bytes = records.Bytes + snapshot.LengthBytes + start.MessageBytes,
             Snapshot = snapshot,
         };
     }
@@ -179,6 +179,7 @@ internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress prog
             Last = comparison.Index,
             ClusterId = sources.ClusterId,
             Keys = _store.Count,
+            Topics = _store.Topics.Topics.Count,
             Part = ShardPart.Of(_store),
             Digest = _store.Digest.ToString("x16", CultureInfo.InvariantCulture),
             Comparison = comparison,

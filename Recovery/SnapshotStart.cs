@@ -12,25 +12,29 @@ namespace Chorus.Recovery;
 /// <summary>The snapshot with which a recovery begins when no source has the log from index 1.</summary>
 /// <param name="Snapshot">The snapshot.</param>
 /// <param name="Pumped">What fetching and installing it took.</param>
-internal sealed record SnapshotStart(SnapshotInfo Snapshot, Pumped Pumped)
+/// <param name="MessageBytes">Bytes of the messages that were fetched with it.</param>
+internal sealed record SnapshotStart(SnapshotInfo Snapshot, Pumped Pumped, long MessageBytes)
 {
     /// <summary>Fetches a snapshot, and restores a store from it.</summary>
     /// <param name="pump">Reaches the sources.</param>
     /// <param name="sources">The sources.</param>
     /// <param name="to">Last index that is wanted; null: the newest.</param>
     /// <param name="store">An empty store.</param>
-    /// <param name="keepIn">Where the file stays; null: it goes to a temporary folder, which is removed.</param>
+    /// <param name="keepIn">
+    /// Where the file stays, with its messages; null: it goes to a temporary folder, which is removed.
+    /// </param>
     /// <returns>Null if no source has a snapshot that a log continues.</returns>
     /// <exception cref="ChorusException">The snapshot is newer than <paramref name="to"/>.</exception>
     public static SnapshotStart? Fetch(
         Pump pump, SourceChoice sources, ulong? to, KvStateMachine store, IStorage? keepIn)
     {
         if (keepIn is not null)
-            return Fetch(pump, sources, to, keepIn, store);
+            return Fetch(
+                pump, sources, to, keepIn, store, new MessageDownload(pump, new SystemClock(), sources, keepIn));
         DirectoryInfo temporary = Directory.CreateTempSubdirectory("chorus-recovery-");
         try
         {
-            return Fetch(pump, sources, to, new PosixStorage(temporary.FullName), store);
+            return Fetch(pump, sources, to, new PosixStorage(temporary.FullName), store, messages: null);
         }
         finally
         {
@@ -39,7 +43,7 @@ internal sealed record SnapshotStart(SnapshotInfo Snapshot, Pumped Pumped)
     }
 
     private static SnapshotStart? Fetch(
-        Pump pump, SourceChoice sources, ulong? to, IStorage storage, KvStateMachine store)
+        Pump pump, SourceChoice sources, ulong? to, IStorage storage, KvStateMachine store, MessageDownload? messages)
     {
         long start = Stopwatch.GetTimestamp();
         // The newest snapshot leaves the least log to fetch.
@@ -50,9 +54,13 @@ internal sealed record SnapshotStart(SnapshotInfo Snapshot, Pumped Pumped)
         ];
         using var download = new SnapshotDownload(
             pump.Transport, new SystemClock(), storage, sources.ClusterId,
-            sources.Sources.Min(source => source.First).Previous);
+            sources.Sources.Min(source => source.First).Previous)
+        {
+            Messages = messages,
+        };
         if (download.Run(pump, addresses) is not { } snapshot)
             return null;
+        messages?.SaveHeld();
         TimeSpan transfer = Stopwatch.GetElapsedTime(start);
         if (snapshot.Index.Value > to)
         {
@@ -67,6 +75,7 @@ internal sealed record SnapshotStart(SnapshotInfo Snapshot, Pumped Pumped)
             snapshot,
             new Pumped(
                 transfer, wall - transfer, wall,
-                [new FetchSourceReport(download.Source, snapshot.LengthBytes, "", IsExcluded: false)]));
+                [new FetchSourceReport(download.Source, snapshot.LengthBytes, "", IsExcluded: false)]),
+            messages?.Bytes ?? 0);
     }
 }

@@ -179,8 +179,9 @@ internal static class BackupCommand
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{directory}: {what}{records}, {Units.Count(result.Bytes)} bytes\n"
-                + $"index {result.Last}, {Plural.Grouped(part?.Keys ?? result.State.Store.Count, "key")}, "
-                + $"digest {result.Digest}\n{(part is null ? "" : $"{part}\n")}{verdict}");
+                + $"index {result.Last}, {Plural.Grouped(part?.Keys ?? result.State.Store.Count, "key")}"
+                + $"{result.State.Messages?.Summary}, digest {result.Digest}\n"
+                + $"{(part is null ? "" : $"{part}\n")}{verdict}");
     }
 
     /// <summary>A result for programs.</summary>
@@ -193,6 +194,8 @@ internal static class BackupCommand
         ["bytes"] = result.Bytes,
         ["incremental"] = result.IsIncremental,
         ["keys"] = result.State.Store.Count,
+        ["topics"] = result.State.Store.Topics.Topics.Count,
+        ["messages"] = result.State.Messages?.Count,
         ["digest"] = result.Digest,
         ["equal"] = result.IsEqual,
         ["why_not_compared"] = result.IsEqual is null ? result.Comparison.WhyNot : null,

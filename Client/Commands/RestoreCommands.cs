@@ -34,6 +34,8 @@ internal sealed class RestoreCommands
         "to", "INDEX", "last log index to restore (default: all)", text => ParseIndex(text), null, null);
     private readonly FlagOption<string?> _group = Flag.Text(
         "group", "NAME", "the group to restore from the backup of a sharded store").WithoutVariable();
+    private readonly FlagOption<bool> _allowMissing = Flag.Switch(
+        "allow-missing", "continue although files with messages of topics are missing or damaged").WithoutVariable();
     private readonly FlagOption<bool> _consent = Flag.Switch(
         Consent, "confirm that acknowledged writes may be lost");
 
@@ -45,7 +47,8 @@ internal sealed class RestoreCommands
         return [commands.Restore(), commands.ForceRecovery()];
     }
 
-    private IEnumerable<Option> Flags => [_data, _id, _port, _raft, _hrecov, _feed, _dryRun, _context.Output];
+    private IEnumerable<Option> Flags =>
+        [_data, _id, _port, _raft, _hrecov, _feed, _dryRun, _allowMissing, _context.Output];
 
     private Command Restore()
     {
@@ -128,11 +131,19 @@ internal sealed class RestoreCommands
         ShardPart? part = ShardPart.Of(state.Store);
         if (!isForced && parsed.GetValue(_group) is { } group && part?.Name is { Length: > 0 } found && found != group)
             throw ChorusException.Failed("other_group", $"{source} holds {part}", "Name the backup of that group");
+        ReplayedMessages messages = state.Messages!;
+        messages.AllowsMissing = parsed.GetValue(_allowMissing);
+        messages.Check();
         // Before the state becomes unbound, which changes it.
         ulong digest = state.Store.Digest;
         Guid? clusterId = parsed.GetValue(_dryRun) ? null : RestoredDirectory.Create(data, founder, state);
         if (state.Warning is { } warning)
             _context.Terminal.Error.WriteLine($"warning: {warning}");
+        if (messages.Lack is { } lack)
+        {
+            _context.Terminal.Error.WriteLine(
+                $"warning: {lack}. Readers stop there, and no node can join, until Client topic trim gives them up");
+        }
         answer.Tell(
             Text(state, digest, part, founder, data, clusterId),
             () => ShardPart.AddTo(part, Node(state, digest, founder, clusterId)));
@@ -226,7 +237,8 @@ internal sealed class RestoreCommands
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{notes}state of cluster {state.ClusterId} at index {state.Last.Index}: {begin}, verified\n{left}"
-                + $"{Plural.Grouped(part?.Keys ?? state.Store.Count, "key")}, digest {digest:x16}\n{made}");
+                + $"{Plural.Grouped(part?.Keys ?? state.Store.Count, "key")}{state.Messages?.Summary}, "
+                + $"digest {digest:x16}\n{made}");
     }
 
     private static JsonObject Node(ReplayedState state, ulong digest, Member founder, Guid? clusterId) => new()
@@ -236,8 +248,10 @@ internal sealed class RestoreCommands
         ["snapshot"] = state.Snapshot.Value,
         ["records"] = state.Records,
         ["left_out"] = state.LeftOut,
-        ["complete"] = state.Warning is null,
+        ["complete"] = state.Warning is null && state.Messages?.Lack is null,
         ["keys"] = state.Store.Count,
+        ["topics"] = state.Store.Topics.Topics.Count,
+        ["messages"] = state.Messages?.Count,
         ["digest"] = digest.ToString("x16", CultureInfo.InvariantCulture),
         ["cluster"] = clusterId?.ToString(),
         ["member"] = founder.Id.Value,

@@ -2,6 +2,7 @@ using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
@@ -11,7 +12,8 @@ namespace Chorus.Common.Backup;
 
 /// <summary>
 /// Backs a cluster up while it works: the newest snapshot that a member has, and the log behind it; the next time only
-/// what has come since. Then it makes the state of what is on the disk, and compares it with the replicas'.
+/// what has come since. Then it makes the state of what is on the disk, and compares it with the replicas'. The
+/// messages of topics are copied as far as the snapshot describes them; later ones are in the log.
 /// </summary>
 /// <remarks>
 /// A backup is a directory of the same files as a replica's or a logger's, locked while it is written: tools that read
@@ -25,6 +27,9 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
     /// <summary>Name in the identity of every backup.</summary>
     public const string NodeName = "backup";
 
+    // Each round reaches a later index, at which the messages that were trimmed during the last are no longer needed.
+    private const int RoundsMax = 3;
+
     private readonly SystemClock _clock = new();
 
     /// <summary>Backs up.</summary>
@@ -33,8 +38,50 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
     public BackupResult Run(ZmqContext context)
     {
         using var pump = new Pump(context, _clock, stop);
-        SourceChoice sources = SourceChoice.Of(
-            pump.Survey([.. options.Sources.Select(source => source.ToString())]), options.IsClusterUp);
+        BackupResult? earlier = null;
+        for (int round = 1; ; round++)
+        {
+            SourceChoice sources = SourceChoice.Of(
+                pump.Survey([.. options.Sources.Select(source => source.ToString())]), options.IsClusterUp);
+            BackupResult result = CopyLog(pump, sources);
+            ExtentInfo[] missing = CopyMessages(pump, sources, result, out long bytes);
+            earlier = result with
+            {
+                FetchedSnapshot = LogIndex.Max(result.FetchedSnapshot, earlier?.FetchedSnapshot ?? default),
+                From = earlier?.From ?? result.From,
+                Bytes = result.Bytes + bytes + (earlier?.Bytes ?? 0),
+                IsIncremental = earlier?.IsIncremental ?? result.IsIncremental,
+            };
+            if (missing.Length == 0)
+                return earlier;
+            if (round == RoundsMax)
+            {
+                throw ChorusException.Failed(
+                    MissingMessages.Code,
+                    "this backup is incomplete: no source has sent "
+                        + MissingMessages.Describe(missing, result.State.Store.Topics),
+                    "Run it again, with more replicas or loggers in -recov. A logger keeps what the replicas trim "
+                        + "while the backup runs");
+            }
+        }
+    }
+
+    // Returns the extents that the state needs and the backup lacks.
+    private ExtentInfo[] CopyMessages(Pump pump, SourceChoice sources, BackupResult result, out long bytes)
+    {
+        ReplayedMessages messages = result.State.Messages!;
+        using NodeDirectory directory = OpenDirectory(sources.ClusterId);
+        var download = new MessageDownload(pump, _clock, sources, directory.Storage);
+        ExtentInfo[] missing = [.. download.Run(messages.Needed).Select(one => one.Extent)];
+        // Only a restore with -to needs these.
+        if (!result.IsIncremental)
+            download.Run(messages.Trimmed);
+        bytes = download.Bytes;
+        return missing;
+    }
+
+    private BackupResult CopyLog(Pump pump, SourceChoice sources)
+    {
         if (options.Cluster is { } wanted && wanted != sources.ClusterId)
         {
             throw ChorusException.Failed(
@@ -86,12 +133,17 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
             // A log begins anew behind another snapshot.
             log.Dispose();
             using var download = new SnapshotDownload(
-                pump.Transport, _clock, directory.Storage, sources.ClusterId, wanted);
+                pump.Transport, _clock, directory.Storage, sources.ClusterId, wanted)
+            {
+                // A new snapshot replaces the log of the earlier runs, so its messages must be here first. A first run
+                // has nothing to lose, and takes the log before the sources cut it.
+                Messages = isIncremental ? new MessageDownload(pump, _clock, sources, directory.Storage) : null,
+            };
             // The snapshot of a logger is as old as its record.
             fetched = download.Run(
                 pump, sources.Sources.OrderBy(source => source.IsLogger).Select(source => source.Address));
             newest = fetched ?? newest;
-            bytes += fetched is null ? 0 : download.Bytes;
+            bytes += fetched is null ? 0 : download.Bytes + (download.Messages?.Bytes ?? 0);
             if (fetched is null && !isKept)
                 throw Gap(wanted, sources, download.Refusals);
             log = OpenLog(directory, newest);

@@ -22,9 +22,10 @@ public static class RestoredDirectory
     /// <summary>Makes it. A node can start from it only once all of it is durable.</summary>
     /// <param name="path">A new or an empty directory.</param>
     /// <param name="founder">The node that is to start from it: name and addresses.</param>
-    /// <param name="state">What the cluster begins with. A group of a sharded store becomes unbound.</param>
+    /// <param name="state">What the cluster begins with. A group of a sharded store becomes unbound, and topics get new
+    /// ids.</param>
     /// <returns>The new cluster's id.</returns>
-    /// <exception cref="ChorusException">There is something, or it cannot be written.</exception>
+    /// <exception cref="ChorusException">There is something, messages are missing, or writing fails.</exception>
     public static Guid Create(string path, Member founder, ReplayedState state)
     {
         DataDirectoryWriter.RefuseUsed(path, "-data");
@@ -33,7 +34,9 @@ public static class RestoredDirectory
         bool isInPlace = Directory.Exists(full);
         string unfinished = isInPlace ? Path.Combine(full, "restore" + UnfinishedSuffix) : full + UnfinishedSuffix;
         DataDirectoryWriter.RefuseUsed(unfinished, "-data");
+        state.Messages?.Check();
         state.Store.Shards.Unbind(state.Last.Index);
+        state.Store.Topics.Renumber(new SystemClock().UnixMicros);
         var clusterId = Guid.NewGuid();
         RecordHeader last = SnapshotHeader.Mark(state.Last);
         last = last with { Index = FirstIndex(last.Index, new SystemClock().UnixMicros) };
@@ -49,6 +52,7 @@ public static class RestoredDirectory
                 Configuration = new ConfigurationEntry(last.Index, new Configuration([voter])),
                 StateBase = state.StateBase,
             };
+            state.Messages?.WriteTo(directory.Storage, clusterId);
             Write(directory.Storage, header, state);
             using var log = new RecordLogFile(unfinished, directory.Storage, clusterId, header.Last);
             log.Complete();
@@ -67,6 +71,8 @@ public static class RestoredDirectory
     private static void MoveUp(string unfinished, string target)
     {
         var storage = new PosixStorage(target);
+        foreach (string folder in Directory.GetDirectories(unfinished))
+            Directory.Move(folder, Path.Combine(target, Path.GetFileName(folder)));
         foreach (string file in Directory.GetFiles(unfinished)
             .OrderBy(file => Path.GetFileName(file) == NodeDirectory.IdentityName))
         {

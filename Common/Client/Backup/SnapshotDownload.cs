@@ -38,6 +38,9 @@ public sealed class SnapshotDownload(
     /// <summary>The source that was asked last.</summary>
     internal string Source => _stream.Address;
 
+    /// <summary>Copies the snapshot's messages before it gets its name; null: they are left out.</summary>
+    internal MessageDownload? Messages { get; init; }
+
     /// <summary>Copies.</summary>
     /// <param name="pump">Waits for messages.</param>
     /// <param name="sources">Transfer addresses, in the order in which they are asked.</param>
@@ -113,6 +116,7 @@ public sealed class SnapshotDownload(
                 "wrong_cluster", $"a source sent a snapshot of cluster {found.Header.ClusterId}",
                 "List sources of one cluster only");
         }
+        Messages?.RunFor(SnapshotNames.Fetched);
         string name = SnapshotNames.Of(found.Index);
         storage.Rename(SnapshotNames.Fetched, name);
         storage.SyncDirectory();

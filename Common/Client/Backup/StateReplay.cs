@@ -4,9 +4,11 @@ using System.Globalization;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
+using Chorus.Common.Topics;
 using Chorus.Raft;
 
 namespace Chorus.Common.Backup;
@@ -22,6 +24,7 @@ public sealed class StateReplay
 
     private readonly LogFolder _folder;
     private readonly LogIndex _until;
+    private readonly bool _withUncommitted;
     private readonly CancellationToken _stop;
     private readonly List<string> _notes = [];
     private readonly string? _warning;
@@ -31,7 +34,7 @@ public sealed class StateReplay
     private StateReplay(LogFolder folder, LogIndex? to, bool withUncommitted, CancellationToken stop)
     {
         _folder = folder;
-        _stop = stop;
+        (_withUncommitted, _stop) = (withUncommitted, stop);
         LogIndex end = LogIndex.Max(Limit(folder, withUncommitted), NewestSnapshot);
         if (to > end)
         {
@@ -68,7 +71,7 @@ public sealed class StateReplay
 
     private LogIndex NewestSnapshot => SnapshotStore.Indexes(_folder.Storage).FirstOrDefault(LogIndex.Zero);
 
-    private ReplayedState Run()
+    private ReplayedState Run(IMessageSink? messages = null)
     {
         if (_folder.Damages is [var damage, ..])
             throw damage;
@@ -76,6 +79,8 @@ public sealed class StateReplay
         string stateBase = _folder.Identity?.StateBase ?? snapshot?.StateBase ?? "";
         if (snapshot is null)
             SourceChoice.PreloadOf(null, stateBase).Fill(_store);
+        ExtentInfo[] extents = [.. _store.Topics.Extents.Select(one => one.Describe())];
+        _store.Topics.Sink = messages;
         var state = new ReplicatedState(_store, null);
         RecordHeader last = snapshot?.Last ?? default;
         LogExtent extent = _folder.Extent;
@@ -101,6 +106,9 @@ public sealed class StateReplay
             LeftOut = extent.Limit.Index > last.Index ? extent.Limit.Index - last.Index : 0,
             Notes = _notes,
             Warning = _warning,
+            Messages = new ReplayedMessages(
+                _folder.Storage, _store.Topics, extents,
+                sink => new StateReplay(_folder, _until, _withUncommitted, _stop).Run(sink), _stop),
         };
     }
 
@@ -219,4 +227,7 @@ public sealed record ReplayedState
 
     /// <summary>Says that the last run of a backup did not finish; null if it did.</summary>
     internal string? Warning { get; init; }
+
+    /// <summary>The messages of its topics; null unless <see cref="StateReplay"/> has made it.</summary>
+    internal ReplayedMessages? Messages { get; init; }
 }

@@ -3,6 +3,7 @@ using System.Text;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Common.Topics;
 using Chorus.Raft;
 
 namespace Chorus.Common.Backup;
@@ -93,6 +94,7 @@ internal sealed class StoreBackupFolder : IDisposable
     /// <summary>The name of a group's subfolder: its own, unless a file of a backup has that.</summary>
     public static string SubfolderOf(string group) =>
         group is LockName or NodeDirectory.IdentityName or "pid" or "hard-state" or "members" or "unfinished"
+            or TopicFolder.Name
             ? $"{group}.group"
             : group;
 
@@ -139,6 +141,8 @@ internal sealed class StoreBackupFolder : IDisposable
         if (group is null)
             return;
         var target = new PosixStorage(PathOf(group));
+        if (Directory.Exists(Path.Combine(path, TopicFolder.Name)))
+            Directory.Move(Path.Combine(path, TopicFolder.Name), Path.Combine(target.Location, TopicFolder.Name));
         foreach (string name in _storage.List().Except([ManifestName, TemporaryName, LockName])
             .OrderBy(name => name == NodeDirectory.IdentityName))
         {

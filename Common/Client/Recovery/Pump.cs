@@ -66,6 +66,7 @@ public sealed class Pump : IDisposable
     {
         while (!isOver())
         {
+            _wakeup.Clear();
             _stop.ThrowIfCancellationRequested();
             work();
             if (!isOver())

@@ -45,22 +45,27 @@ public sealed record TransferSource
 
     /// <summary>What the node says of its log and of itself. Any thread.</summary>
     /// <param name="extent">What may be read.</param>
-    public LogDescription Describe(LogExtent extent) => new()
+    public LogDescription Describe(LogExtent extent)
     {
-        Id = Id,
-        ClusterId = ByteString.CopyFrom(extent.ClusterId.ToByteArray()),
-        Kind = IsLogger ? "logger" : "replica",
-        FirstIndex = extent.First.Value,
-        LastIndex = extent.Limit.Index.Value,
-        LastTerm = extent.Limit.Term.Value,
-        LastChain = extent.Limit.Chain,
-        LastTimeMicros = extent.Limit.TimeMicros,
-        StateBase = StateBase,
-        Leaderless = View.IsLeaderless,
-        Members = { View.Configuration.All.Select(MemberMessage.Of) },
-        Following = Describe(Following?.Newest),
-        SnapshotIndex = Snapshots?.Newest?.Index.Value ?? 0,
-    };
+        var description = new LogDescription
+        {
+            Id = Id,
+            ClusterId = ByteString.CopyFrom(extent.ClusterId.ToByteArray()),
+            Kind = IsLogger ? "logger" : "replica",
+            FirstIndex = extent.First.Value,
+            LastIndex = extent.Limit.Index.Value,
+            LastTerm = extent.Limit.Term.Value,
+            LastChain = extent.Limit.Chain,
+            LastTimeMicros = extent.Limit.TimeMicros,
+            StateBase = StateBase,
+            Leaderless = View.IsLeaderless,
+            Members = { View.Configuration.All.Select(MemberMessage.Of) },
+            Following = Describe(Following?.Newest),
+            SnapshotIndex = Snapshots?.Newest?.Index.Value ?? 0,
+        };
+        Topics?.Describe(description);
+        return description;
+    }
 
     /// <summary>Why a logger has no log yet: a description without a cluster. Null if it has not said.</summary>
     internal LogDescription? DescribeWithoutLog() => Describe(Following?.Newest) is { } following

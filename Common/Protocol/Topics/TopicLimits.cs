@@ -62,4 +62,7 @@ internal static class TopicLimits
 
     /// <summary>Largest piece of an extent in a transfer; it holds the largest batch.</summary>
     public const int PieceBytesMax = 2 << 20;
+
+    /// <summary>Most extents of an <see cref="ExtentList"/>.</summary>
+    public const int ListedExtentsMax = 64;
 }

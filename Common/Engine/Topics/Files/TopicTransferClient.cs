@@ -9,6 +9,9 @@ internal interface ITopicSource
 {
     /// <summary>The response; null if this source does not know the request.</summary>
     IMessage? Answer(TopicTransferRequest request);
+
+    /// <summary>Adds to what the node says of itself. Any thread.</summary>
+    void Describe(LogDescription description);
 }
 
 /// <summary>Sends one request at a time to a transfer port, and waits for its response without blocking.</summary>

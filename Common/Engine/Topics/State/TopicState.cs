@@ -56,6 +56,12 @@ internal sealed class TopicState
     public Extent? Find(ExtentKey key) =>
         PartitionOf(key)?.Find(key.First) is { } extent && extent.Key == key ? extent : null;
 
+    /// <summary>Finds the partition of an extent.</summary>
+    public Partition? PartitionOf(ExtentKey key) =>
+        _byFiles.TryGetValue(key.Files, out Topic? topic) && (uint)key.Partition < topic.Partitions.Length
+            ? topic.Partitions[key.Partition]
+            : null;
+
     /// <summary>Whether an extent has existed, and was removed. One that is still to come has not.</summary>
     public bool IsTrimmed(ExtentKey key) =>
         PartitionOf(key) is { } partition ? key.First < partition.End && Find(key) is null : key.Files <= LastId;
@@ -163,6 +169,7 @@ internal sealed class TopicState
 
     /// <summary>
     /// Gives every topic a new id, for a restored cluster: it will use offsets again that readers may have seen.
+    /// Consumers keep their offsets and lose their members, which were clients of the old cluster.
     /// </summary>
     public void Renumber(long timeMicros)
     {
@@ -170,7 +177,14 @@ internal sealed class TopicState
         {
             topic.Id = NextId(timeMicros);
             Digest.Change(topic);
+            foreach (Consumer consumer in topic.Consumers.Values)
+            {
+                consumer.Info.Members.Clear();
+                consumer.Rebalance(generation: 0);
+                Digest.Change(consumer);
+            }
         }
+        MemberCount = 0;
     }
 
     /// <summary>The entries of a snapshot, in the order in which <see cref="TryLoad"/> needs them.</summary>
@@ -231,11 +245,6 @@ internal sealed class TopicState
         partition.Bytes += bytes;
         partition.Topic.Bytes += bytes;
     }
-
-    private Partition? PartitionOf(ExtentKey key) =>
-        _byFiles.TryGetValue(key.Files, out Topic? topic) && (uint)key.Partition < topic.Partitions.Length
-            ? topic.Partitions[key.Partition]
-            : null;
 
     private Topic Add(TopicInfo info)
     {

@@ -140,12 +140,18 @@ internal sealed class TopicService : ITopicSource
     public IMessage? Answer(TopicTransferRequest request)
     {
         if (request.Read is not { Extent: { } extent } read)
-            return null;
+        {
+            lock (_state.Lock)
+                return TopicCatalogs.Answer(request, _state, _store.Trimmed);
+        }
         ExtentPiece piece = ExtentReader.ReadPiece(_port.Storage, read);
         lock (_state.Lock)
             piece.Trimmed = _state.IsTrimmed(ExtentKey.Of(extent));
         return piece;
     }
+
+    /// <inheritdoc/>
+    public void Describe(LogDescription description) => description.HasTopics = _state.LastId != 0;
 
     private TopicSummary Summary() => TopicSummaries.Of(
         _state, _store, _repair.FetchedTotal,

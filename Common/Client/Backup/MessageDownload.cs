@@ -1,0 +1,107 @@
+using Chorus.Common.Hosting;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Recovery;
+using Chorus.Common.Replica;
+using Chorus.Common.Topics;
+
+namespace Chorus.Common.Backup;
+
+/// <summary>Copies the extents that a snapshot describes into the folder of messages of a directory.</summary>
+internal sealed class MessageDownload
+{
+    private readonly TopicFolder _folder;
+    private readonly TopicPeers _peers;
+    private readonly ExtentCopier _copier;
+    private readonly IStorage _directory;
+    private readonly SourceChoice _sources;
+    private readonly Dictionary<ExtentKey, int> _held = [];
+
+    /// <summary>Copies nothing yet.</summary>
+    public MessageDownload(Pump pump, IClock clock, SourceChoice sources, IStorage directory)
+    {
+        (_directory, _sources, _folder) = (directory, sources, new TopicFolder(directory));
+        _peers = new TopicPeers(pump, clock, sources.ClusterId);
+        _copier = new ExtentCopier(_folder, _peers.Call);
+    }
+
+    /// <summary>Bytes received.</summary>
+    public long Bytes => _copier.Bytes;
+
+    /// <summary>Verifies the files that are there, completes them, and makes them durable.</summary>
+    /// <returns>The extents that are still incomplete, and whether the cluster has trimmed them.</returns>
+    public List<(ExtentInfo Extent, bool IsTrimmed)> Run(IEnumerable<ExtentInfo> extents)
+    {
+        List<(ExtentInfo, bool)> missing = [];
+        // The oldest are the next to be trimmed.
+        foreach (ExtentInfo extent in extents.OrderBy(extent => extent.LastMicros))
+        {
+            if (TryComplete(extent))
+                _held[ExtentKey.Of(extent)] = (int)extent.Bytes;
+            else
+                missing.Add((extent, _copier.WasTrimmed));
+        }
+        _folder.SyncDirectory();
+        return missing;
+    }
+
+    /// <summary>
+    /// Copies the extents of a snapshot that has no name yet. Those that were trimmed since may be missing, because the
+    /// log after the snapshot removes them.
+    /// </summary>
+    /// <exception cref="ChorusException">Others are missing.</exception>
+    public void RunFor(string snapshot)
+    {
+        ExtentInfo[] missing =
+        [
+            .. Run(SnapshotExtents.Read(_directory, snapshot)).Where(one => !one.IsTrimmed).Select(one => one.Extent),
+        ];
+        if (missing.Length > 0)
+        {
+            throw ChorusException.Failed(
+                MissingMessages.Code, $"no source has sent {MissingMessages.Describe(missing, null)}",
+                "Name more replicas or loggers with -recov, and run it again");
+        }
+    }
+
+    /// <summary>Lists what was copied, so that a replica that starts here need not verify it again.</summary>
+    public void SaveHeld()
+    {
+        if (_held.Count > 0)
+            HeldFile.Save(_folder, HeldFile.Encode(_sources.ClusterId, _held));
+    }
+
+    private bool TryComplete(ExtentInfo extent)
+    {
+        (ExtentKey key, int bytes) = (ExtentKey.Of(extent), (int)extent.Bytes);
+        string[] sources =
+            [.. _sources.Sources.Select(source => source.Address).OrderBy(source => !_peers.IsResponding(source))];
+        ExtentPrefix prefix = _copier.Copy(ExtentReader.Verify(_folder, key, bytes), bytes, sources);
+        // Valid batches that do not add up to the extent are of another history.
+        if (prefix.Bytes == bytes && !prefix.Is(extent))
+            prefix = _copier.Copy(ExtentPrefix.Empty(key), bytes, sources);
+        ExtentCopier.Sync(_folder, key);
+        return prefix.Is(extent);
+    }
+}
+
+/// <summary>Names missing messages in an error.</summary>
+internal static class MissingMessages
+{
+    /// <summary>The code of such an error.</summary>
+    public const string Code = "messages_missing";
+
+    private const int NamedMax = 5;
+
+    /// <summary>Names the first extents, and counts the others.</summary>
+    /// <param name="extents">Not empty.</param>
+    /// <param name="state">Knows the names of their topics; null if there is no state yet.</param>
+    public static string Describe(IReadOnlyList<ExtentInfo> extents, TopicState? state)
+    {
+        string Of(ExtentInfo extent) => $"{extent.First} to {extent.End - 1} of partition {extent.Partition}"
+            + (state?.PartitionOf(ExtentKey.Of(extent)) is { } partition ? $" of topic {partition.Topic.Name}" : "")
+            + $" ({TopicFolder.Name}/{ExtentKey.Of(extent).FileName})";
+        return $"the messages {string.Join(", ", extents.Take(NamedMax).Select(Of))}"
+            + (extents.Count > NamedMax ? $", and {Plural.Grouped(extents.Count - NamedMax, "more file")}" : "");
+    }
+}

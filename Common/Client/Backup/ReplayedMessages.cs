@@ -1,0 +1,139 @@
+using Chorus.Common.Hosting;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Topics;
+using Chorus.Raft;
+
+namespace Chorus.Common.Backup;
+
+/// <summary>
+/// The messages of a replayed state. What its snapshot describes is in the directory's files, and the rest in its log.
+/// </summary>
+/// <param name="directory">The directory that was replayed.</param>
+/// <param name="state">The topics after the replay.</param>
+/// <param name="ofSnapshot">The extents of the snapshot with which it began.</param>
+/// <param name="replay">Replays again, and hands the messages of the log to a sink.</param>
+/// <param name="stop">Ends long work early.</param>
+internal sealed class ReplayedMessages(
+    IStorage directory, TopicState state, IReadOnlyList<ExtentInfo> ofSnapshot, Action<IMessageSink> replay,
+    CancellationToken stop)
+{
+    /// <summary>How the name of a Logger's earlier record begins; its messages stay in the Logger's folder.</summary>
+    public const string EarlierRecordPrefix = "record-before-";
+
+    private readonly TopicFolder _source = new(
+        Path.GetFileName(Path.TrimEndingDirectorySeparator(directory.Location))
+            .StartsWith(EarlierRecordPrefix, StringComparison.Ordinal)
+        && !Directory.Exists(Path.Combine(directory.Location, TopicFolder.Name))
+            ? new PosixStorage(Path.Combine(directory.Location, ".."))
+            : directory);
+
+    /// <summary>The extents of the snapshot that the state still has.</summary>
+    public IEnumerable<ExtentInfo> Needed => ofSnapshot.Where(IsKept);
+
+    /// <summary>The extents of the snapshot that only earlier states need.</summary>
+    public IEnumerable<ExtentInfo> Trimmed => ofSnapshot.Where(extent => !IsKept(extent));
+
+    /// <summary>Those of <see cref="Needed"/> whose files are missing or damaged. The first call reads all.</summary>
+    public IReadOnlyList<ExtentInfo> Missing => field ??= [.. Needed.Where(extent => !Holds(_source, extent))];
+
+    /// <summary>Whether a cluster may be made without <see cref="Missing"/>.</summary>
+    public bool AllowsMissing { get; set; }
+
+    /// <summary>Says what is missing; null if nothing is.</summary>
+    public string? Lack => Missing.Count == 0
+        ? null
+        : $"{Path.GetDirectoryName(_source.Location)} lacks {MissingMessages.Describe(Missing, state)}";
+
+    /// <summary>The topics and their messages in words; empty without topics.</summary>
+    public string Summary => state.Topics.Count == 0
+        ? ""
+        : $", {Plural.Grouped(state.Topics.Count, "topic")} with {Plural.Grouped(Count, "message")}";
+
+    /// <summary>The messages that the topics keep.</summary>
+    public long Count =>
+        state.Topics.SelectMany(topic => topic.Partitions).Sum(partition => (long)(partition.End - partition.First));
+
+    /// <summary>Refuses a state whose messages are missing, unless that is allowed.</summary>
+    /// <exception cref="ChorusException">They are.</exception>
+    public void Check()
+    {
+        if (!AllowsMissing && Lack is { } lack)
+        {
+            throw new ChorusException(
+                ExitCodes.Corruption, MissingMessages.Code, lack,
+                "Copy those files from a replica, a logger or another backup, or run Client backup again. If they are "
+                    + "lost, add -allow-missing");
+        }
+    }
+
+    /// <summary>Writes all extents of the state into a new data directory, durably, and verifies them there.</summary>
+    /// <exception cref="ChorusException">One is not what the state describes.</exception>
+    public void WriteTo(IStorage target, Guid clusterId)
+    {
+        if (!state.Extents.Any())
+            return;
+        var folder = new TopicFolder(target);
+        var writer = new ExtentWriter(folder);
+        try
+        {
+            foreach (ExtentInfo extent in Needed)
+                Copy(extent, writer);
+            if (state.Extents.Sum(extent => (long)extent.Bytes) > Needed.Sum(extent => extent.Bytes))
+                replay(new Sink(state, writer));
+            writer.Sync();
+        }
+        finally
+        {
+            writer.Close();
+        }
+        HashSet<ExtentKey> missing = [.. Missing.Select(ExtentKey.Of)];
+        Extent[] held = [.. state.Extents.Where(extent => !missing.Contains(extent.Key))];
+        if (held.Select(extent => extent.Describe()).Where(extent => !Holds(folder, extent)).ToArray()
+            is [_, ..] wrong)
+        {
+            throw new ChorusException(
+                ExitCodes.Corruption, MissingMessages.Code,
+                $"{MissingMessages.Describe(wrong, state)} are not in {target.Location} as they were written",
+                $"Check the disks, stop any process that uses {directory.Location}, remove that directory, and retry");
+        }
+        HeldFile.Save(folder, HeldFile.Encode(clusterId, held.ToDictionary(one => one.Key, one => one.Bytes)));
+    }
+
+    private bool IsKept(ExtentInfo extent) => state.Find(ExtentKey.Of(extent)) is not null;
+
+    private bool Holds(IStorage folder, ExtentInfo extent)
+    {
+        stop.ThrowIfCancellationRequested();
+        return ExtentReader.Verify(folder, ExtentKey.Of(extent), (int)extent.Bytes).Is(extent);
+    }
+
+    // Damaged files are copied too: their valid batches can complete another damaged copy.
+    private void Copy(ExtentInfo extent, ExtentWriter writer)
+    {
+        stop.ThrowIfCancellationRequested();
+        var read = new ExtentRead { Extent = extent, BytesMax = extent.Bytes };
+        while (read.BytesMax > 0 && ExtentReader.ReadPiece(_source, read).Data is { IsEmpty: false } piece)
+        {
+            writer.Write(ExtentKey.Of(extent), (int)read.Position, piece.Span);
+            read.Position += (uint)piece.Length;
+            read.BytesMax -= (uint)piece.Length;
+        }
+    }
+
+    // Writes only what the final state keeps, which may be a small part of a Logger's log.
+    private sealed class Sink(TopicState final, ExtentWriter writer) : IMessageSink
+    {
+        public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+        {
+            if (final.Find(key) is null)
+                return;
+            writer.Write(key, position, header);
+            writer.Write(key, position + header.Length, messages);
+        }
+
+        public void Remove(Extent extent, LogIndex index)
+        {
+        }
+    }
+}

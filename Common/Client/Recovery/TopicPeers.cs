@@ -1,0 +1,91 @@
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Common.Transfer;
+using Google.Protobuf;
+
+namespace Chorus.Common.Recovery;
+
+/// <summary>Sends a request about topics to a transfer port, and waits.</summary>
+/// <returns>The serialized response; null if the source has sent none.</returns>
+internal delegate byte[]? TopicCall(string address, TopicTransferRequest request);
+
+/// <summary>
+/// Makes <see cref="TopicCall"/>s on the calling thread. A source gets them only after its description has said that it
+/// has topics, so servers before 0.3.0 get no message that they do not know.
+/// </summary>
+internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
+{
+    private const long TimeoutMicros = 3_000_000;
+    private const long PieceTimeoutMicros = 10_000_000;
+    private const long ConnectMicros = 5_000;
+    private const long PauseMicrosMin = 500_000;
+    private const long PauseMicrosMax = 8_000_000;
+
+    private readonly HashSet<string> _withTopics = [];
+    private readonly Dictionary<string, (long PauseMicros, long UntilMicros)> _failed = [];
+    private ulong _id = (ulong)Random.Shared.NextInt64();
+
+    /// <summary>Whether a source has responded to the last request.</summary>
+    public bool IsResponding(string address) => !_failed.ContainsKey(address);
+
+    /// <summary>See <see cref="TopicCall"/>. A source that has failed is not asked for up to eight seconds.</summary>
+    /// <exception cref="OperationCanceledException">The pump was stopped.</exception>
+    public byte[]? Call(string address, TopicTransferRequest request)
+    {
+        if (_failed.TryGetValue(address, out var failed) && clock.MonotonicMicros < failed.UntilMicros)
+            return null;
+        if (!_withTopics.Contains(address)
+            && (Exchange(address, TransferMessageType.Describe, [], TimeoutMicros) is not { } description
+                || ShardCommand.Parse(LogDescription.Parser, description) is not { HasTopics: true }))
+            return null;
+        _withTopics.Add(address);
+        return Exchange(
+            address, TransferMessageType.Topic, request.ToByteArray(),
+            request.Read is null ? TimeoutMicros : PieceTimeoutMicros);
+    }
+
+    private byte[]? Exchange(string address, TransferMessageType type, byte[] body, long timeoutMicros)
+    {
+        byte[] header = new byte[TransferHeader.SizeBytes];
+        new TransferHeader { Type = type, ClusterId = clusterId, Stream = ++_id }.Encode(header);
+        long deadline = clock.MonotonicMicros + timeoutMicros;
+        (bool isSent, bool isOver) = (false, false);
+        byte[]? response = null;
+        pump.WorkUntil(
+            () => isOver,
+            () =>
+            {
+                isSent = isSent || pump.Transport.TrySend(address, header, body);
+                isOver = TryReceive(address, out response) || clock.MonotonicMicros >= deadline;
+            },
+            () => isSent ? deadline : clock.MonotonicMicros + ConnectMicros);
+        if (response is null)
+            Avoid(address);
+        else
+            _failed.Remove(address);
+        return response;
+    }
+
+    // True with null: the source has refused.
+    private bool TryReceive(string address, out byte[]? response)
+    {
+        response = null;
+        while (pump.Transport.TryReceive(out string from, out ReadOnlySpan<byte> bytes, out ReadOnlySpan<byte> body))
+        {
+            if (from != address || !TransferHeader.TryDecode(bytes, out TransferHeader header) || header.Stream != _id)
+                continue;
+            if (header.Type is TransferMessageType.TopicReply or TransferMessageType.Description)
+                response = body.ToArray();
+            return true;
+        }
+        return false;
+    }
+
+    private void Avoid(string address)
+    {
+        long pause = Math.Clamp(2 * _failed.GetValueOrDefault(address).PauseMicros, PauseMicrosMin, PauseMicrosMax);
+        _failed[address] = (pause, clock.MonotonicMicros + pause);
+        _withTopics.Remove(address);
+        pump.Transport.Disconnect(address);
+    }
+}

@@ -1,0 +1,57 @@
+using Chorus.Common.Protocol;
+using Chorus.Common.Topics;
+using Google.Protobuf;
+
+namespace Chorus.Common.Replica;
+
+/// <summary>Tells Loggers which extents a replica has. Needs the lock of the state.</summary>
+internal static class TopicCatalogs
+{
+    /// <summary>The response to a request for the catalog or for extents; null for any other.</summary>
+    /// <param name="request">The request.</param>
+    /// <param name="state">The state.</param>
+    /// <param name="trimmed">The removed extents whose files are still here, in the order of their removal.</param>
+    public static IMessage? Answer(TopicTransferRequest request, TopicState state, IEnumerable<Extent> trimmed) =>
+        request switch
+        {
+            { Catalog: { } asked } => Catalog(asked, state, trimmed),
+            { Extents: { } asked } => Extents(asked, state, trimmed),
+            _ => null,
+        };
+
+    private static TopicCatalog Catalog(TopicCatalogRequest asked, TopicState state, IEnumerable<Extent> trimmed)
+    {
+        ulong version = state.Digest.Value;
+        if (version == asked.KnownVersion)
+            return new TopicCatalog { Version = version, Unchanged = true };
+        var catalog = new TopicCatalog { Version = version, LastId = state.LastId };
+        foreach (Topic topic in state.Topics)
+        {
+            TopicInfo info = topic.Describe(withConsumers: false);
+            foreach (Partition partition in topic.Partitions.Where(partition => partition.Extents.Count > 0))
+                info.Partitions[partition.Number].First = partition.Extents[0].Key.First;
+            catalog.Topics.Add(info);
+        }
+        HashSet<ulong> present = [.. state.Topics.Select(topic => topic.Files)];
+        catalog.Deleted.Add(trimmed.Where(extent => !present.Contains(extent.Key.Files))
+            .GroupBy(extent => (extent.Key.Files, extent.Key.Partition)).Select(same => same.Last().Describe()));
+        return catalog;
+    }
+
+    private static ExtentList Extents(ExtentListRequest asked, TopicState state, IEnumerable<Extent> trimmed)
+    {
+        var key = new ExtentKey(asked.Files, (int)asked.Partition, asked.Offset);
+        Partition? partition = state.PartitionOf(key);
+        var list = new ExtentList();
+        if (partition is null || asked.Offset < partition.First)
+        {
+            list.Extents.Add(trimmed
+                .Where(one => one.Key.Files == key.Files && one.Key.Partition == key.Partition && one.End > key.First)
+                .Take(TopicLimits.ListedExtentsMax).Select(extent => extent.Describe()));
+        }
+        for (Extent? next = partition?.Find(asked.Offset);
+            next is not null && list.Extents.Count < TopicLimits.ListedExtentsMax; next = partition!.Find(next.End))
+            list.Extents.Add(next.Describe());
+        return list;
+    }
+}
