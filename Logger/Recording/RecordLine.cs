@@ -38,6 +38,9 @@ internal static class RecordLine
             case RecordKind.Command or RecordKind.SessionCommand
                 when ShardStepText.Read(header.Kind, payload) is { } step:
                 return $"{head} command shards {step.Text}";
+            case RecordKind.Command or RecordKind.SessionCommand
+                when TopicStepText.Read(header.Kind, payload) is { } steps:
+                return $"{head} command topics {TopicStepText.Of(steps, ValueWidth)}";
             default:
                 return $"{head} {ToolFlags.NameOf(header.Kind)} {Bytes(payload)}";
         }

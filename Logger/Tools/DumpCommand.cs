@@ -20,7 +20,7 @@ internal sealed class DumpCommand
     private readonly FlagOption<RecordKind?> _kind = Flag.Value<RecordKind?>(
         "kind", "KIND", "only command, configuration, session or noop", ToolFlags.ParseKind, null, null);
     private readonly FlagOption<string?> _key = Flag.Text(
-        "key", "PREFIX", "only key-value commands on keys with this prefix")
+        "key", "PREFIX", "only commands on keys or topics with this prefix")
         .WithVariableIf(text => !Flag.IsNumber(text));
 
     private DumpCommand(ToolContext context) => _context = context;
@@ -141,6 +141,8 @@ internal sealed class RecordFilter(RecordKind? kind, string? keyPrefix)
         return _prefix is null
             || (CommandPayload.TryRead(header.Kind, content, out ReadOnlySpan<byte> payload)
                 && KvCommandView.TryRead(payload, out KvCommandView command)
-                && command.Key.StartsWith(_prefix));
+                && command.Key.StartsWith(_prefix))
+            || TopicStepText.Read(header.Kind, content)?.Any(
+                step => step.Topic.StartsWith(keyPrefix!, StringComparison.Ordinal)) == true;
     }
 }

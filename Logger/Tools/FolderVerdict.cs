@@ -23,6 +23,9 @@ internal sealed class FolderVerdict(LogFolder folder)
     /// <summary>The verified snapshot that the log continues; null: there is none.</summary>
     public SnapshotInfo? Snapshot { get; set; }
 
+    /// <summary>The message files.</summary>
+    public MessageFiles Messages { get; } = new(folder);
+
     /// <summary>The first damage; null: there is none.</summary>
     public LogCorruptionException? Damage { get; set; }
 
@@ -50,6 +53,13 @@ internal sealed class FolderVerdict(LogFolder folder)
             text.Append(CultureInfo.InvariantCulture, $"\n  records before {extent.First} are no longer kept");
         if (folder.Commit is { } commit && commit < extent.Limit.Index)
             text.Append(CultureInfo.InvariantCulture, $"\n  known to be committed up to {commit}");
+        if (Messages.Files > 0)
+            text.Append(
+                CultureInfo.InvariantCulture,
+                $"\n  {Plural.Grouped(Messages.Messages, "message")} in {Plural.Grouped(Messages.Files, "file")}, "
+                    + $"{ToolText.Bytes(Messages.Bytes)}");
+        if (Messages.Gaps > 0)
+            text.Append(", with ").Append(Plural.Grouped(Messages.Gaps, "gap")).Append(" between them");
         if (folder.TailNote is { } note)
             text.Append("\n  ").Append(note);
         if (Damage is { } damage)
@@ -76,6 +86,9 @@ internal sealed class FolderVerdict(LogFolder folder)
             json.WriteNumber("snapshot", snapshot.Index.Value);
         if (folder.Commit is { } commit)
             json.WriteNumber("known_committed", commit.Value);
+        json.WriteNumber("message_files", Messages.Files);
+        json.WriteNumber("messages", Messages.Messages);
+        json.WriteNumber("message_gaps", Messages.Gaps);
         if (folder.TailNote is { } note)
             json.WriteString("tail_note", note);
         if (Damage is { } damage)

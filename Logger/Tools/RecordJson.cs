@@ -32,6 +32,8 @@ internal static class RecordJson
         if (commit is { } known)
             json.WriteBoolean("known_committed", header.Index <= known);
         WritePayload(json, header.Kind, payload);
+        if (TopicStepText.Read(header.Kind, payload) is { } steps)
+            TopicStepText.Write(json, steps);
         if (ShardStepText.VersionOf(header, payload) is { } version)
             json.WriteNumber("version", version);
         json.WriteEndObject();
@@ -69,6 +71,10 @@ internal static class RecordJson
             json.WriteString("operation", "shards");
             json.WriteString("step", ShardStepText.NameOf(shards.Step.Kind));
             json.WriteString("text", shards.Text);
+        }
+        else if (TopicStepText.Read(kind, payload) is not null)
+        {
+            json.WriteString("operation", "topics");
         }
         else if (payload.Length > 0)
         {
@@ -136,7 +142,8 @@ internal static class RecordJson
         json.WriteEndArray();
     }
 
-    private static void WriteBytes(Utf8JsonWriter json, string name, ReadOnlySpan<byte> bytes)
+    /// <summary>Writes a field as text, or in base 64 under a name that says so.</summary>
+    public static void WriteBytes(Utf8JsonWriter json, string name, ReadOnlySpan<byte> bytes)
     {
         if (ToolText.TryText(bytes, out string text))
             json.WriteString(name, text);

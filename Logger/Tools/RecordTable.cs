@@ -49,7 +49,11 @@ internal sealed class RecordTable(LogIndex last, LogIndex? commit, int width)
             return $"shards {step.Text}";
         if (!CommandPayload.TryRead(kind, payload, out ReadOnlySpan<byte> bytes)
             || !KvCommandView.TryRead(bytes, out KvCommandView command))
-            return ToolText.OneLine(payload, widthMax);
+        {
+            return TopicStepText.Read(kind, payload) is { } steps
+                ? $"topics {TopicStepText.Of(steps, KeyWidth)}"
+                : ToolText.OneLine(payload, widthMax);
+        }
         if (command.Operation == KvCommand.Types.Operation.Edit)
             return $"edit {CommandText.StepsOf(bytes, KeyWidth)}";
         string head = $"{CommandText.NameOf(command.Operation)} {ToolText.OneLine(command.Key, KeyWidth)}";

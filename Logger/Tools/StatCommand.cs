@@ -67,6 +67,8 @@ internal sealed class StatCommand
         Line("records", ToolText.Number(statistics.Records));
         Line("bytes", $"{ToolText.Number(statistics.Bytes)} ({ToolText.Bytes(statistics.Bytes)})");
         Line("segments", $"{folder.Extent.Segments.Count}, {ToolText.Bytes(folder.FileBytes)} on disk");
+        if (new MessageFiles(folder).Count() is { Files: > 0 } messages)
+            Line("message files", $"{ToolText.Number(messages.Files)}, {ToolText.Bytes(messages.Bytes)} on disk");
         if (statistics.Records == 0)
             return text.ToString().TrimEnd();
         Line("first", Describe(statistics.First));
@@ -107,6 +109,9 @@ internal sealed class StatCommand
             json.WriteNumber("bytes", statistics.Bytes);
             json.WriteNumber("segments", folder.Extent.Segments.Count);
             json.WriteNumber("file_bytes", folder.FileBytes);
+            MessageFiles messages = new MessageFiles(folder).Count();
+            json.WriteNumber("message_files", messages.Files);
+            json.WriteNumber("message_bytes", messages.Bytes);
             WriteEnds(json, folder, statistics);
             json.WriteStartObject("kinds");
             foreach ((RecordKind kind, ulong records, long bytes) in statistics.Kinds)

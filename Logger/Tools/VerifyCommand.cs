@@ -24,8 +24,8 @@ internal sealed class VerifyCommand
     {
         var verify = new VerifyCommand(context);
         var command = new Command(
-            "verify", "Reads every record and checks checksum, index, chain, and the order of terms and times. Exit "
-                + "code 5 if something is damaged or missing, with file and offset.")
+            "verify", "Reads every record and checks checksum, index, chain, and the order of terms and times; then "
+                + "the message files of topics. Exit code 5 if something is damaged or missing, with file and offset.")
         {
             verify._folders, ToolFlags.Format,
         };
@@ -95,6 +95,7 @@ internal sealed class VerifyCommand
             ToolReading.ThrowDamage(folder);
             if (folder.Identity is { IsObserver: true })
                 verdict.Snapshot = VerifySnapshot(folder, reader);
+            verdict.Messages.Verify(stop);
         }
         catch (LogCorruptionException damage)
         {
