@@ -29,7 +29,8 @@ internal sealed class LoggerCommand
         "format", "records|text", "text also writes a readable text file", ParseFormat,
         LoggerFormat.Records, "records");
     private readonly FlagOption<long?> _keep = Flag.Value<long?>(
-        "keep", "SIZE", "keep about this much log of each cluster, such as 500M or 20G, and as much text",
+        "keep", "SIZE", "keep about this much log of each cluster, such as 500M or 20G, and as much each of text "
+            + "and of messages",
         ParseSize, null, KeepAll);
     private readonly FlagOption<bool> _newRecord = Flag.Switch(
         "newrecord", "at a gap that no source can fill, keep the old log in a subfolder and begin a new one");

@@ -173,6 +173,9 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     internal ValueTask<ClientResult> ReadAtAsync(string address, ReadOnlyMemory<byte> query, ShardCall call) => _thread
         .Submit(OperationKind.Read, query, Endpoint.Parse(address), call.Cancellation, ReadMode.Stale, call.DeadlineMs);
 
+    /// <summary>Notes the transfer address of a Logger, so that <see cref="ReadAtAsync"/> can fetch there.</summary>
+    internal void NoteLogger(string address) => _thread.NoteLogger(Endpoint.Parse(address));
+
     /// <summary>Sends a stale read to each listed server; they answer it even without a leader.</summary>
     internal IEnumerable<Task<ClientResult>> ReadAtEach(ReadOnlyMemory<byte> query, ShardCall call) =>
         EndpointsOf(Options.Servers).Select(server => _thread

@@ -67,6 +67,9 @@ internal sealed class ClientThread
     /// <summary>Whether a cancelled operation ends with an exception rather than a result.</summary>
     internal bool ThrowsWhenCancelled => _options.ThrowsWhenCancelled;
 
+    /// <summary>Notes that an address belongs to a Logger, before it is used. Any thread.</summary>
+    internal void NoteLogger(Endpoint address) => _connections.Loggers[address] = true;
+
     /// <summary>Hands an operation over. Any thread.</summary>
     internal ValueTask<ClientResult> Submit(
         OperationKind kind, ReadOnlyMemory<byte> body, Endpoint? target, CancellationToken cancellation,

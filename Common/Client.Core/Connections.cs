@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Collections.Concurrent;
 using System.Text;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
@@ -34,8 +35,12 @@ internal sealed class Connections : IDisposable
     /// <summary>The connection that is being read, which therefore cannot be given up.</summary>
     internal Connection? Current { get; set; }
 
-    /// <summary>All but those that only serve as gateways.</summary>
-    internal List<Connection> ToServers => All.FindAll(static one => one.Configured || !one.IsGateway);
+    /// <summary>All but those that only serve as gateways, and those to Loggers.</summary>
+    internal List<Connection> ToServers =>
+        All.FindAll(static one => one.Configured || !(one.IsGateway || one.IsLogger));
+
+    /// <summary>The addresses that belong to Loggers, as a set. Any thread.</summary>
+    internal ConcurrentDictionary<Endpoint, bool> Loggers { get; } = [];
 
     /// <summary>Whether servers of other groups can relay for this client.</summary>
     internal bool HasGateways => _gateways.Count > 0;
@@ -94,8 +99,11 @@ internal sealed class Connections : IDisposable
     {
         bool isGateway = _gateways.Contains(endpoint);
         bool isListed = HasGateways ? isGateway : configured;
-        Connection connection =
-            new(_context, endpoint, configured, connects: isListed || !_isListedOnly) { IsGateway = isGateway };
+        Connection connection = new(_context, endpoint, configured, connects: isListed || !_isListedOnly)
+        {
+            IsGateway = isGateway,
+            IsLogger = Loggers.ContainsKey(endpoint),
+        };
         connection.UsedAtMs = connection.DownSinceMs = Environment.TickCount64;
         All.Add(connection);
         _poller.Add(connection.Socket);
@@ -190,6 +198,9 @@ internal sealed class Connection : IDisposable
 
     /// <summary>Whether the server may relay although it belongs to another cluster.</summary>
     internal bool IsGateway { get; init; }
+
+    /// <summary>Whether it leads to a Logger, which has no status, and to which no replica relays.</summary>
+    internal bool IsLogger { get; init; }
 
     /// <summary>The sharded store that the server has named; empty if none.</summary>
     internal Guid Store { get; set; }

@@ -133,7 +133,8 @@ internal sealed class LeaderSearch(
 
     internal void Connected(Connection connection, long nowMs)
     {
-        (connection.Cluster, connection.AskAgainAtMs) = (null, nowMs + SilenceMs);
+        // A Logger names no cluster. Fetches name the id of their topic, which no other cluster has.
+        (connection.Cluster, connection.AskAgainAtMs) = (connection.IsLogger ? Guid.Empty : null, nowMs + SilenceMs);
         logger.Connected(connection.Endpoint);
         if (connection == Leader)
             _leaderAddress = connection.Endpoint.ToString();
@@ -244,7 +245,7 @@ internal sealed class LeaderSearch(
 
     private void Ask(Connection connection)
     {
-        if (!connection.IsConnected)
+        if (!connection.IsConnected || connection.IsLogger)
             return;
         _question.Clear();
         _question.Add(connection.StatusId, (int)OperationKind.Status, RelayFormat.StatusRequest);

@@ -37,7 +37,7 @@ internal sealed class Relays(Connections connections, ClusterChoice cluster)
     /// <returns>When to call again.</returns>
     internal long Probe(Connection direct, long nowMs)
     {
-        if (direct.Relayed is { IsConnected: true })
+        if (direct.IsLogger || direct.Relayed is { IsConnected: true })
             return long.MaxValue;
         if (!AreAvailable)
         {

@@ -65,8 +65,10 @@ internal sealed class TopicSources(ICommandClient client, string topic)
             .. others.Where(member => member.Kind != Member.Types.Kind.Observer && member.ClientAddress.Length > 0)
                 .Select(member => member.ClientAddress).OrderBy(address => HashCode.Combine(address, _preference)),
         ];
-        _known.Loggers =
+        string[] loggers =
             [.. others.Where(member => member.Kind == Member.Types.Kind.Observer).Select(TransferAddressOf)];
+        Array.ForEach(loggers, group.NoteLogger);
+        _known.Loggers = loggers;
     }
 
     private static string TransferAddressOf(Member member) =>

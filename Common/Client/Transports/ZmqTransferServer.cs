@@ -3,6 +3,7 @@ using System.Text;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.Storage;
 using Chorus.Common.Transfer;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -50,6 +51,9 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
         {
             // A header, and a body beside it.
             MessageBytesMax = (2 * options.FrameSizeBytesMax) + ConnectionLimits.MessageOverheadBytes,
+            // Only responses to clients are counted; credit bounds the streams.
+            WaitingBytesMax = MemoryBudget.Share(32, options.WaitingBytesMax),
+            WaitingBytesInAllMax = MemoryBudget.Share(32, options.WaitingBytesInAllMax),
         };
         _socket = ListenerWatch.OpenRouter(
             context, endpoint, flag, options with { Door = ZapDomain.Transfer }, limits, logger, out _watch,
@@ -79,6 +83,11 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
 
     /// <summary>Tells who belongs to another port where to go; null: such messages are garbage.</summary>
     public Signpost? Signpost { get; init; }
+
+    /// <summary>
+    /// Answers frames of clients, from their caller and address; with null they are not meant for it.
+    /// </summary>
+    internal Func<ReadOnlySpan<byte>, Principal?, string?, byte[]?>? Clients { get; init; }
 
     /// <summary>Messages received that were not of a known shape, since the start.</summary>
     public long GarbageTotal { get; private set; }
@@ -113,6 +122,13 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
                 continue;
             if (!_watch.Admits(_header, out TrustedKey? holder))
                 continue;
+            if (Clients?.Invoke(_header.Span, holder?.Principal(), traffic.Address) is { } responses)
+            {
+                _socket.TryAnswer(_identity.Span, [responses]);
+                traffic.BytesSent += responses.Length;
+                continue;
+            }
+
             if (Signpost?.Redirect(_header.Span) is { } answer)
             {
                 GarbageTotal++;

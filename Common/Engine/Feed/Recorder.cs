@@ -141,6 +141,9 @@ public sealed class Recorder : ILogSink
     /// </summary>
     internal bool NeedsReopening => _baseFetch is { IsDone: true };
 
+    /// <summary>The members that it may follow.</summary>
+    internal IReadOnlyList<FollowSource> Sources => IsRemoved ? [] : _membership.Sources;
+
     /// <summary>Closes the file of an unfinished snapshot. Call after the disk's thread has stopped.</summary>
     internal void CloseFiles() => _baseFetch?.Dispose();
 

@@ -220,6 +220,12 @@ public static class MetricCatalogue
         new(
             "chorus_follower_failovers_total", MetricKind.Counter, "observer",
             "Times that a source was abandoned because it was silent, behind or wrong."),
+        new("chorus_archive_bytes", MetricKind.Gauge, "observer", "Bytes of the messages that a Logger has archived."),
+        new("chorus_archive_lag_messages", MetricKind.Gauge, "observer", "Messages that it has yet to copy."),
+        new(
+            "chorus_archive_lost_messages_total", MetricKind.Counter, "observer",
+            "Messages that were trimmed before it could copy them."),
+        new("chorus_archive_damaged_files", MetricKind.Gauge, "observer", "Message files that it could not repair."),
         new("process_cpu_seconds_total", MetricKind.Counter, "", "CPU time of the process."),
         new("chorus_disk_read_bytes_total", MetricKind.Counter, "", "Bytes that the process has read from disks."),
         new("chorus_disk_written_bytes_total", MetricKind.Counter, "", "Bytes that the process has written to disks."),

@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 
 namespace Chorus.Common.Hosting;
@@ -36,6 +37,24 @@ public sealed class LoggerView
                 IsEmpty = record.View.Extent is null,
             }),
         ];
+
+    /// <summary>Describes an archived topic, with the offsets that are here; null if there is none.</summary>
+    internal TopicInfo? DescribeTopic(string name) =>
+        _records.Select(record => record.Topics?.Describe(name)).OfType<TopicInfo>().MaxBy(topic => topic.Id);
+
+    /// <summary>
+    /// Reads a page of an archived topic from the disk, without waiting for messages. If several clusters have the name
+    /// and the fetch has no id, the newest topic is meant.
+    /// </summary>
+    internal TopicPage FetchTopic(string name, TopicFetch fetch)
+    {
+        var exact =
+            new TopicFetch(fetch) { TopicId = fetch.TopicId != 0 ? fetch.TopicId : DescribeTopic(name)?.Id ?? 0 };
+        return _records.Select(record => record.Topics).OfType<ArchiveReads>()
+            .Select(topics => TopicPage.Parser.ParseFrom(topics.Fetch(name, exact)))
+            .OrderByDescending(page => (page.TopicId != 0, page.Lagging)).FirstOrDefault()
+            ?? new TopicPage { Lagging = true, Next = fetch.Offset };
+    }
 
     /// <summary>Shows the clusters of the process.</summary>
     internal void Show(RecordedCluster[] clusters) => _clusters = clusters;

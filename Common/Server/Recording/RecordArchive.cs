@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.Backup;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -14,8 +15,8 @@ internal static class RecordArchive
     /// <returns>The subfolder.</returns>
     public static string Move(PosixStorage storage, LogIndex next, IReadOnlyList<string> files)
     {
-        var archive = new PosixStorage(
-            Path.Combine(storage.Location, string.Create(CultureInfo.InvariantCulture, $"record-before-{next.Value}")));
+        string folder = ReplayedMessages.EarlierRecordPrefix + next.Value.ToString(CultureInfo.InvariantCulture);
+        var archive = new PosixStorage(Path.Combine(storage.Location, folder));
         if (archive.Exists(NodeDirectory.IdentityName))
             archive.Delete(NodeDirectory.IdentityName);
         using (IStorageFile identity = archive.Create(NodeDirectory.IdentityName))

@@ -44,6 +44,8 @@ internal sealed class RecordedCluster : IDisposable
     private FaultFollower? _faults;
     private TransferSource? _source;
     private TransferServer? _server;
+    private RecordedTopics? _topics;
+    private FollowingReport? _sourcesOf;
     private volatile RecordedLog? _recorded;
     private Thread? _opening;
     private volatile OpenedObserver? _opened;
@@ -123,8 +125,11 @@ internal sealed class RecordedCluster : IDisposable
             _directory.Files, FileWatcher.IsOfNode,
             "Then start the logger again: it fetches what it lacks while its sources still have it");
         _outlet = new ZmqFeedOutlet(_context, At(_options.FeedEndpoint), "-feed", _logger);
+        _topics = new RecordedTopics(
+            _options.Id, _directory.Storage, _view, _host.KeepBytes, _context, _clock, _logger);
         var socket = new ZmqTransferServer(_context, At(_options.TransferEndpoint), "-hrecov", null, _logger)
         {
+            Clients = new ArchiveRequests(_topics.Reads, new AccessLog(_logger, _clock)).Answer,
             Signpost = new Signpost(
                 _options.Id, PortUse.Transfer,
                 new Dictionary<PortUse, string> { [PortUse.Transfer] = _options.TransferEndpoint.ToString() }, _logger),
@@ -139,6 +144,7 @@ internal sealed class RecordedCluster : IDisposable
             Following = _following,
             Snapshots = _snapshots,
             StateBase = _directory.StateBase,
+            Topics = _topics,
         };
         _server = new TransferServer(_source, socket, _clock, null, _loggers.CreateLogger("transfer"));
         transfer = new TransferService(_server, socket);
@@ -148,6 +154,7 @@ internal sealed class RecordedCluster : IDisposable
         return _recorded = new RecordedLog(_options.Id, _options.Folder, _directory.Storage, _view)
         {
             Source = _source,
+            Topics = _topics.Reads,
             TransferAddress = _options.TransferEndpoint.At(_host.AdvertisedHost).ToString(),
         };
     }
@@ -181,6 +188,7 @@ internal sealed class RecordedCluster : IDisposable
             _faults?.DoWork(_recorder.Members.Members.Select(MemberAddresses.TransferOf));
             _recorded!.Commands = _earlierCommands + _recorder.DurableCommands;
             StoreMembers();
+            ShowSources();
             if (_recorder.NeedsReopening)
                 Reopen();
         }
@@ -232,6 +240,7 @@ internal sealed class RecordedCluster : IDisposable
         Failure = Failures.Explain(error);
         _logger.ClusterFailed(_options.Id, Failures.Sentences(Failure));
         CloseRecorder();
+        _topics?.Use([], "");
         _following.Show(new FollowingReport
         {
             State = "given up",
@@ -251,6 +260,8 @@ internal sealed class RecordedCluster : IDisposable
     {
         EndOpening();
         CloseRecorder();
+        _topics?.Dispose();
+        _topics = null;
         _files?.Dispose();
         _directory?.Dispose();
     }
@@ -367,6 +378,15 @@ internal sealed class RecordedCluster : IDisposable
             return;
         _stored = _recorder.Members;
         MembersFile.Store(_directory!.Storage, _stored);
+    }
+
+    // Only with each new report, a few times a second.
+    private void ShowSources()
+    {
+        if (_following.Newest is not { } report || ReferenceEquals(report, _sourcesOf))
+            return;
+        _sourcesOf = report;
+        _topics!.Use(_recorder!.Sources, report.Source);
     }
 
     private void Wait(ZmqSocket socket, bool isAdded)

@@ -30,6 +30,9 @@ public sealed class RecordedLog(string id, string folder, IStorage storage, LogV
     /// <summary>What the log's transfer service knows of it; null: it has none.</summary>
     public TransferSource? Source { get; init; }
 
+    /// <summary>Serves its archive of messages; null: it has none.</summary>
+    internal ArchiveReads? Topics { get; init; }
+
     /// <summary>Where the log can be fetched, <c>host:port</c>.</summary>
     public string TransferAddress { get; init; } = "";
 

@@ -1,0 +1,86 @@
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Topics;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>The files that a Logger has of one partition, and how far the cluster is.</summary>
+internal sealed class ArchivedPartition(ulong files, int number)
+{
+    /// <summary>See <see cref="TopicInfo.Files"/>.</summary>
+    public ulong Files => files;
+
+    /// <summary>Its number.</summary>
+    public int Number => number;
+
+    /// <summary>In the order of their offsets; there may be gaps. All but the last are durable.</summary>
+    public List<ArchivedExtent> Extents { get; } = [];
+
+    /// <summary>The valid part of the last file; null if there is none, or messages after it were given up.</summary>
+    public ExtentPrefix? Tail { get; set; }
+
+    /// <summary>The offset at which copying continues.</summary>
+    public ulong Next { get; set; }
+
+    /// <summary>The cluster has trimmed the extents that begin before this offset.</summary>
+    public ulong TrimmedUntil { get; set; }
+
+    /// <summary>The highest end that a source has reported.</summary>
+    public ulong SourceEnd { get; set; }
+
+    /// <summary>Whether the cluster has deleted its topic.</summary>
+    public bool IsDeleted { get; set; }
+
+    /// <summary>Since when copying has made no progress although there is more; null: it has.</summary>
+    public long? StalledSinceMicros { get; set; }
+
+    /// <summary>The first offset that is here.</summary>
+    public ulong First => Extents is [{ } oldest, ..] ? oldest.Key.First : Next;
+
+    /// <summary>Messages that are still to be copied.</summary>
+    public ulong Lag => SourceEnd - Math.Min(Next, SourceEnd);
+
+    /// <summary>The position of the last extent that begins at or before an offset; otherwise 0.</summary>
+    public int IndexOf(ulong offset) => Math.Max(0, CountWhile(extent => extent.Key.First <= offset) - 1);
+
+    /// <summary>The number of extents that meet a condition which, once false, stays false for later ones.</summary>
+    public int CountWhile(Func<ArchivedExtent, bool> condition)
+    {
+        (int low, int high) = (0, Extents.Count);
+        while (low < high)
+        {
+            int middle = (low + high) / 2;
+            (low, high) = condition(Extents[middle]) ? (middle + 1, high) : (low, middle);
+        }
+        return low;
+    }
+}
+
+/// <summary>One file of a Logger's archive.</summary>
+internal sealed class ArchivedExtent(ExtentKey key)
+{
+    private long? _firstMicros;
+
+    /// <summary>Names the file.</summary>
+    public ExtentKey Key => key;
+
+    /// <summary>How much of the file holds batches.</summary>
+    public int Bytes { get; set; }
+
+    /// <summary>The time of its first batch, which is read once; null if that is missing or damaged.</summary>
+    public long? FirstMicros(IStorage storage)
+    {
+        if (_firstMicros is not null)
+            return _firstMicros;
+        var read = new ExtentRead { Extent = Describe(), BytesMax = BatchFrame.HeaderBytes };
+        if (ExtentReader.ReadPiece(storage, read).Data is not { Length: BatchFrame.HeaderBytes } header)
+            return null;
+        read.BytesMax = (uint)new BatchFrame(header.Span).Length;
+        var batch = new BatchFrame(ExtentReader.ReadPiece(storage, read).Data.Span);
+        return _firstMicros = batch.IsValid(key, key.First) ? batch.TimeMicros : null;
+    }
+
+    /// <summary>Its key and length.</summary>
+    public ExtentInfo Describe() =>
+        new() { Files = key.Files, Partition = (uint)key.Partition, First = key.First, Bytes = (uint)Bytes };
+}

@@ -1,0 +1,276 @@
+using System.Text;
+using Chorus.Common.Hosting;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Common.Topics;
+using Chorus.Raft;
+using Google.Protobuf;
+using Microsoft.Extensions.Logging.Abstractions;
+using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>A Logger's archive, filled from a replica's state and files without sockets or threads.</summary>
+public sealed class ArchiveTests : IMessageSink, IClock
+{
+    private readonly TopicState _state = new();
+    private readonly MemoryStorage _replica = new();
+    private readonly List<Extent> _trimmed = [];
+    private readonly Dictionary<string, Archive> _loggers = [];
+    private readonly Topic _orders;
+
+    public ArchiveTests()
+    {
+        _state.Sink = this;
+        // Three batches make an extent.
+        _orders = _state.Create("orders", new TopicSettings { Bytes = 16 * 130 }, 1);
+    }
+
+    public long MonotonicMicros { get; private set; }
+
+    public long UnixMicros => MonotonicMicros;
+
+    [Fact]
+    public void It_keeps_what_the_cluster_trims_and_deletes()
+    {
+        Archive logger = Open("a");
+        Publish(10);
+        logger.CatchUp();
+        Publish(300);
+        _state.Delete(_orders, LogIndex.Zero);
+
+        logger.CatchUp();
+        EndGrace();
+        _state.Create("orders", null, 5);
+        logger.CatchUp();
+
+        Assert.Equal(Numbers(0, 310), Read(Open("a", logger.Storage)));
+        Assert.Equal(0ul, logger.Reads.Describe("orders")!.Partitions[0].End);
+        Assert.Equal(PageState.NoTopic, Fetch(logger, new() { TopicId = _orders.Id }, "other").State);
+    }
+
+    [Fact]
+    public void A_torn_tail_of_any_length_neither_loses_nor_doubles_a_message()
+    {
+        Publish(5);
+        int length = _orders.Partitions[0].Extents[^1].Bytes;
+        for (int cut = 0; cut <= length; cut++)
+        {
+            Archive logger = Open("a");
+            logger.CatchUp();
+            using (IStorageFile file = logger.Storage.Open(_orders.Partitions[0].Extents[^1].Key.FileName, true))
+            {
+                file.SetLength(cut);
+                file.SetLength(cut % 2 == 0 ? cut : length + 100);
+            }
+
+            logger = Open("a", logger.Storage);
+            logger.CatchUp();
+
+            Assert.Equal(Numbers(0, 5), Read(logger));
+        }
+    }
+
+    [Fact]
+    public void What_no_source_has_is_a_gap_that_names_the_next_offset()
+    {
+        Archive logger = Open("a");
+        Publish(4);
+        logger.CatchUp();
+        Publish(11);
+        Trim(9);
+        logger.CatchUp();
+        Assert.Equal(5, logger.Mirror.LostTotal);
+        Assert.Equal([.. Numbers(0, 4), "gap to 9", .. Numbers(9, 15)], Read(Open("a", logger.Storage)));
+
+        Publish(3);
+        Trim(18);
+        logger.CatchUp();
+
+        Assert.Equal([.. Numbers(12, 15), "gap to 18"], Read(logger, 12));
+    }
+
+    [Fact]
+    public void Another_logger_fills_a_gap_and_repairs_damage()
+    {
+        Archive first = Open("a");
+        Publish(12);
+        first.CatchUp();
+        Trim(9);
+        Archive second = Open("b");
+        second.CatchUp("a");
+        Assert.Equal(Numbers(0, 12), Read(second));
+
+        Damage(second.Storage, 3);
+        second.Mirror.Repair(["replica"]);
+        Assert.Equal([.. Numbers(0, 3), "Unavailable"], Read(second));
+        second.Mirror.Repair(["replica"]);
+        Assert.Equal(1, second.Mirror.DamagedCount);
+        MonotonicMicros += 60_000_000;
+        second.Mirror.Repair(["replica", "a"]);
+
+        Assert.Equal(0, second.Mirror.DamagedCount);
+        Assert.Equal(Numbers(0, 12), Read(second));
+    }
+
+    [Fact]
+    public void A_file_that_only_another_logger_lists_and_cannot_send_is_given_up()
+    {
+        Archive first = Open("a");
+        Publish(12);
+        first.CatchUp();
+        Trim(9);
+        Damage(first.Storage, 3);
+        Archive second = Open("b");
+        for (int round = 0; round < 3; round++, MonotonicMicros += 10_000_000)
+            second.CatchUp("a");
+        second.CatchUp("a");
+
+        Assert.Equal([.. Numbers(0, 3), "gap to 6", .. Numbers(6, 12)], Read(second));
+    }
+
+    [Fact]
+    public void A_logger_can_follow_another_one()
+    {
+        Archive first = Open("a");
+        Publish(7);
+        first.CatchUp();
+        Archive second = Open("b");
+
+        second.Mirror.Work(["a"], []);
+
+        Assert.Equal(Numbers(0, 7), Read(second));
+    }
+
+    [Fact]
+    public void The_limit_removes_the_oldest_files_and_a_full_disk_only_delays()
+    {
+        Archive logger = Open("a", new MemoryStorage(capacityBytes: 400), keepBytes: 300);
+        Publish(30);
+        Assert.Throws<DiskFullException>(() => logger.CatchUp());
+        logger.Storage.CapacityBytes = long.MaxValue;
+
+        logger.CatchUp();
+
+        Assert.Equal(["gap to 24", .. Numbers(24, 30)], Read(logger));
+        Assert.Equal(0, logger.Mirror.LostTotal);
+    }
+
+    [Fact]
+    public void A_fetch_can_begin_at_a_time()
+    {
+        Archive logger = Open("a");
+        Publish(20);
+        logger.CatchUp();
+
+        for (ulong offset = 0; offset < 20; offset++)
+            Assert.Equal(offset, Fetch(logger, new() { NotBeforeMicros = 100 + (long)offset }).Batches[0].Offset);
+    }
+
+    [Fact]
+    public void A_prefix_limit_applies_to_the_name_also_with_the_id_of_another_topic()
+    {
+        Archive logger = Open("a");
+        Publish(1);
+        logger.CatchUp();
+        var requests = new ArchiveRequests(logger.Reads, new AccessLog(NullLogger.Instance, this));
+        Response Ask(string role, string prefix, string topic)
+        {
+            byte[] fetch = TopicCommand.Fetch(topic, new TopicFetch { TopicId = _orders.Id });
+            var frame = new Requests { Requests_ = { new Request { Id = 7, Read = ByteString.CopyFrom(fetch) } } };
+            byte[] answer = requests.Answer(frame.ToByteArray(), new Principal("x", role, [prefix], false), null)!;
+            return Responses.Parser.ParseFrom(answer).Responses_.Single(response => response.Id == 7);
+        }
+
+        Assert.Single(TopicPage.Parser.ParseFrom(Ask("reader", "ord", "orders").Payload).Batches);
+        Assert.Contains("limited to", Ask("reader", "mail", "orders").Message);
+        Assert.Contains("only see status", Ask("monitor", "ord", "orders").Message);
+        Assert.Equal(PageState.NoTopic, TopicPage.Parser.ParseFrom(Ask("reader", "mail", "mails").Payload).State);
+    }
+
+    void IMessageSink.Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+    {
+        using IStorageFile file = position == 0 ? _replica.Create(key.FileName) : _replica.Open(key.FileName, true);
+        file.Write(position, [.. header, .. messages]);
+    }
+
+    void IMessageSink.Remove(Extent extent, LogIndex index) => _trimmed.Add(extent);
+
+    private static List<string> Numbers(int from, int until) =>
+        [.. Enumerable.Range(from, until - from).Select(number => $"{number:000}")];
+
+    private static TopicPage Fetch(Archive logger, TopicFetch fetch, string topic = "orders") =>
+        TopicPage.Parser.ParseFrom(logger.Reads.Fetch(topic, fetch));
+
+    private List<string> Read(Archive logger, ulong offset = 0)
+    {
+        List<string> found = [];
+        while (true)
+        {
+            TopicPage page = Fetch(logger, new() { TopicId = _orders.Id, Offset = offset, BytesMax = 200 });
+            found.AddRange(page.Batches.Select(
+                batch => TopicMessages.Parser.ParseFrom(batch.Messages).Messages[0].Value.ToStringUtf8()));
+            if (page.State == PageState.Trimmed)
+                found.Add($"gap to {offset = page.First}");
+            else if (page.State != PageState.Ok)
+                return [.. found, $"{page.State}"];
+            else if (page.Next == offset)
+                return found;
+            else
+                offset = page.Next;
+        }
+    }
+
+    private void Publish(int count)
+    {
+        Partition partition = _orders.Partitions[0];
+        while (count-- > 0)
+        {
+            var message = new TopicMessage { Value = ByteString.CopyFrom($"{partition.End:000}", Encoding.ASCII) };
+            _state.Append(
+                partition, new TopicMessages { Messages = { message } }.ToByteArray(), 1, 100 + (long)partition.End);
+        }
+    }
+
+    private void Trim(ulong offset)
+    {
+        _state.Trim(_orders.Partitions[0], offset, default);
+        EndGrace();
+    }
+
+    private void EndGrace()
+    {
+        _trimmed.ForEach(extent => _replica.Delete(extent.Key.FileName));
+        _trimmed.Clear();
+    }
+
+    private void Damage(IStorage storage, ulong first)
+    {
+        using IStorageFile file = storage.Open(new ExtentKey(_orders.Files, 0, first).FileName, writable: true);
+        file.Write(BatchFrame.HeaderBytes, [0xFF]);
+    }
+
+    private Archive Open(string name, MemoryStorage? storage = null, long? keepBytes = null)
+    {
+        var archive = new TopicArchive(storage ??= new MemoryStorage());
+        Assert.True(archive.Load(default));
+        var mirror = new ArchiveMirror(name, archive, Call, keepBytes, this, NullLogger.Instance);
+        return _loggers[name] = new Archive(storage, mirror, new ArchiveReads(archive));
+    }
+
+    private byte[]? Call(string address, TopicTransferRequest request) =>
+        (_loggers.TryGetValue(address, out Archive? logger) ? logger.Reads.Answer(request)
+            : request.Read is { } read ? ExtentReader.ReadPiece(_replica, read)
+            : TopicCatalogs.Answer(request, _state, _trimmed))?.ToByteArray();
+
+    private sealed record Archive(MemoryStorage Storage, ArchiveMirror Mirror, ArchiveReads Reads)
+    {
+        public void CatchUp(params string[] loggers)
+        {
+            while (Mirror.Work(["replica"], loggers))
+            {
+            }
+        }
+    }
+}

@@ -1,0 +1,170 @@
+using Chorus.Common.Backup;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Log;
+using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Common.Topics;
+using Chorus.Raft;
+using Chorus.Recovery;
+using Chorus.Tests.Log;
+using Chorus.Tests.LoggerProgram;
+using Chorus.Tests.Recovery;
+using Member = Chorus.Raft.Member;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>Messages in Loggers, backups and restored clusters, over sockets and files.</summary>
+public sealed class TopicCopyTests : IDisposable
+{
+    private static readonly SnapshotOptions Often = new() { EveryBytes = 300_000, KeepBytes = 0, KeepMicros = 0 };
+    private static readonly ReadOptions ToEnd = new() { StopAtEnd = true };
+
+    private readonly TemporaryDirectory _folder = new();
+    private int _published;
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public async Task A_logger_serves_what_the_replica_has_trimmed_also_after_a_restart()
+    {
+        using var replica = new RunningReplica("a", Folder("a"));
+        await using ChorusClient client = ClientOf(replica);
+        await new TopicRequests(client).ApplyAsync(
+            new() { Kind = TopicStep.Types.Kind.Create, Topic = "orders", Settings = new() { Bytes = 1 << 20 } },
+            default);
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), replica.Join);
+        using (var first = new RunningLogger(log0))
+        {
+            await PublishAsync(client, 100);
+            WaitForArchive(first);
+        }
+        using (FileStream last = File.OpenWrite(MessageFiles("log0")[^1]))
+            last.SetLength(last.Length - 7);
+        await PublishAsync(client, 100);
+
+        using var logger = new RunningLogger(log0);
+        WaitForArchive(logger);
+
+        Assert.True((await new TopicRequests(client).FindAsync("orders", false, default))!.Partitions[0].First > 50);
+        await AssertAllAsync(client);
+        Assert.Equal(0ul, logger.View.FetchTopic("orders", new TopicFetch()).Batches[0].Offset);
+        Assert.Equal(
+            200, ToolRun.Of("verify", Folder("log0"), "-o", "json").Json[0].GetProperty("messages").GetInt32());
+        Assert.Contains("topics create orders size 1048576", ToolRun.Of(true, "dump", Folder("log0")).Output);
+        Assert.Equal(200, ToolRun.Of("dump", Folder("log0"), "-key", "ord").Lines
+            .Select(line => line.GetProperty("topic_steps")[0])
+            .Sum(step => step.TryGetProperty("messages", out var messages) ? messages.GetArrayLength() : 0));
+    }
+
+    [Fact]
+    public async Task Backup_restore_and_recovery_keep_the_messages_and_name_those_that_are_missing()
+    {
+        ulong id;
+        using (var replica = new RunningReplica("a", Folder("a"), snapshots: Often, segmentBytes: 400_000))
+        {
+            await using ChorusClient client = ClientOf(replica);
+            await PublishUntilCutAsync(client, beyond: 1);
+            id = (await new TopicRequests(client).FindAsync("orders", false, default))!.Id;
+            BackupResult first = BackUp(replica);
+            Assert.True(first.FetchedSnapshot > LogIndex.Zero);
+            await PublishUntilCutAsync(client, first.Last.Value + 1);
+            await PublishAsync(client, 3);
+            Assert.True(BackUp(replica).FetchedSnapshot > first.Last);
+
+            string file = MessageFiles("backup")[0];
+            File.Delete(file);
+            ChorusException missing = Assert.Throws<ChorusException>(() => Restore("backup", "never", null));
+            Assert.Matches($"messages 0 to .* of topic orders .*{Path.GetFileName(file)}", missing.Message);
+            Assert.False(Path.Exists(Folder("never")));
+            Assert.Equal(ExitCodes.Corruption, ToolRun.Of("verify", Folder("backup")).Code);
+            Assert.NotEqual(false, BackUp(replica).IsEqual);
+            Assert.Equal(ExitCodes.Ok, ToolRun.Of("verify", Folder("backup")).Code);
+
+            using var context = new ZmqContext();
+            var options =
+                new RecoveryOptions { Sources = [replica.Transfer], OutDirectory = Folder("b"), NodeName = "b" };
+            new RecoveryRun(options, new RecoveryProgress(null, false), default).Run(context);
+            Assert.NotEmpty(MessageFiles("b"));
+            Assert.Null(StateReplay.Run(Folder("b"), null, withUncommitted: true, default).Messages!.Lack);
+        }
+        HostEndpoint[] ports = RunningReplica.FreeEndpoints(5);
+        Directory.CreateDirectory(Folder("forced"));
+        Restore("a", "forced", ports, isForced: true);
+        Restore("backup", "new0", ports);
+        Assert.Equal(MessageFiles("forced").Select(File.ReadAllBytes), MessageFiles("new0").Select(File.ReadAllBytes));
+
+        using var restored = new RunningReplica("new0", Folder("new0"), endpoints: ports);
+        await using ChorusClient other = ClientOf(restored);
+        await PublishAsync(other, 1);
+        await AssertAllAsync(other);
+        Assert.True((await new TopicRequests(other).FindAsync("orders", false, default))!.Id > id);
+    }
+
+    [Fact]
+    public void A_restored_consumer_keeps_its_offsets_and_has_no_members()
+    {
+        var state = new TopicState();
+        var changes = new TopicChanges(state, new LogIndex(5), 1);
+        changes.Apply(
+            new() { Kind = TopicStep.Types.Kind.Join, Topic = "t", Consumer = "c", Member = "m", LeaseMs = 1_000 });
+        ConsumerInfo consumer = state.Find("t")!.Consumers["c"].Info;
+        consumer.Positions[0].Offset = 3;
+
+        state.Renumber(100);
+
+        Assert.Equal((0, 0), (consumer.Members.Count, state.MemberCount));
+        Assert.Equal(new ConsumerPosition { Offset = 3 }, consumer.Positions[0]);
+    }
+
+    private static ChorusClient ClientOf(RunningReplica replica) =>
+        new(new ChorusClientOptions { Servers = [replica.Client.ToString()], Timeout = TimeSpan.FromSeconds(60) });
+
+    private string Folder(string name) => Path.Combine(_folder.Path, name);
+
+    private string[] MessageFiles(string name) =>
+        [.. Directory.GetFiles(Path.Combine(Folder(name), TopicFolder.Name), "*.messages")
+            .Order(StringComparer.Ordinal)];
+
+    // Five at a time fit into the largest record of these replicas.
+    private async Task PublishAsync(ChorusClient client, int count)
+    {
+        TopicClient orders = new KeyValueStore(client).Topic("orders");
+        foreach (int[] numbers in Enumerable.Range(_published, count).Chunk(5))
+            await Task.WhenAll(numbers.Select(number => orders.PublishAsync($"{number}".PadLeft(15_000))));
+        _published += count;
+    }
+
+    private async Task PublishUntilCutAsync(ChorusClient client, ulong beyond)
+    {
+        while (_published == 0 || LogFolder.Open(Folder("a")).Extent.First.Value <= beyond)
+        {
+            Assert.True(_published < 20_000, "the log is not cut");
+            await PublishAsync(client, 10);
+        }
+    }
+
+    private async Task AssertAllAsync(ChorusClient client) => Assert.Equal(
+        Enumerable.Range(0, _published),
+        await new KeyValueStore(client).Topic("orders").ReadAsync<string>(TopicPosition.At(0), ToEnd)
+            .Select(message => int.Parse(message.Value!)).ToListAsync());
+
+    private void WaitForArchive(RunningLogger logger) => Waiting.Until(
+        () => logger.View.DescribeTopic("orders")?.Partitions[0].End == (ulong)_published, "all is archived");
+
+    private BackupResult BackUp(RunningReplica source)
+    {
+        using var context = new ZmqContext();
+        return new BackupRun(new BackupOptions { Sources = [source.Transfer], Directory = Folder("backup") }, default)
+            .Run(context);
+    }
+
+    private void Restore(string from, string to, HostEndpoint[]? ports, bool isForced = false) =>
+        RestoredDirectory.Create(
+            Folder(to),
+            new Member(
+                new NodeId("new0"), 0, MemberKind.Voter, $"{ports?[1]}", $"{ports?[0]}",
+                TransferAddress: $"{ports?[2]}", FeedAddress: $"{ports?[3]}"),
+            StateReplay.Run(Folder(from), null, isForced, default));
+}
