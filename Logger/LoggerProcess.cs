@@ -26,13 +26,21 @@ internal static class LoggerProcess
             var view = new LoggerView();
             using ServerTls? tls = ServerTls.Open(options.Tls, logging.Factory);
             using var tokens = TrustedTokens.Open(options.RequiresTokens, options.Insecure, logging.Factory);
-            using IDisposable? web = LoggerWeb.Start(name, options.Http, tls, tokens, view, logging.Factory, stop);
+            using IDisposable? web =
+                LoggerWeb.Start(name, options.Http, tls, tokens, view, logging.Factory, stop, GuardOf(options));
             using var manager = new ServiceManager(stop);
             // It records whatever clusters it finds, now or later.
             manager.Ready();
             return new LoggerHost(HostOptions(options), logging.Factory) { Opened = scribe.Add, View = view }.Run(stop);
         });
     }
+
+    private static DataGuard? GuardOf(LoggerOptions options) => options.Http is { } endpoint
+        ? new DataGuard(endpoint, options.RequiresTokens || options.Tls?.ClientCa is not null, options.Insecure)
+        {
+            AdvertisedHost = options.AdvertisedHost,
+        }
+        : null;
 
     private static LoggerHostOptions HostOptions(LoggerOptions options) => new()
     {

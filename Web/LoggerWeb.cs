@@ -21,10 +21,10 @@ public static class LoggerWeb
         string name, HostEndpoint? endpoint, LoggerView view, ILoggerFactory loggers, CancellationToken stop) =>
         Start(name, endpoint, null, null, view, loggers, stop);
 
-    /// <summary>The same, with TLS and tokens unless they are null.</summary>
+    /// <summary>The same, with TLS and tokens unless they are null, and with a guard for the messages.</summary>
     internal static IDisposable? Start(
         string name, HostEndpoint? endpoint, ServerTls? tls, TrustedTokens? tokens, LoggerView view,
-        ILoggerFactory loggers, CancellationToken stop)
+        ILoggerFactory loggers, CancellationToken stop, DataGuard? guard = null)
     {
         if (endpoint is not { } at)
             return null;
@@ -47,6 +47,7 @@ public static class LoggerWeb
         var watch = new ClusterWatch(
             name, async () => await probe.AskAsync().ConfigureAwait(false), loggers.CreateLogger("web"));
         var meter = new ChorusMeter(Collect, [new("id", name)]);
+        var pages = new ArchivePages(view);
         return OwnedWebServer.Start(
             at, tls, tokens, loggers,
             [
@@ -54,8 +55,9 @@ public static class LoggerWeb
                 routes => routes.MapGetAndHead("/status", context => Json.AnswerAsync(context, Status(view))),
                 routes => MetricRoutes.Map(routes, Collect),
                 routes => PageRoutes.Map(routes, watch, stop),
+                routes => TopicReadRoute.Map(routes, pages, guard ?? new(at, tokens is not null, false), stop),
             ],
-            watch, probe, meter);
+            watch, probe, meter, pages);
     }
 
     private static string[] MembersOf(LoggerView view) => view.Records.Count == 0 ? [] :

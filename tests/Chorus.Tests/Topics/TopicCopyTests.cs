@@ -11,6 +11,8 @@ using Chorus.Recovery;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
 using Chorus.Tests.Recovery;
+using Chorus.Web;
+using Microsoft.Extensions.Logging.Abstractions;
 using Member = Chorus.Raft.Member;
 
 namespace Chorus.Tests.Topics;
@@ -49,7 +51,13 @@ public sealed class TopicCopyTests : IDisposable
 
         Assert.True((await new TopicRequests(client).FindAsync("orders", false, default))!.Partitions[0].First > 50);
         await AssertAllAsync(client);
-        Assert.Equal(0ul, logger.View.FetchTopic("orders", new TopicFetch()).Batches[0].Offset);
+        HostEndpoint http = RunningReplica.FreeEndpoints(1)[0];
+        using (LoggerWeb.Start("log0", http, logger.View, NullLoggerFactory.Instance, default))
+        {
+            using var browser = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+            Assert.Contains(
+                "\"offset\":0", await browser.GetStringAsync($"http://{http}/topic/orders/messages?from=0&limit=1"));
+        }
         Assert.Equal(
             200, ToolRun.Of("verify", Folder("log0"), "-o", "json").Json[0].GetProperty("messages").GetInt32());
         Assert.Contains("topics create orders size 1048576", ToolRun.Of(true, "dump", Folder("log0")).Output);
