@@ -2,6 +2,7 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
 using Microsoft.Extensions.DependencyInjection;
@@ -212,6 +213,23 @@ public sealed class KeyedClusterTests : IDisposable
         using ServiceProvider services = new ServiceCollection().AddChorusReplica(_ => options with { Keys = keys })
             .AddStateMachine(_ => new KvStateMachine()).BuildServiceProvider();
         Assert.Same(keys, services.GetRequiredService<ChorusClientOptions>().Keys);
+    }
+
+    [Fact]
+    public async Task A_logger_serves_a_limited_key_only_the_topics_with_its_prefix()
+    {
+        _keys.Make("shop").Trust(_keys.TrustedFile("shop"), new Grant(KeyRole.Reader, ["shop/"]));
+        await using KvClient client = Client("client", 60), shop = Client("shop", 60);
+        await new KeyValueStore(client.Client).Topic("shop/orders").PublishAsync("pizza");
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Path.Combine(_folder.Path, "log0"), _ports[2]);
+        using var logger = new RunningLogger(new LoggerHostOptions { Clusters = [log0], Keys = _keys.Open("log0") });
+        Waiting.Until(() => logger.View.DescribeTopic("shop/orders")?.Partitions[0].End == 1, "it is archived");
+        shop.Client.NoteLogger($"{log0.TransferEndpoint}");
+        ValueTask<ClientResult> FetchAsync(string topic) =>
+            shop.Client.ReadAtAsync($"{log0.TransferEndpoint}", TopicCommand.Fetch(topic, new TopicFetch()), default);
+
+        Assert.Single(TopicPage.Parser.ParseFrom((await FetchAsync("shop/orders")).Payload.Span).Batches);
+        Assert.True((await FetchAsync("mails")).IsDenied);
     }
 
     private string Join(string id, string key)

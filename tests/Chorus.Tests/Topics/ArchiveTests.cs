@@ -123,7 +123,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Trim(9);
         Damage(first.Storage, 3);
         Archive second = Open("b");
-        for (int round = 0; round < 3; round++, MonotonicMicros += 10_000_000)
+        for (int round = 0; round < 3; round++, MonotonicMicros += 30_000_000)
             second.CatchUp("a");
         second.CatchUp("a");
 

@@ -1,5 +1,6 @@
 using Chorus.Common.Backup;
 using Chorus.Common.Client;
+using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
@@ -77,6 +78,9 @@ public sealed class TopicCopyTests : IDisposable
             id = (await new TopicRequests(client).FindAsync("orders", false, default))!.Id;
             BackupResult first = BackUp(replica);
             Assert.True(first.FetchedSnapshot > LogIndex.Zero);
+            FollowSource source = new("a", $"{replica.Feed}", $"{replica.Transfer}", IsLogger: false);
+            using (KeySnapshot keys = KeySnapshot.Fetch(first.ClusterId, 1, [source], null, default))
+                Assert.Empty(keys.ReadAll());
             await PublishUntilCutAsync(client, first.Last.Value + 1);
             await PublishAsync(client, 3);
             Assert.True(BackUp(replica).FetchedSnapshot > first.Last);

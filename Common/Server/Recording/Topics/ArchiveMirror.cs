@@ -19,7 +19,7 @@ internal sealed class ArchiveMirror(
 {
     // Of one partition in one round, so that its backlog does not outlast the retention of the others.
     private const long RoundBytesMax = 16 << 20;
-    private const long StalledMicrosMax = 10_000_000;
+    private const long StalledMicrosMax = 30_000_000;
     private const long RepairPauseMicros = 60_000_000;
 
     private readonly ExtentCopier _copier = new(archive.Storage, call);
