@@ -2,6 +2,7 @@ using Chorus.Common.Backup;
 using Chorus.Common.Log;
 using Chorus.Common.Snapshots;
 using Chorus.Common.Topics;
+using Chorus.Raft;
 
 namespace Chorus.Logger.Tools;
 
@@ -54,7 +55,7 @@ internal sealed class MessageFiles(LogFolder folder)
             && SnapshotExtents.Read(folder.Storage, SnapshotNames.Of(index))
                 .Exists(extent => valid.GetValueOrDefault(ExtentKey.Of(extent)) < extent.Bytes)
             // Only the replay tells whether the log has trimmed them.
-            && StateReplay.Run(folder.Location, folder.Extent.Limit.Index, withUncommitted: false, stop).Messages
+            && StateReplay.Run(folder.Location, LogIndex.Max(index, folder.Extent.Limit.Index), false, stop).Messages
                 is { Lack: { } lack } messages)
         {
             throw new LogCorruptionException(

@@ -82,7 +82,6 @@ public sealed class TopicCopyTests : IDisposable
             using (KeySnapshot keys = KeySnapshot.Fetch(first.ClusterId, 1, [source], null, default))
                 Assert.Empty(keys.ReadAll());
             await PublishUntilCutAsync(client, first.Last.Value + 1);
-            await PublishAsync(client, 3);
             Assert.True(BackUp(replica).FetchedSnapshot > first.Last);
 
             string file = MessageFiles("backup")[0];
@@ -90,7 +89,9 @@ public sealed class TopicCopyTests : IDisposable
             ChorusException missing = Assert.Throws<ChorusException>(() => Restore("backup", "never", null));
             Assert.Matches($"messages 0 to .* of topic orders .*{Path.GetFileName(file)}", missing.Message);
             Assert.False(Path.Exists(Folder("never")));
-            Assert.Equal(ExitCodes.Corruption, ToolRun.Of("verify", Folder("backup")).Code);
+            ToolRun verify = ToolRun.Of("verify", Folder("backup"));
+            Assert.True(verify.Code == ExitCodes.Corruption, verify.Output + verify.Error);
+            await PublishAsync(client, 3);
             Assert.NotEqual(false, BackUp(replica).IsEqual);
             Assert.Equal(ExitCodes.Ok, ToolRun.Of("verify", Folder("backup")).Code);
 
