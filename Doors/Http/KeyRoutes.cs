@@ -4,7 +4,6 @@ using System.Text.Json;
 using System.Text.Unicode;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
-using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Web;

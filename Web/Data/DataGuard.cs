@@ -1,5 +1,4 @@
 using System.Net;
-using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
