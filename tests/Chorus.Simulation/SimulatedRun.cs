@@ -3,6 +3,7 @@ using Chorus.Simulation.Checks;
 using Chorus.Simulation.Clients;
 using Chorus.Simulation.Faults;
 using Chorus.Simulation.Nodes;
+using Chorus.Simulation.Topics;
 using ReadMode = Chorus.Common.Protocol.ReadMode;
 
 namespace Chorus.Simulation;
@@ -28,6 +29,7 @@ internal sealed class SimulatedRun
     private readonly FaultMix _mix;
     private readonly LinkFaults? _links;
     private readonly LateVoter? _lateVoter;
+    private readonly TopicWorkload? _topics;
 
     private SimulatedRun(ulong seed, SimulationOptions options)
     {
@@ -43,12 +45,14 @@ internal sealed class SimulatedRun
             _links = new LinkFaults(_cluster, _operator, seed);
         if (_context.Plan.HasLateVoter)
             _lateVoter = new LateVoter(_cluster, _operator, seed);
+        if (_context.Topics is not null)
+            _topics = new TopicWorkload(_cluster, _operator, TidyAndPass);
     }
 
     /// <summary>Runs a seed.</summary>
     public static SimulationResult Run(ulong seed, SimulationOptions options)
     {
-        if (seed > Plan.LastUnshardedSeed)
+        if (Plan.KindOf(seed) is RunKind.Sharded or RunKind.ShardedTopics)
             return Shards.ShardedRun.Run(seed, options);
         SimulatedRun simulation = new(seed, options);
         string? failure = null;
@@ -77,10 +81,13 @@ internal sealed class SimulatedRun
         _context.Trace.Add("", "faults end");
         _links?.Stop();
         _lateVoter?.Stop();
+        _topics?.StopFaults();
         _nemesis.Stop();
         RunUntil(_context.Events.Now + _context.Plan.ElectionMicros * 5);
         _context.Plan.Workload.IsRunning = false;
+        _topics?.Drain();
         Await("everybody converges", ConvergenceMicros, HasConverged);
+        _topics?.CheckReplicas();
         // Now the last message of all may be lost: nothing comes behind it that would show the gap.
         _context.Network.Feed.LosesBatches = _context.Plan.Following.LosesLastBatches;
         foreach (SimulatedNode node in _cluster.Nodes)
@@ -100,6 +107,12 @@ internal sealed class SimulatedRun
             if (_context.Events.Executed > EventsMax)
                 throw new Violation("work ends", $"more than {EventsMax} events: the cluster is busy with itself");
         }
+    }
+
+    private void TidyAndPass()
+    {
+        _operator.Tidy();
+        RunUntil(_context.Events.Now + 50_000);
     }
 
     private void Await(string what, long patienceMicros, Func<bool> condition)

@@ -4,6 +4,7 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
+using Chorus.Common.Topics;
 using Chorus.Raft;
 using Google.Protobuf;
 
@@ -11,7 +12,7 @@ namespace Chorus.Simulation.Checks;
 
 /// <summary>The production state machine, and beside it what every replica applied at each index.</summary>
 internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMachine inner)
-    : IStateMachine, IMeasuredState, IShardedState
+    : IStateMachine, IMeasuredState, IShardedState, ITopicState
 {
     private readonly ArrayBufferWriter<byte> _answer = new();
     private ulong _last = inner.RestoredIndex.Value;
@@ -22,6 +23,9 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
 
     /// <summary>Null except in sharded runs, so that the others have no gate.</summary>
     public ShardMachine? Shards { get; init; }
+
+    /// <summary>Null except in runs with topics.</summary>
+    public TopicState? Topics { get; init; }
 
     public IStateSize? Size => Quota is null ? null : (inner as IMeasuredState)?.Size;
 

@@ -1,3 +1,5 @@
+using Chorus.Simulation.Nodes;
+
 namespace Chorus.Simulation.Checks;
 
 /// <summary>
@@ -27,7 +29,7 @@ internal enum Situation : byte
     LogCutForRoom,
     RestoredCopyRejoined,
 
-    // From here on only in sharded runs.
+    // In sharded runs.
     SlotsServedByTarget,
     KeysMoved,
     KeysReturned,
@@ -41,6 +43,27 @@ internal enum Situation : byte
     KeyExpired,
     GroupRestoredDuringMove,
     FormerHomeReturned,
+
+    // In runs with topics.
+    BatchAcknowledged,
+    DuplicateSkipped,
+    OvertakingBatchRefused,
+    FullTopicRefused,
+    FormerOwnerFenced,
+    ConditionOfKeyFailed,
+    TrimmedBySize,
+    TrimmedByAge,
+    TrimmedWhenConsumed,
+    TopicCreatedAgain,
+    ReaderToldOfGap,
+    ReaderAheadOfReplica,
+    ReaderSentElsewhere,
+    SnapshotInstalledWithMessages,
+    AllMembersReplaced,
+
+    // In sharded runs with topics.
+    TopicRefusedInMovingSlot,
+    MoveRefusedForTopic,
 }
 
 /// <summary>Counts how often situations occurred.</summary>
@@ -52,8 +75,13 @@ internal sealed class Situations
     public long this[Situation situation] => _counts[(int)situation];
 
     /// <summary>The situations that a kind of run is meant to produce.</summary>
-    public static IEnumerable<Situation> Of(bool shardedRuns) =>
-        Enum.GetValues<Situation>().Where(one => one >= Situation.SlotsServedByTarget == shardedRuns);
+    public static IEnumerable<Situation> Of(RunKind kind) => Enum.GetValues<Situation>().Where(one => kind == one switch
+    {
+        < Situation.SlotsServedByTarget => RunKind.Cluster,
+        < Situation.BatchAcknowledged => RunKind.Sharded,
+        < Situation.TopicRefusedInMovingSlot => RunKind.Topics,
+        _ => RunKind.ShardedTopics,
+    });
 
     /// <summary>It occurs.</summary>
     public void Note(Situation situation) => _counts[(int)situation]++;

@@ -9,7 +9,7 @@ internal sealed class Workload
     public bool IsRunning { get; set; } = true;
 
     /// <summary>Number of clients.</summary>
-    public int Clients { get; init; } = 4;
+    public int Clients { get; set; } = 4;
 
     /// <summary>Number of keys; few, so that operations meet.</summary>
     public int Keys { get; init; } = 3;
@@ -42,7 +42,7 @@ internal sealed class Workload
     public double SessionShare { get; set; }
 
     /// <summary>Mean pause between operations.</summary>
-    public double ThinkMicros { get; init; } = 10_000;
+    public double ThinkMicros { get; set; } = 10_000;
 
     /// <summary>Most bytes added to a value.</summary>
     public int PaddingMax { get; set; } = 100;

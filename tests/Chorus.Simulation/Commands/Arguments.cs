@@ -14,6 +14,8 @@ internal sealed record Arguments
                                                      until the mutant is found; exit code 4 when it is not
           scripts/simulate --seeds 1..500 --mutant all
           scripts/simulate --seeds 1000001..1000300  seeds above a million run a sharded store of three groups
+          scripts/simulate --seeds 2000001..2000300  above two million: a cluster with topics
+          scripts/simulate --seeds 3000001..3000100  above three million: a sharded store with topics
           scripts/simulate --history FILE            whether what 'Client history' has written is linearizable
 
           --seeds A..B | N   seeds to run, both ends included; default 1..100
@@ -31,8 +33,8 @@ internal sealed record Arguments
 
     public ulong Last { get; private init; } = 100;
 
-    /// <summary>Whether the seeds are those of sharded runs.</summary>
-    public bool IsSharded => First > Nodes.Plan.LastUnshardedSeed;
+    /// <summary>What the seeds run.</summary>
+    public Nodes.RunKind Kind => Nodes.Plan.KindOf(First);
 
     public string? Mutant { get; private init; }
 

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Reflection;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
+using RunKind = Chorus.Simulation.Nodes.RunKind;
 
 namespace Chorus.Simulation.Commands;
 
@@ -13,7 +14,7 @@ internal static class MutantHunt
     public static int Run(Arguments arguments)
     {
         List<string> missed = [];
-        IReadOnlyList<string> names = arguments.IsSharded ? MutantSwitch.ShardNames : MutantSwitch.Names;
+        IReadOnlyList<string> names = MutantSwitch.NamesOf(arguments.Kind);
         foreach (string name in names)
         {
             string[] words =
@@ -49,18 +50,24 @@ internal static class MutantHunt
 /// <summary>Turns mutants on. They are static, so no run that they affect may be under way.</summary>
 internal static class MutantSwitch
 {
-    /// <summary>Names of the mutants of a single cluster, ordered.</summary>
-    public static IReadOnlyList<string> Names { get; } = NamesIn(typeof(Mutants));
+    private const string OfShardedTopics = nameof(TopicMutants.SlotsWithTopicsMove);
 
-    /// <summary>Names of the mutants that only sharded runs find, ordered.</summary>
-    public static IReadOnlyList<string> ShardNames { get; } = NamesIn(typeof(ShardMutants));
+    /// <summary>The names of all mutants.</summary>
+    public static IEnumerable<string> AllNames => Enum.GetValues<RunKind>().SelectMany(NamesOf);
 
-    /// <summary>Both kinds.</summary>
-    public static IEnumerable<string> AllNames => Names.Concat(ShardNames);
+    /// <summary>The names of the mutants that a kind of run must find, ordered.</summary>
+    public static IReadOnlyList<string> NamesOf(RunKind kind) => kind switch
+    {
+        RunKind.Cluster => NamesIn(typeof(Mutants)),
+        RunKind.Sharded => NamesIn(typeof(ShardMutants)),
+        RunKind.Topics => [.. NamesIn(typeof(TopicMutants)).Where(name => name != OfShardedTopics)],
+        _ => [OfShardedTopics],
+    };
 
     /// <summary>Turns one on or off.</summary>
     public static void Set(string name, bool isOn) =>
-        (typeof(Mutants).GetField(name) ?? typeof(ShardMutants).GetField(name))!.SetValue(null, isOn);
+        (typeof(Mutants).GetField(name) ?? typeof(ShardMutants).GetField(name) ?? typeof(TopicMutants).GetField(name))!
+            .SetValue(null, isOn);
 
     private static string[] NamesIn(Type type) =>
     [

@@ -45,7 +45,7 @@ internal sealed class Sweep(Arguments arguments, TextWriter output)
 
     private void TellSituations()
     {
-        Situation[] wanted = [.. Situations.Of(arguments.IsSharded)];
+        Situation[] wanted = [.. Situations.Of(arguments.Kind)];
         foreach (Situation situation in wanted)
             output.WriteLine($"{_situations[situation],10}  {Situations.Words(situation)}");
         string missing = string.Join(", ", wanted.Where(one => _situations[one] == 0).Select(Situations.Words));

@@ -23,6 +23,12 @@ internal sealed class FileImage
     /// <summary>Whether a loss of power could change the file.</summary>
     public bool IsDirty => _dirtySectors.Count > 0 || Length != _durableLength;
 
+    /// <summary>The contents as the page cache shows them.</summary>
+    public ReadOnlySpan<byte> Cached => _cached.AsSpan(0, (int)Length);
+
+    /// <summary>The contents that any loss of power leaves.</summary>
+    public ReadOnlySpan<byte> Durable => _durable.AsSpan(0, (int)Math.Min(_durableLength, _durable.Length));
+
     public int Read(long offset, Span<byte> into)
     {
         int count = (int)Math.Clamp(Length - offset, 0, into.Length);
@@ -94,6 +100,20 @@ internal sealed class FileImage
             return true;
         }
         return false;
+    }
+
+    /// <summary>Changes a byte, in the cache and on the disk, or cuts the file off there.</summary>
+    public void Damage(int position, bool truncates)
+    {
+        if (truncates)
+        {
+            SetLength(position);
+            _durableLength = Math.Min(_durableLength, position);
+            return;
+        }
+        _cached[position] ^= 0x10;
+        if (position < _durable.Length)
+            _durable[position] = _cached[position];
     }
 
     /// <summary>A copy on which a recovery can be tried.</summary>

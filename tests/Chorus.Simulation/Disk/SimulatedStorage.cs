@@ -43,6 +43,12 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     /// <summary>Mutating operations so far.</summary>
     public long Operations { get; private set; }
 
+    /// <summary>Called with the new name of a file.</summary>
+    public Action<string>? Renamed { get; set; }
+
+    /// <summary>Called before a file is deleted.</summary>
+    public Action<string>? Deleting { get; set; }
+
     public string Location => location;
 
     // Of every other machine blocks are longer than a sector, so that one which is written again can be torn.
@@ -100,10 +106,12 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
                 names.Remove(from);
             names[to] = image;
         });
+        Renamed?.Invoke(to);
     }
 
     public void Delete(string name)
     {
+        Deleting?.Invoke(name);
         DieIf(CountOperation());
         if (!_names.Remove(name, out FileImage? image))
             throw new FileNotFoundException($"{name} does not exist", name);
@@ -165,6 +173,26 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     {
         List<FileImage> images = [.. Images.Where(image => image.Length > 0)];
         return images.Count > 0 && random.Pick(images).FlipBit(random);
+    }
+
+    /// <summary>The file that has a name now, or keeps it after any loss of power; null if there is none.</summary>
+    public FileImage? Find(string name, bool isDurable) => (isDurable ? _durableNames : _names).GetValueOrDefault(name);
+
+    /// <summary>Changes, truncates or removes a file, also under a running process.</summary>
+    /// <returns>Which of these.</returns>
+    public string Damage(string name)
+    {
+        FileImage image = _names[name];
+        if (image.Length == 0 || random.Chance(0.3))
+        {
+            _names.Remove(name);
+            _durableNames.Remove(name);
+            _images = null;
+            return "removed";
+        }
+        (int position, bool truncates) = (random.Next((int)image.Length), random.Chance(0.4));
+        image.Damage(position, truncates);
+        return $"{(truncates ? "truncated" : "changed")} at {position}";
     }
 
     /// <summary>A copy on which a recovery can be tried without disturbing the original.</summary>

@@ -26,7 +26,7 @@ internal sealed class CopyFaults(Cluster cluster, Operator @operator, SeededRand
             return;
         }
         // Only if all others have stored a newer state: a node that has not heard one cannot tell.
-        if (cluster.Nodes.Any(node => node.HasFlippedBits) || !@operator.MayLose(victim)
+        if (cluster.Nodes.Any(node => node.IsImpaired) || !@operator.MayLose(victim)
             || cluster.Nodes.Any(node => node != victim && !node.IsRetired
                 && !(node.Process is { IsUp: true } process && victim.IsRefutedBy(process.DurableStarts, history))))
             return;

@@ -175,7 +175,7 @@ internal sealed class Nemesis
     // One at a time, and only where the others can do without the node: what rots on a majority of disks is gone.
     private void FlipBit(SimulatedNode victim)
     {
-        if (_cluster.Nodes.Any(node => node.HasFlippedBits) || !_operator.MayLose(victim))
+        if (_cluster.Nodes.Any(node => node.IsImpaired) || !_operator.MayLose(victim))
             return;
         victim.Kill();
         victim.FlipBit();
@@ -191,7 +191,7 @@ internal sealed class Nemesis
     // One at a time, and where the others are a majority without it: what is damaged on more is not theirs to know.
     private void DamageLog(SimulatedNode victim)
     {
-        if (_cluster.Nodes.Any(node => node.HasFlippedBits) || !_operator.IsIdle
+        if (_cluster.Nodes.Any(node => node.IsImpaired) || !_operator.IsIdle
             || _cluster.Leader is not { } leader || leader.Process!.Replica.Node is not { } core
             || _context.Invariants.Members.Voters.Count < 3
             || core.Configuration.Voters.Count < 3 || core.ConfigurationIndex > core.Commit

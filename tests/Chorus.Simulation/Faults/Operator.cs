@@ -85,14 +85,14 @@ internal sealed class Operator
         Configuration members = leader.Process!.Replica.Node.Configuration;
         SimulatedNode node = _cluster.Nodes.FirstOrDefault(other => other.IsCorrupt) ?? _random.Pick(_cluster.Nodes);
         Member? member = members.Find(new NodeId(node.Name));
-        if (_random.Chance(0.4) && !_cluster.Nodes.Any(other => other.IsCorrupt || other.HasFlippedBits))
+        if (_random.Chance(0.4) && !_cluster.Nodes.Any(other => other.IsCorrupt || other.IsImpaired))
             Begin(() => ChangeSeveral(members));
         else if (member is null)
             Begin(() => Add(node, Finish));
         else if (node.IsCorrupt || (MayReplace(leader, node) && _random.Chance(0.5)))
             Begin(() => Replace(node));
         else if ((member.Kind != MemberKind.Voter || members.Voters.Count > 2)
-            && !_cluster.Nodes.Any(other => other.HasFlippedBits))
+            && !_cluster.Nodes.Any(other => other.IsImpaired))
             Begin(() => Remove(node, () => Retire(node)));
     }
 
@@ -115,6 +115,15 @@ internal sealed class Operator
             Several += code == Code.Ok ? 1 : 0;
             Finish();
         }));
+        return true;
+    }
+
+    /// <summary>Has a node lose its data, if the cluster can do without it. Returns whether it began.</summary>
+    public bool TryReplace(SimulatedNode node)
+    {
+        if (!MayLose(node))
+            return false;
+        Begin(() => Replace(node));
         return true;
     }
 
@@ -167,7 +176,7 @@ internal sealed class Operator
             && _context.Invariants.Members is { IsJoint: false, Voters.Count: >= 3 }
             && members.Find(new NodeId(node.Name))?.Incarnation == node.Incarnation && !node.IsLeader
             && members.Voters.All(id => members.Find(id)!.Incarnation != 0)
-            && !_cluster.Nodes.Any(other => other != node && other.HasFlippedBits);
+            && !_cluster.Nodes.Any(other => other != node && other.IsImpaired);
     }
 
     // A request to join that was long on its way makes a member of a data directory that is gone by now.
@@ -175,7 +184,7 @@ internal sealed class Operator
         member is { Kind: MemberKind.Learner, Incarnation: not 0 } && member.Incarnation != node.Incarnation;
 
     private bool MayChangeSeveral =>
-        IsIdle && _cluster.Leader is not null && !_cluster.Nodes.Any(other => other.IsCorrupt || other.HasFlippedBits);
+        IsIdle && _cluster.Leader is not null && !_cluster.Nodes.Any(other => other.IsCorrupt || other.IsImpaired);
 
     private void Begin(System.Action task)
     {

@@ -15,6 +15,7 @@ internal abstract class Machine
     private int _directories;
     private long? _stopInRoundMicros;
     private SimulatedStorage? _copy;
+    private SimulatedStorage? _copyOfMessages;
     private byte[] _oldHistory = [];
 
     protected Machine(SimulationContext context, string name)
@@ -36,6 +37,17 @@ internal abstract class Machine
 
     /// <summary>The data directory.</summary>
     public SimulatedStorage Storage { get; private set; } = null!;
+
+    /// <summary>Its folder of message files, which fails by itself; null in runs without topics.</summary>
+    public SimulatedStorage? Messages { get; private set; }
+
+    public DiskPace MessagePace { get; } = new();
+
+    /// <summary>The message files that were damaged and are not durably repaired, with their former lengths.</summary>
+    public Dictionary<string, int> DamagedMessages { get; } = [];
+
+    /// <summary>Whether it may lack something, so that no other node may lose its data.</summary>
+    public bool IsImpaired => HasFlippedBits || DamagedMessages.Count > 0;
 
     /// <summary>Incarnation of the data directory.</summary>
     public ulong Incarnation { get; private set; }
@@ -103,8 +115,11 @@ internal abstract class Machine
             return;
         Context.Trace.Add(Name, "is killed");
         End();
-        if (Storage.HasDied || Storage.HasFailedSync)
-            Storage.LosePower(_random.NextDouble());
+        if (!Storage.HasDied && !Storage.HasFailedSync
+            && Messages is not ({ HasDied: true } or { HasFailedSync: true }))
+            return;
+        Storage.LosePower(_random.NextDouble());
+        Messages?.LosePower(_random.NextDouble());
     }
 
     /// <summary>The process ends of its own will, in order to begin anew from what it has put on its disk.</summary>
@@ -122,6 +137,7 @@ internal abstract class Machine
         Context.Trace.Add(Name, "loses power", (ulong)(keep * 10));
         End();
         Storage.LosePower(keep);
+        Messages?.LosePower(_random.Pick([keep, 0.0, 0.7]));
     }
 
     /// <summary>The process is stopped for a while; time goes on.</summary>
@@ -152,6 +168,9 @@ internal abstract class Machine
         End();
         _directories++;
         Storage = new SimulatedStorage($"{Name}/data{_directories}", _random.Fork());
+        if (Context.Plan.Topics is not null)
+            Messages = new SimulatedStorage($"{Storage.Location}/topics", _random.Fork());
+        DamagedMessages.Clear();
         Incarnation = _random.NextBits() | 1;
         HasFlippedBits = IsDamaged = IsCorrupt = IsOldCopy = IsRestored = false;
         (_copy, CopiedHistory) = (null, null);
@@ -160,7 +179,11 @@ internal abstract class Machine
     /// <summary>Somebody copies the data directory, whether the node runs or not.</summary>
     public void CopyDirectory()
     {
+        // The copy would bring the damage back later, perhaps beside that of another node.
+        if (DamagedMessages.Count > 0)
+            return;
         _copy = Storage.Copy(_random.Fork());
+        _copyOfMessages = Messages?.Copy(_random.Fork());
         CopiedHistory = StartsIn(_copy)?.History;
     }
 
@@ -181,7 +204,7 @@ internal abstract class Machine
         Kill();
         Context.Trace.Add(Name, "gets an older copy of its data");
         _oldHistory = CopiedHistory!;
-        Storage = _copy!;
+        (Storage, Messages) = (_copy!, _copyOfMessages);
         (_copy, CopiedHistory) = (null, null);
         HasFlippedBits = IsOldCopy = true;
         Context.OldCopy = this;
@@ -250,7 +273,7 @@ internal abstract class Machine
         Context.Trace.Add(Name, "dies", detail: error.Message);
         bool wanted = error is CrashException
             || (error is ReplicaStoppedException or IOException or SlotFileException
-                && (Storage.HasFailedSync || Storage.HasBeenFull));
+                && (Storage.HasFailedSync || Storage.HasBeenFull || Messages is { HasFailedSync: true }));
         // One bit may make a format out of another.
         if (error is LogCorruptionException or NodeDirectoryException && HasFlippedBits)
             IsCorrupt = wanted = true;

@@ -5,6 +5,7 @@ using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Simulation.Clients;
+using Chorus.Simulation.Topics;
 using Chorus.Simulation.World;
 
 namespace Chorus.Simulation.Nodes;
@@ -36,14 +37,27 @@ internal sealed class Plan
     /// <summary>Seeds after this one are runs of a sharded store: see <see cref="Shards.ShardedRun"/>.</summary>
     public const ulong LastUnshardedSeed = 1_000_000;
 
+    /// <summary>
+    /// Seeds after this one are runs of a single cluster with topics: see <see cref="TopicWorkload"/>.
+    /// </summary>
+    public const ulong LastSeedWithoutTopics = 2_000_000;
+
+    /// <summary>Seeds after this one are runs of a sharded store with topics.</summary>
+    public const ulong LastUnshardedTopicSeed = 3_000_000;
+
     public Plan(SeededRandom random, ulong seed)
     {
+        Topics = seed > LastSeedWithoutTopics ? new TopicPlan(random) : null;
         Voters = random.Pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]);
         if (seed > LastOldSeed)
             Voters = new SeededRandom(seed).Pick([Voters, 5, 5, 7]);
+        if (Topics is not null)
+            Voters = Topics.ReplacesAllMembers ? 3 : random.Pick([1, 2, 3, 3, 3, 3, 3, 5]);
         StartsFixed = Voters > 1 && random.Chance(0.6);
         DurationMicros = random.Between(6, 20) * 1_000_000;
         TickMicros = random.Pick([2_000L, 5_000, 10_000]);
+        if (Topics is not null)
+            (DurationMicros, TickMicros) = (DurationMicros / (Topics.ReplacesAllMembers ? 2 : 3), 10_000);
         int heartbeat = random.Pick([1, 2, 5]);
         int election = heartbeat * random.Pick([3, 4, 6, 10]);
         long messageBytes = random.Pick([1L, 200, 1_000, 4_096]);
@@ -70,7 +84,7 @@ internal sealed class Plan
         FramesPerRound = random.Pick([1, 3, 256]);
         ApplyBytesPerRound = random.Pick([1L, 1_000, 4 << 20]);
         OutstandingRequestsMax = random.Pick([2, 1_000, 1_000]);
-        State = new StatePlan(random);
+        State = new StatePlan(random, mayBeOnDisk: Topics is null);
         Workload = WorkloadOf(random);
         SilentObservers = random.Pick([0, 0, 0, 1, 3]);
         Raft = Raft with { TrickleBytes = random.Pick([1_000L, 16 << 10, 256 << 10]) };
@@ -83,7 +97,8 @@ internal sealed class Plan
         Workload.CounterShare = random.Pick([0.0, 0.2, 0.5]);
         Workload.CompareShare = random.Pick([0.0, 0.2]);
         // Loggers can begin with a snapshot, subscribers cannot. The seed decides, so that no other draw changes.
-        Snapshots = new SnapshotPlan(random, Following.Subscribers > 0 || (Following.Loggers > 0 && seed % 3 == 0));
+        bool isFollowed = Following.Subscribers > 0 || (Following.Loggers > 0 && seed % 3 == 0);
+        Snapshots = new SnapshotPlan(random, isFollowed, everyBytesMin: Topics is null ? 1 : 2_000);
         LosesFounder = StartsFixed && Voters >= 3 && random.Chance(0.2);
         Log = Log with { RemovedBytesPerSecond = random.Pick([16L << 10, 1L << 30]) };
         FoundersMeet = StartsFixed && random.Chance(0.5);
@@ -95,6 +110,11 @@ internal sealed class Plan
         ManagesResources = seed > LastSeedWithoutQuota;
         if (ManagesResources && State.KnowsEdits)
             MemoryQuotaBytes = random.Pick([0L, 1_000, 2_000]);
+        if (Topics is not null)
+        {
+            (Workload.Clients, Workload.ThinkMicros, MemoryQuotaBytes) = (2, 80_000, 0);
+            Log = Log with { SegmentSizeBytes = Math.Min(Log.SegmentSizeBytes, 16 << 10) };
+        }
         HasLateVoter = seed > LastSeedWithoutLateVoter && Snapshots.CutsLog;
         if (!HasLateVoter)
             return;
@@ -104,7 +124,7 @@ internal sealed class Plan
     }
 
     // Other runs test Raft at its limits. These need room for maps, and few events per simulated second.
-    private Plan(SeededRandom random)
+    private Plan(SeededRandom random, bool hasTopics)
     {
         (IsSharded, StartsFixed, Voters) = (true, true, 3);
         (DriftMax, SkewMicrosMax) = (0.001, random.Pick([0L, 20_000, 120_000]));
@@ -128,10 +148,22 @@ internal sealed class Plan
         Reads = random.Pick([ReadMode.Index, ReadMode.Lease, ReadMode.Log]);
         Sessions = new SessionLimits { SessionsMax = random.Pick([6, 100, 100]) };
         Snapshots = new SnapshotPlan(random, isFollowed: false, everyBytesMin: 4_000);
+        Topics = hasTopics ? new TopicPlan(random) : null;
     }
 
-    /// <summary>The plan of all groups of a sharded store.</summary>
-    public static Plan OfGroups(SeededRandom random) => new(random);
+    /// <summary>The plan of a seed; all groups of a sharded store share it.</summary>
+    public static Plan Of(SeededRandom random, ulong seed) => KindOf(seed) is RunKind.Sharded or RunKind.ShardedTopics
+        ? new Plan(random, hasTopics: seed > LastUnshardedTopicSeed)
+        : new Plan(random, seed);
+
+    /// <summary>What a seed runs.</summary>
+    public static RunKind KindOf(ulong seed) => seed switch
+    {
+        <= LastUnshardedSeed => RunKind.Cluster,
+        <= LastSeedWithoutTopics => RunKind.Sharded,
+        <= LastUnshardedTopicSeed => RunKind.Topics,
+        _ => RunKind.ShardedTopics,
+    };
 
     private static Workload WorkloadOf(SeededRandom random) => new()
     {
@@ -158,6 +190,9 @@ internal sealed class Plan
 
     /// <summary>Whether the clusters are groups of a sharded store.</summary>
     public bool IsSharded { get; }
+
+    /// <summary>How replicas store messages; null: they have no topics.</summary>
+    public TopicPlan? Topics { get; }
 
     /// <summary>How much a clock may run too fast or too slow, as a fraction.</summary>
     public double DriftMax { get; } = 0.02;
@@ -249,7 +284,16 @@ internal sealed class Plan
         + $"election {Raft.ElectionTimeoutTicks}, heartbeat {Raft.HeartbeatTicks}, window {Raft.WindowEntries}/"
         + $"{Raft.WindowBytes}, message {Raft.MessageBytes}, segment {Log.SegmentSizeBytes}, "
         + $"{Workload.Clients} clients, {Workload.Keys} keys {State}, reads by {Reads}, {Following}, "
-        + $"{Snapshots}";
+        + $"{Snapshots}{(Topics is null ? "" : $", {Topics}")}";
+}
+
+/// <summary>The kinds of runs, each with a range of seeds, and with situations and mutants of its own.</summary>
+internal enum RunKind
+{
+    Cluster,
+    Sharded,
+    Topics,
+    ShardedTopics,
 }
 
 /// <summary>When replicas take snapshots, and how little of their log they keep.</summary>
@@ -329,6 +373,7 @@ internal sealed class StatePlan(SeededRandom random, bool mayBeOnDisk = true)
                 LookaheadEntriesMin = 0,
                 SegmentBytesMax = 256,
                 PurgeBytesMax = 16,
+                TopicBytesMin = 1_000,
                 NewExportId = machine.Draw,
             });
         // As the host does: a state that knows more than what is left of the log is made anew from it.

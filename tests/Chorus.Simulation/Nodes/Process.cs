@@ -3,6 +3,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
+using Chorus.Common.Topics;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
@@ -29,6 +30,7 @@ internal sealed class Process : IMachineProcess
     private readonly SimulatedDisk _apply;
     private readonly TransferThread _transfer;
     private readonly TransferClientPort _fetch;
+    private readonly TransferClientPort? _extents;
     private readonly ObserverReports _reports = new();
     private readonly SimulatedDisk _checkpoints;
     private readonly SimulatedDisk _snapshots;
@@ -37,8 +39,10 @@ internal sealed class Process : IMachineProcess
     private readonly FeedWatch _published;
     private readonly LogView _view = new();
     private readonly ExtentWatch _shown;
+    private readonly TopicPort? _topics;
     private RecordLog? _log;
     private readonly SnapshotView _snapshotView = new();
+    private TransferSource? _source;
     private TransferServer? _server;
     private LogRepair? _repair;
     private Bootstrap? _founding;
@@ -60,7 +64,14 @@ internal sealed class Process : IMachineProcess
         Action work = Work;
         _loop = new SimulatedThread(context, node, random, lagMicros: 30) { Work = () => Guard(work) };
         Action<CrashException> crashed = crash => Guard(() => throw crash);
-        _checkpoints = new SimulatedDisk(context.Events, random.Fork(), node.Pace, () => { }) { Crashed = crashed };
+        SimulatedDisk? messages = context.Plan.Topics is null
+            ? null
+            : new(context.Events, random.Fork(), node.MessagePace, _loop.Wake) { Crashed = crashed };
+        _checkpoints = new SimulatedDisk(context.Events, random.Fork(), node.Pace, () => { })
+        {
+            Crashed = crashed,
+            Companion = messages,
+        };
         _snapshots = new SimulatedDisk(context.Events, random.Fork(), node.Pace, _loop.Wake)
         {
             Crashed = crashed,
@@ -88,6 +99,14 @@ internal sealed class Process : IMachineProcess
         {
             Tap = (_, header, records) => _published.Note(header, records),
         };
+        if (messages is null)
+            return;
+        _extents = new TransferClientPort(context.Events, context.Network, random.Fork(), node.Name, _loop.Wake)
+        {
+            Tap = (_, _) => { },
+        };
+        _topics = context.Plan.Topics!.PortOf(node.Messages!, messages, _extents);
+        context.Topics?.Files.Watch(node);
     }
 
     public SimulatedDisk Disk { get; }
@@ -209,9 +228,11 @@ internal sealed class Process : IMachineProcess
                 Reports = _reports,
                 Apply = plan.State.IsAppliedOnThread ? _apply : null,
                 Snapshots = snapshots,
+                Topics = _topics,
                 Clock = _clock,
             },
             new TraceLogger(_context.Trace, _node.Name));
+        _source!.Topics = Replica.Topics;
         _context.Network.Open(_node.PeerAddress, _peers);
         _context.Network.Open(_node.ClientAddress, _clients);
         _context.Network.Open(_node.JoinAddress, _joins);
@@ -241,6 +262,7 @@ internal sealed class Process : IMachineProcess
         StateMachine = new CheckedStateMachine(_node.Name, _context.Applied, state)
         {
             Shards = plan.IsSharded ? ((IShardedState)state).Shards : null,
+            Topics = _topics is null ? null : ((ITopicState)state).Topics,
             Quota = plan.ManagesResources ? new QuotaWatch(plan.MemoryQuotaBytes, plan.Workload.Keys) : null,
         };
         _context.Invariants.Restored += StateRestoring.Run(StateMachine, store, log) ? 1 : 0;
@@ -259,7 +281,7 @@ internal sealed class Process : IMachineProcess
         };
     }
 
-    private void StartTransfer() => _server = _transfer.Start(new TransferSource
+    private void StartTransfer() => _server = _transfer.Start(_source = new TransferSource
     {
         Id = _node.Name,
         View = _view,
@@ -336,6 +358,7 @@ internal sealed class Process : IMachineProcess
         _feed.End();
         _transfer.End();
         _fetch.End();
+        _extents?.End();
     }
 
     private void Work()
@@ -368,6 +391,9 @@ internal sealed class Process : IMachineProcess
                 _context.Invariants.IsJoint, Situation.SnapshotInstalledInJointConfiguration);
             _context.Invariants.Situations.NoteIf(
                 members.Find(Replica.Node.Self) is null || _node.IsRetired, Situation.SnapshotInstalledByRemovedNode);
+            _context.Invariants.Situations.NoteIf(
+                StateMachine.Topics is not null && _node.Messages!.FreeBytes < _node.Messages.CapacityBytes,
+                Situation.SnapshotInstalledWithMessages);
             _node.BeginAnew();
             return;
         }

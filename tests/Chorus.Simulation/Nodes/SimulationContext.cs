@@ -2,6 +2,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Clients;
 using Chorus.Simulation.Network;
+using Chorus.Simulation.Topics;
 using Chorus.Simulation.World;
 
 namespace Chorus.Simulation.Nodes;
@@ -15,10 +16,12 @@ internal sealed class SimulationContext
         Events = new EventQueue();
         Trace = new Trace(Events, live);
         Network = new SimulatedNetwork(Events, Random.Fork()) { RenamesConnections = seed > Plan.LastMutantSeed };
-        Plan = seed > Plan.LastUnshardedSeed ? Plan.OfGroups(Random.Fork()) : new Plan(Random.Fork(), seed);
+        Plan = Plan.Of(Random.Fork(), seed);
         Invariants = new Invariants(new LeasePromises(Plan.PromiseMicros));
         History = new History(Events, Invariants.Committed);
         Applied = new AppliedLog(History);
+        if (Plan.KindOf(seed) == RunKind.Topics)
+            Topics = new TopicLedger(Applied, Invariants.Situations);
     }
 
     /// <summary>A further cluster in the same world, with checks of its own.</summary>
@@ -46,6 +49,9 @@ internal sealed class SimulationContext
     public Invariants Invariants { get; }
 
     public Plan Plan { get; }
+
+    /// <summary>The model of the topics; null except in runs of a single cluster with topics.</summary>
+    public TopicLedger? Topics { get; }
 
     /// <summary>The committed records; null except in sharded runs.</summary>
     public CommittedRecords? Records { get; init; }

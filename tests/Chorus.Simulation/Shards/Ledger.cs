@@ -139,8 +139,16 @@ internal sealed class Ledger
             Stepped(group, index, timeMicros, step, ShardReply.Parser.ParseFrom(applied.Answer));
         else if (NumberOf(applied.Command) is > 0 and var number)
             Wrote(group, index, timeMicros, applied, number);
+        else if (TopicCommand.IsTopicOperation(applied.Command))
+        {
+            Situations.NoteIf(
+                TopicReply.Parser.ParseFrom(applied.Answer).Failure == TopicReply.Types.Failure.Moving,
+                Situation.TopicRefusedInMovingSlot);
+        }
         else
             Expired(group, index, timeMicros, applied);
+        if (group.State.Topics.Topics.FirstOrDefault(topic => group.Table?.Serves(topic.Slot) == false) is { } left)
+            throw new Violation("a topic keeps its slot", $"{group.Name} has {left.Name}, and does not serve it");
     }
 
     private void Wrote(SimulatedGroup group, ulong index, long timeMicros, AppliedLog.Applied applied, int number)
@@ -193,6 +201,7 @@ internal sealed class Ledger
         Situations.NoteIf(
             step.Kind == Kind.Serve && reply is { Refusal.Length: 0, Progress.Release: null },
             Situation.TargetWaitedForItsClock);
+        Situations.NoteIf(reply.Refusal.Contains("topic", StringComparison.Ordinal), Situation.MoveRefusedForTopic);
         if (group.Table is not { } table)
             return;
         ShardTable? before = _tables.GetValueOrDefault(group);

@@ -25,7 +25,7 @@ internal sealed class ShardedRun
         _random = _store.World.Random.Fork();
         _machines = [.. Enumerable.Range(1, 3 + _random.Next(3)).Select(i => $"u{i}")];
         _nemesis = new ShardNemesis(_store, _machines);
-        _operator = new ShardOperator(_store) { Restores = seed % 5 == 0 };
+        _operator = new ShardOperator(_store) { Restores = seed % 5 == 0 && _store.World.Plan.Topics is null };
     }
 
     /// <summary>Runs a seed.</summary>
@@ -61,6 +61,8 @@ internal sealed class ShardedRun
         StoreSubscriber? subscriber = _operator.Restores ? null : new StoreSubscriber(_store);
         Task<StoreClient>[] clients = [.. _machines.Select(RunClientAsync)];
         Task[] actors = [.. clients, _operator.RunAsync(() => _isOver)];
+        if (_store.World.Plan.Topics is not null)
+            actors = [.. actors, new TopicCreator(_store).RunAsync(() => _isOver)];
         Array.ForEach(actors, _store.Watch);
         _store.RunFor(_store.World.Plan.DurationMicros);
         _store.Await("the rebind ends", () => !_operator.Restores);

@@ -41,7 +41,7 @@ public sealed class ShardedRunTests
         ["WritesAfterRelease"] = 2,
     };
 
-    public static TheoryData<string> Mutants => [.. MutantSwitch.ShardNames];
+    public static TheoryData<string> Mutants => [.. MutantSwitch.NamesOf(RunKind.Sharded)];
 
     [Fact]
     public void A_sharded_store_under_faults_keeps_every_promise()
@@ -56,7 +56,7 @@ public sealed class ShardedRunTests
             seen.Add(result.Situations);
         }
 
-        Assert.All(Situations.Of(shardedRuns: true), situation => Assert.NotEqual(0, seen[situation]));
+        Assert.All(Situations.Of(RunKind.Sharded), situation => Assert.NotEqual(0, seen[situation]));
     }
 
     [Fact]

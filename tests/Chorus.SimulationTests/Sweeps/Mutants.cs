@@ -1,4 +1,5 @@
 using Chorus.Simulation.Commands;
+using Chorus.Simulation.Nodes;
 
 namespace Chorus.SimulationTests.Sweeps;
 
@@ -82,5 +83,6 @@ internal static class Mutants
         return code == 0 && lines.Any(line => line.StartsWith($"mutant {mutant}: found", StringComparison.Ordinal));
     }
 
-    private static IEnumerable<string> Half(int rest) => MutantSwitch.Names.Where((_, i) => i % 2 == rest);
+    private static IEnumerable<string> Half(int rest) =>
+        MutantSwitch.NamesOf(RunKind.Cluster).Where((_, i) => i % 2 == rest);
 }

@@ -1,0 +1,104 @@
+using System.Buffers;
+using Chorus.Common.Snapshots;
+using Chorus.Common.Topics;
+using Chorus.Raft;
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.Disk;
+using Chorus.Simulation.Nodes;
+
+namespace Chorus.Simulation.Topics;
+
+/// <summary>The content of every extent at every index, and the checks of the nodes' files against it.</summary>
+internal sealed class FileLedger : IMessageSink
+{
+    private readonly SortedDictionary<string, Content> _files = new(StringComparer.Ordinal);
+    private readonly List<Content> _grown = [];
+
+    public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+    {
+        if (!_files.TryGetValue(key.FileName, out Content? file))
+            _files[key.FileName] = file = new Content();
+        file.Bytes.Write(header);
+        file.Bytes.Write(messages);
+        _grown.Add(file);
+    }
+
+    public void Remove(Extent extent, LogIndex index) => _files[extent.Key.FileName].TrimmedAt = index.Value;
+
+    /// <summary>What was appended belongs to the command at an index.</summary>
+    public void EndCommand(ulong index)
+    {
+        foreach (Content file in _grown)
+            file.Lengths.Add((index, file.Bytes.WrittenCount));
+        _grown.Clear();
+    }
+
+    /// <summary>Checks each snapshot of a node when it gets its name, and each file when it is deleted.</summary>
+    public void Watch(SimulatedNode node)
+    {
+        node.Storage.Renamed = name => CheckSnapshot(node, name);
+        node.Messages!.Deleting = name => CheckDeletion(node, name);
+    }
+
+    /// <summary>Whether the beginning of a file would survive a power loss, or is no longer needed.</summary>
+    public bool IsSafe(SimulatedStorage storage, string name, int bytes) =>
+        _files[name] is var file && (file.TrimmedAt > 0 || file.IsDurable(storage, name, bytes));
+
+    /// <summary>How the files of a node differ from the extents that are kept; null if they do not.</summary>
+    public string? DifferenceOf(SimulatedNode node)
+    {
+        foreach ((string name, Content file) in _files)
+        {
+            FileImage? image = node.Messages!.Find(name, isDurable: false);
+            if (file.TrimmedAt > 0 && image is not null)
+                return $"{node.Name} keeps {name}, which is trimmed";
+            if (file.TrimmedAt == 0 && (image is null || !image.Cached.SequenceEqual(file.Bytes.WrittenSpan)))
+                return $"{node.Name} lacks {name}: it has {image?.Length} of {file.Bytes.WrittenCount} bytes";
+        }
+        return null;
+    }
+
+    private void CheckSnapshot(SimulatedNode node, string snapshot)
+    {
+        if (!SnapshotNames.TryParse(snapshot, out LogIndex index))
+            return;
+        foreach ((string name, Content file) in _files)
+        {
+            if (file.TrimmedAt > 0 || node.DamagedMessages.ContainsKey(name))
+                continue;
+            int bytes = file.Lengths.FindLast(length => length.Index <= index.Value).Bytes;
+            if (bytes > 0 && !file.IsDurable(node.Messages!, name, bytes))
+            {
+                throw new Violation(
+                    "a snapshot implies its messages",
+                    $"{node.Name} names its snapshot at {index} before {bytes} bytes of {name} are durable");
+            }
+        }
+    }
+
+    private void CheckDeletion(SimulatedNode node, string name)
+    {
+        if (!_files.TryGetValue(name, out Content? file))
+            return;
+        ulong durable = node.Process!.Replica.Node.DurableIndex.Value;
+        if (file.TrimmedAt == 0 || file.TrimmedAt > durable)
+        {
+            throw new Violation(
+                "no file goes before its trim is durable",
+                $"{node.Name} deletes {name}, trimmed at {file.TrimmedAt}, with a log that is durable to {durable}");
+        }
+    }
+
+    private sealed class Content
+    {
+        public ArrayBufferWriter<byte> Bytes { get; } = new();
+
+        public List<(ulong Index, int Bytes)> Lengths { get; } = [];
+
+        /// <summary>The command that removed it; 0: it is kept.</summary>
+        public ulong TrimmedAt { get; set; }
+
+        public bool IsDurable(SimulatedStorage storage, string name, int bytes) =>
+            storage.Find(name, isDurable: true) is { } image && image.Durable.StartsWith(Bytes.WrittenSpan[..bytes]);
+    }
+}

@@ -1,0 +1,134 @@
+using Chorus.Common.Topics;
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.Disk;
+using Chorus.Simulation.Faults;
+using Chorus.Simulation.Nodes;
+using Chorus.Simulation.World;
+
+namespace Chorus.Simulation.Topics;
+
+/// <summary>The faults of message files and their disks, and the replacement of all members.</summary>
+internal sealed class MessageFaults
+{
+    private readonly Cluster _cluster;
+    private readonly SimulationContext _context;
+    private readonly Operator _operator;
+    private readonly SeededRandom _random;
+    private readonly List<SimulatedNode> _unreplaced;
+    private bool _isOver;
+
+    public MessageFaults(Cluster cluster, Operator @operator)
+    {
+        (_cluster, _context, _operator) = (cluster, cluster.Context, @operator);
+        _random = _context.Random.Fork();
+        Action<SimulatedNode>[] faults =
+        [
+            DamageMessages, DamageMessages, DamageHeld, Fill, SlowDown,
+            node => node.Messages!.DieAtOperation(_random.Between(1, 12)),
+            node => node.Messages!.FailsNextSync = true,
+        ];
+        foreach (Action<SimulatedNode> fault in faults.Where(_ => _random.Chance(0.4)))
+            Repeat(_random.Pick([700_000.0, 2_000_000]), () => fault(cluster.SomeNode(_random)));
+        Repeat(50_000, ForgetRepairedDamage);
+        _unreplaced = [.. cluster.Nodes.Take(_context.Plan.Voters)];
+        if (_context.Plan.Topics!.ReplacesAllMembers)
+            _context.Events.After(1_500_000, () => Repeat(150_000, ReplaceNext));
+    }
+
+    /// <summary>Ends the faults. Damage stays, for the replicas to find and repair.</summary>
+    public void Stop()
+    {
+        _isOver = true;
+        foreach (SimulatedNode node in _cluster.Nodes)
+        {
+            node.Messages!.CapacityBytes = SimulatedStorage.UsualCapacityBytes;
+            node.Messages.FailsNextSync = false;
+            node.Messages.DieAtOperation(long.MaxValue);
+        }
+    }
+
+    private void Repeat(double meanMicros, Action action) => After(meanMicros, () =>
+    {
+        if (_isOver)
+            return;
+        action();
+        Repeat(meanMicros, action);
+    });
+
+    private void After(double meanMicros, Action action) =>
+        _context.Events.After(1_000 + _random.Exponential(meanMicros), action);
+
+    // On one node at a time, and only while the others are a majority that has lost nothing.
+    private void DamageMessages(SimulatedNode node)
+    {
+        if (_cluster.Nodes.Any(other => other.IsCorrupt || other.HasFlippedBits || (other != node && other.IsImpaired))
+            || !_operator.IsIdle || _cluster.Leader?.Process!.Replica.Node is not { } core
+            || core.ConfigurationIndex > core.Commit || core.Configuration is not { IsJoint: false, Voters.Count: >= 3 }
+            || _context.Invariants.Members.Voters.Count < 3 || !StopPerhaps(node))
+            return;
+        string[] names = [.. node.Messages!.List().Where(name => ExtentKey.TryParse(name, out _))];
+        double share = _random.Pick([0.05, 0.3, 1.0]);
+        foreach (string name in names.Where(_ => _random.Chance(share)))
+        {
+            int length = (int)node.Messages.Find(name, isDurable: false)!.Length;
+            node.DamagedMessages[name] = Math.Max(length, node.DamagedMessages.GetValueOrDefault(name));
+            _context.Trace.Add(node.Name, "has a file damaged", detail: $"{name} {node.Messages.Damage(name)}");
+        }
+    }
+
+    private void DamageHeld(SimulatedNode node)
+    {
+        if (StopPerhaps(node) && node.Messages!.Exists(HeldFile.Name))
+            _context.Trace.Add(node.Name, "has its list damaged", detail: node.Messages.Damage(HeldFile.Name));
+    }
+
+    // Returns whether its disk can be reached.
+    private bool StopPerhaps(SimulatedNode node)
+    {
+        if (node.IsRunning && _random.Chance(0.4))
+        {
+            node.Kill();
+            After(50_000, node.Start);
+        }
+        return !node.Messages!.HasDied;
+    }
+
+    private void Fill(SimulatedNode node)
+    {
+        SimulatedStorage disk = node.Messages!;
+        _context.Trace.Add(node.Name, "has no room for messages");
+        disk.ShrinkTo(disk.CapacityBytes - disk.FreeBytes + _random.Between(-2_000, 2_000));
+        After(500_000, () => disk.CapacityBytes = SimulatedStorage.UsualCapacityBytes);
+    }
+
+    private void SlowDown(SimulatedNode node)
+    {
+        var usual = new DiskPace();
+        node.MessagePace.WriteMicros = node.MessagePace.SyncMicros = _random.Pick([5_000.0, 100_000]);
+        After(500_000, () =>
+            (node.MessagePace.WriteMicros, node.MessagePace.SyncMicros) = (usual.WriteMicros, usual.SyncMicros));
+    }
+
+    private void ForgetRepairedDamage()
+    {
+        foreach (SimulatedNode node in _cluster.Nodes.Where(node => node.DamagedMessages.Count > 0))
+        {
+            foreach ((string name, int bytes) in node.DamagedMessages)
+            {
+                if (_context.Topics!.Files.IsSafe(node.Messages!, name, bytes))
+                    node.DamagedMessages.Remove(name);
+            }
+        }
+    }
+
+    private void ReplaceNext()
+    {
+        if (_unreplaced.Find(node => _operator.TryReplace(node)) is { } replaced)
+        {
+            _unreplaced.Remove(replaced);
+            _context.Invariants.Situations.NoteIf(_unreplaced.Count == 0, Situation.AllMembersReplaced);
+        }
+        else if (_operator.IsIdle && _unreplaced is [{ IsLeader: true }])
+            _operator.HandOver();
+    }
+}

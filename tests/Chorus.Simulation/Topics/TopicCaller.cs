@@ -1,0 +1,112 @@
+using Chorus.Common.Protocol;
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.Network;
+using Chorus.Simulation.Nodes;
+using Chorus.Simulation.World;
+using Google.Protobuf;
+
+namespace Chorus.Simulation.Topics;
+
+/// <summary>
+/// The connection of a program that uses topics. It sends each request once, and uses no session: a repeated command
+/// reaches the log, and the rules of topics alone must keep it from taking effect twice.
+/// </summary>
+internal sealed class TopicCaller : IEndpoint
+{
+    private const long TimeoutMicros = 300_000;
+
+    private readonly Cluster _cluster;
+    private readonly string _address;
+    private readonly Dictionary<ulong, Action<Response?>> _waiting = [];
+    private string _leader;
+    private ulong _requests;
+
+    /// <param name="cluster">The servers. The program shares the machine of one of its clients.</param>
+    /// <param name="name">Names the program.</param>
+    public TopicCaller(Cluster cluster, string name)
+    {
+        (_cluster, Name, Random) = (cluster, name, cluster.Context.Random.Fork());
+        _address = $"{Random.Pick(cluster.Clients).Name}:{name}";
+        _leader = AnyServer();
+        cluster.Context.Network.Open(_address, this);
+    }
+
+    public string Name { get; }
+
+    public SeededRandom Random { get; }
+
+    public TopicLedger Ledger => _cluster.Context.Topics!;
+
+    /// <summary>Whether programs begin new work.</summary>
+    public bool IsRunning => _cluster.Context.Plan.Workload.IsRunning;
+
+    /// <summary>The client address of some node.</summary>
+    public string AnyServer() =>
+        _cluster.Nodes.Where(node => !node.IsRetired).ToArray() is { Length: > 0 } nodes
+            ? Random.Pick<SimulatedNode>(nodes).ClientAddress
+            : _leader;
+
+    /// <summary>Does something after a random pause.</summary>
+    public void After(double meanMicros, Action action) =>
+        _cluster.Context.Events.After(1 + Random.Exponential(meanMicros), action);
+
+    /// <summary>Sends a command.</summary>
+    /// <param name="command">The command.</param>
+    /// <param name="done">Gets its reply, which has no results if a key's condition failed; null: none came.</param>
+    public void Write(byte[] command, Action<TopicReply?> done)
+    {
+        string server = _leader;
+        Send(server, new Request { Write = ByteString.CopyFrom(command) }, response =>
+        {
+            if (response is { Code: Code.Ok or Code.ConditionFailed })
+            {
+                done(TopicReply.Parser.ParseFrom(response.Payload));
+                return;
+            }
+            if (_leader == server)
+                _leader = response is { Leader.Length: > 0 } ? response.Leader : AnyServer();
+            After(30_000, () => done(null));
+        });
+    }
+
+    /// <summary>Fetches a page, and checks it.</summary>
+    /// <param name="server">The replica.</param>
+    /// <param name="topic">The name of the topic.</param>
+    /// <param name="fetch">Not changed afterwards.</param>
+    /// <param name="done">Gets the page; null: none came.</param>
+    public void Fetch(string server, string topic, TopicFetch fetch, Action<TopicPage?> done) =>
+        Send(server, new Request { Read = ByteString.CopyFrom(TopicCommand.Fetch(topic, fetch)) }, response =>
+        {
+            TopicPage? page = response is { Code: Code.Ok } ? TopicPage.Parser.ParseFrom(response.Payload) : null;
+            if (page is not null)
+                Ledger.CheckPage(server, fetch, page);
+            done(page);
+        });
+
+    public void Arrive(string sender, byte[] first, byte[] second)
+    {
+        foreach (Response response in Responses.Parser.ParseFrom(first).Responses_)
+        {
+            if (response.Code is not (Code.Ok or Code.ConditionFailed or Code.NotLeader or Code.Overloaded
+                or Code.DiskFull or Code.OutcomeUnknown or Code.Internal))
+                throw new Violation("clients understood", $"{Name}: {response.Code} {response.Message}");
+            End(response.Id, response);
+        }
+    }
+
+    private void Send(string server, Request request, Action<Response?> done)
+    {
+        ulong id = request.Id = ++_requests;
+        _waiting.Add(id, done);
+        _cluster.Context.Network.SendForClient(
+            SimulatedNetwork.MachineOf(_address), _address, server,
+            new Requests { Requests_ = { request } }.ToByteArray());
+        _cluster.Context.Events.After(TimeoutMicros, () => End(id, null));
+    }
+
+    private void End(ulong id, Response? response)
+    {
+        if (_waiting.Remove(id, out Action<Response?>? done))
+            done(response);
+    }
+}

@@ -1,0 +1,254 @@
+using System.Buffers;
+using Chorus.Common.Protocol;
+using Chorus.Common.Topics;
+using Chorus.Simulation.Checks;
+using Google.Protobuf;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
+
+namespace Chorus.Simulation.Topics;
+
+/// <summary>
+/// Follows the commands of topics as they are first applied, and checks the state and all responses against a model.
+/// A message is identified by its key, which names its stream, and its time, which is its number in that stream.
+/// </summary>
+internal sealed class TopicLedger
+{
+    private readonly AppliedLog _log;
+    private readonly Situations _seen;
+    private readonly SortedDictionary<string, ModelTopic> _byName = new(StringComparer.Ordinal);
+    private readonly Dictionary<ulong, ModelTopic> _byId = [];
+    private readonly Dictionary<(string Stream, long Number), ulong> _offsets = [];
+    private readonly Dictionary<ByteString, ByteString> _keys = [];
+
+    public TopicLedger(AppliedLog log, Situations seen)
+    {
+        (_log, _seen) = (log, seen);
+        log.Store.Topics.Sink = Files;
+        log.Observer = Applied;
+    }
+
+    /// <summary>What the message files must hold.</summary>
+    public FileLedger Files { get; } = new();
+
+    /// <summary>The topics that exist, by name.</summary>
+    public IReadOnlyCollection<ModelTopic> Topics => _byName.Values;
+
+    /// <summary>A message of a stream.</summary>
+    public static TopicMessage MessageOf(string stream, long number, int bytes) => new()
+    {
+        Key = ByteString.CopyFromUtf8(stream),
+        TimeMs = number,
+        Value = ByteString.CopyFromUtf8(new string((char)('a' + (number % 26)), bytes)),
+    };
+
+    /// <summary>The topic that has a name now; null if none has.</summary>
+    public ModelTopic? Find(string name) => _byName.GetValueOrDefault(name);
+
+    /// <summary>Whether a message has been published.</summary>
+    public bool Has(string stream, long number) => _offsets.ContainsKey((stream, number));
+
+    /// <summary>A producer is told that consecutive messages of its stream are published.</summary>
+    public void CheckAcknowledged(string stream, long first, int count, TopicResult result)
+    {
+        _seen.Note(Situation.BatchAcknowledged);
+        int located = result.Skipped < count ? (int)result.Skipped : result.HasOffset ? 0 : count;
+        for (int i = 0; i < count; i++)
+        {
+            if (!_offsets.TryGetValue((stream, first + i), out ulong offset))
+                throw new Violation("acknowledged means published", $"message {first + i} of {stream} is not");
+            if (i >= located && offset != result.Offset + (ulong)(i - located))
+            {
+                throw new Violation(
+                    "a producer is told the right offset", $"message {first + i} of {stream} is at {offset}: {result}");
+            }
+        }
+    }
+
+    /// <summary>A replica has answered a fetch that names the id of its topic.</summary>
+    public void CheckPage(string server, TopicFetch fetch, TopicPage page)
+    {
+        ModelTopic topic = _byId[fetch.TopicId];
+        ModelPartition partition = topic.Partitions[fetch.Partition];
+        _seen.NoteIf(page.State == PageState.Unavailable, Situation.ReaderSentElsewhere);
+        _seen.NoteIf(page.State == PageState.Trimmed, Situation.ReaderToldOfGap);
+        _seen.NoteIf(page.State == PageState.Ok && page.End < fetch.Offset, Situation.ReaderAheadOfReplica);
+        bool isRight = page.State switch
+        {
+            PageState.NoTopic => topic.IsDeleted,
+            _ when page.TopicId != 0 && page.TopicId != topic.Id => false,
+            PageState.Trimmed => fetch.Offset < page.First && page.First <= partition.First,
+            PageState.Ok => HasAllMessages(partition, fetch, page),
+            _ => page.Batches.Count == 0,
+        };
+        if (isRight)
+            return;
+        throw new Violation(
+            "every source has the same messages, without gaps",
+            $"{server} answers {fetch} of {topic.Name} with {page.State}, topic {page.TopicId}, first {page.First}, "
+                + $"next {page.Next} and {page.Batches.Count} batches; {partition.First}..{partition.End} are kept");
+    }
+
+    private static bool HasAllMessages(ModelPartition partition, TopicFetch fetch, TopicPage page)
+    {
+        ulong next = fetch.Offset;
+        bool MaySkipTo(ulong offset) => offset <= next
+            || (offset <= partition.End && partition.Messages[(int)offset - 1].TimeMicros < fetch.NotBeforeMicros);
+        foreach ((int i, TopicBatch batch) in page.Batches.Index())
+        {
+            if (!MaySkipTo(batch.Offset) || (i > 0 && batch.Offset != next))
+                return false;
+            next = batch.Offset;
+            foreach (TopicMessage message in TopicMessages.Parser.ParseFrom(batch.Messages).Messages)
+            {
+                if (next >= partition.End || !partition.Messages[(int)next++].Equals((message, batch.TimeMicros)))
+                    return false;
+            }
+        }
+        return next >= fetch.Offset && page.Next >= next && MaySkipTo(page.Next);
+    }
+
+    private void Applied(ulong index, long timeMicros, AppliedLog.Applied applied)
+    {
+        Files.EndCommand(index);
+        if (TopicCommand.StepsOf(applied.Command) is not { } steps)
+            return;
+        TopicReply reply = TopicReply.Parser.ParseFrom(applied.Answer);
+        _seen.NoteIf(reply.Failure == Failure.Full, Situation.FullTopicRefused);
+        _seen.NoteIf(reply.Failure == Failure.OutOfOrder, Situation.OvertakingBatchRefused);
+        _seen.NoteIf(reply.Failure == Failure.Fenced, Situation.FormerOwnerFenced);
+        _seen.NoteIf(applied.Code != Code.Ok && reply.Failure == Failure.None, Situation.ConditionOfKeyFailed);
+        for (int i = 0; applied.Code == Code.Ok && i < steps.Steps.Count; i++)
+            Apply(steps.Steps[i], reply.Results[i], timeMicros);
+        if (KvCommandView.IsEdit(applied.Command))
+            CheckKey(KvCommand.Parser.ParseFrom(applied.Command), applied.Code, index);
+        foreach (ModelTopic topic in Topics)
+            CheckState(topic, index, timeMicros, applied.Command.Length + BatchFrame.HeaderBytes);
+    }
+
+    private void Apply(TopicStep step, TopicResult result, long timeMicros)
+    {
+        ModelTopic topic = Find(step.Topic) ?? Create(step, result.TopicId);
+        if (result.TopicId != topic.Id || (step.TopicId != 0 && step.TopicId != topic.Id))
+            throw new Violation("an id names one topic", $"{step.Kind} for {step.TopicId} changes {topic.Id}");
+        switch (step.Kind)
+        {
+            case Kind.Publish:
+                Publish(topic.Partitions[result.Partition], step, result, timeMicros);
+                break;
+            case Kind.Commit:
+                Commit(topic.Partitions[step.Partition].Positions[step.Consumer], step);
+                break;
+            case Kind.Set:
+                topic.Settings.MergeFrom(step.Settings);
+                break;
+            case Kind.Trim:
+                ModelPartition trimmed = topic.Partitions[step.Partition];
+                trimmed.Released = Math.Max(trimmed.Released, Math.Min(step.Offset, trimmed.End));
+                break;
+            case Kind.Delete:
+                topic.IsDeleted = _byName.Remove(topic.Name);
+                Array.ForEach(topic.Partitions, partition => partition.First = partition.End);
+                break;
+            case Kind.Join:
+                foreach (ModelPartition partition in topic.Partitions)
+                    partition.Positions.TryAdd(step.Consumer, new ModelPosition(partition.First));
+                foreach (ConsumerPosition given in result.Assigned)
+                    Assign(topic.Partitions[given.Partition].Positions[step.Consumer], given);
+                break;
+        }
+    }
+
+    private ModelTopic Create(TopicStep step, ulong id)
+    {
+        _seen.NoteIf(_byId.Values.Any(former => former.Name == step.Topic), Situation.TopicCreatedAgain);
+        TopicSettings settings = step.Settings?.Clone()
+            ?? new() { Partitions = 1, AgeMs = TopicLimits.DefaultAgeMs, Bytes = TopicLimits.DefaultBytes };
+        ModelTopic topic = _byName[step.Topic] = new ModelTopic(step.Topic, id, settings);
+        return _byId.TryAdd(id, topic) ? topic : throw new Violation("an id names one topic", $"{id} is used again");
+    }
+
+    private void Publish(ModelPartition partition, TopicStep step, TopicResult result, long timeMicros)
+    {
+        _seen.NoteIf(result.Skipped > 0, Situation.DuplicateSkipped);
+        foreach (TopicMessage message in TopicMessages.Parser.ParseFrom(step.Messages).Messages
+            .Skip((int)result.Skipped))
+        {
+            (string stream, long number) = (message.Key.ToStringUtf8(), message.TimeMs);
+            if (!_offsets.TryAdd((stream, number), partition.End))
+                throw new Violation("exactly once", $"message {number} of {stream} is published again");
+            if (step.Producer.Length > 0 && number > 1 && !Has(stream, number - 1))
+                throw new Violation("a producer keeps its order", $"message {number} of {stream} has overtaken");
+            partition.Messages.Add((message, timeMicros));
+        }
+    }
+
+    private static void Commit(ModelPosition position, TopicStep step)
+    {
+        if (step.From != position.Offset || step.Generation < position.Generation)
+        {
+            throw new Violation(
+                "only the owner commits, from the stored offset",
+                $"{step} is taken at offset {position.Offset} in generation {position.Generation}");
+        }
+        position.Offset = step.Offset;
+    }
+
+    private static void Assign(ModelPosition position, ConsumerPosition given)
+    {
+        if (given.Offset != position.Offset || given.Generation < position.Generation)
+            throw new Violation("a member continues at the stored offset", $"{given} instead of {position.Offset}");
+        position.Generation = given.Generation;
+    }
+
+    private void CheckKey(KvCommand edit, Code code, ulong index)
+    {
+        if (code == Code.Ok)
+            _keys[edit.Key] = edit.Value;
+        var value = new ArrayBufferWriter<byte>();
+        _log.Store.Query(new KvCommand { Key = edit.Key }.ToByteArray(), value, out _);
+        if (!value.WrittenSpan.SequenceEqual(_keys.GetValueOrDefault(edit.Key, ByteString.Empty).Span))
+            throw new Violation("a transaction is atomic", $"its key is wrong after {code} at {index}");
+    }
+
+    private void CheckState(ModelTopic topic, ulong index, long timeMicros, int addedBytesMax)
+    {
+        Topic actual = _log.Store.Topics.Find(topic.Name)
+            ?? throw new Violation("only DELETE removes a topic", $"{topic.Name} is gone at {index}");
+        foreach (Partition kept in actual.Partitions)
+        {
+            ModelPartition partition = topic.Partitions[kept.Number];
+            ulong first = Math.Max(partition.First, partition.Released);
+            if (kept.End != partition.End || kept.First < first)
+            {
+                throw new Violation(
+                    "only a publish that succeeds takes offsets",
+                    $"{topic.Name} has {kept.First}..{kept.End} at {index}, not {first}..{partition.End}");
+            }
+            if (kept.First > first)
+            {
+                _seen.Note(WhyTrimmed(topic, partition, kept.First, timeMicros, addedBytesMax) ?? throw new Violation(
+                    "only retention removes messages", $"{topic.Name} drops {first}..{kept.First} at {index}"));
+            }
+            partition.First = kept.First;
+        }
+        topic.Bytes = actual.Bytes;
+    }
+
+    private static Situation? WhyTrimmed(
+        ModelTopic topic, ModelPartition partition, ulong first, long timeMicros, int addedBytesMax)
+    {
+        TopicSettings limits = topic.Settings;
+        if (limits.UntilConsumed)
+        {
+            return partition.Positions.Count > 0 && partition.Positions.Values.All(one => one.Offset >= first)
+                ? Situation.TrimmedWhenConsumed
+                : null;
+        }
+        long ageMicros = timeMicros - partition.Messages[(int)first - 1].TimeMicros;
+        return limits.AgeMs > 0 && ageMicros > (long)limits.AgeMs * 1_000 ? Situation.TrimmedByAge
+            : limits.Bytes > 0 && topic.Bytes + addedBytesMax >= (long)limits.Bytes ? Situation.TrimmedBySize
+            : null;
+    }
+}

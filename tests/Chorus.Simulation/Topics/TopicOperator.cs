@@ -1,0 +1,68 @@
+using Chorus.Common.Protocol;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Simulation.Topics;
+
+/// <summary>Creates the topics, and now and then trims, resizes or deletes one.</summary>
+internal sealed class TopicOperator(TopicCaller caller)
+{
+    /// <summary>Trimmed by size or age.</summary>
+    public const string Feed = "feed";
+
+    /// <summary>Kept until it is consumed.</summary>
+    public const string Jobs = "jobs";
+
+    /// <summary>Has many extents, which mostly outlast the run.</summary>
+    public const string Archive = "archive";
+
+    private static readonly string[] Names = [Feed, Jobs, Archive];
+
+    private readonly double _thinkMicros = caller.Random.Pick([200_000.0, 700_000, 5_000_000]);
+
+    /// <summary>Goes on for as long as the workload runs.</summary>
+    public void Think()
+    {
+        if (!caller.IsRunning)
+            return;
+        TopicStep step = Missing() is { } name ? Create(name) : Change();
+        caller.Write(TopicCommand.Write(step), _ => caller.After(Missing() is null ? _thinkMicros : 1_000, Think));
+    }
+
+    private string? Missing() => Array.Find(Names, name => caller.Ledger.Find(name) is null);
+
+    private TopicStep Create(string name) => new()
+    {
+        Kind = Kind.Create,
+        Topic = name,
+        Settings = new TopicSettings
+        {
+            Partitions = caller.Random.Pick<uint>([1, 2, 3]),
+            AgeMs = name == Archive ? 0 : caller.Random.Pick<ulong>([0, 500, 3_000]),
+            Bytes = SizeOf(name),
+            UntilConsumed = name == Jobs,
+        },
+    };
+
+    private ulong SizeOf(string name) =>
+        caller.Random.Pick<ulong>(name == Archive ? [24_000, 64_000] : [2_000, 6_000, 16_000]);
+
+    private TopicStep Change()
+    {
+        ModelTopic topic = caller.Ledger.Find(caller.Random.Pick([Feed, Feed, Feed, Jobs, Archive]))!;
+        var step = new TopicStep
+        {
+            Kind = caller.Random.Pick([Kind.Trim, Kind.Trim, Kind.Set, Kind.Delete]),
+            Topic = topic.Name,
+            TopicId = topic.Id,
+        };
+        if (step.Kind == Kind.Set)
+            step.Settings = new TopicSettings { Bytes = SizeOf(topic.Name) };
+        if (step.Kind == Kind.Trim)
+        {
+            step.Partition = (uint)caller.Random.Next(topic.Partitions.Length);
+            ModelPartition partition = topic.Partitions[step.Partition];
+            step.Offset = (ulong)caller.Random.Between((long)partition.First, (long)partition.End + 10);
+        }
+        return step;
+    }
+}

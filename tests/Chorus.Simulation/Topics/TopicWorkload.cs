@@ -1,0 +1,97 @@
+using Chorus.Common.Protocol;
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.Faults;
+using Chorus.Simulation.Nodes;
+
+namespace Chorus.Simulation.Topics;
+
+/// <summary>
+/// What a run with topics adds to that of a single cluster: programs, faults, and the checks at its end.
+/// </summary>
+internal sealed class TopicWorkload
+{
+    private const long PatienceMicros = 60_000_000;
+
+    private readonly Cluster _cluster;
+    private readonly TopicLedger _ledger;
+    private readonly Action _pass;
+    private readonly MessageFaults _faults;
+    private readonly TopicProducer[] _producers;
+    private readonly TopicMember[] _members;
+    private readonly TopicReader[] _readers;
+
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="operator">Replaces members.</param>
+    /// <param name="pass">Runs the world for a moment.</param>
+    public TopicWorkload(Cluster cluster, Operator @operator, Action pass)
+    {
+        (_cluster, _ledger, _pass) = (cluster, cluster.Context.Topics!, pass);
+        _faults = new MessageFaults(cluster, @operator);
+        string[] topics = [TopicOperator.Feed, TopicOperator.Jobs, TopicOperator.Archive];
+        topics = [.. topics, cluster.Context.Random.Pick(topics)];
+        string[] consumers = ["a", "a", cluster.Context.Random.Pick(["a", "b"])];
+        _producers = [.. topics.Select((topic, i) => new TopicProducer(new(cluster, $"p{i}"), topic))];
+        _members =
+            [.. consumers.Select((name, i) => new TopicMember(new(cluster, $"m{i}"), TopicOperator.Jobs, name))];
+        _readers = [new(new(cluster, "r0")), new(new(cluster, "r1"))];
+        Array.ForEach(_members, member => member.Think());
+        Array.ForEach(_readers, reader => reader.Think());
+        new TopicOperator(new(cluster, "admin")).Think();
+    }
+
+    private IEnumerable<SimulatedNode> Replicas => _cluster.Nodes.Where(node => !node.IsRetired);
+
+    /// <summary>Ends the faults.</summary>
+    public void StopFaults() => _faults.Stop();
+
+    /// <summary>Waits until all is acknowledged and consumed, and checks that every job has had its effect.</summary>
+    public void Drain()
+    {
+        Await(() => !_producers.All(producer => producer.IsIdle) ? "a publish is not acknowledged"
+            : Positions().Any(one => one.Position.Offset < one.Partition.End) ? "a consumer lags"
+            : null);
+        Array.ForEach(_members, member => member.IsStopped = true);
+        foreach ((string effects, ModelPartition partition, ModelPosition position) in Positions())
+        {
+            for (ulong offset = Math.Max(position.Start, partition.Released); offset < partition.End; offset++)
+            {
+                if (!_ledger.Has(effects, (long)offset + 1))
+                    throw new Violation("every job has its effect", $"offset {offset} of {effects} has none");
+            }
+        }
+    }
+
+    /// <summary>Every replica must hold the files of all messages that are kept, no others, and serve them.</summary>
+    public void CheckReplicas()
+    {
+        Await(() => Replicas.Select(_ledger.Files.DifferenceOf).FirstOrDefault(found => found is not null));
+        List<string> unread = [];
+        foreach (SimulatedNode node in Replicas)
+        {
+            foreach (ModelTopic topic in _ledger.Topics)
+            {
+                for (uint partition = 0; partition < topic.Partitions.Length; partition++)
+                {
+                    string what = $"{node.Name} does not serve partition {partition} of {topic.Name}";
+                    var fetch = new TopicFetch { TopicId = topic.Id, Partition = partition };
+                    unread.Add(what);
+                    _readers[0].ReadAll(node.ClientAddress, topic, fetch, () => unread.Remove(what));
+                }
+            }
+        }
+        Await(unread.FirstOrDefault);
+    }
+
+    private IEnumerable<(string Effects, ModelPartition Partition, ModelPosition Position)> Positions() =>
+        _ledger.Topics.SelectMany(topic => topic.Partitions.SelectMany((partition, number) => partition.Positions
+            .Select(one => (TopicMember.EffectsOf(topic.Id, one.Key, number), partition, one.Value))));
+
+    private void Await(Func<string?> obstacle)
+    {
+        for (long deadline = _cluster.Context.Events.Now + PatienceMicros; obstacle() is { } what; _pass())
+        {
+            if (_cluster.Context.Events.Now >= deadline)
+                throw new Violation("faults off, all goes well", $"not within {PatienceMicros / 1_000_000} s: {what}");
+        }
+    }
+}
