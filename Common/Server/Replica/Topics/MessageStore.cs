@@ -181,6 +181,9 @@ internal sealed class MessageStore : IMessageSink
                     done();
                 return;
             }
+            // The next attempt must not create the deleted files again.
+            HashSet<ExtentKey> gone = [.. garbage];
+            Cache.NoteWritten([.. pieces.Where(piece => gone.Contains(piece.Block.Key))]);
             _writeAtMicros = _clock.MonotonicMicros + LookMicros;
             _afterWrite.AddRange(written);
             _afterFlush.AddRange(flushed);
