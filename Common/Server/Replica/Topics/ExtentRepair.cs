@@ -91,8 +91,9 @@ internal sealed class ExtentRepair(
             foreach (Extent lacked in state.Extents.Where(extent => store.HeldOf(extent.Key) < extent.Bytes))
                 _missing.Enqueue(lacked.Key);
             store.MayLack = _missing.Count > 0;
-            if (!store.MayLack && _repaired > 0)
-                logger.ExtentsRepaired(options.Id, _repaired);
+            // The list of held files names them already, so a start would trust a repair that a power loss has undone.
+            if (!store.MayLack && _repaired is > 0 and var count)
+                store.AfterFlush(() => logger.ExtentsRepaired(options.Id, count));
             _repaired = store.MayLack ? _repaired : 0;
         }
         while (_missing.TryDequeue(out ExtentKey key))
