@@ -26,6 +26,18 @@ internal sealed class Producers(TopicDigest digest)
     public TopicRecord.Types.Producer? Find(Partition partition, string name) =>
         _byName.GetValueOrDefault((partition.Topic.Files, (uint)partition.Number, name))?.Value.State;
 
+    /// <summary>The offset that the first message of a repeated batch got; null if that is not known.</summary>
+    /// <remarks>If it was published in several batches, messages of other producers may lie between them.</remarks>
+    public static ulong? OffsetOfRepeat(TopicRecord.Types.Producer known, TopicStep step, int count)
+    {
+        int at = known.Sequences.IndexOf(step.Sequences[^1]);
+        if (at < 0 || known.Ends[at] < (ulong)count)
+            return null;
+        bool wasOneBatch = step.Sequences.Count == 1
+            || (at > 0 ? known.Sequences[at - 1] < step.Sequences[0] : known.Sequences.Count < BatchesMax);
+        return wasOneBatch ? known.Ends[at] - (ulong)count : null;
+    }
+
     /// <summary>Remembers the batch that was just appended to a partition.</summary>
     public void Note(Partition partition, TopicStep step, long timeMicros)
     {

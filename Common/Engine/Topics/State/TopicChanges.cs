@@ -62,8 +62,8 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             if (step.Sequences[^1] <= last)
             {
                 result.Skipped = (uint)count;
-                if (known.Sequences.IndexOf(step.Sequences[^1]) is >= 0 and var at && known.Ends[at] >= (ulong)count)
-                    result.Offset = known.Ends[at] - (ulong)count;
+                if (Producers.OffsetOfRepeat(known, step, count) is { } offset)
+                    result.Offset = offset;
                 return;
             }
             while (step.Sequences[(int)result.Skipped] <= last)
