@@ -1,0 +1,79 @@
+using Chorus.Simulation;
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.Commands;
+using Chorus.Simulation.Nodes;
+using Chorus.SimulationTests.Shards;
+using Xunit.Abstractions;
+
+namespace Chorus.SimulationTests.Topics;
+
+/// <summary>
+/// Random runs with topics. Some are sharded, so they share the collection in which those mutants are switched.
+/// </summary>
+[Collection(nameof(ShardedRunTests))]
+public sealed class TopicRunTests(ITestOutputHelper output)
+{
+    private const int HuntedSeeds = 300;
+
+    public static TheoryData<string> Mutants =>
+        [.. MutantSwitch.NamesOf(RunKind.Topics), .. MutantSwitch.NamesOf(RunKind.ShardedTopics)];
+
+    [Fact]
+    public void Topics_under_faults_keep_every_promise() =>
+        Assert.NotEqual(0, Sweep(RunKind.Topics, 10)[Situation.BatchAcknowledged]);
+
+    [Fact]
+    public void A_seed_means_the_same_run() =>
+        Assert.Equal(Run(RunKind.Topics, 1).TraceHash, Run(RunKind.Topics, 1).TraceHash);
+
+    [Theory]
+    [Trait("Run", "long")]
+    [InlineData(nameof(RunKind.Topics), 200)]
+    [InlineData(nameof(RunKind.ShardedTopics), 40)]
+    public void A_long_sweep_meets_every_situation(string name, int seeds)
+    {
+        RunKind kind = Enum.Parse<RunKind>(name);
+        Situations seen = Sweep(kind, seeds);
+
+        Assert.All(Situations.Of(kind), situation => Assert.NotEqual(0, seen[situation]));
+    }
+
+    [Theory]
+    [Trait("Run", "long")]
+    [MemberData(nameof(Mutants))]
+    public void A_broken_rule_of_topics_is_found(string mutant)
+    {
+        RunKind kind = MutantSwitch.NamesOf(RunKind.Topics).Contains(mutant) ? RunKind.Topics : RunKind.ShardedTopics;
+        MutantSwitch.Set(mutant, true);
+        try
+        {
+            SimulationResult? found = Enumerable.Range(1, HuntedSeeds).Select(number => Run(kind, number))
+                .FirstOrDefault(result => !result.IsClean);
+
+            Assert.True(found is not null, $"not found by {HuntedSeeds} seeds");
+            output.WriteLine($"seed {found.Seed}: {found.Failure}");
+        }
+        finally
+        {
+            MutantSwitch.Set(mutant, false);
+        }
+    }
+
+    private static Situations Sweep(RunKind kind, int seeds)
+    {
+        var seen = new Situations();
+        foreach (SimulationResult result in Enumerable.Range(1, seeds).Select(number => Run(kind, number)))
+        {
+            Assert.True(
+                result.IsClean,
+                $"{result.Failure}\nreplay: scripts/simulate --seeds {result.Seed} -v\n"
+                    + string.Join('\n', result.Tail));
+            seen.Add(result.Situations);
+        }
+        return seen;
+    }
+
+    private static SimulationResult Run(RunKind kind, int number) => SimulatedRun.Run(
+        (kind == RunKind.Topics ? Plan.LastSeedWithoutTopics : Plan.LastUnshardedTopicSeed) + (ulong)number,
+        new SimulationOptions());
+}
