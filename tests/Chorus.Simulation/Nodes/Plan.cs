@@ -57,7 +57,7 @@ internal sealed class Plan
         DurationMicros = random.Between(6, 20) * 1_000_000;
         TickMicros = random.Pick([2_000L, 5_000, 10_000]);
         if (Topics is not null)
-            (DurationMicros, TickMicros) = (DurationMicros / (Topics.ReplacesAllMembers ? 2 : 3), 10_000);
+            (DurationMicros, TickMicros) = (DurationMicros / 3, 10_000);
         int heartbeat = random.Pick([1, 2, 5]);
         int election = heartbeat * random.Pick([3, 4, 6, 10]);
         long messageBytes = random.Pick([1L, 200, 1_000, 4_096]);
@@ -98,7 +98,8 @@ internal sealed class Plan
         Workload.CompareShare = random.Pick([0.0, 0.2]);
         // Loggers can begin with a snapshot, subscribers cannot. The seed decides, so that no other draw changes.
         bool isFollowed = Following.Subscribers > 0 || (Following.Loggers > 0 && seed % 3 == 0);
-        Snapshots = new SnapshotPlan(random, isFollowed, everyBytesMin: Topics is null ? 1 : 2_000);
+        Snapshots = new SnapshotPlan(
+            random, isFollowed, everyBytesMin: Topics is null ? 1 : 2_000, Topics is { CutsLogEarly: true });
         LosesFounder = StartsFixed && Voters >= 3 && random.Chance(0.2);
         Log = Log with { RemovedBytesPerSecond = random.Pick([16L << 10, 1L << 30]) };
         FoundersMeet = StartsFixed && random.Chance(0.5);
@@ -113,7 +114,7 @@ internal sealed class Plan
         if (Topics is not null)
         {
             (Workload.Clients, Workload.ThinkMicros, MemoryQuotaBytes) = (2, 80_000, 0);
-            Log = Log with { SegmentSizeBytes = Math.Min(Log.SegmentSizeBytes, 16 << 10) };
+            Log = Log with { SegmentSizeBytes = 8 << 10 };
         }
         HasLateVoter = seed > LastSeedWithoutLateVoter && Snapshots.CutsLog;
         if (!HasLateVoter)
@@ -305,7 +306,8 @@ internal sealed class SnapshotPlan
     /// him.
     /// </param>
     /// <param name="everyBytesMin">Fewest bytes of log between two snapshots.</param>
-    public SnapshotPlan(SeededRandom random, bool isFollowed, long everyBytesMin = 1)
+    /// <param name="cutsEarly">Whether snapshots are frequent, and no more log is kept than is needed.</param>
+    public SnapshotPlan(SeededRandom random, bool isFollowed, long everyBytesMin = 1, bool cutsEarly = false)
     {
         Options = new SnapshotOptions
         {
@@ -316,6 +318,8 @@ internal sealed class SnapshotPlan
             BytesPerSecond = random.Pick([10_000L, 1 << 30]),
             RetryMicros = 300_000,
         };
+        if (cutsEarly)
+            Options = Options with { EveryBytes = 4_000, KeepBytes = 0, KeepMicros = 0, BytesPerSecond = 1 << 30 };
         if (isFollowed)
             Options = Options with { KeepBytes = 1L << 40 };
         DisplacedBytesMax = random.Pick([200L, 4_000, 1 << 20]);

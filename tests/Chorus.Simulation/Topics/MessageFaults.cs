@@ -23,17 +23,21 @@ internal sealed class MessageFaults
         _random = _context.Random.Fork();
         Action<SimulatedNode>[] faults =
         [
-            DamageMessages, DamageMessages, DamageHeld, Fill, SlowDown,
+            DamageHeld, Fill, SlowDown,
             node => node.Messages!.DieAtOperation(_random.Between(1, 12)),
             node => node.Messages!.FailsNextSync = true,
         ];
         foreach (Action<SimulatedNode> fault in faults.Where(_ => _random.Chance(0.4)))
             Repeat(_random.Pick([700_000.0, 2_000_000]), () => fault(cluster.SomeNode(_random)));
+        if (_random.Chance(0.7))
+            Repeat(_random.Pick([200_000.0, 1_000_000]), () => DamageMessages(cluster.SomeNode(_random)));
         Repeat(50_000, ForgetRepairedDamage);
-        _unreplaced = [.. cluster.Nodes.Take(_context.Plan.Voters)];
-        if (_context.Plan.Topics!.ReplacesAllMembers)
-            _context.Events.After(1_500_000, () => Repeat(150_000, ReplaceNext));
+        _unreplaced = [.. cluster.Nodes.Take(_context.Plan.Topics!.ReplacesAllMembers ? _context.Plan.Voters : 0)];
+        _context.Events.After(1_000_000, ReplaceNext);
     }
+
+    /// <summary>Whether members are still to be replaced. That may go on for a while after the faults.</summary>
+    public bool IsReplacing => _unreplaced.Count > 0 && _context.Events.Now < _context.Plan.DurationMicros + 5_000_000;
 
     /// <summary>Ends the faults. Damage stays, for the replicas to find and repair.</summary>
     public void Stop()
@@ -123,12 +127,16 @@ internal sealed class MessageFaults
 
     private void ReplaceNext()
     {
+        if (!IsReplacing)
+            return;
+        After(100_000, ReplaceNext);
+        ForgetRepairedDamage();
         if (_unreplaced.Find(node => _operator.TryReplace(node)) is { } replaced)
         {
             _unreplaced.Remove(replaced);
             _context.Invariants.Situations.NoteIf(_unreplaced.Count == 0, Situation.AllMembersReplaced);
         }
-        else if (_operator.IsIdle && _unreplaced is [{ IsLeader: true }])
+        else if (_operator.IsIdle && _unreplaced is [{ IsLeader: true }] && _random.Chance(0.3))
             _operator.HandOver();
     }
 }

@@ -19,6 +19,9 @@ internal sealed class TopicPlan(SeededRandom random)
     /// <summary>Whether every member loses its data, one after the other.</summary>
     public bool ReplacesAllMembers { get; } = random.Chance(0.25);
 
+    /// <summary>Whether the log is cut early, so that the files are the only copy of most messages.</summary>
+    public bool CutsLogEarly { get; } = random.Chance(0.7);
+
     /// <summary>The port of one process.</summary>
     public TopicPort PortOf(IStorage storage, IDiskExecutor executor, ITransferClientTransport fetch) => new()
     {

@@ -117,7 +117,16 @@ internal sealed class TopicProducer
             _template = null;
         }
         else
-            _caller.After(reply is null ? 1_000 : 150_000, () => Send(batch));
+            _caller.After(reply is { Failure: Failure.Full } ? 200_000 : 1_000, () => Repeat(batch, reply));
+    }
+
+    // A batch that was out of order would be refused again while the one before it is not acknowledged.
+    private void Repeat(Batch batch, TopicReply? reply)
+    {
+        if (reply is { Failure: Failure.OutOfOrder } && _sent.IndexOf(batch) > 0)
+            _caller.After(20_000, () => Repeat(batch, reply));
+        else
+            Send(batch);
     }
 
     private sealed class Batch(TopicStep template, long first, int count)

@@ -14,7 +14,7 @@ internal sealed class TopicReader(TopicCaller caller)
     {
         if (!caller.IsRunning)
             return;
-        if (_topic is null || caller.Random.Chance(0.05))
+        if (_topic is null || caller.Random.Chance(0.15))
             Seek();
         if (_topic is null)
         {

@@ -49,6 +49,7 @@ internal sealed class TopicWorkload
     {
         Await(() => !_producers.All(producer => producer.IsIdle) ? "a publish is not acknowledged"
             : Positions().Any(one => one.Position.Offset < one.Partition.End) ? "a consumer lags"
+            : _faults.IsReplacing ? "members are replaced"
             : null);
         Array.ForEach(_members, member => member.IsStopped = true);
         foreach ((string effects, ModelPartition partition, ModelPosition position) in Positions())
