@@ -11,6 +11,7 @@ using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Tests.House;
 using Google.Protobuf;
+using Microsoft.Extensions.Logging.Abstractions;
 using Member = Chorus.Common.Protocol.Member;
 
 namespace Chorus.Tests.Web;
@@ -177,10 +178,13 @@ public sealed partial class MetricTests
         var following = new FollowingView();
         following.Show(new FollowingReport { State = "live", Counters = [.. new FollowerCounters().All()] });
         var storage = new MemoryStorage();
+        using var context = new ZmqContext();
+        using var topics =
+            new RecordedTopics("log0", storage, log, null, context, new SystemClock(), NullLogger.Instance);
         var view = new LoggerView();
         view.Add(new RecordedLog("log0", ".", storage, log)
         {
-            Source = new TransferSource { Id = "log0", View = log, Storage = storage, Following = following },
+            Source = new() { Id = "log0", View = log, Storage = storage, Following = following, Topics = topics },
         });
         return view;
     }
