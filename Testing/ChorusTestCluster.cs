@@ -77,6 +77,10 @@ public sealed class ChorusTestCluster : IAsyncDisposable
     /// <summary>The simulated time, as commands see it.</summary>
     public DateTimeOffset Now => _world.Do(() => DateTimeOffset.UnixEpoch.AddMicroseconds(_world.Clock.UnixMicros));
 
+    /// <summary>Another client, with its own session and its own idea of the leader.</summary>
+    internal ICommandClient NewClient(string name) =>
+        _world.Do(() => new TestClient(_world, _nodes.Select(node => node.ClientAddress), name));
+
     /// <summary>Stops a node abruptly, like <c>kill -9</c>. Its data is kept for <see cref="Restart"/>.</summary>
     /// <param name="node">Its name. Killing a stopped node has no effect.</param>
     public void Kill(string node) => Do(node, found => found.Kill());

@@ -11,12 +11,11 @@ namespace Chorus.Testing;
 /// </summary>
 internal sealed class TestClient : ICommandClient, IEndpoint
 {
-    private const string Name = "client";
-    private const string Address = Name + ":1";
     private const long AttemptMicros = 1_000_000;
     private const long PauseMicros = 20_000;
 
     private readonly TestWorld _world;
+    private readonly string _name;
     private readonly string[] _servers;
     private readonly Dictionary<ulong, Call> _asked = [];
     private readonly HashSet<Call> _calls = [];
@@ -27,14 +26,16 @@ internal sealed class TestClient : ICommandClient, IEndpoint
     private bool _isOpening;
     private string _target;
 
-    public TestClient(TestWorld world, IEnumerable<string> servers)
+    public TestClient(TestWorld world, IEnumerable<string> servers, string name = "client")
     {
-        _world = world;
+        (_world, _name) = (world, name);
         _servers = [.. servers];
         _target = _servers[0];
         world.Network.Open(Address, this);
-        world.Failed = FailAll;
+        world.Failed += FailAll;
     }
+
+    private string Address => $"{_name}:1";
 
     private sealed class Call(byte[] body, bool isWrite, long deadline)
     {
@@ -207,7 +208,7 @@ internal sealed class TestClient : ICommandClient, IEndpoint
     private void Send(Request request)
     {
         var frame = new Requests { Requests_ = { request } };
-        _world.Network.SendForClient(Name, Address, _target, frame.ToByteArray());
+        _world.Network.SendForClient(_name, Address, _target, frame.ToByteArray());
     }
 
     private void GiveUp(Call call) => End(

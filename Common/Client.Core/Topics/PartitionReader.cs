@@ -75,6 +75,8 @@ internal sealed class PartitionReader(
         _cause = page is null ? result.Message
             : page.State == PageState.Ok ? "the server is cut off from the cluster"
             : $"offset {fetch.Offset} of partition {fetch.Partition} is damaged or missing at every server";
+        if (page is { IsLagging: true })
+            await sources.FindLeaderAsync(cancellation).ConfigureAwait(false);
         string[] others = await sources.FollowersAsync(cancellation).ConfigureAwait(false);
         if (page is { State: PageState.Unavailable })
             others = [.. others, .. await sources.LoggersAsync(cancellation).ConfigureAwait(false)];

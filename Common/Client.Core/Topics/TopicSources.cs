@@ -19,6 +19,12 @@ internal sealed class TopicSources(ICommandClient client, string topic)
     public ValueTask<ClientResult> FetchAsync(TopicFetch fetch, CancellationToken cancellation) =>
         client.ReadAsync(TopicCommand.Fetch(topic, fetch), cancellation);
 
+    /// <summary>
+    /// Makes the client look for the leader. Any replica answers a fetch, so that never redirects it.
+    /// </summary>
+    public async ValueTask FindLeaderAsync(CancellationToken cancellation) =>
+        await client.ReadAsync(TopicCommand.Query(topic, new TopicQuery()), cancellation).ConfigureAwait(false);
+
     /// <summary>Asks one of <see cref="FollowersAsync"/> or <see cref="LoggersAsync"/>; null if it fails.</summary>
     public async ValueTask<FetchedPage?> FetchAsync(string address, TopicFetch fetch, CancellationToken cancellation)
     {

@@ -64,6 +64,23 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task AReaderLeavesALeaderThatIsCutOff()
+    {
+        await Orders.PublishAsync("first");
+        await using var messages = Orders.ReadAsync<string>(TopicPosition.At(0)).GetAsyncEnumerator();
+        await messages.MoveNextAsync();
+        string old = _cluster.WaitForLeader();
+        _cluster.Partition(old);
+        _cluster.Advance(TimeSpan.FromSeconds(3));
+
+        // Another client, so that the reader's own has no write that would redirect it.
+        await new KeyValueStore(_cluster.NewClient("writer")).Topic("orders").PublishAsync("second");
+
+        Assert.True(await messages.MoveNextAsync());
+        Assert.Equal("second", messages.Current.Value);
+    }
+
+    [Fact]
     public async Task ANamedProducerAddsNothingTwiceAfterItsRestart()
     {
         Task<PublishResult[]> PublishAsync(KeyValueStore store, int count) => Task.WhenAll(Enumerable.Range(1, count)
