@@ -1,6 +1,7 @@
 """Redis Cluster's resharding under load, for bench/shards: two masters with two replicas each, all flushing every write.
 
 A master answers after its own flush and does not wait for its replicas, so a write promises less than one to Chorus.
+The keys lie in 1,024 of Redis' slots, as many as Chorus has, because each slot that moves costs Redis a round of all its servers.
 """
 import asyncio
 import binascii
@@ -13,7 +14,8 @@ import time
 from harness import Cluster
 from replicas import PORT, wait
 
-SLOTS = 16384
+SLOTS, USED_SLOTS = 16384, 1024
+TAGS = {binascii.crc_hqx(b"%d" % number, 0) % SLOTS: b"%d" % number for number in range(1 << 17)}
 PORTS = [PORT + 500 + number for number in range(6)]
 Stream = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
@@ -26,6 +28,10 @@ def version() -> str:
 def cli(port: int, *words: object) -> str:
     command = ["redis-cli", "-p", f"{port}", *map(str, words)]
     return subprocess.run(command, check=False, capture_output=True, text=True, timeout=60).stdout.strip()
+
+
+def key_of(number: int) -> bytes:
+    return b"{%s}%d" % (TAGS[number % USED_SLOTS], number)
 
 
 def encode(*words: bytes) -> bytes:
@@ -43,11 +49,11 @@ class Load:
         streams = {port: await asyncio.open_connection("127.0.0.1", port) for port in PORTS[:2]}
         while True:
             began = time.monotonic()
-            await self.write(streams, b"%d" % random.randrange(self.keys))
+            await self.write(streams, random.randrange(self.keys))
             self.writes, self.longest = self.writes + 1, max(self.longest, time.monotonic() - began)
 
-    async def write(self, streams: dict[int, Stream], key: bytes) -> None:
-        slot = binascii.crc_hqx(key, 0) % SLOTS
+    async def write(self, streams: dict[int, Stream], number: int) -> None:
+        key, slot = key_of(number), number % USED_SLOTS
         port, asks = self.owners[slot], False
         while True:
             reader, writer = streams[port]
@@ -104,7 +110,7 @@ def reshard(keys: int, value_bytes: int, callers: int, seconds: float) -> tuple[
         wait(lambda: all("cluster_state:ok" in cli(port, "cluster", "info") for port in PORTS)
              and all("master_link_status:up" in cli(port, "info", "replication") for port in PORTS[2:]), "the Redis cluster is not up")
         subprocess.run(["redis-cli", "-p", f"{PORTS[0]}", "--pipe"], check=True, stdout=subprocess.DEVNULL, timeout=600,
-                       input=b"".join(encode(b"SET", b"%d" % key, value) for key in range(keys)))
+                       input=b"".join(encode(b"SET", key_of(number), value) for number in range(keys)))
         command = ["redis-cli", "--cluster", "reshard", f"127.0.0.1:{PORTS[0]}", "--cluster-from", ids[0], "--cluster-to", ids[1],
-                   "--cluster-slots", f"{SLOTS // 2}", "--cluster-pipeline", "100", "--cluster-yes"]
+                   "--cluster-slots", f"{USED_SLOTS // 2}", "--cluster-pipeline", "100", "--cluster-yes"]
         return asyncio.run(asyncio.wait_for(measure(Load(keys, value), callers, seconds, command), 900))
