@@ -36,6 +36,11 @@ internal static partial class LogMessages
         "the ZeroMQ ports are encrypted, but {Sentence}. Use -auth, with TLS beyond this machine, or close the port")]
     public static partial void OpenPort(this ILogger logger, string sentence);
 
+    [LoggerMessage(4470, LogLevel.Warning,
+        "runs without encryption, although it had a keyring before. Pass -keyring or set CHORUS_KEYRING; if this is "
+            + "intended, remove {Path}")]
+    public static partial void KeyringForgotten(this ILogger logger, string path);
+
     [LoggerMessage(106, LogLevel.Information, "stopped")]
     public static partial void Stopped(this ILogger logger);
 

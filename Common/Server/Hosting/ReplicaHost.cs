@@ -93,6 +93,8 @@ public sealed class ReplicaHost(
         if (options.Restored)
             RefusedDirectory.Clear(directory!);
         RefusedDirectory.Check(storage);
+        if (!KeyringMarker.Check(storage, options.UsesKeys))
+            _logger.KeyringForgotten(Path.Combine(options.DataDirectory, KeyringMarker.Name));
         using FileWatcher files = _files = new FileWatcher();
         if (directory is not null)
             files.Add(directory.Files, FileWatcher.IsOfNode, LossRemedy);

@@ -101,7 +101,7 @@ public sealed class Keyring
     {
         SocketEventKind.HandshakeFailedAuthentication => (
             $"{endpoint} does not trust the CURVE key of {Name}",
-            $"Trust it on that server (Client keys trust {Name}{KeyFile.PublicEnd}), in a role that allows this"),
+            $"Trust it on that server (Client access trust {Name}{KeyFile.PublicEnd}), in a role that allows this"),
         SocketEventKind.HandshakeFailed or SocketEventKind.HandshakeFailedProtocol => (
             $"{endpoint} closed the connection during the handshake: its CURVE key differs from the one in {Folder}, "
                 + "or it uses none",
@@ -135,16 +135,21 @@ public sealed class Keyring
 
     private Held Read()
     {
+        if (!Directory.Exists(Folder))
+        {
+            throw new KeyringException(
+                $"there is no CURVE key for '{Name}': the folder {Folder} does not exist",
+                "Correct -keyring or CHORUS_KEYRING. Client access new -help shows how to create a keyring");
+        }
         string own = SecretFileOf(Name);
         if (!File.Exists(own))
         {
             throw new KeyringException(
                 $"there is no CURVE key for '{Name}' in {Folder}",
-                $"Create it (Client keys new {Name} -keyring {Folder}), or name another one with -as");
+                $"Create it (Client access new {Name} -keyring {Folder}), or name another one with -as");
         }
-        string[] servers = Directory.Exists(Folder)
-            ? [.. Directory.EnumerateFiles(Folder, ServerName + "*" + KeyFile.PublicEnd).Order(StringComparer.Ordinal)]
-            : [];
+        string[] servers =
+            [.. Directory.EnumerateFiles(Folder, ServerName + "*" + KeyFile.PublicEnd).Order(StringComparer.Ordinal)];
         if (servers.Length == 0)
         {
             throw new KeyringException(
