@@ -189,7 +189,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
     {
         int width = Math.Max(8, seen.Max(one => one.Process.Name.Length));
         string Row(string node, string address, string process, string role, string applied) =>
-            $"{node.PadRight(width)} {address,-22} {process,-9} {role,-10} {applied}";
+            $"{node.PadRight(width)} {address,-22} {process,-11} {role,-10} {applied}";
         ServerProcess first = ServerProcess.Node(0);
         string[] lines =
         [

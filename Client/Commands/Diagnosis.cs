@@ -169,7 +169,7 @@ internal static class Diagnosis
             [
                 new("cluster",
                     $"anyone who can reach {string.Join(", ", open)} can read and write: they use no CURVE keys",
-                    "Create CURVE keys (Client keys new), and start the servers with -keyring"),
+                    "Create CURVE keys (Client access new), and start the servers with -keyring"),
             ];
         }
         string[] folders = [folder, Path.Combine(folder, Keyring.TrustFolder)];

@@ -26,7 +26,8 @@ internal sealed class KeyringCommands
             + $"and memcached. All commands work on the keyring that -keyring names, or '{KeyringFolder.Default}'.");
 
     /// <summary>Declares <c>keys</c>.</summary>
-    public static Command CreateAlias(CommandContext context) => Create(context, "keys", "The same as 'access'.");
+    public static Command CreateAlias(CommandContext context) =>
+        Create(context, "keys", "With a command, the same as 'access'; with a prefix, lists stored keys like 'ls'.");
 
     /// <summary>The prefixes of a grant as JSON.</summary>
     public static JsonArray PrefixesOf(Grant? grant) =>
@@ -74,7 +75,7 @@ internal sealed class KeyringCommands
                     if (grant is not null)
                         key.Trust(TrustedPath(key.Name), grant);
                 }
-                return Tell(parsed, grant is null ? "made" : $"created and trusted as {grant}", made);
+                return Tell(parsed, grant is null ? "created" : $"created and trusted as {grant}", made);
             });
     }
 
@@ -195,7 +196,7 @@ internal sealed class KeyringCommands
         if (Array.Find([path + KeyFile.SecretEnd, path + KeyFile.PublicEnd], File.Exists) is { } existing)
         {
             throw ChorusException.Failed(
-                "key_exists", $"{existing} already exists", $"Replace it with Client keys rotate {owner}");
+                "key_exists", $"{existing} already exists", $"Replace it with Client access rotate {owner}");
         }
         if (isTrusted && File.Exists(TrustedPath(owner)))
         {

@@ -7,8 +7,8 @@ namespace Chorus.Common.Client;
 /// <summary>What is said of an operation that ends without an answer.</summary>
 internal sealed class Outcomes(Connections connections, ClusterChoice cluster, LeaderSearch search, TimeSpan timeout)
 {
-    private const string UnknownCure = "Read the key before you send the write again: it may have been applied, or "
-        + "may still be";
+    private const string UnknownCure =
+        "Check whether it took effect before you send it again: it may have been applied, or may still be";
     private const string UnknownMeaning = "the write may or may not have been applied";
     private const int ServersNamedMax = 5;
 
@@ -156,8 +156,8 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         if (search.CanSend(long.MaxValue))
         {
             return NotLeader(
-                $"the leader {search.LeaderAddress} accepted no more requests within {time} s; nothing was done",
-                "Send fewer requests at once, or raise the timeout");
+                $"the leader {search.LeaderAddress} did not accept the request within {time} s; nothing was done",
+                "It may be starting or overloaded. Try again, or raise the timeout");
         }
 
         if (search is { IsLeaderKnown: true, Leader: { IsConnected: false } leader })

@@ -50,7 +50,7 @@ internal static class ValueCodec
         catch (Exception error) when (error is not OutOfMemoryException)
         {
             throw new ValueFormatException(
-                key, $"has a value that is not a {type.Name}. Read it as byte[] to see what is stored", error);
+                key, $"has a value that is not of type {type.Name}. Read it as byte[] to see what is stored", error);
         }
     }
 

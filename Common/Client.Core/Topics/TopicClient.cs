@@ -135,7 +135,8 @@ public sealed class TopicClient
         }
         catch (ValueFormatException error)
         {
-            throw Malformed($"has a value that is not a {typeof(T).Name}; Data has its bytes", error.InnerException);
+            throw Malformed(
+                $"has a value that is not of type {typeof(T).Name}; Data has its bytes", error.InnerException);
         }
         throw Malformed("has no value; its Data is null", null);
 

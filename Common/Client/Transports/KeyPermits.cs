@@ -34,7 +34,7 @@ internal static class KeyPermits
                 ? $"the CURVE key belongs to {key.Name}, but {member.Id} is trying to join with it"
                 : $"{member.Id} is joining as a voter, but its CURVE key belongs to {key.Name}, which is trusted as "
                     + $"{role} only",
-            Cure = $"Give {member.Id} its own CURVE key, and trust it here: Client keys trust FILE -role member",
+            Cure = $"Give {member.Id} its own CURVE key, and trust it here: Client access trust FILE -role member",
         };
     }
 

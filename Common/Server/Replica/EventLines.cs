@@ -102,8 +102,8 @@ internal sealed class EventLines(NodeId node, IClock clock, ILogger logger)
                 + "its disk"),
         RaftEventKind.AwaitsFounder => (
             LogLevel.Warning,
-            "Not every voter's data directory is known yet, as when a cluster starts with -peer: an election may "
-                + $"need all voters. Start {e.Node}; if this node has lost its disk, replace it instead "
+            "The first election of a cluster that starts with -peer may need all voters. "
+                + $"Start {e.Node}; if this node has lost its disk, replace it instead "
                 + "(docs/operations.md)"),
         RaftEventKind.TermTooFar => (
             LogLevel.Warning,

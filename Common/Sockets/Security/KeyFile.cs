@@ -59,7 +59,7 @@ public sealed class KeyFile
                 ? key
                 : throw new KeyringException(
                     $"{path} holds no {(isSecret ? "secret" : "public")} key",
-                    "Copy it again, or create a new CURVE key: Client keys new NAME");
+                    "Copy it again, or create a new CURVE key: Client access new NAME");
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {

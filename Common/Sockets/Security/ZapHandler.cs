@@ -40,8 +40,8 @@ internal sealed class ZapHandler : IDisposable
         {
             throw new KeyringException(
                 $"{_trusted.Folder} holds no CURVE key, so all connections would be refused",
-                "Trust the nodes and clients of the cluster: Client keys trust FILE -role member, observer, client or "
-                    + "reader");
+                "Trust the nodes and clients of the cluster: Client access trust FILE -role member, observer, client "
+                    + "or reader");
         }
         Tell(troubles);
         _socket = new ReplySocket(context);
@@ -123,7 +123,7 @@ internal sealed class ZapHandler : IDisposable
         string which = holder is null
             ? $"its CURVE key {key[..KeyLettersShown]}... is not in {_trusted.Folder}"
             : $"the CURVE key of {holder.Name} has the role {holder.Grant}";
-        string cure = holder is null ? "Trust it with Client keys trust FILE" : "Trust it in another role";
+        string cure = holder is null ? "Trust it with Client access trust FILE" : "Trust it in another role";
         int cause = (int)((uint)string.GetHashCode(key, StringComparison.Ordinal) % Causes);
         if (_told.Tell(cause, Environment.TickCount64,
             $"refused {Encoding.UTF8.GetString(request[3])} at the port for {domain}: {which}. {cure}") is { } told)

@@ -1,9 +1,9 @@
 # Connections are encrypted, and only trusted CURVE keys may connect. Make the keys and put them into two Secrets first:
 #
-#   Client keys new server
-#   Client keys new chorus-0,chorus-1,chorus-2 -role member
-#   Client keys new chorus-logger-0 -role observer
-#   Client keys new client -role client
+#   Client access new server
+#   Client access new chorus-0,chorus-1,chorus-2 -role member
+#   Client access new chorus-logger-0 -role observer
+#   Client access new client -role client
 #   kubectl create secret generic chorus-keys --from-file=keys
 #   kubectl create secret generic chorus-trusted --from-file=keys/trusted
 #

@@ -79,7 +79,7 @@ public sealed class KeyringCommandTests : IDisposable
     {
         Assert.Equal(0, _program.Run("keys", "new", "alice"));
         Assert.Equal(1, _program.Run("keys", "new", "bob,alice"));
-        Assert.Contains("Client keys rotate alice", _program.Error, StringComparison.Ordinal);
+        Assert.Contains("Client access rotate alice", _program.Error, StringComparison.Ordinal);
         Assert.False(File.Exists(Path.Combine(Keys, "bob.key")));
         Assert.Equal(2, _program.Run("keys", "new", "../alice"));
         Assert.Equal(2, _program.Run("keys", "new", "carol", "-role", "king"));

@@ -92,7 +92,7 @@ public sealed class KeyedClusterTests : IDisposable
         using var load = new CancellationTokenSource();
         Task<int> writes = WriteAsync(client, load.Token);
         using var before = new ZmqContext(_keys.Open("client"));
-        // As Client keys rotate does it; then the old key goes.
+        // As Client access rotate does it; then the old key goes.
         File.Move(_keys.TrustedFile("client"), _keys.TrustedFile("client.old"));
         _keys.Make("client", KeyRole.Client);
         await Waiting.UntilAsync(async () => await ConnectsAsync("client"), "the new key to be trusted");
