@@ -21,8 +21,8 @@ internal sealed class SnapshotFetchJob(IStorage storage, Func<SnapshotHeader, IS
     /// <summary>What <see cref="Verify"/> found; null before, and when it was damaged.</summary>
     public SnapshotInfo? Verified { get; private set; }
 
-    /// <summary>Whether <see cref="Verify"/> finds <see cref="Extents"/>.</summary>
-    public bool FindsExtents { get; set; }
+    /// <summary>Reads <see cref="Extents"/> from a snapshot with a name; null: there are none.</summary>
+    public Func<IStorage, string, IReadOnlyList<Protocol.ExtentInfo>>? FindExtents { get; init; }
 
     /// <summary>The message files that the verified snapshot needs.</summary>
     public IReadOnlyList<Protocol.ExtentInfo> Extents { get; private set; } = [];
@@ -64,7 +64,7 @@ internal sealed class SnapshotFetchJob(IStorage storage, Func<SnapshotHeader, IS
         Begin(_reader.Header);
         Verified = _reader.VerifyRest(_installation);
         CloseFile();
-        Extents = FindsExtents ? Topics.SnapshotExtents.Read(storage, SnapshotNames.Fetched) : [];
+        Extents = FindExtents?.Invoke(storage, SnapshotNames.Fetched) ?? [];
     });
 
     /// <summary>Prepares the step that gives the file its name: from then on a start begins with it.</summary>

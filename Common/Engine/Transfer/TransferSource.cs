@@ -41,7 +41,7 @@ public sealed record TransferSource
     public IImageSource? Image { get; set; }
 
     /// <summary>Its topics; null: it stores none, or has not started yet.</summary>
-    internal Topics.ITopicSource? Topics { get; set; }
+    internal ITopicSource? Topics { get; set; }
 
     /// <summary>What the node says of its log and of itself. Any thread.</summary>
     /// <param name="extent">What may be read.</param>

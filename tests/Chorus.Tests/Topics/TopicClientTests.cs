@@ -23,7 +23,7 @@ public sealed class TopicClientTests : IAsyncLifetime
     public async Task DisposeAsync() => await _cluster.DisposeAsync();
 
     [Fact]
-    public async Task TheFirstPublishCreatesTheTopicAndAMessageKeepsItsParts()
+    public async Task The_first_publish_creates_the_topic_and_a_message_keeps_its_parts()
     {
         var options = new PublishOptions
         {
@@ -46,7 +46,7 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task PipelinedMessagesKeepTheirOrderOverAFailOver()
+    public async Task Pipelined_messages_keep_their_order_over_a_fail_over()
     {
         await Orders.PublishAsync("first");
         List<Task<PublishResult>> publishes = [];
@@ -64,7 +64,7 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task AReaderLeavesALeaderThatIsCutOff()
+    public async Task A_reader_leaves_a_leader_that_is_cut_off()
     {
         await Orders.PublishAsync("first");
         await using var messages = Orders.ReadAsync<string>(TopicPosition.At(0)).GetAsyncEnumerator();
@@ -81,7 +81,7 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task ANamedProducerAddsNothingTwiceAfterItsRestart()
+    public async Task A_named_producer_adds_nothing_twice_after_its_restart()
     {
         Task<PublishResult[]> PublishAsync(KeyValueStore store, int count) => Task.WhenAll(Enumerable.Range(1, count)
             .Select(i => store.Topic("orders").PublishAsync($"{i}", new() { Producer = "import", Sequence = i })));
@@ -94,7 +94,7 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task ANamedProducerCannotGoOnPastAMessageThatFailed()
+    public async Task A_named_producer_cannot_go_on_past_a_message_that_failed()
     {
         PublishOptions Numbered(int sequence) => new() { Producer = "import", Sequence = sequence };
         await Assert.ThrowsAsync<TopicException>(
@@ -108,7 +108,7 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task AKeyStaysInOnePartition()
+    public async Task A_key_stays_in_one_partition()
     {
         Assert.True(await Orders.CreateAsync(new TopicOptions { Partitions = 4 }));
         Assert.False(await Orders.CreateAsync());
@@ -127,7 +127,7 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task ReadingBeginsAtATime()
+    public async Task Reading_begins_at_a_time()
     {
         await Orders.PublishAsync("old");
         _cluster.Advance(TimeSpan.FromSeconds(4));
@@ -140,7 +140,7 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task OldMessagesAreAGapAndTheOffsetsGoOn()
+    public async Task Old_messages_are_a_gap_and_the_offsets_go_on()
     {
         await Orders.CreateAsync(new TopicOptions { Age = TimeSpan.FromSeconds(2) });
         await Orders.PublishAsync("old");
@@ -157,7 +157,7 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task ATopicThatKeepsUnconsumedMessagesRefusesPublishesWhenItIsFull()
+    public async Task A_topic_that_keeps_unconsumed_messages_refuses_publishes_when_it_is_full()
     {
         await Orders.CreateAsync(new TopicOptions { Bytes = 1 << 20, UntilConsumed = true });
         byte[] value = new byte[300 << 10];
@@ -173,7 +173,7 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task ACommitAndItsEffectsTakePlaceTogetherOrNotAtAll()
+    public async Task A_commit_and_its_effects_take_place_together_or_not_at_all()
     {
         await Orders.PublishAsync("7");
         await _store.SetAsync("taken", "yes");
@@ -195,7 +195,7 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task AMemberThatWasPausedCannotCommitAfterItsSuccessor()
+    public async Task A_member_that_was_paused_cannot_commit_after_its_successor()
     {
         await Orders.PublishAsync("7");
         await using var paused = Orders.ConsumeAsync<string>("billing").GetAsyncEnumerator();
@@ -215,7 +215,7 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task APositionDoesNotFitATopicThatWasCreatedAgain()
+    public async Task A_position_does_not_fit_a_topic_that_was_created_again()
     {
         await Orders.PublishAsync("old");
         TopicPosition stored = TopicPosition.At((await Orders.DescribeAsync())!.Id, [1]);
@@ -228,7 +228,7 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task AReplicaThatInstallsASnapshotHasAllMessages()
+    public async Task A_replica_that_installs_a_snapshot_has_all_messages()
     {
         string leader = _cluster.WaitForLeader();
         string[] followers = [.. _cluster.Nodes.Where(node => node != leader)];
@@ -257,10 +257,10 @@ public sealed class TopicClientTests : IAsyncLifetime
     [InlineData("-from")]
     [InlineData("../up")]
     [InlineData("grün")]
-    public void AnInvalidNameIsRefused(string name) => Assert.Throws<ArgumentException>(() => _store.Topic(name));
+    public void An_invalid_name_is_refused(string name) => Assert.Throws<ArgumentException>(() => _store.Topic(name));
 
     [Fact]
-    public async Task AMessageAboveTheLimitIsRefused()
+    public async Task A_message_above_the_limit_is_refused()
     {
         var error = await Assert.ThrowsAsync<ClientException>(() => Orders.PublishAsync(new byte[1 << 20]));
 

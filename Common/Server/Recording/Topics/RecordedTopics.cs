@@ -5,6 +5,7 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
 using Chorus.Common.Topics;
+using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;

@@ -1,5 +1,6 @@
 using Chorus.Common.Protocol;
 using Chorus.Common.Topics;
+using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;

@@ -4,16 +4,6 @@ using Google.Protobuf;
 
 namespace Chorus.Common.Topics;
 
-/// <summary>Answers the requests about topics at a transfer port. Called by the transfer thread.</summary>
-internal interface ITopicSource
-{
-    /// <summary>The response; null if this source does not know the request.</summary>
-    IMessage? Answer(TopicTransferRequest request);
-
-    /// <summary>Adds to what the node says of itself. Any thread.</summary>
-    void Describe(LogDescription description);
-}
-
 /// <summary>Sends one request at a time to a transfer port, and waits for its response without blocking.</summary>
 /// <param name="transport">Used by nothing else.</param>
 /// <param name="clusterId">The cluster that the sources must belong to.</param>
