@@ -134,7 +134,8 @@ internal sealed class SourceTable(
         if (!isLeaving && nowMicros < _preferAtMicros)
             return;
         _preferAtMicros = nowMicros + options.PreferMicros;
-        FeedSource? best = Best(position, nowMicros);
+        // Under load, what the others have said in their last heartbeats is always behind the source that is followed.
+        FeedSource? best = Best(isLeaving ? position : LogIndex.Min(position, _reference), nowMicros);
         if (best is null || best == Chosen
             || (!isLeaving && (best.Rank >= Chosen!.Rank || IsSuspect(best, nowMicros))))
             return;
