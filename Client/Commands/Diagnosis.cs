@@ -41,6 +41,8 @@ internal static class Diagnosis
 
     private static string CureOf(string problem, ClusterStatus status)
     {
+        if (status.Shards is { Fenced: true })
+            return ShardSummaries.FenceCure;
         if (TopicCureOf(problem, status) is { } cure)
             return cure;
         if (status.Answered.Any(node => problem == ClusterStatus.DiskFullText(node.Status!.Id)))

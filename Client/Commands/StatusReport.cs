@@ -38,6 +38,7 @@ internal static class StatusReport
             return answer.Fail(new ChorusException(
                 ExitCodes.CheckFailed, "not_healthy", string.Join("; ", [.. problems, .. ofLoggers]),
                 (problems.Length == 0 ? LoggerReport.Cure(status.Loggers) : null)
+                    ?? (status.Shards is { Fenced: true } ? ShardSummaries.FenceCure : null)
                     ?? Diagnosis.TopicCureOf(problems.FirstOrDefault(), status)
                     ?? "Start the members that do not answer; remove those that are gone for good"));
         bool hasLeader = status.Answered.Any(node => node.Status!.Leader.Length > 0);

@@ -51,8 +51,10 @@ internal sealed class ReplicaHealth(ReplicaView view, IClock clock, Cancellation
         yield return new HealthCheck(
             "leader", leaderless < LeaderlessMicrosMax ? null : $"unknown for {Seconds(leaderless)}",
             figures.Status.Leader);
-        yield return new HealthCheck("member", figures.IsMember ? null : "this node is not in the cluster's "
-            + "configuration");
+        yield return new HealthCheck(
+            "member",
+            figures.IsMember ? ShardSummaries.FenceOf(
+                figures.Status) : "this node is not in the cluster's configuration");
         string repair = figures.Status.Repair;
         yield return new HealthCheck("data", repair.Length == 0 ? null : repair);
         yield return new HealthCheck(

@@ -134,7 +134,7 @@ public sealed record ClusterPicture
             Trouble = state.DiskFull ? "its disk is full: make room"
                 : state.Repair.Length > 0 ? state.Repair
                 : unheard.Length > 0 ? $"does not hear from {string.Join(", ", unheard)}"
-                : TopicStatus.TroubleOf(state)?.Text ?? "",
+                : ShardSummaries.FenceOf(state) ?? TopicStatus.TroubleOf(state)?.Text ?? "",
             Unheard = unheard,
             Snapshots = state.Counters.GetValueOrDefault("chorus_snapshots_total"),
             Refusals = RefusalsOf(state),

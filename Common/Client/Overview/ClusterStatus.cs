@@ -132,6 +132,8 @@ public sealed record ClusterStatus
                 yield return DiskFullText(state.Id);
             if (state.Repair.Length > 0)
                 yield return $"{state.Id}: {state.Repair}";
+            if (ShardSummaries.FenceOf(state) is { } fence)
+                yield return $"{state.Id} {fence}";
             if (TopicStatus.ProblemOf(state) is { } problem)
                 yield return problem;
         }

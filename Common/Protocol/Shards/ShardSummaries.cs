@@ -3,6 +3,14 @@ namespace Chorus.Common.Protocol;
 /// <summary>Reads the <see cref="ShardSummary"/> in a <see cref="Status"/>.</summary>
 internal static class ShardSummaries
 {
+    /// <summary>What an operator does about <see cref="FenceOf"/>.</summary>
+    public const string FenceCure =
+        "Use the store's other addresses, and stop this cluster. Keep its data if it has writes that the store lacks";
+
+    /// <summary>Why a replica will never serve again, as the rest of a sentence about it; null if it may.</summary>
+    public static string? FenceOf(Status? status) =>
+        Of(status) is { Fenced: true } ? "serves nothing, because a rebind has left its cluster out of the store" : null;
+
     extension(Status status)
     {
         /// <summary>Whether the replica's cluster is a group of a sharded store.</summary>

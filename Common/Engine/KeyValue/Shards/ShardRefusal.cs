@@ -40,7 +40,7 @@ internal sealed record ShardRefusal(Code Code, string Message, string Cure, byte
     /// <summary>The cluster is fenced.</summary>
     public static ShardRefusal Replaced { get; } = new(
         Code.Refused, "this cluster was a group of a sharded store, but a rebind has left it out, so it serves nothing",
-        "Use the store's other addresses, and stop this cluster. Keep its data if it has writes that the store lacks");
+        ShardSummaries.FenceCure);
 
     /// <summary>The process has no <see cref="ShardPermit"/>.</summary>
     public static ShardRefusal Unconfirmed { get; } = new(
