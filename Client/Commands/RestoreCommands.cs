@@ -230,7 +230,7 @@ internal sealed class RestoreCommands
                 + $"-port {founder.ClientAddress} -raft {founder.PeerAddress}"
                 + Given("-hrecov", founder.TransferAddress) + Given("-feed", founder.FeedAddress)
                 + $" -data {data} -hjoin :13000 "
-                + "(or DiskStorage with its -slots and -slotsize)"
+                + (part is null ? "(or DiskStorage with its -slots and -slotsize)" : "(each group needs its own port)")
             : "nothing was made";
         if (part is not null)
             made += $"\nthis is {part}; it serves nothing until you run Client shards rebind";

@@ -166,6 +166,14 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
         where T : class, IMessage<T>
     {
         cancellation.ThrowIfCancellationRequested();
+        // Every step may be repeated, so it does not matter whether this one was applied.
+        if (result.IsOutcomeUnknown)
+        {
+            throw new ShardException($"{NameOf(group)} did not answer", "Check that a majority of its members runs")
+            {
+                Result = result,
+            };
+        }
         if (!result.IsAnswer)
             throw new ShardException($"{NameOf(group)}: {result.Message}", result.Cure) { Result = result };
         return ShardCommand.Parse(parser, result.Payload.Span)

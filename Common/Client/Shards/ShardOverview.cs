@@ -62,6 +62,9 @@ internal sealed class ShardOverview
     public ulong BytesLeft => (ulong)PendingSlots.Sum(
         slot => (long)(ReportOf(Layout[slot].Owner)?.SlotBytes.ElementAtOrDefault(slot) ?? 0));
 
+    /// <summary>Whether all those groups have responded.</summary>
+    public bool KnowsBytesLeft => PendingSlots.All(slot => ReportOf(Layout[slot].Owner) is not null);
+
     /// <summary>Topics that groups store and do not serve, without their names.</summary>
     public IEnumerable<StrandedTopics> Stranded => Layout.Present.SelectMany(
         group => ReportOf(group.Number) is { } report ? StrandedTopics.Of(Layout, group, report) : []);

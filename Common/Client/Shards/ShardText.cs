@@ -25,7 +25,8 @@ internal static class ShardText
         ShardLayout layout = overview.Layout;
         if (!layout.HasMoves)
             return "no slots have to move";
-        string left = $"{Slots(overview.SlotsLeft)} ({Size(overview.BytesLeft)}) left to move";
+        string size = overview.KnowsBytesLeft ? $" ({Size(overview.BytesLeft)})" : "";
+        string left = $"{Slots(overview.SlotsLeft)}{size} left to move";
         if (layout.Map.Move is not { } move)
             return left;
         string copied = overview.CopiedBytes is { } bytes ? $"{Size(Math.Min(bytes, move.Bytes))} of " : "";
