@@ -53,8 +53,8 @@ internal sealed class ReplicaHealth(ReplicaView view, IClock clock, Cancellation
             figures.Status.Leader);
         yield return new HealthCheck(
             "member",
-            figures.IsMember ? ShardSummaries.FenceOf(
-                figures.Status) : "this node is not in the cluster's configuration");
+            !figures.IsMember ? "this node is not in the cluster's configuration"
+                : ShardSummaries.FenceOf(figures.Status));
         string repair = figures.Status.Repair;
         yield return new HealthCheck("data", repair.Length == 0 ? null : repair);
         yield return new HealthCheck(

@@ -166,13 +166,11 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
         where T : class, IMessage<T>
     {
         cancellation.ThrowIfCancellationRequested();
-        // Every step may be repeated, so it does not matter whether this one was applied.
+        // The client's own advice is about a write of a key.
         if (result.IsOutcomeUnknown)
         {
-            throw new ShardException($"{NameOf(group)} did not answer", "Check that a majority of its members runs")
-            {
-                Result = result,
-            };
+            const string Cure = "Check that a majority of its members runs; Client shards status shows what was done";
+            throw new ShardException($"{NameOf(group)} did not answer", Cure) { Result = result };
         }
         if (!result.IsAnswer)
             throw new ShardException($"{NameOf(group)}: {result.Message}", result.Cure) { Result = result };

@@ -268,6 +268,8 @@ public sealed class TransferServer : IDisposable
         else if (Protocol.ShardCommand.Parse(Protocol.TopicTransferRequest.Parser, body) is { } request
             && _source.Topics?.Answer(request) is { } reply)
             Send(connection, asked with { Type = TransferMessageType.TopicReply }, reply.ToByteArray());
+        else if (_source.Topics is not null)
+            Refuse(connection, asked, Refusal.BadRequest($"{_source.Id} does not know this request about topics"));
         else
             Refuse(connection, asked, Refusal.NotServed($"{_source.Id} serves no messages", "Ask another node"), false);
     }

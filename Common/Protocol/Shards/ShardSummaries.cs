@@ -8,8 +8,9 @@ internal static class ShardSummaries
         "Use the store's other addresses, and stop this cluster. Keep its data if it has writes that the store lacks";
 
     /// <summary>Why a replica will never serve again, as the rest of a sentence about it; null if it may.</summary>
-    public static string? FenceOf(Status? status) =>
-        Of(status) is { Fenced: true } ? "serves nothing, because a rebind has left its cluster out of the store" : null;
+    public static string? FenceOf(Status? status) => Of(status) is { Fenced: true }
+        ? "serves nothing, because a rebind has left its cluster out of the store"
+        : null;
 
     extension(Status status)
     {

@@ -191,7 +191,8 @@ internal sealed class User(GuardedServer server, string name, Grant? grant, stri
         for (bool isTaken = true; ;)
         {
             Assert.True(TransferHeader.TryDecode(Receive(_transfer), out TransferHeader response));
-            isTaken &= (response.Type, response.Stream) != (TransferMessageType.Refused, stream);
+            isTaken &= (response.Type, response.Stream) != (TransferMessageType.Refused, stream)
+                || response.Refusal == TransferRefusal.BadRequest;
             if (response.Stream == _lastId)
                 return isTaken;
         }

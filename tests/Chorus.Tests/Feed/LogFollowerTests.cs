@@ -114,6 +114,25 @@ public sealed class LogFollowerTests
     }
 
     [Fact]
+    public void The_leader_is_left_for_a_follower_although_that_is_always_a_moment_behind()
+    {
+        var world = new SubscriberWorld(100);
+        FakeSource leader = world.Add("leader", FeedRole.Leader, 5);
+        FakeSource follower = world.Add("follower", FeedRole.Follower, 5);
+        follower.IsUp = false;
+        world.Use();
+        world.Pass(Second);
+        follower.IsUp = true;
+        for (ulong index = 7; index < 40; index++)
+        {
+            world.Commit(index, leader);
+            world.Commit(index - 1, follower);
+            world.Pass(Second / 5);
+        }
+        Assert.Equal(("follower", 38ul), (world.Follower.Source, world.Last));
+    }
+
+    [Fact]
     public void A_silent_source_is_left_and_nothing_is_lost_or_repeated()
     {
         var world = new SubscriberWorld(100);
