@@ -1,7 +1,7 @@
 using Chorus.Common.Backup;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Snapshots;
-using Chorus.Common.Topics;
 using Chorus.Raft;
 
 namespace Chorus.Logger.Tools;

@@ -1,9 +1,9 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
-using Chorus.Common.Topics;
 
 namespace Chorus.Common.Backup;
 

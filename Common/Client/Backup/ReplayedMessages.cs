@@ -1,7 +1,7 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
-using Chorus.Common.Topics;
 using Chorus.Raft;
 
 namespace Chorus.Common.Backup;

@@ -8,7 +8,6 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
-using Chorus.Common.Topics;
 using Chorus.Raft;
 
 namespace Chorus.Common.Backup;

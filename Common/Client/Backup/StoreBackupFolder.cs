@@ -1,9 +1,9 @@
 using System.Globalization;
 using System.Text;
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
-using Chorus.Common.Topics;
 using Chorus.Raft;
 
 namespace Chorus.Common.Backup;

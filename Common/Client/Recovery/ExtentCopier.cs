@@ -1,6 +1,6 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
-using Chorus.Common.Topics;
 
 namespace Chorus.Common.Recovery;
 

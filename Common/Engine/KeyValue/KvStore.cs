@@ -1,6 +1,5 @@
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
-using Chorus.Common.Topics;
 using Chorus.Raft;
 
 namespace Chorus.Common.KeyValue;

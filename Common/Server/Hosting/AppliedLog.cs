@@ -22,7 +22,7 @@ namespace Chorus.Common.Hosting;
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class AppliedLog
-    : IStateMachine, IMeasuredState, IKeyValueState, IShardedState, Topics.ITopicState, IDisposable
+    : IStateMachine, IMeasuredState, IKeyValueState, IShardedState, ITopicState, IDisposable
 {
     private const string Extension = ".log";
 
@@ -53,7 +53,7 @@ public sealed class AppliedLog
     ShardMachine? IShardedState.Shards => (_inner as IShardedState)?.Shards;
 
     /// <inheritdoc/>
-    Topics.TopicState? Topics.ITopicState.Topics => (_inner as Topics.ITopicState)?.Topics;
+    TopicState? ITopicState.Topics => (_inner as ITopicState)?.Topics;
 
     bool IKeyValueState.IsKeyValue => _inner is IKeyValueState { IsKeyValue: true };
 

@@ -6,7 +6,6 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
-using Chorus.Common.Topics;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 

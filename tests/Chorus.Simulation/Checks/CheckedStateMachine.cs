@@ -4,7 +4,6 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
-using Chorus.Common.Topics;
 using Chorus.Raft;
 using Google.Protobuf;
 

@@ -1,6 +1,6 @@
 using System.Buffers;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Snapshots;
-using Chorus.Common.Topics;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Disk;

@@ -1,4 +1,4 @@
-using Chorus.Common.Topics;
+using Chorus.Common.KeyValue;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Disk;
 using Chorus.Simulation.Faults;

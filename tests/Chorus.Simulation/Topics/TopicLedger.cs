@@ -1,6 +1,6 @@
 using System.Buffers;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
-using Chorus.Common.Topics;
 using Chorus.Simulation.Checks;
 using Google.Protobuf;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;

@@ -1,9 +1,9 @@
 using System.Text;
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
-using Chorus.Common.Topics;
 using Chorus.Raft;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,7 +1,7 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
-using Chorus.Common.Topics;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 

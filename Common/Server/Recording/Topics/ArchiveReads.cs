@@ -1,5 +1,5 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
-using Chorus.Common.Topics;
 using Chorus.Common.Transfer;
 using Google.Protobuf;
 using PageState = Chorus.Common.Protocol.TopicPage.Types.State;

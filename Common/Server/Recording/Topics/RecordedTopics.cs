@@ -1,10 +1,10 @@
 using Chorus.Common.Feed;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
-using Chorus.Common.Topics;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Google.Protobuf;

@@ -1,7 +1,7 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
-using Chorus.Common.Topics;
 
 namespace Chorus.Common.Hosting;
 

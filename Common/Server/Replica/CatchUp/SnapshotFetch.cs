@@ -27,7 +27,7 @@ internal sealed class SnapshotFetch(
     private readonly SnapshotFetchJob _job = port.Files.Add(new SnapshotFetchJob(
         port.Store.Storage, header => Foreign(options, header) is null ? port.MakeState?.Invoke() : null)
     {
-        FindExtents = topics is null ? null : Topics.SnapshotExtents.Read,
+        FindExtents = topics is null ? null : KeyValue.SnapshotExtents.Read,
     });
     private ArrayBufferWriter<byte> _coming = new();
     private ArrayBufferWriter<byte> _writing = new();

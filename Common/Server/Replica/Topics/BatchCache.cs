@@ -1,4 +1,4 @@
-using Chorus.Common.Topics;
+using Chorus.Common.KeyValue;
 
 namespace Chorus.Common.Replica;
 

@@ -1,5 +1,5 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
-using Chorus.Common.Topics;
 using Google.Protobuf;
 
 namespace Chorus.Common.Replica;

@@ -1,6 +1,6 @@
 using System.Text;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
-using Chorus.Common.Topics;
 using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
 namespace Chorus.Common.Replica;

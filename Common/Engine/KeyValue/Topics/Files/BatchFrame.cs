@@ -3,7 +3,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using static System.Buffers.Binary.BinaryPrimitives;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>
 /// One batch in the file of an extent, which is nothing but batches. A header of 40 bytes, little-endian: 0 CRC-32C of

@@ -1,7 +1,7 @@
 using System.Globalization;
 using Chorus.Common.Protocol;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>Identifies an extent, and names its file. No two extents in the history of a cluster share one.</summary>
 /// <param name="Files">See <see cref="Topic.Files"/>.</param>

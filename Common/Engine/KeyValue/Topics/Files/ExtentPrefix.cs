@@ -1,6 +1,6 @@
 using Chorus.Common.Protocol;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>The beginning of an extent, as far as its batches were verified.</summary>
 /// <param name="Key">The extent.</param>

@@ -3,7 +3,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>
 /// Reads the files of extents, and verifies every batch. A file that is missing or unreadable counts as damaged. Used

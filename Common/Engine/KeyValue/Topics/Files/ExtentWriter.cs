@@ -1,6 +1,6 @@
 using Chorus.Common.Log;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>
 /// Writes and deletes the files of extents. Nothing is durable before <see cref="Sync"/>. One thread.

@@ -1,7 +1,7 @@
 using Chorus.Common.Log;
 using static System.Buffers.Binary.BinaryPrimitives;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>
 /// Lists how much of each extent is flushed here, so that a start need not read the messages. It is only a hint:

@@ -2,7 +2,7 @@ using System.Buffers;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>Serializes a <see cref="TopicPage"/> straight from batches. Reused from page to page.</summary>
 internal sealed class PageBuilder

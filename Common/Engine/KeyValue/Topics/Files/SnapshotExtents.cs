@@ -1,9 +1,8 @@
-using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>Finds the extents that a snapshot needs, without restoring it.</summary>
 internal static class SnapshotExtents

@@ -1,6 +1,6 @@
 using Chorus.Common.Log;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>The folder of message files in a data directory. It is created with its first file.</summary>
 /// <param name="parent">The data directory.</param>

@@ -2,7 +2,7 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 using Google.Protobuf;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>Sends one request at a time to a transfer port, and waits for its response without blocking.</summary>
 /// <param name="transport">Used by nothing else.</param>

@@ -1,6 +1,6 @@
 using Chorus.Common.Protocol;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>A named reader of a topic: an offset for each partition, and the members that share them.</summary>
 internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicPart

@@ -1,6 +1,6 @@
 using Chorus.Common.Protocol;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>Consecutive batches of a partition: the content of one file. Only the last of a partition grows.</summary>
 internal sealed class Extent(ExtentKey key) : TopicPart

@@ -1,6 +1,6 @@
 using Chorus.Raft;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>Stores what <see cref="TopicState"/> only describes. Called with its lock held; must not block.</summary>
 internal interface IMessageSink

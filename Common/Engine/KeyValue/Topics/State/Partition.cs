@@ -1,6 +1,6 @@
 using Chorus.Common.Protocol;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>The offsets of a partition, and the extents that hold its messages.</summary>
 internal sealed class Partition(Topic topic, int number) : TopicPart

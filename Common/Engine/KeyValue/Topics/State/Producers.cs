@@ -1,6 +1,6 @@
 using Chorus.Common.Protocol;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>
 /// The last batches of each producer in each partition. Lasting producers have a list of their own, so that a flood of

@@ -1,7 +1,7 @@
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>Decides which extents a topic no longer keeps.</summary>
 internal static class Retention

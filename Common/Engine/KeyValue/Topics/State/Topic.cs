@@ -1,7 +1,7 @@
 using System.Text;
 using Chorus.Common.Protocol;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>A topic: its settings, partitions and consumers.</summary>
 internal sealed class Topic : TopicPart

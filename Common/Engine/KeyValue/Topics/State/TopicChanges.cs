@@ -2,7 +2,7 @@ using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>Carries out the steps of one command, which <see cref="TopicConditions"/> has allowed.</summary>
 internal readonly struct TopicChanges(TopicState state, LogIndex index, long timeMicros)

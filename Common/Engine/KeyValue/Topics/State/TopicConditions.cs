@@ -1,11 +1,10 @@
 using System.Text;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>Decides whether valid steps may take place. Changes nothing, so a transaction fails as a whole.</summary>
 internal sealed class TopicConditions(TopicState state, Func<ShardTable?> shards)

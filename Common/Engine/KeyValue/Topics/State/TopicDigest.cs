@@ -1,7 +1,6 @@
-using Chorus.Common.KeyValue;
 using Google.Protobuf;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>The sum of the hashes of all parts. A part is hashed when the sum is needed, not at each change.</summary>
 internal sealed class TopicDigest

@@ -1,12 +1,11 @@
 using System.Buffers;
 using System.Text;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Google.Protobuf;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>A state machine that may have topics.</summary>
 internal interface ITopicState

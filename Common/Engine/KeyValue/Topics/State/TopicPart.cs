@@ -1,6 +1,6 @@
 using Chorus.Common.Protocol;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>A part of <see cref="TopicState"/> that is one entry of a snapshot, and one term of the digest.</summary>
 internal abstract class TopicPart

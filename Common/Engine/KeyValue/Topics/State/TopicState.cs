@@ -3,7 +3,7 @@ using Chorus.Raft;
 using Google.Protobuf;
 using Body = Chorus.Common.Protocol.TopicRecord.BodyOneofCase;
 
-namespace Chorus.Common.Topics;
+namespace Chorus.Common.KeyValue;
 
 /// <summary>
 /// The replicated state of all topics. It holds no message: it describes the files that hold them, and hands each new
