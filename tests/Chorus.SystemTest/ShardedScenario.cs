@@ -49,6 +49,8 @@ internal sealed class ShardedScenario(Run run, World world)
         await logger.VerifyAsync(await _counters.VerifyAsync(kv));
 
         run.Say("backup and restore");
+        // The Logger has been stopped for its verification.
+        _faults.BeforeSwitchOff = _ => watchers.CaughtUpAsync();
         await RestoreAsync(watchers);
         await using (Callers callers = new(run))
         {
