@@ -3,7 +3,7 @@ using Chorus.Common.Client;
 
 namespace Chorus.Examples.ChatRoom;
 
-/// <summary>What somebody said. The index is its offset in the room's topic, and the same for everybody.</summary>
+/// <summary>A line of a room. The index is its offset in the room's topic.</summary>
 internal sealed record Line(long Index, DateTimeOffset Time, string Nick, string Text)
 {
     /// <summary>The id of the topic; 0 for a notice of the chat itself.</summary>
@@ -13,7 +13,7 @@ internal sealed record Line(long Index, DateTimeOffset Time, string Nick, string
 }
 
 /// <summary>
-/// Each room is a topic. So everybody gets every line once and in the same order, also those of the last seven days.
+/// Each room is a topic. So each listener gets every line once and in the same order, also those of the last week.
 /// </summary>
 internal sealed class Rooms(string servers) : IAsyncDisposable
 {
