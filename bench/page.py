@@ -102,6 +102,18 @@ def wrapped(text, columns=140):
     return "\n".join([*lines, line])
 
 
+def print_versions(rows, names):
+    """Prints a Markdown table. rows: (what, digits, values by version). With two versions, also the ratio within each repeat."""
+    names = list(names)
+    head = [*names, "ratio"] if len(names) == 2 else names
+    print("| | " + " | ".join(head) + " |\n|---|" + "--:|" * len(head))
+    for what, digits, values in rows:
+        cells = [spread(values[name], digits) for name in names]
+        if len(names) == 2:
+            cells.append(spread([new / old for new, old in zip(*(values[name] for name in names)) if old], 2))
+        print(f"| {what} | " + " | ".join(cells) + " |")
+
+
 def spread(values, digits=0, scale=1):
     """Median [min–max]; only the median where there is one value, or all are alike."""
     values = [v * scale for v in values]

@@ -1,10 +1,11 @@
-"""Clusters of any shape on loopback, with time limits for everything that may hang. Used by experiments and growth."""
+"""Clusters of any shape on loopback, with time limits for everything that may hang."""
 import json
 import os
 import signal
 import subprocess
 import time
 from contextlib import contextmanager
+from types import SimpleNamespace
 
 import harness
 import zmtp
@@ -23,6 +24,19 @@ def build():
     """Builds bin/, unless other programs are named by CHORUS_BIN."""
     if not os.environ.get("CHORUS_BIN"):
         subprocess.run([os.path.join(ROOT, "scripts", "build")], check=True, stdout=subprocess.DEVNULL, timeout=1800)
+
+
+def versions(old):
+    """The folders of programs to measure, by name: this version, and the one that --old names."""
+    if old and not os.path.exists(os.path.join(old, "Kvstore")):
+        raise SystemExit(f"--old: {old} has no Kvstore; name the bin folder of another build")
+    return {"this version": BIN, **({"old version": os.path.abspath(old)} if old else {})}
+
+
+def in_turn(names, repeat):
+    """The order of a repeat: each begins with another name, so that drift favours none."""
+    names = list(names)
+    return names[repeat % len(names):] + names[:repeat % len(names)]
 
 
 class Late(Exception):
@@ -54,9 +68,9 @@ def wait(condition, otherwise, seconds=60, pause=0.1):
 class Replicas(harness.Cluster):
     """Voters, and what follows them. Clusters with different numbers can run side by side."""
 
-    def __init__(self, name, voters=3, kind="Kvstore", number=0):
+    def __init__(self, name, voters=3, kind="Kvstore", number=0, programs=BIN):
         super().__init__(name)
-        self.voters, self.kind = voters, kind
+        self.voters, self.kind, self.programs = voters, kind, programs
         self.base = PORT + PORTS_PER_CLUSTER * number
         self.addresses = [f"127.0.0.1:{self.base + i}" for i in range(voters)]
         self.join = f"127.0.0.1:{self.base + VOTERS_MAX}"
@@ -64,17 +78,48 @@ class Replicas(harness.Cluster):
         self.names = {}  # of the processes: name to process
         self.leader_address = self.addresses[0]
 
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.stop()
+
+    def program(self, name):
+        return os.path.join(self.programs, name)
+
     def start(self, *flags, own=lambda i: ()):
         """flags: of every replica. own: further ones of replica i."""
         for i, address in enumerate(self.addresses):
             self.names[f"node{i}"] = self.sp(
-                program(self.kind), "-id", f"node{i}", "-port", address, "-raft", f":{self.raft + i}",
+                self.program(self.kind), "-id", f"node{i}", "-port", address, "-raft", f":{self.raft + i}",
                 "-hrecov", f":{self.transfer + i}", "-feed", f":{self.feed + i}", "-data", f"{self.dir}/node{i}",
                 "-join" if i else "-hjoin", self.join, "-quiet", *flags, *own(i))
             if i == 0:
                 wait(self.answers, f"the first replica does not answer: {self.complaint()}", 120)
         wait(self.has_leader, f"{self.voters} replicas did not choose a leader: {self.complaint()}", 120)
         return self
+
+    def kill(self, i):
+        self.procs[i].kill()
+        self.procs[i].wait()
+
+    def restart(self, i):
+        """Starts a replica that has ended, with the same command."""
+        with open(f"{self.dir}/p{i}.log", "ab") as log:
+            self.procs[i] = self.names[f"node{i}"] = subprocess.Popen(
+                self.procs[i].args, stdout=log, stderr=log, stdin=subprocess.DEVNULL, cwd=self.dir)
+
+    def settle(self):
+        """Waits until every replica has applied what is committed. Returns the number of the leader."""
+        wait(self.has_leader, "no leader")
+        commit = self.status()["commit"]
+        wait(lambda: all(self.applied(i) >= commit for i in range(self.voters)), "a replica does not catch up")
+        return self.addresses.index(self.leader_address)
+
+    def applied(self, i):
+        """The last index that a replica has applied; -1 if it does not answer."""
+        node = zmtp.status_of(self.addresses[i])
+        return node["applied"] if node else -1
 
     def complaint(self):
         """The last line that a server wrote, which mostly says why."""
@@ -108,13 +153,13 @@ class Replicas(harness.Cluster):
     def status(self):
         return zmtp.status_of(self.leader_address)
 
-    def observe(self, count=1):
+    def observe(self, count=1, *flags):
         """Starts Loggers and waits until they follow."""
         for n in range(count):
             port = PORT + OBSERVERS + n
             self.names[f"log{n}"] = self.sp(
-                program("Logger"), "-id", f"log{n}", "-raft", f":{port}", "-hrecov", f":{port + 20}", "-feed", f":{port + 40}",
-                "-join", self.join, "-logfolder", f"{self.dir}/logs", "-quiet")
+                self.program("Logger"), "-id", f"log{n}", "-raft", f":{port}", "-hrecov", f":{port + 20}", "-feed", f":{port + 40}",
+                "-join", self.join, "-logfolder", f"{self.dir}/logs", "-quiet", *flags)
         wait(lambda: self.following() == count, "an observer does not follow", 60)
 
     def following(self):
@@ -133,16 +178,48 @@ class Replicas(harness.Cluster):
         self.client(folder, "-time", f"{seconds:g}", "-warm", f"{warm:g}", *flags, limit=seconds + warm + limit)
         return results(folder)
 
+    def bench_command(self):
+        """`Client bench` for this cluster, without the flags of the load."""
+        return [self.program("Client"), "bench", "-addrs", ",".join(self.addresses), "-keys", "10000"]
+
+    def measure_writes(self, callers, size, seconds, warm):
+        """Writes with `Client bench`. Returns the fields of harness.measure."""
+        generator, *flags = self.bench_command()
+        measured = SimpleNamespace(procs=self.procs, leader=self.leader, replicas=self.voters, lg=generator, load=flags)
+        return harness.measure(measured, "writes", callers, size, SimpleNamespace(warm=warm, dur=seconds))
+
     def fill(self, commands, *flags, limit=900):
         """Writes a number of commands as fast as it goes."""
         self.client(f"{self.dir}/fill", "-time", "0", "-req", str(commands), "-clients", "256", "-conns", "4", *flags, limit=limit)
 
     def client(self, folder, *flags, limit):
         done = subprocess.run(
-            [program("Client"), "load", "-servers", ",".join(self.addresses), "-out", os.path.abspath(folder), *flags],
+            [self.program("Client"), "load", "-servers", ",".join(self.addresses), "-out", os.path.abspath(folder), *flags],
             cwd=self.dir, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, timeout=limit)
         if done.returncode != 0:
             raise RuntimeError(f"Client load ended with exit code {done.returncode}: {done.stderr.strip()[-300:]}")
+
+
+def observe_all(clusters):
+    """Starts one Logger for all clusters, as a process of the first, and waits until it follows."""
+    ports = [PORT + OBSERVERS + n for n in range(len(clusters))]
+    lists = {"-id": [f"log{n}" for n in range(len(clusters))], "-raft": [f":{port}" for port in ports],
+             "-hrecov": [f":{port + 20}" for port in ports], "-feed": [f":{port + 40}" for port in ports],
+             "-join": [cluster.join for cluster in clusters]}
+    logger = clusters[0].sp(clusters[0].program("Logger"), "-quiet", "-logfolder", f"{clusters[0].dir}/logs",
+                            *(word for flag, values in lists.items() for word in (flag, ",".join(values))))
+    for cluster in clusters:
+        wait(lambda cluster=cluster: cluster.following() == 1, "the Logger does not follow")
+    return logger
+
+
+def logger_transfer(n=0):
+    """The transfer address of Logger n, or of cluster n at the Logger of observe_all."""
+    return f"127.0.0.1:{PORT + OBSERVERS + n + 20}"
+
+
+def logger_feed(n=0):
+    return f"127.0.0.1:{PORT + OBSERVERS + n + 40}"
 
 
 def results(folder):

@@ -1,4 +1,4 @@
-"""Asks a replica for its status over plain TCP: ZeroMQ's protocol ZMTP 3 and Protocol Buffers, without any library.
+"""Asks a node for its status, or writes a key, over plain TCP: ZeroMQ's protocol ZMTP 3 and Protocol Buffers, without any library.
 
 A status that is asked for each second must not cost the start of a process. docs/wire-protocol.md describes both formats.
 """
@@ -9,6 +9,9 @@ GREETING = b"\xff" + bytes(8) + b"\x7f\x03\x00" + b"NULL".ljust(20, b"\0") + byt
 READY = b"\x05READY\x0bSocket-Type\x00\x00\x00\x06DEALER"
 MORE, LONG, COMMAND = 1, 2, 4
 STATUS_REQUEST = bytes([0x0A, 4, 8, 1, 0x22, 0])  # Requests { requests { id = 1, status {} } }
+# Requests { requests { id = 1, write = KvCommand { operation = SET, key = "probe", value = "x" } } }
+WRITE_REQUEST = b"\x0a\x10\x08\x01\x12\x0c\x08\x01\x12\x05probe\x1a\x01x"
+DESCRIBE = bytes([1, 4]).ljust(88, b"\0")  # of the transfer protocol: version 1, type Describe
 KINDS = {1: "voter", 2: "learner", 3: "observer"}
 
 
@@ -99,9 +102,22 @@ def status(connection):
         about = fields(member)
         who = fields(about[1][0])
         members.append({"id": text(who, 1), "kind": KINDS.get(number(who, 3), ""), "match": number(about, 2),
-                        "lag": number(about, 3), "active": bool(number(about, 4))})
+                        "lag": number(about, 3), "active": bool(number(about, 4)),
+                        "lag_bytes": number(about, 5), "lag_ms": number(about, 6)})
     return {"id": text(node, 1), "role": text(node, 4), "commit": number(node, 7), "applied": number(node, 8),
             "last": number(node, 9), "members": members}
+
+
+def write(connection):
+    """Sets the key "probe". Returns the index of the write, or 0 if it was refused."""
+    response = fields(fields(connection.ask(WRITE_REQUEST))[1][0])
+    return 0 if number(response, 2) else number(response, 7)
+
+
+def durable_index(connection):
+    """The last index on the disk of a replica or a Logger. The connection goes to its transfer port."""
+    connection.ask(DESCRIBE)
+    return number(fields(connection.frame()[1]), 5)
 
 
 def status_of(address, timeout=2.0):
