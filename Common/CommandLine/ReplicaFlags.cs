@@ -41,6 +41,8 @@ public sealed class ReplicaFlags
     private readonly FlagOption<string?> _logFolder = Flag.Text(
         "logfolder", "FOLDER", "also write each applied command to a log in this folder, and flush it before "
             + "responding");
+    private readonly FlagOption<bool> _logBatch = Flag.Switch(
+        "logbatch", "with -logfolder: flush once for each batch of commands, not once for each command");
     private readonly FlagOption<string?> _reads = Flag.Text(
         "reads", "index|lease|log", "read mode for requests that do not specify one (default index)")
         .WithVariableIf(text => text != "stale" && !Flag.IsNumber(text));
@@ -92,6 +94,7 @@ public sealed class ReplicaFlags
         var root = new RootCommand(description)
         {
             _id, _port, _raft, _hjoin, _join, _hrecov, _feed, _peers, _data, _inMemory, _restored, _logFolder,
+            _logBatch,
         };
         foreach (Option option in own)
             root.Add(option);
@@ -175,6 +178,7 @@ public sealed class ReplicaFlags
         {
             Host = complete(host),
             LogFolder = logFolder,
+            FlushesLogByBatch = parsed.GetValue(_logBatch),
             Http = parsed.GetValue(_http),
             Tls = _tls.Read(parsed),
             RequiresTokens = TrustedTokens.IsRequired(parsed, _auth),

@@ -23,7 +23,7 @@ public static class ReplicaProcess
         string? folder = host.InMemory ? null : Path.Combine(host.DataDirectory, "log");
         using HostLogging logging = HostLogging.Open(host.Id, folder, options.Verbose, options.Quiet, options.LogForm);
         Func<StateSetting, HostedState> openLogged = options.LogFolder is { } logFolder
-            ? setting => WithLog(open(setting), logFolder, host)
+            ? setting => WithLog(open(setting), logFolder, options)
             : open;
         return logging.Guard(() =>
         {
@@ -54,11 +54,12 @@ public static class ReplicaProcess
         });
     }
 
-    private static HostedState WithLog(HostedState state, string folder, ReplicaHostOptions host)
+    private static HostedState WithLog(HostedState state, string folder, ReplicaProcessOptions options)
     {
         try
         {
-            AppliedLog applied = AppliedLog.Open(state.Machine, folder, host.Id, host.InMemory);
+            AppliedLog applied = AppliedLog.Open(state.Machine, folder, options.Host.Id, options.Host.InMemory);
+            applied.FlushesByBatch = options.FlushesLogByBatch;
             return new HostedState(applied)
             {
                 Image = state.Image,
@@ -82,6 +83,9 @@ public sealed record ReplicaProcessOptions
 
     /// <summary>Folder of the application-level log; null: none.</summary>
     public string? LogFolder { get; init; }
+
+    /// <summary>Whether that log is flushed once for a batch of commands instead of once for each.</summary>
+    internal bool FlushesLogByBatch { get; init; }
 
     /// <summary>File of the CPU trace; null: none.</summary>
     public string? CpuProfile { get; init; }
@@ -128,6 +132,8 @@ public sealed record ReplicaProcessOptions
         ];
         if (Http is { } http && others.Any(other => other?.Port == http.Port))
             throw ChorusException.Usage($"-http: another flag uses port {http.Port}", "Choose a different port");
+        if (FlushesLogByBatch && LogFolder is null)
+            throw ChorusException.Usage("-logbatch requires -logfolder", "Add -logfolder FOLDER, or drop -logbatch");
         if (Verbose && Quiet)
             throw ChorusException.Usage("-v and -quiet cannot be used together");
     }

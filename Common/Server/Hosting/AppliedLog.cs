@@ -40,6 +40,12 @@ public sealed class AppliedLog
     /// <summary>The file that is written.</summary>
     public string Path => _file.Path;
 
+    /// <summary>
+    /// Whether commands are flushed together in <see cref="Applied"/>. The replica must then apply on a thread, which
+    /// holds back the responses of a batch until that call has returned.
+    /// </summary>
+    internal bool FlushesByBatch { get; set; }
+
     /// <inheritdoc/>
     public ulong Digest => _inner.Digest;
 
@@ -103,6 +109,8 @@ public sealed class AppliedLog
     public Code Apply(LogIndex index, long timeMicros, ReadOnlySpan<byte> command, IBufferWriter<byte> response)
     {
         _file.Append(index, timeMicros, command);
+        if (!FlushesByBatch)
+            _file.Flush();
         return _inner.Apply(index, timeMicros, command, response);
     }
 
@@ -131,7 +139,12 @@ public sealed class AppliedLog
     public void Restore(LogIndex index, SnapshotRestore snapshot) => _inner.Restore(index, snapshot);
 
     /// <inheritdoc/>
-    public void Applied(LogIndex index, SessionTable sessions) => _inner.Applied(index, sessions);
+    public void Applied(LogIndex index, SessionTable sessions)
+    {
+        // First the log: a restart does not write the commands again that a state in a file already holds.
+        _file.Flush();
+        _inner.Applied(index, sessions);
+    }
 
     /// <inheritdoc/>
     public SessionTable RestoredSessions() => _inner.RestoredSessions();

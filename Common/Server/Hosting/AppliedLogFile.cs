@@ -1,14 +1,15 @@
+using System.Buffers;
 using Chorus.Common.Log;
 using Chorus.Raft;
 using Microsoft.Win32.SafeHandles;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>One file of an <see cref="AppliedLog"/>: records back to back, each flushed by itself.</summary>
+/// <summary>One file of an <see cref="AppliedLog"/>: records back to back.</summary>
 internal sealed class AppliedLogFile : IDisposable
 {
     private readonly SafeFileHandle _handle;
-    private byte[] _record = new byte[4096];
+    private readonly ArrayBufferWriter<byte> _unwritten = new();
     private long _end;
     private RecordHeader _last;
 
@@ -42,7 +43,7 @@ internal sealed class AppliedLogFile : IDisposable
         }
     }
 
-    /// <summary>Writes and flushes a record, unless it is there already.</summary>
+    /// <summary>Adds a record for the next <see cref="Flush"/>, unless it is there already.</summary>
     public void Append(LogIndex index, long timeMicros, ReadOnlySpan<byte> command)
     {
         if (index <= _last.Index)
@@ -57,14 +58,21 @@ internal sealed class AppliedLogFile : IDisposable
                 "Name another folder");
         }
         int length = RecordHeader.SizeBytes + command.Length;
-        if (_record.Length < length)
-            _record = new byte[2 * length];
-        Span<byte> record = _record.AsSpan(0, length);
+        Span<byte> record = _unwritten.GetSpan(length)[..length];
         ulong chain = RecordCodec.Encode(
             record, index, default, _last.Chain, timeMicros, RecordKind.Command, command);
+        _unwritten.Advance(length);
+        _last = new RecordHeader(command.Length, index, default, chain, timeMicros, RecordKind.Command);
+    }
+
+    /// <summary>Writes the added records and flushes them to the disk.</summary>
+    public void Flush()
+    {
+        if (_unwritten.WrittenCount == 0)
+            return;
         try
         {
-            RandomAccess.Write(_handle, record, _end);
+            RandomAccess.Write(_handle, _unwritten.WrittenSpan, _end);
             LibC.SyncData(_handle, Path);
         }
         catch (IOException error)
@@ -75,8 +83,8 @@ internal sealed class AppliedLogFile : IDisposable
                 "Make room or repair the disk, then start the replica again",
                 error);
         }
-        _end += length;
-        _last = new RecordHeader(command.Length, index, default, chain, timeMicros, RecordKind.Command);
+        _end += _unwritten.WrittenCount;
+        _unwritten.ResetWrittenCount();
     }
 
     public void Dispose() => _handle.Dispose();

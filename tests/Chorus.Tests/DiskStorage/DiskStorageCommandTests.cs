@@ -24,6 +24,8 @@ public sealed class DiskStorageCommandTests
         Assert.Equal(("f.slots", 100, 4096), (options.File, options.Geometry.Slots, options.Geometry.SlotBytes));
         Assert.Equal("127.0.0.1:1", options.Process.Host.ClientEndpoint.ToString());
         Assert.Equal("l", options.Process.LogFolder);
+        Assert.False(options.Process.FlushesLogByBatch);
+        Assert.True(Accept("-id=d1", "-logfolder", "l", "-logbatch").Process.FlushesLogByBatch);
     }
 
     [Theory]
@@ -33,6 +35,7 @@ public sealed class DiskStorageCommandTests
     [InlineData("-slotsize: 1000 is not a multiple of 512", "-id", "d", "-slotsize", "1000")]
     [InlineData("-file: 'here/' is a folder", "-id", "d", "-file", "here/")]
     [InlineData("unknown flag '-preload'", "-id", "d", "-preload", "1,1")]
+    [InlineData("-logbatch requires -logfolder", "-id", "d", "-logbatch")]
     [InlineData("-v and -quiet cannot be used together", "-id", "d", "-v", "-quiet")]
     public void A_wrong_command_line_is_refused_before_anything_is_started(string expected, params string[] args)
     {

@@ -31,6 +31,23 @@ public sealed class AppliedLogTests : IDisposable
     }
 
     [Fact]
+    public void A_batch_is_written_at_its_end_and_gives_the_same_file()
+    {
+        using AppliedLog single = Open(), batched = AppliedLog.Open(new KvStateMachine(), _folder.FullName, "n1", true);
+        batched.FlushesByBatch = true;
+        for (ulong first = 1; first < 30; first += 10)
+        {
+            byte[] before = ReadShared(batched.Path);
+            for (ulong index = first; index < first + 10; index++)
+                Assert.Equal(Apply(single, index, 1000), Apply(batched, index, 1000));
+            Assert.Equal(before, ReadShared(batched.Path));
+            batched.Applied(new LogIndex(first + 9), new SessionTable());
+            Assert.Equal(ReadShared(single.Path), ReadShared(batched.Path));
+        }
+        Assert.Equal(30, Records(ReadShared(batched.Path)).Count);
+    }
+
+    [Fact]
     public void Two_nodes_never_write_one_file()
     {
         using (AppliedLog log = Open())
