@@ -376,14 +376,21 @@ internal sealed class Process : IMachineProcess
             return;
         _clock.BeginRound();
         bool heldBatch = Replica.HoldsBatch;
-        Replica.DoWork();
+        try
+        {
+            Replica.DoWork();
+        }
+        catch (ReplicaStoppedException)
+        {
+            NoteLastRound(_watch);
+            throw;
+        }
         _context.Invariants.Situations.NoteIf(
             heldBatch && Replica.Node.Role != Role.Leader, Situation.LeaderLostWhileBatchWaits);
         NoteResources(Replica.Counters);
         if (Replica.Installed is not null)
         {
-            // In its last round, too, it may have acknowledged entries.
-            _watch.Durable = Math.Min(Replica.Node.DurableIndex.Value, _watch.Mirror.Last);
+            NoteLastRound(_watch);
             _context.Invariants.Installed++;
             Configuration members = Replica.Node.Configuration;
             _context.Invariants.Situations.NoteIf(
@@ -418,6 +425,10 @@ internal sealed class Process : IMachineProcess
         _context.Trace.Step(_node.Name, core.Term.Value, core.Commit.Value, core.LastIndex.Value, (byte)core.Role);
         _loop.WakeAt(_node.Clock.TrueTimeOf(Replica.NextWorkMicros));
     }
+
+    // In its last round, too, it may have acknowledged entries.
+    private void NoteLastRound(NodeWatch watch) =>
+        watch.Durable = Math.Min(Replica.Node.DurableIndex.Value, watch.Mirror.Last);
 
     private void NoteResources(ReplicaCounters counters)
     {
