@@ -140,6 +140,7 @@ public sealed class Replica
         _survey = new MemberSurvey(options, _node, state, _forwarding, clock, logger)
         {
             Resources = voters,
+            Topics = Topics,
             LacksMessageStore = Topics is null && stateMachine is ITopicState { Topics: not null },
         };
         if (size is not null)

@@ -116,6 +116,43 @@ public sealed class TopicCopyTests : IDisposable
     }
 
     [Fact]
+    public async Task The_member_with_the_last_copy_is_not_removed_before_the_others_have_fetched_it()
+    {
+        HostEndpoint[] atA = RunningReplica.FreeEndpoints(5), atB = RunningReplica.FreeEndpoints(5);
+        RunningReplica StartA() => new("a", Folder("a"), snapshots: Often, segmentBytes: 400_000, endpoints: atA);
+        using (RunningReplica first = StartA())
+        {
+            await using ChorusClient publisher = ClientOf(first);
+            await PublishUntilCutAsync(publisher, beyond: 1);
+            using var joined = new RunningReplica("b", Folder("b"), first, endpoints: atB);
+            Waiting.Until(
+                () => publisher.StatusAsync($"{first.Client}").Result!.Members
+                    .Count(one => one.Member.Kind == Common.Protocol.Member.Types.Kind.Voter) == 2,
+                "b votes");
+            await ChangeAsync(publisher, MemberChange.Types.Action.Demote);
+        }
+        File.Delete(MessageFiles("a")[0]);
+        using RunningReplica a = StartA();
+        await using ChorusClient client = ClientOf(a);
+
+        foreach (var action in (MemberChange.Types.Action[])[
+            MemberChange.Types.Action.Remove, MemberChange.Types.Action.Replace])
+        {
+            ClientResult refused = await client.ChangeMembersAsync([new MemberChange { Action = action, Id = "b" }]);
+            Assert.Contains("b may hold the last copy", refused.Message);
+        }
+        using (new RunningReplica("b", Folder("b"), endpoints: atB))
+            await ChangeAsync(client, MemberChange.Types.Action.Remove);
+
+        await AssertAllAsync(client);
+
+        static Task ChangeAsync(ChorusClient client, MemberChange.Types.Action action) => Task.Run(() => Waiting.Until(
+            () => client.ChangeMembersAsync([new MemberChange { Action = action, Id = "b" }]).AsTask().Result.Code
+                is Code.Ok or Code.NotFound,
+            $"{action} b"));
+    }
+
+    [Fact]
     public void A_restored_consumer_keeps_its_offsets_and_has_no_members()
     {
         var state = new TopicState();

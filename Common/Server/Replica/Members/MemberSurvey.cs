@@ -22,7 +22,7 @@ internal sealed class MemberSurvey(
     /// <summary>Pause between two rounds of questions.</summary>
     public const long AskMicros = 5_000_000;
 
-    // The same while a disk may be full.
+    // The same while a disk may be full, or this node lacks messages.
     private const long UrgentAskMicros = 250_000;
 
     private readonly Dictionary<NodeId, Said> _said = [];
@@ -31,13 +31,16 @@ internal sealed class MemberSurvey(
     private long _nextMicros;
     private bool _saidNoDigest;
 
-    private readonly record struct Said(ulong Incarnation, uint CommandVersion);
+    private readonly record struct Said(ulong Incarnation, uint CommandVersion, bool HasAllMessages);
 
     /// <summary>Exchanges memory quotas and the states of disks in the same requests.</summary>
     public VoterResources? Resources { get; init; }
 
     /// <summary>Whether the state machine has topics, and this node cannot store their messages.</summary>
     public bool LacksMessageStore { get; init; }
+
+    /// <summary>Stores the messages of topics; null if this node does not.</summary>
+    public TopicService? Topics { get; init; }
 
     /// <summary>What this node answers when it is asked.</summary>
     public Status Describe()
@@ -50,6 +53,8 @@ internal sealed class MemberSurvey(
         };
         status.Marks.AddRange(Marks());
         Resources?.Describe(status);
+        if (Topics?.MissingBytes is > 0 and ulong missing)
+            status.Topics = new TopicSummary { MissingBytes = missing }.ToByteString();
         return status;
     }
 
@@ -70,7 +75,8 @@ internal sealed class MemberSurvey(
             (_term, _nextMicros) = (node.Term, clock.MonotonicMicros);
             _said.Clear();
         }
-        if (clock.MonotonicMicros < _nextMicros - (Resources is { IsUrgent: true } ? AskMicros - UrgentAskMicros : 0))
+        bool isUrgent = Resources is { IsUrgent: true } || Topics is { MayLack: true };
+        if (clock.MonotonicMicros < _nextMicros - (isUrgent ? AskMicros - UrgentAskMicros : 0))
             return;
         _nextMicros = clock.MonotonicMicros + AskMicros;
         byte[] question = new Request { Status = Resources?.Request() ?? new StatusRequest() }.ToByteArray();
@@ -117,6 +123,31 @@ internal sealed class MemberSurvey(
         return Code.Ok;
     }
 
+    /// <summary>
+    /// Refuses to remove or replace members unless a voter that stays has all messages: they may hold the last copy.
+    /// </summary>
+    /// <returns>Null if the changes may be made.</returns>
+    public OperatorAnswer? CheckRemovals(IEnumerable<MemberChange> changes)
+    {
+        HashSet<NodeId> leaving =
+        [
+            .. from change in changes
+               where change.Action is MemberChange.Types.Action.Remove or MemberChange.Types.Action.Replace
+               join member in node.Configuration.Target.Members on change.Id equals member.Id.Value
+               where member.Incarnation != 0
+               select member.Id,
+        ];
+        if (leaving.Count == 0 || Topics is not { MissingBytes: > 0 } || node.Peers.Any(peer =>
+            peer.RecentlyActive && !leaving.Contains(peer.Id) && node.Configuration.IsTargetVoter(peer.Id)
+            && _said.GetValueOrDefault(peer.Id).HasAllMessages))
+            return null;
+        return new OperatorAnswer(
+            Code.Refused,
+            $"{string.Join(", ", leaving)} may hold the last copy of messages that the remaining voters lack",
+            "Start all members that still have their data, and wait until Client status shows no missing messages. "
+                + "If the messages are lost, Client topic trim gives them up");
+    }
+
     private IEnumerable<Member> Others() =>
         node.Configuration.All.Where(member => member.Id != options.Id && member.Kind != MemberKind.Observer);
 
@@ -127,12 +158,12 @@ internal sealed class MemberSurvey(
         // A version that knows of none of this refuses the question.
         if (said is null)
         {
-            _said[member.Id] = new Said(member.Incarnation, 0);
+            _said[member.Id] = new Said(member.Incarnation, 0, HasAllMessages: false);
             return;
         }
         if (said.Id != member.Id.Value)
             return;
-        _said[member.Id] = new Said(said.Incarnation, said.CommandVersion);
+        _said[member.Id] = new Said(said.Incarnation, said.CommandVersion, HasAllMessages: said.Topics.IsEmpty);
         Resources?.Take(member.Id, said);
         Compare(member.Id, said);
     }

@@ -92,13 +92,21 @@ internal sealed class OperatorRequestHandler(
         else if (membership.Postpones(() => Decide(request, done), answer))
             return;
         else if (!membership.NeedsOtherLeader(ChangesOf(request), out NodeId successor))
-            membership.Change(ChangesOf(request), answer);
+            Change(ChangesOf(request), answer);
         else if (successor.IsNone)
             answer(NoSuccessor);
         else
             // The leader does not take its own vote away: it hands over, and its successor is asked for the change.
             leadership.Begin(
                 successor, outcome => answer(outcome.Code == Code.Ok ? OperatorAnswer.NotLeader : outcome));
+    }
+
+    private void Change(IReadOnlyCollection<MemberChange> changes, Action<OperatorAnswer> answer)
+    {
+        if (survey.CheckRemovals(changes) is { } refusal)
+            answer(refusal);
+        else
+            membership.Change(changes, answer);
     }
 
     private static IReadOnlyCollection<MemberChange> ChangesOf(Request request) =>

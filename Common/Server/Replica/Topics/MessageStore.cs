@@ -68,6 +68,10 @@ internal sealed class MessageStore : IMessageSink
     /// <summary>False when all extents of the state are known to be held.</summary>
     public bool MayLack { get; set; }
 
+    /// <summary>How much of the extents of the state is not here.</summary>
+    public ulong MissingBytes =>
+        MayLack ? (ulong)_state.Extents.Sum(extent => Math.Max(0L, extent.Bytes - HeldOf(extent.Key))) : 0;
+
     /// <summary>Whether more may be applied.</summary>
     public bool HasRoom => Cache.UnwrittenBytes < _port.CacheBytes;
 

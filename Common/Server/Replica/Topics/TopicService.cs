@@ -61,6 +61,19 @@ internal sealed class TopicService : ITopicSource
     /// <summary>Whether <see cref="Work"/> could go on at once.</summary>
     public bool HasWork { get; private set; }
 
+    /// <summary>False when all messages are known to be here. Quick, unlike <see cref="MissingBytes"/>.</summary>
+    public bool MayLack => _store.MayLack;
+
+    /// <summary>How much of the messages is damaged or missing here.</summary>
+    public ulong MissingBytes
+    {
+        get
+        {
+            lock (_state.Lock)
+                return _store.MissingBytes;
+        }
+    }
+
     /// <summary>Takes a TOPIC_FETCH.</summary>
     public void Fetch(in ReplyTarget target, ReadOnlySpan<byte> query)
     {

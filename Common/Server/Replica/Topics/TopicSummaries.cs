@@ -21,8 +21,7 @@ internal static class TopicSummaries
         FetchedFiles = (ulong)fetchedFiles,
         Topics = (uint)state.Topics.Count,
         Bytes = (ulong)state.Topics.Sum(topic => topic.Bytes),
-        MissingBytes = !store.MayLack ? 0
-            : (ulong)state.Extents.Sum(extent => Math.Max(0L, extent.Bytes - store.HeldOf(extent.Key))),
+        MissingBytes = store.MissingBytes,
         LimitBytes = (ulong)Math.Min(state.Topics.Sum(topic => (decimal)topic.Settings.Bytes), long.MaxValue),
         FreeBytes = (ulong)Math.Max(0, store.FreeBytes),
         Largest = { state.Topics.OrderByDescending(topic => topic.Bytes).Take(ListedMax).Select(UsageOf) },
