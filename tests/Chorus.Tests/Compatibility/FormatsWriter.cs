@@ -51,7 +51,8 @@ internal static class FormatsWriter
         (ulong slots, ulong slotsSessions) = SlotFormats.Write(Path.Combine(folder, SlotFormats.Directory));
         ReplicatedState state = StateAt(History, count);
         string groups = set < 3 ? "" : WriteGroup(folder, ShardFormats.Source, ShardFormats.OfSource())
-            + WriteGroup(folder, ShardFormats.Target, ShardFormats.OfTarget());
+            + WriteGroup(folder, ShardFormats.Target, ShardFormats.OfTarget())
+            + WriteGroup(folder, TopicFormats.Directory, TopicFormats.Commands());
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
             $"last {last.Index}\nchain {last.Chain:x16}\nstate {state.Machine.Digest:x16}\n"
@@ -72,6 +73,12 @@ internal static class FormatsWriter
         Entries history = [.. History.Take(2), .. commands.Select(command => (1ul, RecordKind.Command, command))];
         int count = history.Count;
         WriteDirectory(history, Path.Combine(folder, name), Founder, isObserver: false, count - 2, from: 1, count);
+        if (name == TopicFormats.Directory)
+        {
+            TopicFormats.WriteFiles(
+                new PosixStorage(Path.Combine(folder, name)), LogTestOptions.Cluster,
+                sink => StateAt(history, count - 2, sink));
+        }
         return $"{name} {StateAt(history, count).Machine.Digest:x16}\n";
     }
 
@@ -153,9 +160,11 @@ internal static class FormatsWriter
         writer.Finish(entries.Digest);
     }
 
-    private static ReplicatedState StateAt(Entries history, int until)
+    private static ReplicatedState StateAt(Entries history, int until, IMessageSink? sink = null)
     {
-        var state = new ReplicatedState(new KvStateMachine(), new SystemClock());
+        var store = new KvStateMachine();
+        store.Topics.Sink = sink;
+        var state = new ReplicatedState(store, new SystemClock());
         var answers = new ArrayBufferWriter<byte>();
         for (int index = 1; index <= until; index++)
         {

@@ -32,9 +32,12 @@ internal static class StoredFormats
     public static string Copy(int number, string directory, string into)
     {
         string copy = Path.Combine(into, $"{directory}-{number}");
-        Directory.CreateDirectory(copy);
-        foreach (string file in Directory.GetFiles(Path.Combine(Folder(number), directory)))
-            File.Copy(file, Path.Combine(copy, Path.GetFileName(file)));
+        foreach ((string name, byte[] content) in Files(Path.Combine(Folder(number), directory)))
+        {
+            string file = Path.Combine(copy, name);
+            Directory.CreateDirectory(Path.GetDirectoryName(file)!);
+            File.WriteAllBytes(file, content);
+        }
         return copy;
     }
 

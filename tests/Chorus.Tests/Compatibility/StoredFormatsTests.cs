@@ -75,6 +75,27 @@ public sealed class StoredFormatsTests : IDisposable
         Assert.Equal((held, keys, 4ul), (store.Count, part.Keys, part.Table.Move!.Number));
     }
 
+    [Fact]
+    public async Task A_replica_serves_the_stored_messages_and_offsets()
+    {
+        string data = StoredFormats.Copy(3, TopicFormats.Directory, _folder.Path);
+        Assert.Equal(
+            StoredFormats.Expected(3, TopicFormats.Directory),
+            $"{StateReplay.Run(data, null, withUncommitted: false, default).Store.Digest:x16}");
+        using var replica = new RunningReplica(FormatsWriter.Founder, data);
+        await using var client = new ChorusClient(
+            new ChorusClientOptions { Servers = [replica.Client.ToString()], Timeout = TimeSpan.FromSeconds(60) });
+        TopicClient orders = new KeyValueStore(client).Topic("orders");
+
+        var messages =
+            await orders.ReadAsync<string>(TopicPosition.Beginning, new() { StopAtEnd = true }).ToListAsync();
+
+        Assert.Equal(["one", "two", "three"], messages.Select(message => message.Value));
+        Assert.All(messages, message => Assert.Equal(("k", "EUR"), (message.Key, message.Headers["currency"])));
+        TopicInfo info = (await new TopicRequests(client).FindAsync("orders", true, default))!;
+        Assert.Equal(2ul, info.Consumers.Single(consumer => consumer.Name == "billing").Positions[0].Offset);
+    }
+
     [Theory]
     [InlineData("replica")]
     [InlineData("observer")]
