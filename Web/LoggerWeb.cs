@@ -53,7 +53,7 @@ public static class LoggerWeb
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
                 routes => routes.MapGetAndHead("/status", context => Json.AnswerAsync(context, Status(view))),
-                routes => MetricRoutes.Map(routes, Collect),
+                routes => MetricRoutes.Map(routes, _ => Collect()),
                 routes => PageRoutes.Map(routes, watch, stop),
                 routes => TopicReadRoute.Map(routes, pages, guard ?? new(at, tokens is not null, false), stop),
             ],

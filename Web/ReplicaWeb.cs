@@ -1,6 +1,7 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.Metrics;
 using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 
@@ -20,12 +21,12 @@ public static class ReplicaWeb
         if (replica.Options.Http is not { } endpoint)
             return null;
         var health = new ReplicaHealth(replica.View, new SystemClock(), replica.Stop);
-        MetricSet Collect()
+        MetricSet Collect(Principal? caller)
         {
             var set = new MetricSet();
             set.Add("chorus_ready", health.Ready().All(check => check.Trouble is null));
             if (replica.View.Newest is { } figures)
-                ReplicaMetrics.AddTo(set, figures);
+                ReplicaMetrics.AddTo(set, figures with { Status = VisibleTopics.For(figures.Status, caller) });
             ProcessMetrics.AddTo(set, replica.Options.Host.InMemory ? "." : replica.Options.Host.DataDirectory);
             Https.AddMetrics(set, replica.Tls);
             return set;
@@ -38,7 +39,7 @@ public static class ReplicaWeb
         {
             AskShards = probe.AskShardsAsync,
         };
-        var meter = new ChorusMeter(Collect, [new("id", replica.Options.Host.Id)]);
+        var meter = new ChorusMeter(() => Collect(null), [new("id", replica.Options.Host.Id)]);
         return OwnedWebServer.Start(endpoint, replica.Tls, replica.Tokens, replica.Loggers,
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
@@ -51,11 +52,12 @@ public static class ReplicaWeb
     }
 
     private static Task AnswerStatusAsync(HttpContext context, ReplicaSurroundings replica) =>
-        Json.AnswerAsync(context, StatusJson.Of(new ClusterStatus { Nodes = [Own(replica)] }));
+        Json.AnswerAsync(
+            context, StatusJson.Of(new ClusterStatus { Nodes = [Own(replica, TokenGate.CallerOf(context))] }));
 
-    private static NodeStatus Own(ReplicaSurroundings replica) => new(
+    private static NodeStatus Own(ReplicaSurroundings replica, Principal? caller = null) => new(
         replica.Options.Host.Id, replica.Options.Host.AdvertisedClientEndpoint.ToString(),
-        replica.View.Newest?.Status);
+        replica.View.Newest is { } figures ? VisibleTopics.For(figures.Status, caller) : null);
 
     // What this node knows of itself needs no question, and is there when nobody answers.
     private static ClusterStatus With(ClusterStatus status, NodeStatus own) =>

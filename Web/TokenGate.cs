@@ -44,6 +44,9 @@ internal static class TokenGate
             : ServeAsync(context, next, new TokenCaller(token.Caller, tokens), token.Revoked);
     }
 
+    /// <summary>The owner of a request's token; null without <c>-auth</c>.</summary>
+    public static Principal? CallerOf(HttpContext context) => context.Features.Get<TokenCaller>()?.Caller;
+
     /// <summary>The caller's <c>host:port</c>.</summary>
     public static string? AddressOf(HttpContext context) => context.Connection.RemoteIpAddress is { } address
         ? PeerAddresses.TextOf(address, context.Connection.RemotePort)

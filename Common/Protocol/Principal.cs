@@ -28,6 +28,9 @@ internal sealed class Principal
     /// <summary>For messages: "the token of alice".</summary>
     public string Description { get; }
 
+    /// <summary>Whether it has a prefix limit.</summary>
+    public bool IsLimited => _prefixes.Length > 0;
+
     /// <summary>The refusal of a key, or of a listing or watch, that the prefixes do not cover.</summary>
     public Denial OutsidePrefixes => new(
         $"{Description} is limited to keys that begin with {_limit}",

@@ -80,6 +80,10 @@ internal sealed class ClusterWatch : IAsyncDisposable
     /// <summary>Where to wait for what comes behind a message.</summary>
     public Task<byte[]> Next => _next.Task;
 
+    /// <summary>A message without its event about topics, which is the last.</summary>
+    public static ReadOnlyMemory<byte> WithoutTopics(byte[] message) =>
+        message.AsSpan().IndexOf("\nevent: topics\n"u8) is >= 0 and var at ? message.AsMemory(0, at + 1) : message;
+
     /// <summary>Ends all waits.</summary>
     public async ValueTask DisposeAsync()
     {

@@ -57,9 +57,11 @@ internal static partial class PageRoutes
         using var end = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stop);
         using IDisposable watching = watch.Enter();
         (byte[] message, Task<byte[]> next) = watch.Begin();
+        bool isLimited = TokenGate.CallerOf(context) is { IsLimited: true };
         while (true)
         {
-            await context.Response.BodyWriter.WriteAsync(message, end.Token).ConfigureAwait(false);
+            await context.Response.BodyWriter
+                .WriteAsync(isLimited ? ClusterWatch.WithoutTopics(message) : message, end.Token).ConfigureAwait(false);
             message = await next.WaitAsync(end.Token).ConfigureAwait(false);
             next = watch.Next;
         }

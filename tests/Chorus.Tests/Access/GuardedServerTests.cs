@@ -82,6 +82,39 @@ public sealed class GuardedServerTests(GuardedServer server)
     }
 
     [Fact]
+    public async Task Status_metrics_and_page_name_no_topic_outside_a_prefix_limit()
+    {
+        var store = new KeyValueStore(server.Store.Client);
+        await store.Topic("hidden-topic").PublishAsync("1");
+        await store.Topic("own/shown-topic").PublishAsync("1");
+        Func<User, Task<string>>[] views =
+        [
+            user => Task.FromResult(user.Ask(new Request { Status = new() }).Payload.ToStringUtf8()),
+            async user => await (await user.SendAsync("GET", "/status")).Content.ReadAsStringAsync(),
+            async user => await (await user.SendAsync("GET", "/metrics")).Content.ReadAsStringAsync(),
+        ];
+        foreach (Func<User, Task<string>> view in views)
+        {
+            Waiting.Until(() => view(server["limited-reader"]).Result.Contains("shown-topic"), "the topic is shown");
+            Assert.DoesNotContain("hidden-topic", await view(server["limited-reader"]));
+            Assert.Contains("hidden-topic", await view(server["monitor"]));
+        }
+        Assert.Contains("hidden-topic", await PageAsync(server["monitor"], until: "hidden-topic"));
+        Assert.DoesNotContain("hidden-topic", await PageAsync(server["limited-reader"], until: "event: now"));
+
+        // Until that text has come twice, so that all of its first update is there.
+        static async Task<string> PageAsync(User user, string until)
+        {
+            using HttpResponseMessage stream = await user.SendAsync("GET", "/events");
+            using var events = new StreamReader(await stream.Content.ReadAsStreamAsync());
+            List<string> lines = [];
+            while (lines.Count(line => line.Contains(until)) < 2 && lines.Count < 500)
+                lines.Add((await events.ReadLineAsync())!);
+            return string.Join('\n', lines);
+        }
+    }
+
+    [Fact]
     public async Task A_limited_caller_sees_only_its_own_part_of_transactions_and_listings()
     {
         User user = server["limited-reader"];

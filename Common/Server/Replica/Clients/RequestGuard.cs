@@ -43,10 +43,15 @@ internal sealed class RequestGuard(IStateMachine machine, AccessLog log)
         return null;
     }
 
-    /// <summary>A serialized <see cref="Status"/>, with what only this caller needs to know.</summary>
-    public static byte[] StatusFor(Principal? caller, byte[] status) => caller?.Check(Rights.Log) is { } denial
-        ? [.. status, .. new Status { LogRefusal = denial.Message }.ToByteArray()]
-        : status;
+    /// <summary>A serialized <see cref="Status"/>, as this caller may see it.</summary>
+    public static byte[] StatusFor(Principal? caller, byte[] status)
+    {
+        if (caller?.Check(Rights.Log) is not { } denial)
+            return status;
+        Status visible = VisibleTopics.For(Status.Parser.ParseFrom(status), caller);
+        visible.LogRefusal = denial.Message;
+        return visible.ToByteArray();
+    }
 
     private static string NameOf(int field) => Request.Descriptor.FindFieldByNumber(field)?.Name ?? "a request";
 
