@@ -38,9 +38,10 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic)
         {
             throw ChorusException.Failed(
                 "gap", gap.Message,
-                "Pass -skip-gaps, or " + (Consumer is null
-                    ? "begin with -from start"
-                    : $"run Client consumer reset {topic.Name} {Consumer} -to start -partition {gap.Partition}"));
+                "Pass -skip-gaps, or " + (Consumer is not null
+                    ? $"run Client consumer reset {topic.Name} {Consumer} -to start -partition {gap.Partition}"
+                    : From is { Offset: not null } ? "begin with -from start"
+                    : "start a Logger that has them"));
         }
         catch (OperationCanceledException) when (topics.Stop.IsCancellationRequested)
         {

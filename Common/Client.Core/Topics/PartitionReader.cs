@@ -92,6 +92,8 @@ internal sealed class PartitionReader(
     // Null if a Logger may still get the offset.
     private async ValueTask<FetchedPage?> FetchTrimmedAsync(ulong first, CancellationToken cancellation)
     {
+        if (_beginsAnywhere && await BeginsAfterAsync(first, cancellation).ConfigureAwait(false))
+            return SkipTo(first);
         List<string> lacking = [];
         ulong until = first;
         foreach (string logger in await sources.LoggersAsync(cancellation).ConfigureAwait(false))
@@ -112,12 +114,28 @@ internal sealed class PartitionReader(
         if (lacking.Count > 0 && (_failingSinceMs is not { } since
             || Environment.TickCount64 - since < options.Patience.TotalMilliseconds / 4))
             return null;
-        if (!_beginsAnywhere)
+        // A Logger that does not respond may have older messages than the replicas.
+        if (!_beginsAnywhere || lacking.Count > 0)
         {
             var gap = new TopicGapException(topic, (int)fetch.Partition, (long)fetch.Offset, (long)until, remark);
             (options.OnGap ?? throw gap)(gap);
         }
-        fetch.Offset = until;
+        return SkipTo(until);
+    }
+
+    // Whether the message at an offset is older than the time at which reading begins.
+    private async ValueTask<bool> BeginsAfterAsync(ulong offset, CancellationToken cancellation)
+    {
+        var probe = new TopicFetch(fetch) { Offset = offset, BytesMax = 1, WaitMs = 0 };
+        return fetch.NotBeforeMicros > 0
+            && await sources.FetchAsync(probe, cancellation).ConfigureAwait(false) is { IsOk: true } result
+            && new FetchedPage(result.Payload) is { State: PageState.Ok } page
+            && (page.Messages(probe) is [var found, ..] ? (ulong)found.Offset : page.Next) > offset;
+    }
+
+    private FetchedPage SkipTo(ulong offset)
+    {
+        fetch.Offset = offset;
         return new FetchedPage(default);
     }
 

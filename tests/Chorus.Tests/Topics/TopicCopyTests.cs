@@ -46,6 +46,8 @@ public sealed class TopicCopyTests : IDisposable
         using (FileStream last = File.OpenWrite(MessageFiles("log0")[^1]))
             last.SetLength(last.Length - 7);
         await PublishAsync(client, 100);
+        await Assert.ThrowsAsync<TopicGapException>(() => CountAsync(client, TopicPosition.Beginning));
+        Assert.Equal(0, await CountAsync(client, TopicPosition.At(DateTimeOffset.UtcNow.AddDays(1))));
 
         using var logger = new RunningLogger(log0);
         WaitForArchive(logger);
@@ -199,6 +201,10 @@ public sealed class TopicCopyTests : IDisposable
         Enumerable.Range(0, _published),
         await new KeyValueStore(client).Topic("orders").ReadAsync<string>(TopicPosition.At(0), ToEnd)
             .Select(message => int.Parse(message.Value!)).ToListAsync());
+
+    private static Task<int> CountAsync(ChorusClient client, TopicPosition from) => new KeyValueStore(client)
+        .Topic("orders").ReadAsync<string>(from, ToEnd with { Patience = TimeSpan.FromSeconds(8) })
+        .CountAsync().AsTask();
 
     private void WaitForArchive(RunningLogger logger) => Waiting.Until(
         () => logger.View.DescribeTopic("orders")?.Partitions[0].End == (ulong)_published, "all is archived");
