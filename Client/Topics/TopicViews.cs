@@ -44,7 +44,7 @@ internal static class TopicViews
             {
                 table.Add(
                     topic.Name, consumer.Name, $"{number}", $"{consumer.Offsets[number]}", $"{partition.End}",
-                    Units.Count(LagOf(partition, consumer.Offsets[number])), consumer.Owners[number] ?? "-");
+                    Units.Count(partition.End - consumer.Offsets[number]), consumer.Owners[number] ?? "-");
             }
         }
         return table.ToString();
@@ -80,7 +80,7 @@ internal static class TopicViews
             ["partition"] = number,
             ["offset"] = consumer.Offsets[number],
             ["end"] = partition.End,
-            ["lag"] = LagOf(partition, consumer.Offsets[number]),
+            ["lag"] = partition.End - consumer.Offsets[number],
             ["owner"] = consumer.Owners[number],
         })]),
     };
@@ -98,7 +98,4 @@ internal static class TopicViews
     private static long MessagesOf(TopicDescription topic) => topic.Partitions.Sum(one => one.End - one.First);
 
     private static long BytesOf(TopicDescription topic) => topic.Partitions.Sum(one => one.Bytes);
-
-    private static long LagOf(PartitionDescription partition, long offset) =>
-        partition.End - Math.Max(offset, partition.First);
 }

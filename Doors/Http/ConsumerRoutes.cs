@@ -77,11 +77,8 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         Consumer = TopicRequest.NameOf(context, "consumer"),
     });
 
-    private static long LagOf(TopicInfo topic, ConsumerPosition position)
-    {
-        PartitionInfo range = topic.Partitions[(int)position.Partition];
-        return (long)(range.End - Math.Max(position.Offset, range.First));
-    }
+    private static long LagOf(TopicInfo topic, ConsumerPosition position) =>
+        (long)(topic.Partitions[(int)position.Partition].End - position.Offset);
 
     private static TopicPlace? PlaceOf(JsonFields fields, string name) => fields[name] switch
     {

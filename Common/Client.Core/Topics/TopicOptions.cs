@@ -62,8 +62,7 @@ public sealed record TopicDescription(
         consumer.Name, [.. consumer.Positions.Select(position => (long)position.Offset)],
         [.. consumer.Positions.Select(position => position.Owner.Length > 0 ? position.Owner : null)],
         consumer.Members.Count,
-        consumer.Positions.Zip(topic.Partitions, (at, range) => (long)(range.End - Math.Max(at.Offset, range.First)))
-            .Sum());
+        consumer.Positions.Zip(topic.Partitions, (at, range) => (long)(range.End - at.Offset)).Sum());
 }
 
 /// <summary>The messages that the replicas keep of a partition.</summary>
@@ -77,6 +76,6 @@ public sealed record PartitionDescription(long First, long End, long Bytes);
 /// <param name="Offsets">For each partition, the next message to consume.</param>
 /// <param name="Owners">For each partition, the member that consumes it; null while there is none.</param>
 /// <param name="Members">The number of its processes.</param>
-/// <param name="Lag">Messages that are kept and not committed.</param>
+/// <param name="Lag">Messages that are not committed, also those that are trimmed.</param>
 public sealed record ConsumerDescription(
     string Name, IReadOnlyList<long> Offsets, IReadOnlyList<string?> Owners, int Members, long Lag);

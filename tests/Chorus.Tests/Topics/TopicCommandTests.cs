@@ -66,6 +66,17 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
         Assert.Matches("line 1 .* no partition 1", Program.Error);
     }
 
+    [Fact]
+    public void The_lag_of_a_consumer_includes_what_was_trimmed_before_it_was_committed()
+    {
+        Assert.Equal(0, WithInput(Lines(0, 3), "publish", "outrun"));
+        Store.Run("consumer", "reset", "outrun", "c", "-to", "1");
+
+        Store.Run("topic", "trim", "outrun", "-before", "end");
+
+        Assert.Equal(2, (int)Json("consumer", "list", "outrun")[0]["lag"]!);
+    }
+
     [Theory]
     [InlineData("a\r\n\nb", "a||b")]
     [InlineData("\n", "")]
