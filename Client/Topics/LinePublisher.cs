@@ -88,6 +88,8 @@ internal sealed class LinePublisher(
     private void Publish(byte[] line)
     {
         long number = _acknowledged + _pending.Count + 1;
+        if (number == 1)
+            line = WithoutByteOrderMark(line);
         if (topics.Text.IsHex && line.Length <= LineBytesMax)
             line = FromHex(line, number);
         message.Value = UnsafeByteOperations.UnsafeWrap(line);
@@ -101,6 +103,14 @@ internal sealed class LinePublisher(
         _pending.Enqueue((topic.Publisher.PublishAsync(message, options with { Sequence = number }), bytes));
         _pendingBytes += bytes + BytesPerLine;
     }
+
+    private static byte[] WithoutByteOrderMark(byte[] line) => line switch
+    {
+        [0xEF, 0xBB, 0xBF, .. var rest] => rest,
+        [0xFF, 0xFE, ..] or [0xFE, 0xFF, ..] => throw ChorusException.Usage(
+            "the input is UTF-16", "Convert it with iconv -f utf-16 -t utf-8, or use -hex for binary values"),
+        _ => line,
+    };
 
     private static byte[] FromHex(byte[] line, long number)
     {
@@ -132,7 +142,7 @@ internal sealed class LinePublisher(
     {
         ChorusException cause =
             error is ChorusClientException known ? TopicErrors.Explain(known) : CommandErrors.Explain(error);
-        string again = "To continue without duplicates, publish the same lines again with "
+        string again = "To continue without duplicates, publish all lines again with "
             + (options.IsBrief ? $"-producer {options.Producer} within ten minutes" : "the same -producer");
         return new ChorusException(
             cause.ExitCode, cause.Code, $"line {_acknowledged + 1} is the first that may be missing: {cause.Message}",

@@ -77,6 +77,14 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
         Assert.Equal(2, (int)Json("consumer", "list", "outrun")[0]["lag"]!);
     }
 
+    [Fact]
+    public void A_byte_order_mark_is_no_part_of_the_first_message()
+    {
+        Assert.Equal(0, WithInput("\uFEFFa\r\n", "publish", "marked"));
+
+        Assert.Equal("61\n", Store.Run("subscribe", "marked", "-stop-at-end", "-hex"));
+    }
+
     [Theory]
     [InlineData("a\r\n\nb", "a||b")]
     [InlineData("\n", "")]
