@@ -39,6 +39,7 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
     {
         HttpRequest request = context.Request;
         string topic = TopicRequest.TopicOf(context);
+        TopicRequest.AllowOnly(context, "from", "partition", "limit", "wait", "stream");
         bool isStream = PieceWriter.AcceptsEvents(request) || request.IsOn("stream");
         string from = request.Headers["Last-Event-ID"].FirstOrDefault() is { Length: > 0 } last
             ? last
