@@ -35,6 +35,8 @@ def read(cluster: Cluster, topic: str, partition: int, offset: int | None, follo
         sys.exit(f"there is no topic {topic} with a partition {partition}")
     topic_id, kept = parse(found[0])[2], parse(partitions[partition])
     wanted: int = kept.get(1, 0) if offset is None else offset
+    if wanted > kept.get(2, 0):
+        sys.exit(f"the partition ends at offset {kept.get(2, 0)}, before {wanted}")
     served = time.monotonic()
     while follows or wanted < kept.get(2, 0):
         fetch = field(1, topic_id) + field(2, partition) + field(3, wanted) + field(6, WAIT_MS)
