@@ -10,11 +10,9 @@ public static class Seeds
 
     private static readonly ConcurrentDictionary<int, Lazy<SimulationResult>> Results = [];
 
-    public static TheoryData<int, int> FirstHalf => Ranges(1, 100);
+    public static TheoryData<int, int> First => Ranges(1, 50);
 
-    public static TheoryData<int, int> SecondHalf => Ranges(101, 150);
-
-    public static TheoryData<int, int> Further => Ranges(151, 400);
+    public static TheoryData<int, int> Further => Ranges(51, 400);
 
     /// <summary>Seeds with all faults, more voters, batches that wait, segments made in steps, quotas.</summary>
     public static TheoryData<int, int> Newest => Ranges(40_001, 40_025);

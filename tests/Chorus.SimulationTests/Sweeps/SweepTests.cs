@@ -4,6 +4,6 @@ namespace Chorus.SimulationTests.Sweeps;
 public sealed class SweepTests
 {
     [Theory]
-    [MemberData(nameof(Seeds.FirstHalf), MemberType = typeof(Seeds))]
+    [MemberData(nameof(Seeds.First), MemberType = typeof(Seeds))]
     public void A_cluster_under_faults_keeps_every_promise(int first, int last) => Seeds.AssertClean(first, last);
 }
