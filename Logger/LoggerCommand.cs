@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Globalization;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
@@ -11,6 +12,8 @@ internal sealed class LoggerCommand
     private const string DefaultFolder = "data";
     private const string KeepAll = "all";
     private const long KeepBytesMin = 1 << 20;
+    private const string AutomaticPause = "auto";
+    private const int FlushPauseMsMax = 1_000;
 
     private readonly FlagOption<IReadOnlyList<string>> _id = Flag.CommaList(
         "id", "NAME,...", "name of this observer in each cluster; one name for each cluster", text => text);
@@ -34,6 +37,10 @@ internal sealed class LoggerCommand
         ParseSize, null, KeepAll);
     private readonly FlagOption<bool> _newRecord = Flag.Switch(
         "newrecord", "at a gap that no source can fill, keep the old log in a subfolder and begin a new one");
+    private readonly FlagOption<long?> _flushPause = Flag.Value<long?>(
+        "flushpause", "TIME", "least time from one flush to the next, 0 to 1000ms: 0 for the least lag, more for less "
+            + "load on the disk",
+        ParseFlushPause, null, AutomaticPause);
     private readonly FlagOption<bool> _shards = Flag.Switch(
         "shards", "also record the other groups of a sharded store as they join, at the ports after those given");
     private readonly FlagOption<IReadOnlyList<string>> _upstream = Flag.CommaList(
@@ -81,7 +88,7 @@ internal sealed class LoggerCommand
     [
         _id, _raft, _join, _hrecov, _feed, _logFolder, _format, _keep, _newRecord, _upstream, _advertise, _insecure,
         _nice, _chaos, _http, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet, .. _tls.Options, _auth,
-        _shards,
+        _shards, _flushPause,
     ];
 
     private LoggerOptions Read(ParseResult parsed) => new()
@@ -90,6 +97,7 @@ internal sealed class LoggerCommand
         Format = parsed.GetValue(_format),
         KeepBytes = parsed.GetValue(_keep),
         NewRecord = parsed.GetValue(_newRecord),
+        FlushPauseMicros = parsed.GetValue(_flushPause),
         FollowsShards = parsed.GetValue(_shards),
         AdvertisedHost = parsed.GetValue(_advertise),
         Insecure = parsed.GetValue(_insecure),
@@ -165,6 +173,19 @@ internal sealed class LoggerCommand
         "text" => LoggerFormat.Text,
         _ => throw ChorusException.Usage($"-format: unknown format '{text}'", "Use records or text"),
     };
+
+    private static long? ParseFlushPause(string text)
+    {
+        if (text == AutomaticPause)
+            return null;
+        string number = text.EndsWith("ms", StringComparison.Ordinal) ? text[..^2] : text;
+        return int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out int ms)
+            && ms <= FlushPauseMsMax
+            ? ms * 1_000L
+            : throw ChorusException.Usage(
+                $"-flushpause: '{text}' is not a time from 0 to {FlushPauseMsMax}ms",
+                $"Write whole milliseconds, as in 0 or 100ms, or {AutomaticPause}");
+    }
 
     private static long? ParseSize(string text) =>
         text == KeepAll ? null : SizeText.Parse("-keep", text, KeepBytesMin, "1M");

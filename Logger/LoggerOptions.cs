@@ -24,6 +24,9 @@ internal sealed record LoggerOptions
     /// <summary>Whether a record that has a gap is kept in a subfolder, and a new one begins.</summary>
     public bool NewRecord { get; init; }
 
+    /// <summary>The least time from one flush to the next; null: it follows the disk's speed.</summary>
+    public long? FlushPauseMicros { get; init; }
+
     /// <summary>Whether the other groups of the cluster's sharded store are recorded too.</summary>
     public bool FollowsShards { get; init; }
 

@@ -47,6 +47,7 @@ internal static class LoggerProcess
         AdvertisedHost = options.AdvertisedHost,
         KeepBytes = options.KeepBytes,
         BeginsAnewAtGap = options.NewRecord,
+        FlushPauseMicros = options.FlushPauseMicros,
         FollowsShards = options.FollowsShards,
         Chaos = options.Chaos,
         Clusters =

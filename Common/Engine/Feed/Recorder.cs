@@ -147,6 +147,10 @@ public sealed class Recorder : ILogSink
     /// <summary>Closes the file of an unfinished snapshot. Call after the disk's thread has stopped.</summary>
     internal void CloseFiles() => _baseFetch?.Dispose();
 
+    private long FlushPauseMicros => _options.AdaptsFlushPause
+        ? Math.Max(_options.FlushPauseMicros, Math.Min(_flushTookMicros * FlushPauseFactor, FlushPauseMicrosMax))
+        : _options.FlushPauseMicros;
+
     private bool MayBeginAnew =>
         _baseFetch is not null && (_options.BeginsAnewAtGap || _isNew || _log.LastIndex == _log.Base.Index);
 
@@ -213,12 +217,7 @@ public sealed class Recorder : ILogSink
         }
         _log.AppendRecords(records[start..]);
         if (_flushDueMicros == long.MaxValue)
-        {
-            long pause = Math.Clamp(
-                _flushTookMicros * FlushPauseFactor, _options.FlushPauseMicros,
-                Math.Max(_options.FlushPauseMicros, FlushPauseMicrosMax));
-            _flushDueMicros = _flushedMicros + pause;
-        }
+            _flushDueMicros = _flushedMicros + FlushPauseMicros;
         if (isNews)
             _follower.Use(_membership.Sources);
     }

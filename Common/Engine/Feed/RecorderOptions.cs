@@ -7,6 +7,8 @@ namespace Chorus.Common.Feed;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record RecorderOptions
 {
+    internal const long DefaultFlushPauseMicros = 1_000;
+
     /// <summary>Name of the observer, unique in its cluster.</summary>
     public required NodeId Id { get; init; }
 
@@ -40,7 +42,10 @@ public sealed record RecorderOptions
     /// <summary>
     /// Least time between two writes to the disk: records that come meanwhile share the next one. Default 1 ms.
     /// </summary>
-    public long FlushPauseMicros { get; init; } = 1_000;
+    public long FlushPauseMicros { get; init; } = DefaultFlushPauseMicros;
+
+    /// <summary>Whether the pause grows on a disk that is slow or busy. Default true.</summary>
+    internal bool AdaptsFlushPause { get; init; } = true;
 
     /// <summary>Beyond so many bytes the next write does not wait. Default 1 MiB.</summary>
     public long FlushBytes { get; init; } = 1 << 20;

@@ -345,6 +345,8 @@ internal sealed class RecordedCluster : IDisposable
                 KnownMembers = MembersFile.Load(_directory.Storage),
                 KeepBytes = _host.KeepBytes,
                 BeginsAnewAtGap = _host.BeginsAnewAtGap,
+                FlushPauseMicros = _host.FlushPauseMicros ?? RecorderOptions.DefaultFlushPauseMicros,
+                AdaptsFlushPause = _host.FlushPauseMicros is null,
                 Upstream = _options.Upstream,
                 Follow = new LogFollowerOptions
                 {

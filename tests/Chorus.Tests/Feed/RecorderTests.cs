@@ -39,6 +39,25 @@ public sealed class RecorderTests
         Assert.Equal(world.Log.HeaderAt(150).Chain, open.Chain);
     }
 
+    [Theory]
+    [InlineData(0, 20ul)]
+    [InlineData(Second, 10ul)]
+    public void A_fixed_pause_decides_when_the_next_flush_begins(long pauseMicros, ulong durableAtOnce)
+    {
+        using var world = new RecorderWorld(Records(100, (1, Named))) { FlushPauseMicros = pauseMicros };
+        FakeSource a = world.Add("a");
+        world.Start(RecorderWorld.Cluster(true, "a"));
+        world.Pass(2 * Second);
+        foreach (ulong commit in (ulong[])[10, 20])
+        {
+            world.Commit(commit, a);
+            world.Pass(Second / 10);
+        }
+        Assert.Equal(durableAtOnce, world.Durable);
+        world.Pass(Second);
+        Assert.Equal(20ul, world.Durable);
+    }
+
     [Fact]
     public void The_term_is_on_disk_before_the_records_of_it()
     {

@@ -49,6 +49,9 @@ internal sealed class RecorderWorld : FeedWorld, IDiskExecutor, IDisposable
     /// <summary>First index that a transfer needs.</summary>
     public LogIndex Pinned { get; set; } = new(ulong.MaxValue);
 
+    /// <summary>A fixed pause between flushes; null: the default.</summary>
+    public long? FlushPauseMicros { get; init; }
+
     public void Start(Configuration? welcome = null, long? keepBytes = null, Configuration? known = null)
     {
         _log?.Dispose();
@@ -64,6 +67,8 @@ internal sealed class RecorderWorld : FeedWorld, IDiskExecutor, IDisposable
                 Members = welcome?.Members ?? [],
                 KnownMembers = known?.Members ?? [],
                 KeepBytes = keepBytes,
+                FlushPauseMicros = FlushPauseMicros ?? RecorderOptions.DefaultFlushPauseMicros,
+                AdaptsFlushPause = FlushPauseMicros is null,
                 Follow = new LogFollowerOptions
                 {
                     ClusterId = FakeSource.Cluster,

@@ -27,7 +27,7 @@ public sealed class LoggerCommandTests
         LoggerOptions options = Accept(
             "-id=a,b", "--raft", "h:1,:2", "-hrecov=:3,:4", "-feed=h:5,:6", "-logfolder", "x,y", "-format", "text",
             "-keep=20G", "-upstream", ",log9", "-advertise=me", "-insecure", "-nice", "3", "-cpuprofile", "c",
-            "-memprofile=m", "-v");
+            "-memprofile=m", "-v", "-flushpause", "40ms");
         Assert.Equal(["h:1", "127.0.0.1:2"], options.Attachments.Select(cluster => cluster.PeerEndpoint.ToString()));
         Assert.Equal([3, 4], options.Attachments.Select(cluster => cluster.TransferEndpoint.Port));
         Assert.Equal([5, 6], options.Attachments.Select(cluster => cluster.FeedEndpoint.Port));
@@ -35,7 +35,7 @@ public sealed class LoggerCommandTests
         Assert.Equal([null, "log9"], options.Attachments.Select(cluster => cluster.Upstream));
         Assert.All(options.Attachments, cluster => Assert.Null(cluster.JoinEndpoint));
         Assert.Equal((LoggerFormat.Text, 20L << 30), (options.Format, options.KeepBytes));
-        Assert.Equal(3, options.Nice);
+        Assert.Equal((3, 40_000), (options.Nice, options.FlushPauseMicros));
         Assert.Equal(("me", "c", "m"), (options.AdvertisedHost, options.CpuProfile, options.MemoryProfile));
         Assert.True(options.Insecure && options.Verbose);
     }
@@ -70,6 +70,7 @@ public sealed class LoggerCommandTests
     [InlineData("-upstream: 'a' cannot follow itself", "-id", "a", "-raft", ":1", "-upstream", "a")]
     [InlineData("-format: unknown format 'xml'", "-id", "a", "-raft", ":1", "-format", "xml")]
     [InlineData("-keep: '10k' is not a size of at least 1M", "-id", "a", "-raft", ":1", "-keep", "10k")]
+    [InlineData("-flushpause: '2s' is not a time from 0 to 1000ms", "-id", "a", "-raft", ":1", "-flushpause", "2s")]
     [InlineData("-nice: '20' is not a number from 0 to 19", "-id", "a", "-raft", ":1", "-nice", "20")]
     [InlineData("-v and -quiet cannot be used together", "-id", "a", "-raft", ":1", "-v", "-quiet")]
     [InlineData("unknown flag '-hjion'", "-id", "a", "-raft", ":1", "-hjion", ":1")]
