@@ -1,20 +1,16 @@
 """Measures a cluster on loopback: starts servers, runs a load generator, samples /proc at the edges of its window.
 
-The load generator prints BEGIN and END at the edges of the measured window, then one line of JSON. The fields of a result are
-those of the rig for the peers (see README.md), so that results of both can stand in one table. Linux only.
+The load generator prints BEGIN and END at the edges of the measured window, then one line of JSON. Linux only.
 """
-import fcntl
 import json
 import os
 import shutil
 import signal
 import subprocess
 import tempfile
-import time
 
 B = os.environ.get("BENCH_WORK") or os.path.join(tempfile.gettempdir(), "chorus-bench")
 TICKS = os.sysconf("SC_CLK_TCK")
-PEERS = {}
 
 
 def cpu(pid):
@@ -44,9 +40,7 @@ def peak_rss_mb(pid):
 
 
 class Cluster:
-    """Subclass: start() spawns servers with sp() and sets leader (process id), lg and load (generator and arguments)."""
-
-    lg = ""
+    """Processes and their folder. A subclass spawns servers with sp() and sets leader (process id)."""
 
     def __init__(self, name):
         self.name, self.procs, self.dir = name, [], f"{B}/data/{name}"
@@ -71,37 +65,23 @@ class Cluster:
                 p.wait()
         shutil.rmtree(self.dir, ignore_errors=True)
 
-    def observers(self, n):
-        return None
+    def complaint(self):
+        """The last line that a server wrote, which mostly says why."""
+        for i, process in enumerate(self.procs):
+            with open(f"{self.dir}/p{i}.log", errors="replace") as log:
+                lines = log.read().strip().splitlines()
+            if process.poll() is not None or lines:
+                return (lines or ["no message"])[-1][:300]
+        return "no message"
+
+    def check_alive(self):
+        dead = next((p for p in self.procs if p.poll() is not None), None)
+        if dead:
+            raise RuntimeError(f"a server ended with exit code {dead.returncode}: {self.complaint()}")
 
 
-def run(name, what, c, size, obs, rep, a):
-    """One measurement at a time on this machine."""
-    os.makedirs(B, exist_ok=True)
-    with open(B + "/lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        o = {"peer": name, "what": what, "c": c, "size": size, "observers": obs, "rep": rep}
-        k = PEERS[name](name)
-        try:
-            k.start(obs, size)
-            time.sleep(0.5)
-            o.update(measure(k, what, c, size, a))
-            dead = [p.returncode for p in k.procs if p.poll() is not None]
-            if dead:
-                o["died"] = dead
-        except Exception as error:  # the next configuration may still work
-            o["error"] = repr(error)[:300]
-        finally:
-            k.stop()
-    line = json.dumps(o)
-    print(line, flush=True)
-    os.makedirs(a.out, exist_ok=True)
-    with open(f"{a.out}/{name}.jsonl", "a") as f:
-        f.write(line + "\n")
-
-
-def measure(k, what, c, size, a, edge=lambda name: None):
-    """Runs the generator; returns what it reports and what the processes used within its window. edge(name) is called at BEGIN and END."""
+def measure(k, generator, c, size, seconds, warm, mode="put", edge=lambda name: None):
+    """Runs the generator (a command); returns what it reports and what the processes used within its window. edge(name) is called at BEGIN and END."""
     pids = [p.pid for p in k.procs]
     for pid in pids:
         try:
@@ -109,9 +89,8 @@ def measure(k, what, c, size, a, edge=lambda name: None):
                 f.write("5")
         except OSError:
             pass
-    mode = "get" if what == "reads" else "put"
     lg = subprocess.Popen(
-        [k.lg, *k.load, "-c", str(c), "-size", str(size), "-mode", mode, "-warm", str(a.warm), "-dur", str(a.dur)],
+        [*generator, "-c", str(c), "-size", str(size), "-mode", mode, "-warm", str(warm), "-dur", str(seconds)],
         stdout=subprocess.PIPE, text=True)
     o, samples = {}, {}
     try:
@@ -127,11 +106,13 @@ def measure(k, what, c, size, a, edge=lambda name: None):
         if lg.poll() is None:  # a time limit of the caller has passed
             lg.kill()
             lg.wait()
+    if "ops" not in o:
+        raise RuntimeError(f"the load generator ended with exit code {lg.returncode} and no result")
     b, e = samples["BEGIN"], samples["END"]
     ops = max(1, o["ops"])
     per = [y - x for x, y in zip(b[0], e[0])]
     leader = pids.index(k.leader)
-    replicas = getattr(k, "replicas", len(per))  # observers are started behind them
+    replicas = getattr(k, "voters", len(per))  # observers are started after them
     o.update(
         cpu_s_10k=round(sum(per[:replicas]) / ops * 1e4, 3), cpu_s_10k_leader=round(per[leader] / ops * 1e4, 3),
         cpu_s_10k_obs=round(sum(per[replicas:]) / ops * 1e4, 3),

@@ -1,213 +1,337 @@
-"""The systems that bench/compare puts beside Chorus: three servers each on loopback, started and stopped here.
+"""Chorus and the systems that it is compared with: three servers each on loopback, behind one interface.
 
-Only what is installed takes part: etcd, nats-server, redis-server from the distribution, and Go with hashicorp/raft for
-bench/hraft. What is missing is named on the page.
+bench/setup-peers provides the servers and the load generator (bench/loadgen) in the work folder.
 """
+import contextlib
+import glob
 import json
 import os
-import shutil
+import re
 import socket
+import ssl
+import struct
 import subprocess
-import time
 import urllib.request
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
 
 import harness
-from replicas import PORT, ROOT, Replicas, program, wait
+from replicas import PORT, ROOT, Replicas, wait
 
-PEER_LOAD = os.path.join(ROOT, "bench", "PeerLoad", "bin", "Release", "net10.0", "PeerLoad")
-HRAFT = os.path.join(harness.B, "hraft")
-DEBIAN_GO = "/usr/share/gocode"
-BASE = PORT + 400  # clients; the servers reach each other at 10 above
+UNPACKED = Path(harness.B, "peers")
+LOADGEN = str(UNPACKED / "bin/loadgen")
+SERVERS = range(3)
+CLIENT_PORT, PEER_PORT, THIRD_PORT = PORT + 400, PORT + 410, PORT + 420  # of server 0; the others have the next ones
+TIMEOUT_S = 90
 
 
 class Missing(Exception):
-    """A system is not installed."""
+    """A system cannot be downloaded or built on this machine."""
 
 
-class Peer(harness.Cluster):
-    """Three servers under load by bench/PeerLoad."""
+def prepare(part: str) -> None:
+    """Runs bench/setup-peers for one part. That takes no time if the part is there already."""
+    try:
+        subprocess.run([f"{ROOT}/bench/setup-peers", part], check=True, capture_output=True, text=True, timeout=1200)
+    except subprocess.CalledProcessError as error:
+        reason = error.stderr.strip().rpartition("\n")[2]
+        raise Missing(f"bench/setup-peers {part} failed: {reason}") from error
+    except subprocess.TimeoutExpired as error:
+        raise Missing(f"bench/setup-peers {part} timed out") from error
 
-    lg = PEER_LOAD
-    system = ""
 
-    def __init__(self):
+def nats_server() -> str:
+    """The path of nats-server, which is unpacked if needed."""
+    prepare("nats")
+    return str(UNPACKED / "bin/nats-server")
+
+
+def loopback(port: int) -> str:
+    return f"127.0.0.1:{port}"
+
+
+def connect(port: int, timeout_s: float = 3) -> socket.socket:
+    return socket.create_connection(("127.0.0.1", port), timeout_s)
+
+
+def extract(pattern: str, text: str) -> str:
+    found = re.search(pattern, text, re.MULTILINE)
+    if not found:
+        raise ValueError(f"no match for {pattern} in {text[:200]!r}")
+    return found[1]
+
+
+def package_version(name: str) -> str:
+    return extract(rf"^{name}\s(?:\d+:)?([\d.]*\d)", (UNPACKED / "versions").read_text())
+
+
+class System(harness.Cluster):
+    """A cluster of three servers. After launch(), `leader` is the leader's process id."""
+
+    protocol = ""  # of loadgen
+    flush_calls = "fsync,fdatasync,msync"
+    leader: int
+    leader_address: str
+
+    def launch(self) -> None:
+        """Starts the servers and waits until they take writes."""
+        raise NotImplementedError
+
+    def find_leader(self) -> None:
+        raise NotImplementedError
+
+    def stored(self) -> int:
+        """A counter of the leader that each committed write increases by one."""
+        raise NotImplementedError
+
+    def version(self) -> str:
+        raise NotImplementedError
+
+    def bench_command(self) -> list[str]:
+        """The command of the system's own client. Only Chorus has one."""
+        raise NotImplementedError
+
+    def loadgen(self) -> list[str]:
+        """The command of bench/loadgen for this cluster, without the flags of the load."""
+        return [LOADGEN, "-protocol", self.protocol, "-addr", self.leader_address]
+
+    def create_keys(self, *flags: str) -> None:
+        subprocess.run([*self.loadgen(), "-mode", "fill", *flags], check=True, timeout=TIMEOUT_S)
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        try:
+            self.launch()
+            yield
+        finally:
+            for process in self.procs:  # some systems take seconds for a clean stop, and the data is discarded
+                process.kill()
+            self.stop()
+
+
+class Chorus(Replicas, System):
+    protocol = "chorus"
+
+    def __init__(self, encrypted: bool = False) -> None:
         super().__init__("compare")
-        self.clients = [f"127.0.0.1:{BASE + i}" for i in range(3)]
-        self.others = [f"127.0.0.1:{BASE + 10 + i}" for i in range(3)]
+        self.encrypted = encrypted
 
-    def lead(self, number):
-        self.leader = self.procs[number].pid
-        self.load = [self.system, self.clients[number]]
-        return True
+    def launch(self) -> None:
+        if self.encrypted:
+            self.use_keys()
+        self.start()
 
-    def need(self, command):
-        found = shutil.which(command) or shutil.which(command, path="/usr/sbin:/usr/local/sbin")
-        if not found:
-            raise Missing(f"{command} is not installed")
-        return found
+    def find_leader(self) -> None:
+        wait(self.has_leader, "Chorus has no leader", TIMEOUT_S)
 
-    def ready(self, condition):
-        def check():
-            if any(p.poll() is not None for p in self.procs):
-                with open(f"{self.dir}/p0.log", errors="replace") as log:
-                    raise RuntimeError(f"a server ended: {log.read().strip()[-200:]}")
-            try:
-                return condition()
-            except (OSError, ValueError, KeyError):
-                return False
-        wait(check, f"{self.system} is not ready within 40 s", 40, 0.2)
+    def stored(self) -> int:
+        status = self.status()
+        if status is None:
+            raise RuntimeError("the leader does not answer a status request")
+        return int(status["commit"])
+
+    def version(self) -> str:
+        return subprocess.check_output([self.program("Kvstore"), "--version"], text=True).split()[1]
 
 
-class Chorus(Replicas):
-    """Chorus with its own load generator."""
+class Peer(System):
+    """Another system. A subclass gives the command of each server, and says whether it leads."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         super().__init__("compare")
-        self.lg, self.load = program("Client"), ["bench", "-addrs", ",".join(self.addresses), "-keys", "10000"]
+
+    def command(self, number: int, data: Path) -> list[object]:
+        """The command line of a server. Writes the files that it needs; `data` is its empty directory."""
+        raise NotImplementedError
+
+    def leads(self, number: int) -> bool:
+        raise NotImplementedError
+
+    def launch(self) -> None:
+        for number in SERVERS:
+            data = Path(self.dir, f"n{number}")
+            data.mkdir()
+            self.sp(*self.command(number, data))
+        self.find_leader()
+
+    def find_leader(self) -> None:
+        wait(self.has_leader, f"{type(self).__name__} has no leader after {TIMEOUT_S} s", TIMEOUT_S)
+
+    def has_leader(self) -> bool:
+        self.check_alive()
+        for number, process in enumerate(self.procs):
+            with contextlib.suppress(OSError, ValueError, LookupError):  # a server that is starting
+                if self.leads(number):
+                    self.leader, self.leader_number = process.pid, number
+                    self.leader_address = loopback(CLIENT_PORT + number)
+                    return True
+        return False
 
 
 class Etcd(Peer):
-    system = "etcd"
+    protocol = "etcd"
 
-    def start(self):
-        command = self.need("etcd")
-        members = ",".join(f"n{i}=http://{peer}" for i, peer in enumerate(self.others))
-        for i in range(3):
-            self.sp(command, "--name", f"n{i}", "--data-dir", f"{self.dir}/n{i}", "--initial-cluster", members,
-                    "--listen-client-urls", f"http://{self.clients[i]}", "--advertise-client-urls", f"http://{self.clients[i]}",
-                    "--listen-peer-urls", f"http://{self.others[i]}", "--initial-advertise-peer-urls", f"http://{self.others[i]}",
-                    "--logger", "zap", "--log-level", "error", "--quota-backend-bytes", str(8 << 30))
-        self.ready(lambda: any(self.leads(i) for i in range(3)))
+    def __init__(self, encrypted: bool = False) -> None:
+        super().__init__()
+        self.encrypted, self.certificate = encrypted, f"{self.dir}/tls"
 
-    def leads(self, i):
-        request = urllib.request.Request(f"http://{self.clients[i]}/v3/maintenance/status", b"{}")
-        with urllib.request.urlopen(request, timeout=2) as answer:
-            status = json.load(answer)
-        return status.get("leader") == status["header"]["member_id"] and self.lead(i)
+    def launch(self) -> None:
+        if self.encrypted:
+            subprocess.run(
+                ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                 "-subj", "/CN=bench", "-addext", "subjectAltName=IP:127.0.0.1",
+                 "-keyout", f"{self.certificate}.key", "-out", f"{self.certificate}.crt"],
+                check=True, capture_output=True, timeout=TIMEOUT_S)
+        super().launch()
+
+    def url(self, port: int) -> str:
+        return f"{'https' if self.encrypted else 'http'}://{loopback(port)}"
+
+    def command(self, number: int, data: Path) -> list[object]:
+        clients, peers = self.url(CLIENT_PORT + number), self.url(PEER_PORT + number)
+        tls = [f"cert-file={self.certificate}.crt", f"key-file={self.certificate}.key",
+               f"trusted-ca-file={self.certificate}.crt", "client-cert-auth"] if self.encrypted else []
+        return [
+            UNPACKED / "usr/bin/etcd", "--name", f"n{number}", "--data-dir", data, "--log-level", "error",
+            "--listen-client-urls", clients, "--advertise-client-urls", clients,
+            "--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers,
+            "--initial-cluster", ",".join(f"n{n}={self.url(PEER_PORT + n)}" for n in SERVERS),
+            "--quota-backend-bytes", 8 << 30,
+            # gRPC is faster on a port that it does not share with HTTP, above all with TLS.
+            "--listen-client-http-urls", self.url(THIRD_PORT + number),
+            *(f"--{side}{flag}" for side in ("", "peer-") for flag in tls)]
+
+    def loadgen(self) -> list[str]:
+        return [*super().loadgen(), *(["-tls", self.certificate] if self.encrypted else [])]
+
+    def metric(self, number: int, name: str) -> float:
+        handlers: list[urllib.request.BaseHandler] = [urllib.request.ProxyHandler({})]
+        if self.encrypted:
+            context = ssl.create_default_context(cafile=f"{self.certificate}.crt")
+            context.load_cert_chain(f"{self.certificate}.crt", f"{self.certificate}.key")
+            handlers.append(urllib.request.HTTPSHandler(context=context))
+        with urllib.request.build_opener(*handlers).open(f"{self.url(THIRD_PORT + number)}/metrics", timeout=3) as page:
+            return float(extract(rf"^{name} (\S+)", page.read().decode()))
+
+    def leads(self, number: int) -> bool:
+        return self.metric(number, "etcd_server_is_leader") == 1
+
+    def stored(self) -> int:
+        return int(self.metric(self.leader_number, "etcd_mvcc_put_total"))
+
+    def version(self) -> str:
+        return package_version("etcd-server")
 
 
-class Hraft(Peer):
-    system = "frames"
+class RaftLibrary(Peer):
+    """A small server of ours on a Raft library. bench/hraft/main.go describes the protocol."""
 
-    def start(self):
-        build_hraft(self.need("go"))
-        members = ",".join(f"n{i}={peer}" for i, peer in enumerate(self.others))
-        for i in range(3):
-            os.makedirs(f"{self.dir}/n{i}")
-            self.sp(HRAFT, "-id", f"n{i}", "-addr", self.clients[i], "-raft", self.others[i], "-dir", f"{self.dir}/n{i}", "-members", members)
-        self.ready(lambda: any(self.leads(i) for i in range(3)))
+    protocol = "frames"
 
-    def leads(self, i):
-        with connect(self.clients[i]) as s:
-            s.sendall(b"\0\0\0\1S")
-            return s.recv(100)[4:] == b"+Leader" and self.lead(i)
+    def status(self, number: int) -> list[bytes]:
+        """Role and applied index."""
+        with connect(CLIENT_PORT + number) as connection:
+            connection.sendall(struct.pack(">IIc", 5, 0, b"S"))
+            return connection.recv(200)[8:].split()
+
+    def leads(self, number: int) -> bool:
+        return self.status(number)[0] == b"+Leader"
+
+    def stored(self) -> int:
+        return int(self.status(self.leader_number)[1])
+
+
+class Hraft(RaftLibrary):
+    def command(self, number: int, data: Path) -> list[object]:
+        return [UNPACKED / "bin/hraft", "-n", number, "-port", CLIENT_PORT + number, "-raft", PEER_PORT, "-dir", data]
+
+    def version(self) -> str:
+        return package_version("golang-github-hashicorp-raft-dev")
+
+
+class DotNext(RaftLibrary):
+    flush_calls = "pwrite64,msync"  # its files are opened with O_SYNC
+
+    def command(self, number: int, data: Path) -> list[object]:
+        return [UNPACKED / "dotnext/DotNextKv", number, CLIENT_PORT + number, PEER_PORT, data]
+
+    def version(self) -> str:
+        return extract(r"DotNext.Net.Cluster/([\d.]+)", (UNPACKED / "dotnext/DotNextKv.deps.json").read_text())
 
 
 class Nats(Peer):
-    system = "nats"
+    """A plain JetStream stream. It only appends, which is less work than a key-value bucket."""
 
-    def start(self):
-        command = self.need("nats-server")
-        routes = ", ".join(f'"nats-route://{peer}"' for peer in self.others)
-        for i in range(3):
-            with open(f"{self.dir}/n{i}.conf", "w") as f:
-                f.write(f'server_name: n{i}\nlisten: "{self.clients[i]}"\njetstream {{ store_dir: "{self.dir}/n{i}" }}\n'
-                        f'cluster {{ name: compare, listen: "{self.others[i]}", routes: [{routes}] }}\n')
-            self.sp(command, "-c", f"{self.dir}/n{i}.conf")
-        self.ready(self.has_stream)
+    protocol = "nats"
 
-    def has_stream(self):
-        """Creates the stream; the load goes to the server that leads it."""
-        stream = json.dumps({"name": "BENCH", "subjects": ["bench.>"], "storage": "file", "num_replicas": 3, "retention": "limits",
-                             "max_msgs_per_subject": 1, "discard": "old"}).encode()
-        with connect(self.clients[0]) as s:
-            reader = s.makefile("rb")
-            s.sendall(b'CONNECT {"verbose":false}\r\nSUB answer 1\r\n'
-                      b"PUB $JS.API.STREAM.CREATE.BENCH answer %d\r\n%s\r\n" % (len(stream), stream))
-            while True:
-                line = reader.readline()
-                if not line:
-                    return False
-                if line.startswith(b"MSG"):
-                    answer = json.loads(reader.read(int(line.split()[-1])))
-                    leader = answer.get("cluster", {}).get("leader")
-                    return bool(leader) and self.lead(int(leader[1:]))
+    def __init__(self, sync: bool = False) -> None:
+        super().__init__()
+        self.sync = sync
 
+    def command(self, number: int, data: Path) -> list[object]:
+        settings = data.with_suffix(".conf")
+        settings.write_text(json.dumps({
+            "server_name": f"n{number}",
+            "listen": loopback(CLIENT_PORT + number),
+            "jetstream": {"store_dir": str(data), **({"sync_interval": "always"} if self.sync else {})},
+            "cluster": {"name": "bench", "listen": loopback(PEER_PORT + number),
+                        "routes": [f"nats-route://{loopback(PEER_PORT + n)}" for n in SERVERS]},
+        }, indent=2))
+        return [UNPACKED / "bin/nats-server", "-c", settings]
 
-class Redis(Peer):
-    system = "redis"
+    def stream_request(self, number: int, verb: str, body: str = "", timeout_s: float = 3) -> Any:
+        with connect(CLIENT_PORT + number, timeout_s) as connection, connection.makefile("rb") as lines:
+            connection.sendall(f'CONNECT {{"verbose":false}}\r\nSUB {verb} 1\r\n'
+                               f"PUB $JS.API.STREAM.{verb}.bench {verb} {len(body)}\r\n{body}\r\n".encode())
+            return next((json.loads(lines.readline()) for line in lines if line.startswith(b"MSG")), {})
 
-    def start(self):
-        command = self.need("redis-server")
-        master_host, master_port = self.clients[0].split(":")
-        for i in range(3):
-            os.makedirs(f"{self.dir}/n{i}")
-            self.sp(command, "--port", self.clients[i].split(":")[1], "--bind", "127.0.0.1", "--dir", f"{self.dir}/n{i}",
-                    "--appendonly", "yes", "--appendfsync", "always", "--save", "", "--repl-diskless-sync-delay", "0",
-                    *(["--replicaof", master_host, master_port] if i else []))
-        self.ready(self.has_replicas)
+    def leads(self, number: int) -> bool:
+        # Creating the stream is idempotent. There is no response until JetStream has a leader of its own.
+        stream = json.dumps({"name": "bench", "subjects": ["bench.>"], "storage": "file", "num_replicas": len(SERVERS)})
+        return bool(self.stream_request(number, "CREATE", stream, timeout_s=0.5)["cluster"]["leader"] == f"n{number}")
 
-    def has_replicas(self):
-        with connect(self.clients[0]) as s:
-            s.sendall(b"INFO replication\r\n")
-            time.sleep(0.05)
-            return s.recv(65536).count(b"state=online") == 2 and self.lead(0)
+    def stored(self) -> int:
+        return int(self.stream_request(self.leader_number, "INFO")["state"]["last_seq"])
+
+    def version(self) -> str:
+        return package_version("nats-server")
 
 
-class Echo(Peer):
-    """No system at all: one process that answers at once."""
+class ZooKeeper(Peer):
+    protocol = "zookeeper"
+    JARS = ("zookeeper", "zookeeper-jute", "slf4j-api", "slf4j-nop", "metrics-core", "snappy-java", "commons-io",
+            "netty-*[a-z]")
+    # Only the quick compiler: the optimizing one would compete for the cores throughout a short run.
+    JVM_FLAGS = ("-Xms512m", "-Xmx512m", "-Xmn64m", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-XX:TieredStopAtLevel=1")
 
-    system = "frames"
+    def launch(self) -> None:
+        super().launch()
+        self.create_keys()  # setData needs existing nodes
 
-    def start(self):
-        self.sp(PEER_LOAD, "echo", self.clients[0])
-        self.ready(lambda: connect(self.clients[0]).close() is None and self.lead(0))
+    def command(self, number: int, data: Path) -> list[object]:
+        (data / "myid").write_text(str(number + 1))
+        settings = data.with_suffix(".cfg")
+        settings.write_text("".join(f"{name}={value}\n" for name, value in {
+            "tickTime": 2000, "initLimit": 10, "syncLimit": 5, "dataDir": data, "admin.enableServer": "false",
+            "clientPort": CLIENT_PORT + number, "clientPortAddress": "127.0.0.1", "clientPortListenBacklog": 1024,
+            "maxClientCnxns": 0, "maxSessionTimeout": 600_000,
+            **{f"server.{n + 1}": f"{loopback(PEER_PORT + n)}:{THIRD_PORT + n}" for n in SERVERS},
+        }.items()))
+        jars = [jar for name in self.JARS for jar in glob.glob(f"{UNPACKED}/usr/share/java/{name}.jar")]
+        return ["java", *self.JVM_FLAGS, "-cp", os.pathsep.join(jars),
+                "org.apache.zookeeper.server.quorum.QuorumPeerMain", settings]
 
+    def status(self, number: int) -> str:
+        with connect(CLIENT_PORT + number) as connection, connection.makefile() as response:
+            connection.sendall(b"srvr")
+            return response.read()
 
-def connect(address):
-    host, port = address.split(":")
-    connection = socket.create_connection((host, int(port)), 2)
-    connection.settimeout(5)
-    return connection
+    def leads(self, number: int) -> bool:
+        return "Mode: leader" in self.status(number) and all("Mode: " in self.status(n) for n in SERVERS)
 
+    def stored(self) -> int:
+        return int(extract(r"Zxid: (\w+)", self.status(self.leader_number)), 16) & 0xFFFFFFFF  # without the epoch
 
-def build_load():
-    """Builds bench/PeerLoad where a source has changed."""
-    folder = os.path.join(ROOT, "bench", "PeerLoad")
-    sources = [entry.stat().st_mtime for entry in os.scandir(folder) if entry.name.endswith((".cs", ".csproj"))]
-    if os.path.exists(PEER_LOAD) and os.path.getmtime(PEER_LOAD[:-len("PeerLoad")] + "PeerLoad.dll") > max(sources):
-        return
-    subprocess.run(["dotnet", "build", folder, "-c", "Release", "-v", "q"],
-                   check=True, stdout=subprocess.DEVNULL, timeout=1200)
-
-
-def build_hraft(go):
-    """Builds bench/hraft once: with the packages of Debian where they are installed, otherwise with Go's modules."""
-    source = os.path.join(ROOT, "bench", "hraft", "main.go")
-    if os.path.exists(HRAFT) and os.path.getmtime(HRAFT) > os.path.getmtime(source):
-        return
-    folder = os.path.join(harness.B, "gopath", "src", "hraft")
-    os.makedirs(folder, exist_ok=True)
-    shutil.copy(source, folder)
-    environment = {**os.environ, "GOCACHE": os.path.join(harness.B, "gocache")}
-    commands = [[go, "build", "-o", HRAFT, "."]]
-    if os.path.isdir(f"{DEBIAN_GO}/src/github.com/hashicorp/raft-boltdb"):
-        environment.update(GO111MODULE="off", GOPATH=f"{harness.B}/gopath:{DEBIAN_GO}")
-    elif not os.path.exists(os.path.join(folder, "go.mod")):
-        commands = [[go, "mod", "init", "hraft"], [go, "mod", "tidy"], *commands]
-    for command in commands:
-        done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, timeout=300)
-        if done.returncode != 0:
-            raise Missing("hashicorp/raft cannot be built (Debian: apt-get install golang-github-hashicorp-raft-dev "
-                          f"golang-github-hashicorp-raft-boltdb-dev): {done.stderr.strip()[-200:]}")
-
-
-# Name, class, and what has happened to a write before it is answered.
-PEERS = {
-    "chorus": ("Chorus", Chorus, "flushed to the disks of a majority, and applied"),
-    "etcd": ("etcd", Etcd, "flushed to the disks of a majority, and applied"),
-    "hraft": ("hashicorp/raft, BoltDB", Hraft, "flushed to the disks of a majority, and applied"),
-    "nats": ("NATS JetStream, three replicas", Nats, "written by a majority, flushed by none: that happens every two minutes"),
-    "redis": ("redis, WAIT 1", Redis, "flushed by the master, received by one replica; without consensus, a fail-over can lose it"),
-    "echo": ("no system", Echo, "nothing: a process answers at once, which shows the limit of the sockets"),
-}
+    def version(self) -> str:
+        return package_version("libzookeeper-java")

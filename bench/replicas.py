@@ -5,7 +5,6 @@ import signal
 import subprocess
 import time
 from contextlib import contextmanager
-from types import SimpleNamespace
 
 import harness
 import zmtp
@@ -77,6 +76,7 @@ class Replicas(harness.Cluster):
         self.raft, self.transfer, self.feed = (self.base + VOTERS_MAX + 1 + i * VOTERS_MAX for i in range(3))
         self.names = {}  # of the processes: name to process
         self.leader_address = self.addresses[0]
+        self.keyring = []  # flags that every program needs after use_keys()
 
     def __enter__(self):
         return self
@@ -87,13 +87,21 @@ class Replicas(harness.Cluster):
     def program(self, name):
         return os.path.join(self.programs, name)
 
+    def use_keys(self):
+        """Makes keys for the voters and a client, so that all traffic is encrypted. Call it before start()."""
+        self.keyring = ["-keyring", f"{self.dir}/keys"]
+        members = ",".join(f"node{i}" for i in range(self.voters))
+        for names in (["server"], [members, "-role", "member"], ["client", "-role", "client"]):
+            subprocess.run([self.program("Client"), "keys", "new", *names, *self.keyring],
+                           check=True, stdout=subprocess.DEVNULL, timeout=60)
+
     def start(self, *flags, own=lambda i: ()):
         """flags: of every replica. own: further ones of replica i."""
         for i, address in enumerate(self.addresses):
             self.names[f"node{i}"] = self.sp(
                 self.program(self.kind), "-id", f"node{i}", "-port", address, "-raft", f":{self.raft + i}",
                 "-hrecov", f":{self.transfer + i}", "-feed", f":{self.feed + i}", "-data", f"{self.dir}/node{i}",
-                "-join" if i else "-hjoin", self.join, "-quiet", *flags, *own(i))
+                "-join" if i else "-hjoin", self.join, "-quiet", *self.keyring, *flags, *own(i))
             if i == 0:
                 wait(self.answers, f"the first replica does not answer: {self.complaint()}", 120)
         wait(self.has_leader, f"{self.voters} replicas did not choose a leader: {self.complaint()}", 120)
@@ -121,27 +129,13 @@ class Replicas(harness.Cluster):
         node = zmtp.status_of(self.addresses[i])
         return node["applied"] if node else -1
 
-    def complaint(self):
-        """The last line that a server wrote, which mostly says why."""
-        for i, process in enumerate(self.procs):
-            with open(f"{self.dir}/p{i}.log", errors="replace") as log:
-                lines = log.read().strip().splitlines()
-            if process.poll() is not None or lines:
-                return (lines or ["no message"])[-1][:300]
-        return "no message"
-
-    def check_alive(self):
-        dead = next((p for p in self.procs if p.poll() is not None), None)
-        if dead:
-            raise RuntimeError(f"a server ended with exit code {dead.returncode}: {self.complaint()}")
-
     def answers(self):
         self.check_alive()
-        return zmtp.status_of(self.addresses[0]) is not None
+        return self.status_of(self.addresses[0]) is not None
 
     def has_leader(self):
         self.check_alive()
-        found = [zmtp.status_of(address) for address in self.addresses]
+        found = [self.status_of(address) for address in self.addresses]
         if any(node is None for node in found):
             return False
         for address, node, process in zip(self.addresses, found, self.procs):
@@ -151,7 +145,13 @@ class Replicas(harness.Cluster):
         return False
 
     def status(self):
-        return zmtp.status_of(self.leader_address)
+        return self.status_of(self.leader_address)
+
+    def status_of(self, address):
+        if not self.keyring:
+            return zmtp.status_of(address)
+        node = client_status(address, *self.keyring, programs=self.programs)  # zmtp.py cannot encrypt
+        return node and {**node, "commit": node["commit_index"]}
 
     def observe(self, count=1, *flags):
         """Starts Loggers and waits until they follow."""
@@ -180,13 +180,11 @@ class Replicas(harness.Cluster):
 
     def bench_command(self):
         """`Client bench` for this cluster, without the flags of the load."""
-        return [self.program("Client"), "bench", "-addrs", ",".join(self.addresses), "-keys", "10000"]
+        return [self.program("Client"), "bench", "-addrs", ",".join(self.addresses), "-keys", "10000", *self.keyring]
 
     def measure_writes(self, callers, size, seconds, warm):
         """Writes with `Client bench`. Returns the fields of harness.measure."""
-        generator, *flags = self.bench_command()
-        measured = SimpleNamespace(procs=self.procs, leader=self.leader, replicas=self.voters, lg=generator, load=flags)
-        return harness.measure(measured, "writes", callers, size, SimpleNamespace(warm=warm, dur=seconds))
+        return harness.measure(self, self.bench_command(), callers, size, seconds, warm)
 
     def fill(self, commands, *flags, limit=900):
         """Writes a number of commands as fast as it goes."""
@@ -220,6 +218,17 @@ def logger_transfer(n=0):
 
 def logger_feed(n=0):
     return f"127.0.0.1:{PORT + OBSERVERS + n + 40}"
+
+
+def client_status(address, *flags, programs=BIN):
+    """All that `Client status` reports of one node, with its counters; None when it does not answer."""
+    done = subprocess.run([os.path.join(programs, "Client"), "status", "-servers", address, "-only", "-timeout", "1", "-o", "json", *flags],
+                          capture_output=True, text=True, timeout=60)
+    try:
+        node = json.loads(done.stdout)["nodes"][0]
+    except ValueError:
+        return None
+    return node if node["answers"] else None
 
 
 def results(folder):

@@ -1,22 +1,23 @@
-// A replica of a key-value store on hashicorp/raft with BoltDB, for bench/compare. Each command is flushed by a majority and
-// applied before it is answered.
+// Hraft is a key-value replica on hashicorp/raft and BoltDB, for bench/compare. It is tuned for throughput: a log
+// cache, buffered applies, batches of up to 1,024 entries, and no snapshots.
 //
-// A connection carries frames: length (4 bytes, big-endian) and body, answered in order. 'P', length of the key (1 byte), key,
-// value: set. 'S': state. Answers begin with '+', errors with '-'.
+// A frame has the length of the rest (32 bits, big-endian), a tag (32 bits) and a body. A response repeats the tag, and
+// a connection may have any number of requests outstanding. The body of a request is 'P', the length of the key (one
+// byte), key and value; or 'S', which asks for role and applied index. A response starts with '+', an error with '-'.
 package main
 
 import (
 	"bufio"
 	"encoding/binary"
-	"encoding/gob"
+	"errors"
 	"flag"
+	"fmt"
 	"io"
 	"log"
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
-	"sync"
+	"runtime"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,129 +25,119 @@ import (
 )
 
 const (
-	frameBytesMax = 8 << 20
-	applyTimeout  = 10 * time.Second
+	replicas    = 3
+	queueLength = 1024
 )
 
-// store is the replicated state.
-type store struct {
-	mutex  sync.Mutex
-	values map[string][]byte
-}
+type store map[string][]byte
 
-func (s *store) Apply(entry *raft.Log) interface{} {
-	length := int(entry.Data[1])
-	s.mutex.Lock()
-	s.values[string(entry.Data[2:2+length])] = entry.Data[2+length:]
-	s.mutex.Unlock()
+func (s store) Apply(entry *raft.Log) any {
+	keyEnd := 2 + int(entry.Data[1])
+	s[string(entry.Data[2:keyEnd])] = entry.Data[keyEnd:]
 	return nil
 }
 
-func (s *store) Snapshot() (raft.FSMSnapshot, error) {
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
-	copied := make(map[string][]byte, len(s.values))
-	for key, value := range s.values {
-		copied[key] = value
-	}
-	return snapshot(copied), nil
+func (store) Snapshot() (raft.FSMSnapshot, error) { return nil, errors.ErrUnsupported }
+
+func (store) Restore(io.ReadCloser) error { return errors.ErrUnsupported }
+
+type request struct {
+	tag     []byte
+	applied raft.Future // nil for a status request
 }
-
-func (s *store) Restore(from io.ReadCloser) error {
-	defer from.Close()
-	values := map[string][]byte{}
-	err := gob.NewDecoder(from).Decode(&values)
-	s.mutex.Lock()
-	s.values = values
-	s.mutex.Unlock()
-	return err
-}
-
-type snapshot map[string][]byte
-
-func (s snapshot) Persist(sink raft.SnapshotSink) error {
-	if err := gob.NewEncoder(sink).Encode(map[string][]byte(s)); err != nil {
-		sink.Cancel()
-		return err
-	}
-	return sink.Close()
-}
-
-func (s snapshot) Release() {}
 
 func main() {
-	id := flag.String("id", "", "name of this node")
-	address := flag.String("addr", "", "where clients connect")
-	peer := flag.String("raft", "", "where the other nodes connect")
-	folder := flag.String("dir", "", "data directory")
-	members := flag.String("members", "", "name=address of every node, separated by commas")
+	number := flag.Int("n", 0, "number of this replica, 0 to 2")
+	port := flag.Int("port", 0, "port for clients")
+	raftPort := flag.Int("raft", 0, "Raft port of replica 0; the others have the next ones")
+	dir := flag.String("dir", ".", "data directory")
 	flag.Parse()
+	node := startNode(*number, *raftPort, *dir)
+	listener, err := net.Listen("tcp", loopback(*port))
+	must(err)
+	for {
+		conn, err := listener.Accept()
+		must(err)
+		requests, responses := make(chan request, queueLength), make(chan []byte, queueLength)
+		go readRequests(conn, node, requests)
+		go awaitResults(node, requests, responses)
+		go writeResponses(conn, requests, responses)
+	}
+}
 
+func startNode(number, raftPort int, dir string) *raft.Raft {
 	config := raft.DefaultConfig()
-	config.LocalID = raft.ServerID(*id)
+	config.LocalID = raft.ServerID(fmt.Sprint(number))
 	config.LogLevel = "WARN"
-	logs, err := raftboltdb.NewBoltStore(filepath.Join(*folder, "raft.db"))
-	check(err)
-	snapshots, err := raft.NewFileSnapshotStore(*folder, 1, os.Stderr)
-	check(err)
-	transport, err := raft.NewTCPTransport(*peer, nil, 3, 10*time.Second, os.Stderr)
-	check(err)
-	node, err := raft.NewRaft(config, &store{values: map[string][]byte{}}, logs, logs, snapshots, transport)
-	check(err)
-	var servers []raft.Server
-	for _, member := range strings.Split(*members, ",") {
-		name, at, _ := strings.Cut(member, "=")
-		servers = append(servers, raft.Server{ID: raft.ServerID(name), Address: raft.ServerAddress(at)})
+	config.SnapshotInterval = 24 * time.Hour
+	config.BatchApplyCh = true
+	config.MaxAppendEntries = 1024
+	bolt, err := raftboltdb.NewBoltStore(filepath.Join(dir, "raft.db"))
+	must(err)
+	cachedLog, err := raft.NewLogCache(8192, bolt)
+	must(err)
+	transport, err := raft.NewTCPTransport(loopback(raftPort+number), nil, 3, 10*time.Second, os.Stderr)
+	must(err)
+	node, err := raft.NewRaft(config, store{}, cachedLog, bolt, raft.NewDiscardSnapshotStore(), transport)
+	must(err)
+	var members raft.Configuration
+	for i := range replicas {
+		members.Servers = append(members.Servers,
+			raft.Server{ID: raft.ServerID(fmt.Sprint(i)), Address: raft.ServerAddress(loopback(raftPort + i))})
 	}
-	check(node.BootstrapCluster(raft.Configuration{Servers: servers}).Error())
+	node.BootstrapCluster(members) // fails harmlessly if a leader has already reached this replica
+	return node
+}
 
-	listener, err := net.Listen("tcp", *address)
-	check(err)
+func readRequests(conn net.Conn, node *raft.Raft, requests chan<- request) {
+	defer close(requests)
+	in, length := bufio.NewReaderSize(conn, 64<<10), make([]byte, 4)
 	for {
-		connection, err := listener.Accept()
-		check(err)
-		go serve(connection, node)
+		if _, err := io.ReadFull(in, length); err != nil {
+			return
+		}
+		frame := make([]byte, binary.BigEndian.Uint32(length))
+		if _, err := io.ReadFull(in, frame); err != nil || len(frame) < 5 {
+			return
+		}
+		r := request{tag: frame[:4]}
+		if frame[4] == 'P' {
+			r.applied = node.Apply(frame[4:], 0)
+		}
+		requests <- r
 	}
 }
 
-func serve(connection net.Conn, node *raft.Raft) {
-	defer connection.Close()
-	reader := bufio.NewReader(connection)
-	var head [4]byte
-	for {
-		if _, err := io.ReadFull(reader, head[:]); err != nil {
-			return
+func awaitResults(node *raft.Raft, requests <-chan request, responses chan<- []byte) {
+	defer close(responses)
+	for r := range requests {
+		body := "+"
+		if r.applied == nil {
+			body = fmt.Sprint("+", node.State(), " ", node.AppliedIndex())
+		} else if err := r.applied.Error(); err != nil {
+			body = "-" + err.Error()
 		}
-		length := binary.BigEndian.Uint32(head[:])
-		if length == 0 || length > frameBytesMax {
-			return
-		}
-		body := make([]byte, length)
-		if _, err := io.ReadFull(reader, body); err != nil {
-			return
-		}
-		answer := handle(body, node)
-		frame := binary.BigEndian.AppendUint32(nil, uint32(len(answer)))
-		if _, err := connection.Write(append(frame, answer...)); err != nil {
-			return
-		}
+		responses <- append(append(binary.BigEndian.AppendUint32(nil, uint32(4+len(body))), r.tag...), body...)
 	}
 }
 
-func handle(body []byte, node *raft.Raft) string {
-	switch {
-	case body[0] == 'S':
-		return "+" + node.State().String()
-	case body[0] == 'P' && len(body) >= 2 && len(body) >= 2+int(body[1]):
-		if err := node.Apply(body, applyTimeout).Error(); err != nil {
-			return "-" + err.Error()
+// writeResponses sends the responses that are ready in one system call.
+func writeResponses(conn net.Conn, requests <-chan request, responses <-chan []byte) {
+	defer conn.Close()
+	for out := range responses {
+		if len(requests) > 0 {
+			runtime.Gosched() // the rest of a committed batch is about to follow
 		}
-		return "+"
+		for len(responses) > 0 {
+			out = append(out, <-responses...)
+		}
+		conn.Write(out) // readRequests notices a broken connection
 	}
-	return "-unknown request"
 }
 
-func check(err error) {
+func loopback(port int) string { return fmt.Sprint("127.0.0.1:", port) }
+
+func must(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -1,0 +1,100 @@
+"""What bench/compare measures: the clusters, the loads on each, and the ratios between them."""
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+
+import peers
+
+SHARED_CONNECTIONS = 16
+
+
+@dataclass(frozen=True)
+class Load:
+    """One way to load a cluster, and so one row of the results."""
+
+    name: str
+    own_client: bool = False  # `Client bench`, with sessions; otherwise bench/loadgen
+    connection_each: bool = False  # measured only at the largest number of callers
+
+    def callers(self, wanted: list[int]) -> list[int]:
+        """Most first, so that the servers warm up under the heaviest load."""
+        descending = sorted(wanted, reverse=True)
+        return descending[:1] if self.connection_each else descending
+
+    def connections(self, callers: int) -> int:
+        return callers if self.connection_each else min(callers, SHARED_CONNECTIONS)
+
+    def warm_s(self) -> float:
+        """Before each window. The .NET client compiles its hot methods meanwhile."""
+        return 2 if self.own_client else 0.3
+
+
+@dataclass(frozen=True)
+class Setup:
+    """A cluster that is started once in each repeat."""
+
+    title: str
+    settings: str
+    part: str  # of bench/setup-peers
+    create: Callable[[], peers.System]
+    loads: list[Load]
+    warm_s: float = 1  # before the first window; .NET and the JVM compile meanwhile
+    start_s: float = 2  # for the estimate of --plan
+    durable: bool = True  # a majority has flushed a write before the response
+
+    def windows(self, callers: list[int]) -> list[tuple[Load, int, float]]:
+        """Load, callers and seconds of warm-up of each measurement, in order."""
+        points = [(load, count) for load in self.loads for count in load.callers(callers)]
+        return [(load, count, load.warm_s() if i else self.warm_s) for i, (load, count) in enumerate(points)]
+
+
+SETUPS = {
+    "chorus": Setup(
+        "Chorus", "defaults", "loadgen", peers.Chorus, warm_s=6, start_s=5, loads=[
+            Load("chorus", own_client=True),
+            Load("chorus-loadgen"),
+            Load("chorus-loadgen-each", connection_each=True),
+            Load("chorus-each", own_client=True, connection_each=True)]),
+    "chorus-keys": Setup(
+        "Chorus, encrypted", "CURVE keys for clients and replicas, over libzmq", "loadgen",
+        partial(peers.Chorus, encrypted=True), [Load("chorus-keys", own_client=True)], warm_s=6, start_s=7),
+    "etcd": Setup("etcd", "gRPC on a port of its own", "etcd", peers.Etcd, [Load("etcd")]),
+    "etcd-tls": Setup(
+        "etcd, encrypted", "mutual TLS for clients and peers", "etcd",
+        partial(peers.Etcd, encrypted=True), [Load("etcd-tls")]),
+    "hraft": Setup(
+        "hashicorp/raft", "BoltDB with a log cache, buffered applies, batches of up to 1,024", "hraft",
+        peers.Hraft, [Load("hraft"), Load("hraft-each", connection_each=True)]),
+    "dotnext": Setup(
+        "DotNext", "TCP transport; its write-ahead log, subclassed so that followers flush before they confirm",
+        "dotnext", peers.DotNext, [Load("dotnext")], warm_s=6, start_s=3),
+    "zookeeper": Setup(
+        "ZooKeeper", "`setData`; only the JVM's quick compiler, since the optimizing one needs a longer run",
+        "zookeeper", peers.ZooKeeper, [Load("zookeeper")], warm_s=8, start_s=7),
+    "nats-sync": Setup(
+        "NATS, sync", "a JetStream stream with `sync_interval: always`", "nats",
+        partial(peers.Nats, sync=True), [Load("nats-sync")]),
+    "nats": Setup(
+        "NATS, no sync", "a JetStream stream with the default, which flushes every two minutes", "nats",
+        peers.Nats, [Load("nats")], durable=False),
+}
+
+
+@dataclass(frozen=True)
+class Ratio:
+    """Writes a second of one load on Chorus, divided by those of the fastest of some loads on peers."""
+
+    title: str
+    ours: str
+    theirs: list[str]
+    targets: dict[int, int]  # by callers
+
+
+DURABLE_PEERS = ["etcd", "hraft", "dotnext", "zookeeper", "nats-sync"]
+RATIOS = [
+    Ratio("own client, to the best durable peer", "chorus", DURABLE_PEERS, {1: 2, 64: 5, 256: 6}),
+    Ratio("own client, a connection per caller", "chorus-each", ["hraft-each"], {256: 3}),
+    Ratio("own client, both encrypted", "chorus-keys", ["etcd-tls"], {}),
+    Ratio("the same generator, to the best durable peer", "chorus-loadgen", DURABLE_PEERS, {}),
+    Ratio("the same generator, a connection per caller", "chorus-loadgen-each", ["hraft-each"], {}),
+]
