@@ -110,7 +110,7 @@ def method(page: Page, store: Store, results: Results) -> None:
     page.text(f"Each caller has one write outstanding, and the callers share at most {SHARED_CONNECTIONS} connections "
               "to the leader unless a row says otherwise. All peers are loaded by `bench/loadgen`, which costs less "
               "than a client library. Chorus is loaded by its own .NET client, with sessions, which favours the peers. "
-              "The rows marked loadgen compare the servers alone.")
+              "The rows marked loadgen use the peers' generator, without sessions, and so compare the servers alone.")
     page.table(["system", "version", "settings", "flushed before the response"], [
         [setup.title, results.versions[name], setup.settings, "by a majority" if setup.durable else "no"]
         for name, setup in SETUPS.items() if name in results.versions])
