@@ -15,6 +15,7 @@ internal sealed class ReceiveBuffer(int descriptor)
     private const int ReadBytesMin = 64 << 10;
     private const int ReadBytesMax = 1 << 20;
     private const int UnfinishedBytesMax = 1 << 29;
+    private const int ShortBytesMax = 2 << 10;
 
     private byte[] _bytes = [];
     private int _taken;
@@ -119,6 +120,22 @@ internal sealed class ReceiveBuffer(int descriptor)
         ArrayPool<byte>.Shared.Return(_bytes);
         _bytes = [];
         _taken = _seen = _end = 0;
+    }
+
+    /// <summary>
+    /// Moves a short content to a short buffer. The next connection then reads into the same large one; otherwise a
+    /// turn over many connections would take more large buffers than the pool keeps.
+    /// </summary>
+    internal void Shrink()
+    {
+        int live = _end - _taken;
+        if (live is 0 or > ShortBytesMax || _bytes.Length < ReadBytesMin)
+            return;
+        byte[] before = _bytes;
+        _bytes = ArrayPool<byte>.Shared.Rent(live);
+        before.AsSpan(_taken, live).CopyTo(_bytes);
+        (_seen, _end, _taken) = (_seen - _taken, live, 0);
+        ArrayPool<byte>.Shared.Return(before);
     }
 
     /// <summary>The first frame of the next message, which stays.</summary>

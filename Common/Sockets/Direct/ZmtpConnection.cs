@@ -300,6 +300,7 @@ internal sealed class ZmtpConnection : IWatched
         }
 
         Inlet.Tidy();
+        Inlet.Shrink();
         if (Inlet.Messages > before)
             _socket.Heard(this);
         GoOn();
