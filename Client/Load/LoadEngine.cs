@@ -37,7 +37,9 @@ internal sealed class LoadEngine
     public LoadEngine(LoadPlan plan, IReadOnlyList<SendOperation> connections)
     {
         _plan = plan;
-        _recorders = [.. connections.Select(_ => new LatencyRecorder(plan.IsOpenLoop))];
+        // A recorder has 400 KiB of histograms, too much for each of hundreds of connections.
+        int recorders = Math.Min(connections.Count, Environment.ProcessorCount);
+        _recorders = [.. Enumerable.Range(0, recorders).Select(_ => new LatencyRecorder(plan.IsOpenLoop))];
         _open = plan.IsOpenLoop ? new OpenLoop(plan, _state) : null;
         IWorkSource source = _open is null ? new ClosedLoop(plan, _state) : _open;
         Run = (uint)Random.Shared.NextInt64(1, uint.MaxValue);
@@ -45,7 +47,7 @@ internal sealed class LoadEngine
             ? [.. Enumerable.Range(0, plan.Clients).Select(i => new AckedKeys(Run, i, plan))] : [];
         _running = plan.Clients;
         _callers = [.. Enumerable.Range(0, plan.Clients).Select(i => new Caller(
-            i, plan, source, connections[i % connections.Count], _recorders[i % connections.Count],
+            i, plan, source, connections[i % connections.Count], _recorders[i % connections.Count % recorders],
             plan.TrackAcknowledged ? _acked[i] : null, OnCallerFinished))];
     }
 

@@ -4,8 +4,8 @@ using Chorus.Common.Protocol;
 namespace Chorus.Client.Measure;
 
 /// <summary>
-/// What the callers of one connection measured. They complete on one socket thread, so the lock is all but free;
-/// it is there for the sampler, which takes the figures of the last second, and for completions by a timer.
+/// What the callers of some connections measured. There are as many recorders as cores, so the lock is
+/// rarely contended. The sampler takes it too, for the figures of the last second.
 /// </summary>
 internal sealed class LatencyRecorder(bool openLoop)
 {
