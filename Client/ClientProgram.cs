@@ -18,8 +18,20 @@ internal static class ClientProgram
         _ => args,
     };
 
-    /// <summary>Builds it.</summary>
-    public static RootCommand Create(CommandContext context)
+    /// <summary>Builds it with all commands.</summary>
+    public static RootCommand Create(CommandContext context) => Create(context, only: null);
+
+    /// <summary>
+    /// Builds what one command line needs, because building all commands is a large part of a short run. Errors about
+    /// flags depend on the flags of other commands, so such a line gets them all.
+    /// </summary>
+    public static RootCommand CreateFor(CommandContext context, string[] args) =>
+        args is [var name, ..] && Create(context, name) is { Subcommands.Count: > 0 } part
+        && CommandHost.KnowsAllFlags(part, args)
+            ? part
+            : Create(context);
+
+    private static RootCommand Create(CommandContext context, string? only)
     {
         var root = new RootCommand(
             "Client: reads and writes the keys and topics of a cluster, shows its members, and runs loads against it. "
@@ -33,40 +45,37 @@ internal static class ClientProgram
             new("Client status", "all members: role, indexes, lag, digest"),
             new("Client -config=client-config.toml", "run the load in the file, the same as 'Client load'"));
         var load = new LoadCommand(context);
-        Command[] commands =
-        [
-            .. KeyCommands.All(context),
-            TransactionCommand.Create(context),
-            new ExportCommand(context).Create(),
-            new ImportCommand(context).Create(),
-            new PublishCommand(context).Create(),
-            new SubscribeCommand(context).Create(),
-            new TopicCommands(context).Create(),
-            new ConsumerCommands(context).Create(),
-            .. ClusterCommands.All(context),
-            TopCommand.Create(context),
-            WaitCommand.Create(context),
-            DoctorCommand.Create(context),
-            MemberCommands.Create(context),
-            ShardCommands.Create(context),
-            KeyringCommands.Create(context),
-            KeyCommands.WithListing(context, KeyringCommands.CreateAlias(context)),
-            BackupCommand.Create(context),
-            .. RestoreCommands.All(context),
-            WatchCommand.Create(context),
-            ReplCommand.Create(context),
-            load.Create(),
-            VerifyCommand.Create(context),
-            HistoryCommand.Create(context),
-            CheckHistoryCommand.Create(context),
-            LaunchCommands.Create(context),
-            ChaosCommands.Create(context),
-            BenchCommand.Create(context),
-            InitCommand.Create(context),
-            CompletionCommand.Create(context, root),
-        ];
-        foreach (Command command in commands)
-            root.Subcommands.Add(command);
+        Add(["get", "set", "put", "delete", "del", "cas", "incr", "ls"], () => KeyCommands.All(context));
+        AddOne("txn", () => TransactionCommand.Create(context));
+        AddOne("export", () => new ExportCommand(context).Create());
+        AddOne("import", () => new ImportCommand(context).Create());
+        AddOne("publish", () => new PublishCommand(context).Create());
+        AddOne("subscribe", () => new SubscribeCommand(context).Create());
+        AddOne("topic", () => new TopicCommands(context).Create());
+        AddOne("consumer", () => new ConsumerCommands(context).Create());
+        Add(["status", "transfer-leader"], () => ClusterCommands.All(context));
+        AddOne("top", () => TopCommand.Create(context));
+        AddOne("wait", () => WaitCommand.Create(context));
+        AddOne("doctor", () => DoctorCommand.Create(context));
+        AddOne("members", () => MemberCommands.Create(context));
+        AddOne("shards", () => ShardCommands.Create(context));
+        AddOne("access", () => KeyringCommands.Create(context));
+        AddOne("keys", () => KeyCommands.WithListing(context, KeyringCommands.CreateAlias(context)));
+        AddOne("backup", () => BackupCommand.Create(context));
+        Add(["restore", "force-recovery"], () => RestoreCommands.All(context));
+        AddOne("watch", () => WatchCommand.Create(context));
+        AddOne("repl", () => ReplCommand.Create(context));
+        AddOne("load", load.Create);
+        AddOne("verify", () => VerifyCommand.Create(context));
+        AddOne("history", () => HistoryCommand.Create(context));
+        AddOne("check-history", () => CheckHistoryCommand.Create(context));
+        AddOne("cluster", () => LaunchCommands.Create(context));
+        AddOne("chaos", () => ChaosCommands.Create(context));
+        AddOne("bench", () => BenchCommand.Create(context));
+        AddOne("init", () => InitCommand.Create(context));
+        // It lists all the others.
+        if (only is null)
+            root.Subcommands.Add(CompletionCommand.Create(context, root));
         load.AddTo(root);
         CommandHelp.SetGroups(
             root,
@@ -78,5 +87,17 @@ internal static class ClientProgram
             new("loads and tests", "load", "verify", "bench", "history", "check-history", "chaos"),
             new("setup", "init", "completion"));
         return root;
+
+        void AddOne(string name, Func<Command> create)
+        {
+            if (only is null || only == name)
+                root.Subcommands.Add(create());
+        }
+
+        void Add(string[] names, Func<IEnumerable<Command>> create)
+        {
+            foreach (Command command in only is null || names.Contains(only) ? create() : [])
+                root.Subcommands.Add(command);
+        }
     }
 }

@@ -4,4 +4,5 @@ using Chorus.Common.Hosting;
 
 KeyWarnings.Enable();
 CommandContext context = new(Terminal.OfProcess(), ClusterAccess.Connect);
-return CommandHost.Run(ClientProgram.Create(context), ClientProgram.Ordinary(args), CommandHost.WantsJson);
+string[] words = ClientProgram.Ordinary(args);
+return CommandHost.Run(ClientProgram.CreateFor(context, words), words, CommandHost.WantsJson);

@@ -81,6 +81,15 @@ public static class CommandHost
         }
     }
 
+    /// <summary>Whether every word that looks like a flag is a well-formed flag of these commands.</summary>
+    internal static bool KnowsAllFlags(RootCommand root, string[] args)
+    {
+        var common = new RootCommand();
+        ZmqFlag.AddTo(common);
+        KeyringFlags.AddTo(common);
+        return CommandWords.KnowsAllFlags(root, common, args);
+    }
+
     private static int Invoke(ParseResult parsed, CancellationToken stop) => parsed.Action switch
     {
         AsynchronousCommandLineAction action => action.InvokeAsync(parsed, stop).GetAwaiter().GetResult(),

@@ -16,9 +16,11 @@ internal sealed class CommandWords
     private readonly List<string> _commands = [];
     private readonly List<string> _others = [];
 
-    private CommandWords(RootCommand root, string[] args)
+    private CommandWords(RootCommand root, string[] args, Command? common = null)
     {
         AddFlags(root);
+        if (common is not null)
+            AddFlags(common);
         Command command = root;
         bool isBeforeArguments = true;
         int at = 0;
@@ -57,6 +59,17 @@ internal sealed class CommandWords
 
     /// <summary>Reads what the process was given.</summary>
     public static CommandWords Read(RootCommand root, string[] args) => new(root, args);
+
+    /// <summary>Whether these commands have every flag that is named, so that no other one could matter.</summary>
+    /// <param name="root">The commands.</param>
+    /// <param name="common">Has the flags that are added to every program.</param>
+    /// <param name="args">What the process was given.</param>
+    public static bool KnowsAllFlags(RootCommand root, Command common, string[] args)
+    {
+        CommandWords words = new(root, args, common);
+        return words.Error is null
+            && Array.TrueForAll(args, word => !IsFlag(word) || words._flags.ContainsKey(words.NameOf(word)));
+    }
 
     /// <summary>Whether a word is a flag, known or not: a hyphen before a digit is a sign.</summary>
     public static bool IsFlag(string word) => word is ['-', not (>= '0' and <= '9'), ..];

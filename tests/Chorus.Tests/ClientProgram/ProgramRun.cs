@@ -24,6 +24,9 @@ internal sealed class ProgramRun : IDisposable
     /// <summary>Stands for somebody who types.</summary>
     public Keyboard? Keyboard { get; set; }
 
+    /// <summary>Whether commands that the line does not need are built, too.</summary>
+    public bool BuildsAllCommands { get; init; }
+
     /// <summary>Standard output of the last run.</summary>
     public string Out { get; private set; } = "";
 
@@ -58,10 +61,10 @@ internal sealed class ProgramRun : IDisposable
             IsInputTerminal = Keyboard is not null,
             Folder = Folder,
         };
-        RootCommand root = Chorus.Client.ClientProgram.Create(new CommandContext(terminal, Connect ?? Cluster.Connect)
-        {
-            Reach = Reach,
-        });
+        CommandContext context = new(terminal, Connect ?? Cluster.Connect) { Reach = Reach };
+        RootCommand root = BuildsAllCommands
+            ? Chorus.Client.ClientProgram.Create(context)
+            : Chorus.Client.ClientProgram.CreateFor(context, args);
         Flag.SetVariables(root, terminal.Variable);
         int exitCode = CommandHost.Run(root, args, writer, error, CommandHost.WantsJson);
         writer.Flush();
