@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// A client of one cluster: finds the leader, follows it, and retries requests when that is safe. One socket thread
-/// serves any number of concurrent callers, whose requests are batched. Thread-safe.
+/// A client of one cluster: finds the leader, follows it, and retries requests when that is safe. It serves any
+/// number of concurrent callers, whose requests are batched. Clients of one process share socket threads. Thread-safe.
 /// </summary>
 public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
 {
@@ -17,7 +17,7 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     /// </summary>
     public const int RequestSizeBytesMax = (8 << 20) - 64;
 
-    private readonly ClientThread _thread;
+    private readonly ClientLoop _loop;
     private readonly Endpoint? _readFrom;
     private readonly ReadMode _reads;
 
@@ -45,20 +45,20 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             throw new ArgumentException("a client needs the address of at least one server", nameof(options));
         (Options, Logger, _reads) = (options, logger, options.Reads);
         _readFrom = options.ReadFrom is { } server ? Endpoint.Parse(server) : null;
-        _thread = new ClientThread(
+        _loop = new ClientLoop(
             options, EndpointsOf(options.Servers), EndpointsOf(options.Gateways), logger ?? NullLogger.Instance);
         Routed = new RoutedClient(this);
     }
 
     /// <summary>Address of the current leader; null if it is not known.</summary>
-    public string? Leader => _thread.LeaderAddress;
+    public string? Leader => _loop.LeaderAddress;
 
     /// <summary>The cluster to which requests go; null until the servers have named one.</summary>
-    public Guid? ClusterId => _thread.ClusterId;
+    public Guid? ClusterId => _loop.ClusterId;
 
     /// <summary>Whether a server has said, when it was connected, that the cluster is a group of a sharded store.
     /// </summary>
-    internal bool IsSharded => _thread.IsSharded;
+    internal bool IsSharded => _loop.IsSharded;
 
     /// <summary>Its settings.</summary>
     internal ChorusClientOptions Options { get; }
@@ -94,7 +94,7 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     public ValueTask<ClientResult> ReadAsync(
         ReadOnlyMemory<byte> query, ReadMode reads, CancellationToken cancellation = default) =>
         query.Length <= RequestSizeBytesMax
-            ? _thread.Submit(OperationKind.Read, query, _readFrom, cancellation, reads)
+            ? _loop.Submit(OperationKind.Read, query, _readFrom, cancellation, reads)
             : new ValueTask<ClientResult>(Outcomes.TooLarge(query.Length, RequestSizeBytesMax));
 
     /// <summary>
@@ -111,7 +111,7 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     /// </returns>
     /// <exception cref="FormatException">The address is invalid; the message says why.</exception>
     public ValueTask<ClientResult> AskStatusAsync(string address, CancellationToken cancellation = default) =>
-        _thread.Submit(OperationKind.Status, default, Endpoint.Parse(address), cancellation);
+        _loop.Submit(OperationKind.Status, default, Endpoint.Parse(address), cancellation);
 
     /// <summary>Removes a member from the cluster. Retried like a write.</summary>
     /// <param name="id">The member's name in the configuration.</param>
@@ -145,7 +145,7 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     /// <exception cref="FormatException">The address is invalid; the message says why.</exception>
     public ValueTask<ClientResult> ChangeFaultsAsync(
         string address, Faults? faults, CancellationToken cancellation = default) =>
-        _thread.Submit(
+        _loop.Submit(
             OperationKind.ChangeFaults, new ChangeFaults { Faults = faults }.ToByteArray(), Endpoint.Parse(address),
             cancellation);
 
@@ -153,7 +153,7 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     /// Closes the client. Writes that were sent and not answered end with <see cref="Code.OutcomeUnknown"/>, all others
     /// with <see cref="Code.NotLeader"/>.
     /// </summary>
-    public ValueTask DisposeAsync() => new(Task.WhenAll(_thread.CloseAsync(), Routed.Groups.DisposeAsync().AsTask()));
+    public ValueTask DisposeAsync() => new(Task.WhenAll(_loop.CloseAsync(), Routed.Groups.DisposeAsync().AsTask()));
 
     /// <summary>Closes the client synchronously; blocks for up to 200 ms.</summary>
     public void Dispose() => DisposeAsync().AsTask().Wait();
@@ -165,20 +165,20 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             return new ValueTask<ClientResult>(Outcomes.TooLarge(body.Length, RequestSizeBytesMax));
         (Endpoint? target, ReadMode reads) =
             kind == OperationKind.Read ? (_readFrom, call.Reads ?? _reads) : (null, ReadMode.Server);
-        return _thread.Submit(
+        return _loop.Submit(
             kind, body, target, call.Cancellation, reads, call.DeadlineMs, call.IsUnrouted, call.Router);
     }
 
     /// <summary>Sends a stale read to one server.</summary>
-    internal ValueTask<ClientResult> ReadAtAsync(string address, ReadOnlyMemory<byte> query, ShardCall call) => _thread
+    internal ValueTask<ClientResult> ReadAtAsync(string address, ReadOnlyMemory<byte> query, ShardCall call) => _loop
         .Submit(OperationKind.Read, query, Endpoint.Parse(address), call.Cancellation, ReadMode.Stale, call.DeadlineMs);
 
     /// <summary>Notes the transfer address of a Logger, so that <see cref="ReadAtAsync"/> can fetch there.</summary>
-    internal void NoteLogger(string address) => _thread.NoteLogger(Endpoint.Parse(address));
+    internal void NoteLogger(string address) => _loop.NoteLogger(Endpoint.Parse(address));
 
     /// <summary>Sends a stale read to each listed server; they answer it even without a leader.</summary>
     internal IEnumerable<Task<ClientResult>> ReadAtEach(ReadOnlyMemory<byte> query, ShardCall call) =>
-        EndpointsOf(Options.Servers).Select(server => _thread
+        EndpointsOf(Options.Servers).Select(server => _loop
             .Submit(OperationKind.Read, query, server, call.Cancellation, ReadMode.Stale, call.DeadlineMs).AsTask());
 
     private static Endpoint[] EndpointsOf(IEnumerable<string> servers) =>
@@ -187,13 +187,13 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     private ValueTask<ClientResult> Submit(
         OperationKind kind, ReadOnlyMemory<byte> body, CancellationToken cancellation) =>
         body.Length <= RequestSizeBytesMax
-            ? _thread.Submit(kind, body, target: null, cancellation)
+            ? _loop.Submit(kind, body, target: null, cancellation)
             : new ValueTask<ClientResult>(Outcomes.TooLarge(body.Length, RequestSizeBytesMax));
 
     private async Task<Status?> StatusAsync(Endpoint endpoint, CancellationToken cancellation)
     {
         ClientResult result =
-            await _thread.Submit(OperationKind.Status, default, endpoint, cancellation).ConfigureAwait(false);
+            await _loop.Submit(OperationKind.Status, default, endpoint, cancellation).ConfigureAwait(false);
         if (result.Code != Code.Ok)
             return null;
         try

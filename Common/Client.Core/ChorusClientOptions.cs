@@ -87,8 +87,8 @@ public sealed record ChorusClientOptions
     public bool ThrowsWhenCancelled { get; init; }
 
     /// <summary>
-    /// Whether completions run on the client's own socket thread: saves a thread switch, but a continuation
-    /// that blocks stops the client. For load generators. Default false.
+    /// Whether completions run on the socket thread: saves a thread switch, but a continuation that blocks stops this
+    /// client, and delays others on that thread by up to 200 ms, once. For load generators. Default false.
     /// </summary>
     public bool CompleteInline { get; init; }
 }

@@ -24,6 +24,9 @@ internal static partial class ClientLog
     [LoggerMessage(3204, LogLevel.Warning, "The session {Session} has expired; the next write opens another one")]
     internal static partial void SessionExpired(this ILogger logger, ulong session);
 
+    [LoggerMessage(3205, LogLevel.Error, "The client has stopped after an exception; all further calls fail")]
+    internal static partial void Stopped(this ILogger logger, Exception error);
+
     [LoggerMessage(840, LogLevel.Error,
         "The servers belong to two clusters: {Server} to {Cluster}, {OtherServer} to {OtherCluster}. Requests are "
             + "refused; list servers of one cluster only")]

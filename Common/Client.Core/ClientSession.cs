@@ -13,7 +13,7 @@ namespace Chorus.Common.Client;
 /// <param name="isWanted">Whether writes go out in a session.</param>
 /// <param name="timeout">Deadline of one request about the session.</param>
 /// <param name="logger">Where lines go.</param>
-internal sealed class ClientSession(ClientThread owner, bool isWanted, TimeSpan timeout, ILogger logger)
+internal sealed class ClientSession(ClientLoop owner, bool isWanted, TimeSpan timeout, ILogger logger)
 {
     // Thrice within its life, so that one lost message costs nothing.
     private const int KeepsPerTimeout = 3;

@@ -1,288 +1,248 @@
 using System.Collections.Concurrent;
 using Chorus.Common.Messaging;
-using Chorus.Common.Protocol;
-using Chorus.Common.Transfer;
-using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// The thread that owns the sockets of a client. Takes operations from any thread, sends all that wait in as
-/// few frames as possible, and ends them with their answers.
+/// A thread that runs the loops of several clients, and waits for all their sockets in one poller. Responses that
+/// arrive together then cost one wake-up, not one for each client.
 /// </summary>
+/// <remarks>
+/// A round may call the application: its logger, or an inline continuation. If that blocks or is slow, the other
+/// clients move to a new thread, and the slow one keeps this thread for itself.
+/// </remarks>
 internal sealed class ClientThread
 {
-    private const int FramesPerRoundMax = 64;
+    // Every wait looks at every socket, so this bounds what idle clients cost a busy one.
+    private const int ClientsMax = 32;
     private const int WaitMsMax = 1_000;
-    private const int HeldUpWaitMs = 1;
-    private const int ProbeWaitMs = 10;
+    private const int WatchIntervalMs = 100;
 
-    // So long a client that ends waits for its session to be closed; otherwise it expires by itself.
-    private const int LeaveMsMax = 200;
+    private static readonly int ThreadsBeforeSharing = Math.Max(1, Environment.ProcessorCount / 2);
 
-    private readonly ChorusClientOptions _options;
-    private readonly SubmissionQueue _submissions;
-    private readonly ConcurrentQueue<(Operation Operation, short Version)> _cancellations = new();
-    private readonly OperationPool _pool;
-    private readonly Wakeup _wakeup = new();
-    private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly Poller _poller = new();
-    private readonly ZmqMessage _message = new();
+    // Guards the list, each thread's _load and _isReserved, and _isWatched. Taken after a thread's _gate.
+    private static readonly Lock AllGate = new();
+    private static readonly List<ClientThread> All = [];
+    private static bool _isWatched;
+
     private readonly ZmqContext _context;
-    private readonly Connections _connections;
-    private readonly ClusterChoice _cluster;
-    private readonly LeaderSearch _search;
-    private readonly Dispatcher _dispatcher;
-    private readonly ClientSession _session;
-    private int _threadId;
-    private volatile bool _closing;
+    private readonly Wakeup _wakeup = new();
+    private readonly ConcurrentQueue<ClientLoop> _arrivals = new();
+    private readonly List<object> _ready = [];
 
-    internal ClientThread(
-        ChorusClientOptions options, IReadOnlyList<Endpoint> servers, IReadOnlyList<Endpoint> gateways, ILogger logger)
+    // During a round, and only then, the watchdog may change these under _gate.
+    private readonly Lock _gate = new();
+    private readonly Poller _poller = new();
+    private readonly List<ClientLoop> _clients = [];
+    private readonly Dictionary<object, ClientLoop> _owners = [];
+    private ClientLoop? _running;
+    private bool _wasSeenRunning;
+
+    private int _load;
+    private bool _isReserved;
+    private int _threadId;
+
+    private ClientThread(ZmqContext context)
     {
-        _options = options;
-        _submissions = new SubmissionQueue(new Operation(this));
-        _pool = new OperationPool(this);
-        BackOff backOff = new(options.BackOffMin, options.BackOffMax);
-        ZmqContext context = _context = SharedContext.Take(options.Keys);
+        _context = context;
         _poller.Add(_wakeup);
-        _connections = new Connections(context, _poller, servers, gateways, options.ListedServersOnly);
-        _cluster = new ClusterChoice(_connections, options, logger);
-        Relays relays = new(_connections, _cluster);
-        _search = new LeaderSearch(_connections, _cluster, relays, backOff, logger);
-        Outcomes outcomes = new(_connections, _cluster, _search, options.Timeout);
-        _session = new ClientSession(this, options.UseSession, options.Timeout, logger);
-        _dispatcher = new Dispatcher(
-            _connections, _cluster, _search, backOff, outcomes, new PendingRequests(options.OutstandingMax), _session,
-            relays);
-        new Thread(Run) { IsBackground = true, Name = "chorus-client" }.Start();
     }
 
-    internal string? LeaderAddress => _search.LeaderAddress;
-
-    internal Guid? ClusterId => _cluster.Shown;
-
-    internal bool IsSharded => _cluster.IsSharded;
-
-    /// <summary>Whether a cancelled operation ends with an exception rather than a result.</summary>
-    internal bool ThrowsWhenCancelled => _options.ThrowsWhenCancelled;
-
-    /// <summary>Notes that an address belongs to a Logger, before it is used. Any thread.</summary>
-    internal void NoteLogger(Endpoint address) => _connections.Loggers[address] = true;
-
-    /// <summary>Hands an operation over. Any thread.</summary>
-    internal ValueTask<ClientResult> Submit(
-        OperationKind kind, ReadOnlyMemory<byte> body, Endpoint? target, CancellationToken cancellation,
-        ReadMode reads = ReadMode.Server, long? earlierDeadlineMs = null, bool isUnrouted = false,
-        ShardRouter? router = null)
+    /// <summary>Gives a new client to a thread. Only clients of one context share a thread.</summary>
+    internal static void Assign(ClientLoop client, ZmqContext context)
     {
-        if (cancellation.IsCancellationRequested)
+        lock (AllGate)
         {
-            return ThrowsWhenCancelled
-                ? ValueTask.FromCanceled<ClientResult>(cancellation)
-                : new ValueTask<ClientResult>(Outcomes.NeverBegun());
+            ClientThread? idlest = null;
+            int open = 0;
+            foreach (ClientThread thread in All)
+            {
+                if (thread._context != context || thread._isReserved)
+                    continue;
+                open++;
+                if (thread._load < (idlest?._load ?? ClientsMax))
+                    idlest = thread;
+            }
+            (idlest is null || open < ThreadsBeforeSharing ? Start(context) : idlest).Take(client);
         }
-        Operation operation = _pool.Take();
-        long deadlineMs = _options.Timeout < TimeSpan.Zero
-            ? long.MaxValue
-            : Environment.TickCount64 + (long)_options.Timeout.TotalMilliseconds;
-        operation.Begin(kind, body, target, earlierDeadlineMs ?? deadlineMs, _options.CompleteInline, reads);
-        (operation.IsUnrouted, operation.Router) = (isUnrouted, router);
-        short version = operation.Version;
-        ValueTask<ClientResult> task = new(operation, version);
-        operation.WatchCancellation(cancellation);
-        if (!_submissions.TryGive(operation))
-        {
-            operation.Abandon();
-            throw new ObjectDisposedException(nameof(ChorusClient));
-        }
+    }
 
-        // A cancellation before the handover found nothing to cancel.
-        if (cancellation.IsCancellationRequested)
-            _cancellations.Enqueue((operation, version));
+    /// <summary>Has the thread look for work. Any thread.</summary>
+    internal void Wake()
+    {
         if (Environment.CurrentManagedThreadId != _threadId)
             _wakeup.Signal();
-        return task;
     }
 
-    /// <summary>Asks for an operation to be ended. Any thread.</summary>
-    internal void Cancel(Operation operation, short version)
+    /// <summary>Runs a client's loop whenever this socket can be read. Called in that client's round.</summary>
+    internal void Add(ZmqSocket socket, ClientLoop owner)
     {
-        _cancellations.Enqueue((operation, version));
-        _wakeup.Signal();
+        lock (_gate)
+        {
+            _poller.Add(socket);
+            _owners.Add(socket, owner);
+        }
     }
 
-    /// <summary>Takes back an operation whose result was taken. Any thread.</summary>
-    internal void Return(Operation operation) => _pool.Return(operation);
-
-    /// <summary>Ends the thread. Any thread, also this one.</summary>
-    internal Task CloseAsync()
+    /// <summary>Stops waiting for a socket, before it is disposed. Called in its client's round.</summary>
+    internal void Remove(ZmqSocket socket)
     {
-        _closing = true;
+        lock (_gate)
+        {
+            if (_owners.Remove(socket))
+                _poller.Remove(socket);
+        }
+    }
+
+    // Under AllGate. The thread must not inherit the execution context of the first client's caller.
+    private static ClientThread Start(ZmqContext context)
+    {
+        ClientThread thread = new(context);
+        new Thread(thread.Run) { IsBackground = true, Name = "chorus-client" }.UnsafeStart();
+        All.Add(thread);
+        return thread;
+    }
+
+    // Runs while any thread is shared. It is not a timer, because blocked callers may have exhausted the thread pool.
+    private static void Watch()
+    {
+        while (true)
+        {
+            Thread.Sleep(WatchIntervalMs);
+            List<ClientThread> shared;
+            lock (AllGate)
+            {
+                shared = All.FindAll(static thread => thread._load > 1);
+                _isWatched = shared.Count > 0;
+            }
+            if (shared.Count == 0)
+                return;
+            foreach (ClientThread thread in shared)
+                thread.CheckProgress();
+        }
+    }
+
+    // Under AllGate.
+    private void Take(ClientLoop client)
+    {
+        if (++_load > 1 && !_isWatched)
+        {
+            new Thread(Watch) { IsBackground = true, Name = "chorus-watchdog" }.UnsafeStart();
+            _isWatched = true;
+        }
+        client.Thread = this;
+        _arrivals.Enqueue(client);
         _wakeup.Signal();
-        return _ended.Task;
     }
 
     private void Run()
     {
         _threadId = Environment.CurrentManagedThreadId;
-        while (!_closing)
+        while (true)
         {
             _wakeup.Clear();
+            while (_arrivals.TryDequeue(out ClientLoop? arrived))
+            {
+                arrived.DueMs = 0;
+                _clients.Add(arrived);
+            }
+
             long nowMs = Environment.TickCount64;
-            TakeSubmissions();
-            _connections.OpenGateways();
-            Look(nowMs);
-
-            // What was asked by those who have just got an answer goes out in this round.
-            TakeSubmissions();
-            _dispatcher.Expire(nowMs);
-            if (_cluster.Work(nowMs))
-                _dispatcher.LeaveSession();
-            _dispatcher.RefuseInConflict();
-            if (_cluster.IsSharded && _search is { Leader: null, IsLeaderKnown: false })
-                _dispatcher.ReturnUnrouted();
-            // Checked first, because a diagnosis that ends a moment later wakes no one.
-            bool isProbing = _options.FailsOnKeyMismatch
-                && _connections.All.Exists(static connection => connection.Socket.Diagnosis is { IsProbing: true });
-            if (_options.FailsOnKeyMismatch)
-                _dispatcher.RefuseOnKeyMismatch();
-            _session.Work(_dispatcher, nowMs);
-            long dueMs = Math.Min(_search.Identify(nowMs), _cluster.NextDueMs);
-            dueMs = Math.Min(dueMs, _search.ChooseRoute(nowMs, _dispatcher.NeedsLeader));
-            dueMs = Math.Min(dueMs, _search.AskWhenDue(nowMs, _dispatcher.NeedsLeader));
-            dueMs = isProbing ? Math.Min(dueMs, nowMs + ProbeWaitMs) : dueMs;
-            _dispatcher.SendReady(nowMs);
-            // Only what this thread has handed over itself since then wakes nobody.
-            _poller.Wait(_submissions.IsEmpty ? WaitMs(nowMs, dueMs) : 0);
-        }
-
-        End();
-    }
-
-    private int WaitMs(long nowMs, long dueMs)
-    {
-        if (_dispatcher.IsHeldUp)
-            return HeldUpWaitMs;
-        if (_dispatcher.NeedsSession)
-            return 0;
-        dueMs = Math.Min(dueMs, _dispatcher.NextDueMs);
-        return (int)Math.Clamp(dueMs - nowMs, 0, WaitMsMax);
-    }
-
-    private void TakeSubmissions()
-    {
-        _submissions.TryTakeAll(out Operation? operation);
-        while (operation is not null)
-        {
-            Operation? next = operation.Next;
-            operation.Next = null;
-            _dispatcher.Accept(operation);
-            operation = next;
-        }
-
-        while (_cancellations.TryDequeue(out var cancelled))
-            _dispatcher.Cancel(cancelled.Operation, cancelled.Version);
-    }
-
-    private void Look(long nowMs)
-    {
-        for (int i = 0; i < _connections.All.Count; i++)
-        {
-            Connection connection = _connections.All[i];
-            _connections.Current = connection;
-            Receive(connection, nowMs);
-            Watch(connection, nowMs);
-        }
-
-        _connections.Current = null;
-    }
-
-    private bool Receive(Connection connection, long nowMs)
-    {
-        int frames = 0;
-        while (frames < FramesPerRoundMax && connection.Socket.TryReceiveFrame(_message))
-        {
-            frames++;
-            bool whole = !_message.More;
-            if (whole)
-                _dispatcher.Answer(connection, _message.Span, nowMs);
-            connection.Socket.SkipRest(_message);
-        }
-
-        return frames > 0;
-    }
-
-    private void Watch(Connection connection, long nowMs)
-    {
-        while (connection.Monitor.TryReceive(out SocketEvent happened))
-        {
-            if (happened.Kind == SocketEventKind.HandshakeSucceeded)
+            for (int i = 0; i < _clients.Count; i++)
             {
-                // Receiving first makes the socket see the new connection.
-                Receive(connection, nowMs);
-                connection.IsConnected = true;
-                connection.Objection = null;
-                _search.Connected(connection, nowMs);
-            }
-            else if (_context.Keys?.Objection(happened.Kind, connection.Endpoint) is { } objection)
-            {
-                connection.Objection = objection;
-            }
-            else if (happened.IsMismatch(connection.LastEvent))
-            {
-                connection.Objection = (
-                    $"the server at {connection.Endpoint} does not serve clients"
-                        + (happened.Kind == SocketEventKind.HandshakeFailedProtocol ? ", or requires a CURVE key" : ""),
-                    "Use the -port address of a replica, and the keyring of its cluster (-keyring)");
-            }
-            else if (happened.Kind == SocketEventKind.Disconnected && connection.IsConnected)
-            {
-                // Answers that came before the end are still answers.
-                while (Receive(connection, nowMs))
-                {
-                }
-
-                _dispatcher.Break(connection, nowMs);
+                ClientLoop client = _clients[i];
+                if (client.DueMs > nowMs && !client.HasRequests)
+                    continue;
+                nowMs = RunRound(client, nowMs);
+                if (client.IsFinished && Release(client))
+                    return;
             }
 
-            connection.LastEvent = happened.Kind;
+            Wait(nowMs);
         }
     }
 
-    private void Leave()
+    // Returns the time at the end of the round.
+    private long RunRound(ClientLoop client, long startMs)
     {
-        long nowMs = Environment.TickCount64;
-        long untilMs = nowMs + LeaveMsMax;
-        if (!_search.CanSend(nowMs) || !_session.TryClose(_dispatcher, nowMs))
-            return;
-        while (!_session.IsClosed && nowMs < untilMs)
+        lock (_gate)
+            (_running, _wasSeenRunning) = (client, false);
+        client.RunRound(startMs);
+        long endMs = Environment.TickCount64;
+        lock (_gate)
         {
-            _dispatcher.SendReady(nowMs);
-            _wakeup.Clear();
-            _poller.Wait((int)(untilMs - nowMs));
-            nowMs = Environment.TickCount64;
-            Look(nowMs);
+            if (client.IsSlow(startMs, endMs))
+                MoveOthers();
+            _running = null;
         }
-
-        _dispatcher.Close();
+        return endMs;
     }
 
-    private void End()
+    private void Wait(long nowMs)
     {
-        for (Operation? late = _submissions.Close(), next; late is not null; late = next)
+        // What this thread has submitted itself has not signalled the wake-up.
+        long dueMs = nowMs + WaitMsMax;
+        foreach (ClientLoop client in _clients)
+            dueMs = Math.Min(dueMs, client.HasRequests ? nowMs : client.DueMs);
+        _poller.Wait((int)Math.Max(0, dueMs - nowMs));
+        _poller.AddReadyTo(_ready);
+        foreach (object source in _ready)
         {
-            next = late.Next;
-            late.Next = null;
-            _dispatcher.Accept(late);
+            if (_owners.TryGetValue(source, out ClientLoop? owner))
+                owner.DueMs = 0;
         }
+        _ready.Clear();
+    }
 
-        _dispatcher.Close();
-        Leave();
-        _connections.Dispose();
-        _message.Dispose();
-        _wakeup.Dispose();
-        SharedContext.Return(_context);
-        _ended.SetResult();
+    // Returns whether that was the last client, with which the thread ends.
+    private bool Release(ClientLoop client)
+    {
+        _clients.Remove(client);
+        bool isLast;
+        lock (AllGate)
+            isLast = --_load == 0 && All.Remove(this);
+        if (isLast)
+            _wakeup.Dispose();
+        client.Released();
+        return isLast;
+    }
+
+    private void CheckProgress()
+    {
+        lock (_gate)
+        {
+            if (_running is not null && _wasSeenRunning)
+                MoveOthers();
+            _wasSeenRunning = true;
+        }
+    }
+
+    // Under _gate, during a round: no thread uses the sockets of the other clients.
+    private void MoveOthers()
+    {
+        lock (AllGate)
+        {
+            if (_load == 1)
+                return;
+            ClientThread other;
+            try
+            {
+                other = Start(_context);
+            }
+            catch (Exception error) when (error is ZmqException or OutOfMemoryException)
+            {
+                // Out of descriptors or threads; the next check tries again.
+                return;
+            }
+            while (_arrivals.TryDequeue(out ClientLoop? arrived))
+                _clients.Add(arrived);
+            foreach (ClientLoop client in _clients.FindAll(client => client != _running))
+            {
+                client.Detach();
+                _clients.Remove(client);
+                other.Take(client);
+            }
+            (_load, _isReserved) = (1, true);
+        }
     }
 }

@@ -14,18 +14,19 @@ internal sealed class Connections : IDisposable
     private const int ConnectionsMax = 64;
 
     private readonly ZmqContext _context;
-    private readonly Poller _poller;
+    private readonly ClientLoop _owner;
     private readonly bool _isListedOnly;
     private readonly IReadOnlyList<Endpoint> _gateways;
+    private bool _isAttached;
 
     internal Connections(
-        ZmqContext context, Poller poller, IEnumerable<Endpoint> configured, IReadOnlyList<Endpoint> gateways,
+        ZmqContext context, ClientLoop owner, IEnumerable<Endpoint> configured, IReadOnlyList<Endpoint> gateways,
         bool isListedOnly)
     {
         (_gateways, HasUnopenedGateways) = (gateways, gateways.Count > 0);
         _isListedOnly = isListedOnly;
         _context = context;
-        _poller = poller;
+        _owner = owner;
         foreach (Endpoint endpoint in configured.Distinct())
             Open(endpoint, configured: true);
     }
@@ -88,8 +89,25 @@ internal sealed class Connections : IDisposable
         }
     }
 
+    /// <summary>Has the client's thread wait for the sockets, unless it does already.</summary>
+    internal void Attach()
+    {
+        if (_isAttached)
+            return;
+        _isAttached = true;
+        All.ForEach(Attach);
+    }
+
+    /// <summary>Takes the sockets from the client's thread.</summary>
+    internal void Detach()
+    {
+        _isAttached = false;
+        All.ForEach(Detach);
+    }
+
     public void Dispose()
     {
+        Detach();
         foreach (Connection connection in All)
             connection.Dispose();
         All.Clear();
@@ -106,9 +124,21 @@ internal sealed class Connections : IDisposable
         };
         connection.UsedAtMs = connection.DownSinceMs = Environment.TickCount64;
         All.Add(connection);
-        _poller.Add(connection.Socket);
-        _poller.Add(connection.Monitor.Socket);
+        if (_isAttached)
+            Attach(connection);
         return connection;
+    }
+
+    private void Attach(Connection connection)
+    {
+        _owner.Thread.Add(connection.Socket, _owner);
+        _owner.Thread.Add(connection.Monitor.Socket, _owner);
+    }
+
+    private void Detach(Connection connection)
+    {
+        _owner.Thread.Remove(connection.Socket);
+        _owner.Thread.Remove(connection.Monitor.Socket);
     }
 
     // Servers come and go over the years, and anybody can be named in a hint.
@@ -124,8 +154,7 @@ internal sealed class Connections : IDisposable
         if (oldest is null)
             return false;
         All.Remove(oldest);
-        _poller.Remove(oldest.Socket);
-        _poller.Remove(oldest.Monitor.Socket);
+        Detach(oldest);
         oldest.Dispose();
         return true;
     }

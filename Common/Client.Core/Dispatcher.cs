@@ -260,6 +260,16 @@ internal sealed class Dispatcher(
             End(oldest, Outcomes.Closed(oldest));
     }
 
+    /// <summary>Ends everything after an exception, which may have left the other tables inconsistent.</summary>
+    internal void Abort()
+    {
+        while (_all.Oldest is { } oldest)
+        {
+            _all.Remove(oldest);
+            oldest.End(Outcomes.Aborted(oldest));
+        }
+    }
+
     /// <summary>Ends the writes that wait for a session, because the request to open it was refused.</summary>
     internal void RefuseHeld(in ClientResult refusal) => RefuseAll(_held, refusal);
 

@@ -9,7 +9,7 @@ namespace Chorus.Common.Client;
 /// One call of a user, and the source of its <see cref="ValueTask"/>. Used again after its result was taken.
 /// Between the call and the result it belongs to the client's thread.
 /// </summary>
-internal sealed class Operation(ClientThread owner) : IValueTaskSource<ClientResult>
+internal sealed class Operation(ClientLoop owner) : IValueTaskSource<ClientResult>
 {
     private ManualResetValueTaskSourceCore<ClientResult> _source;
 
@@ -260,7 +260,7 @@ internal sealed class OperationList
 }
 
 /// <summary>Operations to be used again. Thread-safe.</summary>
-internal sealed class OperationPool(ClientThread owner)
+internal sealed class OperationPool(ClientLoop owner)
 {
     private const int KeptMax = 16_384;
 

@@ -87,6 +87,9 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
 
     internal static ClientResult Closed(Operation operation) => Ended(operation, "the client was closed");
 
+    internal static ClientResult Aborted(Operation operation) =>
+        Ended(operation, "the client has stopped after an exception");
+
     internal static ClientResult NeverBegun() =>
         NotLeader("the wait was cancelled before it was sent; nothing was done", "");
 
