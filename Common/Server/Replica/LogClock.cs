@@ -79,7 +79,10 @@ internal sealed class LogClock
             long expected = anchor.Time + passed;
             long correction = passed / CorrectionPart;
             long time = expected + Math.Clamp(wall - expected, -correction, correction);
-            if (passed >= AnchorMicros)
+            // Records received while catching up can be far ahead. Time would stand still until it reached them.
+            if (_log.LastTimeMicros - time > AnchorMicros)
+                _anchor = (_log.LastTimeMicros, now);
+            else if (passed >= AnchorMicros)
                 _anchor = (time, now);
             return Math.Max(time, _log.LastTimeMicros);
         }

@@ -112,6 +112,18 @@ public sealed class LogClockTests : IDisposable
     }
 
     [Fact]
+    public void Time_passes_after_catching_up_with_a_leader_whose_clock_was_ahead()
+    {
+        LogClock time = Clock();
+        long written = time.NowMicros + Hour;
+        LogIndex committed = _log.Append(One, RecordKind.NoOp, written, default);
+        time.Work(committed, leads: false);
+        Assert.Equal(written, time.NowMicros);
+        Pass(time, 8 * Second);
+        Assert.InRange(time.NowMicros - written, 5 * Second, 8 * Second);
+    }
+
+    [Fact]
     public void Time_in_the_log_never_falls()
     {
         var random = new Random(11);
