@@ -1,4 +1,5 @@
 """The page of scripts/experiments. Every sentence with a figure is made from what was measured."""
+import os
 import statistics
 
 import plot
@@ -11,36 +12,99 @@ ORIGINAL_RECOVERY = {"commands": 1_039_848, "bytes": 533_000_000, "transfer_s": 
 MINUTE_COMMANDS = round(ORIGINAL_RECOVERY["commands"] / 9)
 VARIANTS = {
     "none": "no log",
-    "application": "application's log",
-    "logger": "decoupled Logger",
+    "application": "app log, per command",
+    "batched": "app log, per batch",
+    "logger": "Logger",
     "durable": "Chorus by default",
 }
+# How each variant is started, and what is on a disk when the client is answered.
+DURABILITY = {
+    "none": ("`-inmem`", "nothing"),
+    "application": ("`-inmem -logfolder`", "the leader's copy"),
+    "batched": ("`-inmem -logfolder -logbatch`", "the leader's copy"),
+    "logger": ("`-inmem`, one Logger", "nothing yet"),
+    "durable": ("no flags", "two of three copies"),
+}
+# Charts and tables that a run may write. Those of an earlier run are removed.
+FILES = ["result", "kvstore-writes", "kvstore", "diskstorage", "loggers", "recovery", "consensus", "summary"]
+BARS = "bars are medians; error bars span the repeats"
 SOURCES = {"replica": "one replica", "logger": "a Logger", "compact": "one replica, compacted", "several": "three replicas and a Logger"}
 
 
 def write(store, folder):
     page = Page("What logging costs a replicated state machine")
-    page.text(
-        "Replicas can keep no log, write each command to a log of the application before they answer, or leave logging to a Logger "
-        "that only listens. These experiments compare the three, and Chorus as it runs by default, where every replica flushes its "
-        "own log. Clients, replicas and Loggers share one machine and its disk.")
-    page.text('"The original" is [raft-demo](https://github.com/Lz-Gustavo/raft-demo), a set of Go programs on hashicorp/raft. Chorus '
-              "repeats its experiments, and takes its program names and basic flags from it.")
-    page.text(store.machine())
-    page.code(store.command())
-    page.text("Values are medians, with [min–max] where there are several repeats or points. The original's figures are those that it published, "
-              "from other machines. Lines that cross again and again differ by less than the machine's noise.")
-    summary(page, store)
-    for part, title in (("kvstore", "Kvstore: 1,000,000 keys in memory"), ("diskstorage", "DiskStorage: 1,000,000 slots in a file")):
+    page.text("Replicas can write a log of the application before they answer, or leave logging to a Logger that only listens. "
+              "This page measures what each costs, and what each has on a disk when the client is answered.")
+    result(page, store)
+    method(page, store)
+    for part, title in (("kvstore", "Kvstore: keys in memory"), ("diskstorage", "DiskStorage: slots in a file")):
         curve(page, store, part, title)
     loggers(page, store)
     recovery(page, store)
     consensus(page, store)
+    summary(page, store)
     failures = store.failures()
     if failures:
         page.heading("What failed")
         page.table(["measurement", "why"], failures)
     page.write(folder)
+    for name in {name + extension for name in FILES for extension in (".csv", ".svg")} - page.files.keys():
+        if os.path.exists(stale := os.path.join(folder, name)):
+            os.remove(stale)
+
+
+def shares(store, part, variant, clients, base="none"):
+    """Throughput as a share of that of another variant, within each repeat."""
+    return [r["ops_s"] / other["ops_s"] for r in store.rows(part=part, variant=variant, clients=clients)
+            for other in store.rows(part=part, variant=base, clients=clients, repeat=r["key"]["repeat"])]
+
+
+def lag_of(rows):
+    """Median and maximum of the Logger's lag."""
+    rows = [r for r in rows if "lag" in r]
+    return f"{statistics.median(r['lag'] for r in rows):,.0f} / {max(r['lag_max'] for r in rows):,}" if rows else ""
+
+
+def result(page, store):
+    """The first screen."""
+    clients = max((r["key"]["clients"] for r in store.rows(part="kvstore")), default=0)
+    found = {variant: store.rows(part="kvstore", variant=variant, clients=clients) for variant in VARIANTS}
+    share = {variant: shares(store, "kvstore", variant, clients) for variant in VARIANTS}
+    if not all(share.values()):
+        return
+    page.table(["log", "started with", "on a disk at the answer", "writes/s:", "share of no log:"],
+               [[name, *DURABILITY[variant], spread([r["ops_s"] for r in found[variant]]), spread(share[variant], 2)]
+                for variant, name in VARIANTS.items()], "result")
+    gain = {base: spread(shares(store, "kvstore", "logger", clients, base), 1) for base in ("application", "batched")}
+    logged = found["logger"]
+    page.text(f"Three Kvstore replicas, {clients} clients, values of 1 KiB; medians with [min–max] of the repeats. With a Logger the cluster "
+              f"writes {gain['application']} times as fast as with an application's log that is flushed for each command, and "
+              f"{gain['batched']} times as fast as with one that is flushed for each batch. The second figure is the gain of decoupling "
+              f"itself. Its price is the Logger's lag: typically {statistics.median(r['lag'] for r in logged):,.0f} committed writes, and "
+              f"at most {max(r['lag_max'] for r in logged):,}, were not yet on a disk. They are lost if all replicas lose power together.")
+    page.chart("kvstore-writes", "Kvstore: writes per second by the number of clients", writes_chart(store, "kvstore", "Kvstore"))
+
+
+def method(page, store):
+    page.heading("Origin and method")
+    page.text("The idea comes from Luiz Gustavo C. Xavier, Fernando Luís Dotti, Cristina Meinhardt and Odorico Machado Mendizabal, "
+              "[Scalable and Decoupled Logging for State Machine Replication](https://sol.sbc.org.br/index.php/sbrc/article/view/12288), "
+              'SBRC 2020. "The original" below is [raft-demo](https://github.com/Lz-Gustavo/raft-demo), a set of Go programs on '
+              "hashicorp/raft. Chorus repeats its experiments, and takes its program names and basic flags from it. The application's log "
+              "with batches and Chorus by default are added here.")
+    page.text(store.machine())
+    page.code(store.command())
+    point = next(iter(store.rows(part="kvstore") + store.rows(part="diskstorage")), {})
+    if "keys" in point:
+        page.text(f"Each client has its own connection and one write outstanding, to a random one of {point['keys']:,} keys. A repeat starts "
+                  f"and warms up a new cluster for each variant, in another order each time, and measures each point for {point['seconds']:g} s. "
+                  "Shares are taken within a repeat. Error bars and brackets span the repeats; where they overlap, the run shows no "
+                  "difference. The lag is the leader's commit index minus the Logger's last flushed index, sampled every 50 ms.")
+    page.text("Clients, replicas and the Logger share the cores and one disk. That counts against the Logger, whose processor time is taken "
+              "from the replicas, and against the logs of the replicas, whose three flushes compete. The leader sends the Logger no "
+              "records; a follower does. With `-inmem` the Raft log stays in memory. Chorus by default flushes it in batches. The "
+              "application's log is a growing file, written by a thread that also applies the commands. The runtime may still be "
+              "optimizing code during the first point of a cluster, which then errs towards slow.")
 
 
 def summary(page, store):
@@ -67,9 +131,11 @@ def summary(page, store):
         o = ORIGINAL_RECOVERY
         rows.append([f"recovery of {found[0]['commands']:,} commands, {found[0]['bytes'] / 1e6:,.0f} MB",
                      f"transfer {o['transfer_s']} s, installation {o['install_s']} s ({o['commands']:,} commands, {o['bytes'] / 1e6:.0f} MB)",
-                     f"transfer {spread([r['transfer_s'] for r in found], 2)} s, installation {spread([r['install_s'] for r in found], 2)} s"])
+                     f"{spread([r['wall_s'] for r in found], 2)} s for both, which overlap"])
     if rows:
         page.heading("Beside the original")
+        page.text("The original's figures are those that it published. They come from other machines and from stores of 1,000,000 keys, "
+                  "so this table shows orders of magnitude and is no comparison of speed.")
         page.table(["what", "original", "here"], rows, "summary")
 
 
@@ -80,52 +146,47 @@ def by_clients(rows):
     return dict(sorted(found.items()))
 
 
-def lines_of(store, part, variants):
+def series(rows, group, field):
+    """The values of a field, one for each repeat, by a part of the key."""
+    found = {}
+    for r in rows:
+        found.setdefault(r["key"][group], []).append(r[field])
+    return dict(sorted(found.items()))
+
+
+def writes_chart(store, part, title):
+    return plot.bars(f"{title}: throughput", BARS, "clients", "writes per second",
+                     [(name, series(store.rows(part=part, variant=variant), "clients", "ops_s")) for variant, name in VARIANTS.items()])
+
+
+def latency_chart(store, part, title):
     lines = []
-    for variant, name in variants.items():
+    for variant, name in VARIANTS.items():
         points = by_clients(store.rows(part=part, variant=variant))
-        if points:
-            ends = {min(points), max(points)}
-            lines.append((name, [(statistics.median(r["ops_s"] for r in rows), statistics.median(r["p90_us"] for r in rows) / 1e3,
-                                  str(clients) if clients in ends else "") for clients, rows in points.items()]))
-    return lines
+        lines.append((name, [([r["ops_s"] for r in rows], [r["p90_us"] / 1e3 for r in rows], str(clients) if clients == max(points) else "")
+                             for clients, rows in points.items()]))
+    return plot.chart(f"{title}: throughput against latency", "a point for each number of clients; error bars span the repeats",
+                      "writes per second", "90th percentile of latency (ms)", lines, log_y=True)
 
 
 def curve(page, store, part, title):
-    lines = lines_of(store, part, VARIANTS)
-    if not lines:
+    if not store.rows(part=part):
         return
     page.heading(title)
-    counts = sorted({r["key"]["clients"] for r in store.rows(part=part)})
-    page.text(f"Three replicas, {counts[0]} to {counts[-1]} clients with one write outstanding each, random keys, values of 1 KiB. "
-              "In the first three cases the replicas keep their own log in memory. The application's log is flushed for each command; "
-              "a Logger and Chorus by default flush many commands at once.")
-    page.chart(part, f"{title}: throughput against latency", plot.chart(
-        title, "each point is a number of clients, named at the ends", "writes per second", "90th percentile of latency (ms)", lines,
-        [("x", ORIGINAL[part], f"original, no log: {ORIGINAL[part]:,}/s")], log_y=True))
-    shares = []
-    many = counts[len(counts) // 2:]  # a single point differs more by chance than the ways to log do
-    plain = {(r["key"]["repeat"], r["key"]["clients"]): r["ops_s"] for r in store.rows(part=part, variant="none")}
-    for variant, name in VARIANTS.items():
-        pairs = [r["ops_s"] / rate for (repeat, clients), rate in plain.items() if clients in many
-                 for r in store.rows(part=part, variant=variant, repeat=repeat, clients=clients)]
-        if variant != "none" and pairs:
-            shares.append(f"{name} {spread(pairs, 2)}")
-    if shares:
-        page.text(f"Throughput with {many[0]} clients or more, as a share of that without a log: {'; '.join(shares)}.")
-    table(page, store, part, VARIANTS)
-
-
-def table(page, store, part, variants):
+    if part == "kvstore":
+        page.chart(part, "Kvstore: throughput against latency", latency_chart(store, part, "Kvstore"))
+    else:
+        page.text("In every variant each replica also writes the values to its slot file, on the same disk.")
+        page.chart(part, "DiskStorage: writes per second by the number of clients", writes_chart(store, part, "DiskStorage"))
     rows = []
-    for clients, _ in by_clients(store.rows(part=part)).items():
-        for variant, name in variants.items():
-            found = store.rows(part=part, variant=variant, clients=clients)
-            if found:
-                rows.append([clients, name, spread([r["ops_s"] for r in found]), spread([r["p50_us"] for r in found], 2, 1e-3),
-                             spread([r["p90_us"] for r in found], 2, 1e-3), spread([r["p99_us"] for r in found], 2, 1e-3),
-                             spread([r["servers_us"] for r in found]), len(found)])
-    page.table(["clients:", "log", "writes/s:", "p50 ms:", "p90 ms:", "p99 ms:", "CPU µs / write, all servers:", "n:"], rows, part)
+    for clients in by_clients(store.rows(part=part)):
+        for variant, name in VARIANTS.items():
+            if found := store.rows(part=part, variant=variant, clients=clients):
+                rows.append([clients, name, spread([r["ops_s"] for r in found]), spread(shares(store, part, variant, clients), 2),
+                             *(f"{statistics.median(r[field] for r in found) / 1e3:.2f}" for field in ("p50_us", "p90_us", "p99_us")),
+                             f"{statistics.median(r['servers_us'] for r in found):,.0f}", lag_of(found), len(found)])
+    page.table(["clients:", "log", "writes/s:", "share of no log:", "p50 ms:", "p90 ms:", "p99 ms:", "servers' CPU, µs a write:",
+                "lag in writes, median / max:", "n:"], rows, part)
 
 
 def loggers(page, store):
@@ -135,16 +196,14 @@ def loggers(page, store):
     counts = sorted({r["key"]["clusters"] for r in found})
     groups = {count: [r for r in found if r["key"]["clusters"] == count] for count in counts}
     page.heading("One Logger for several clusters")
-    page.text("Each cluster has one replica with its log in memory and 16 clients that write 1 KiB. One Logger records all clusters and "
-              "flushes what it records. Replicas, clients and Logger share the cores, so more clusters leave less of them to each. "
-              "Where the Logger keeps up, its line covers the other one.")
-    page.chart("loggers", "Commands that one Logger records, by the number of clusters", plot.chart(
-        "One Logger for several clusters", "commands of all clusters together", "clusters", "commands per second",
-        [(name, [(count, statistics.median(r[field] for r in rows)) for count, rows in groups.items()])
-         for name, field in (("committed", "committed_s"), ("durable at the Logger", "logged_s"))],
-        [("y", ORIGINAL["loggers"], f"original, nine clusters: {ORIGINAL['loggers']:,}/s")]))
-    page.table(["clusters:", "committed/s:", "logged/s:", "cores used by the Logger:", "n:"],
-               [[count, spread([r["committed_s"] for r in rows]), spread([r["logged_s"] for r in rows]),
+    page.text(f"One Logger records {counts[-1]} clusters, some or all of them under load. Each has a single replica with its log in memory, "
+              "and 16 clients that write 1 KiB. More busy clusters leave less of the cores to each, so the total does not grow. The Logger "
+              "keeps up where both bars are equal.")
+    page.chart("loggers", "Commands that one Logger records, by the number of clusters", plot.bars(
+        "One Logger for several clusters", BARS, "clusters under load", "commands per second, all clusters",
+        [(name, series(found, "clusters", field)) for name, field in (("committed", "committed_s"), ("durable at the Logger", "logged_s"))]))
+    page.table(["clusters:", "committed/s:", "logged/s:", "lag in writes, median / max:", "cores used by the Logger:", "n:"],
+               [[count, spread([r["committed_s"] for r in rows]), spread([r["logged_s"] for r in rows]), lag_of(rows),
                  spread([r["logger_cores"] for r in rows], 2), len(rows)] for count, rows in groups.items()], "loggers")
 
 
@@ -152,46 +211,35 @@ def recovery(page, store):
     found = store.rows(part="recovery")
     if not found:
         return
-    minutes = sorted({r["key"]["minutes"] for r in found})
     page.heading("Recovery")
-    o = ORIGINAL_RECOVERY
-    page.text(f"A new process fetches the log of a cluster and installs the state. A minute's worth is {MINUTE_COMMANDS:,} commands "
-              f"of 512 bytes on 10,000 keys: a ninth of the original's {o['commands']:,}. Transfer and installation overlap; the chart "
-              "shows both together. On one machine the cores are the limit, not a network: so several sources gain nothing, and compacting "
-              "saves bytes but little time, because the source still reads its whole log.")
-    lines = []
-    rows = []
-    for source, name in SOURCES.items():
-        groups = {m: [r for r in found if r["key"]["source"] == source and r["key"]["minutes"] == m] for m in minutes}
-        groups = {m: group for m, group in groups.items() if group}
-        if groups:
-            lines.append((name, [(m, statistics.median(r["wall_s"] for r in group)) for m, group in groups.items()]))
-        for m, group in groups.items():
-            compared = {True: "equal", False: "DIFFERENT", None: "not compared"}
-            rows.append([m, name, f"{group[0]['commands']:,}", f"{group[0]['bytes'] / 1e6:,.1f}", spread([r["transfer_s"] for r in group], 3),
-                         spread([r["install_s"] for r in group], 3), spread([r["wall_s"] for r in group], 3),
-                         ", ".join(sorted({compared[r["equal"]] for r in group})), len(group)])
-    total = o["transfer_s"] + o["install_s"]
-    page.chart("recovery", "Time of a recovery by the number of commands", plot.chart(
-        "Recovery", "from the first request until every command is applied", "minutes' worth of commands", "seconds", lines,
-        [("y", total, f"original, {o['commands']:,} commands: {total:.2f} s")], log_y=True))
-    page.table(["minutes:", "from", "commands:", "MB:", "transfer s:", "installation s:", "both s:", "state", "n:"],
-               sorted(rows, key=lambda row: row[0]), "recovery")
+    page.text("A new process fetches the log of a cluster, commands of 512 bytes on 10,000 keys, and installs the state. The time runs "
+              "from its first request until the last command is applied. Installation is a part of that time, because it overlaps the "
+              "transfer. On one machine the cores are the limit, not a network, so several sources cannot add bandwidth. A source that "
+              "compacts sends fewer bytes, but still reads its whole log.")
+    page.chart("recovery", "Time of a recovery by the number of commands", plot.bars(
+        "Recovery", BARS, "commands in the log", "seconds",
+        [(name, {m * MINUTE_COMMANDS: values for m, values in series(store.rows(part="recovery", source=source), "minutes", "wall_s").items()})
+         for source, name in SOURCES.items()]))
+    compared = {True: "equal", False: "DIFFERENT", None: "not compared"}
+    page.table(["commands in the log:", "from", "received, MB:", "seconds:", "of which installation:", "state", "n:"],
+               [[f"{m * MINUTE_COMMANDS:,}", name, f"{group[0]['bytes'] / 1e6:,.1f}", spread([r["wall_s"] for r in group], 2),
+                 spread([r["install_s"] for r in group], 2), ", ".join(sorted({compared[r["equal"]] for r in group})), len(group)]
+                for m in series(found, "minutes", "wall_s") for source, name in SOURCES.items()
+                if (group := store.rows(part="recovery", source=source, minutes=m))], "recovery")
 
 
 def consensus(page, store):
     variants = {"memory": "log in memory", "durable": "log flushed by a majority"}
-    lines = lines_of(store, "consensus", variants)
+    rows = [[clients, name, spread([r["ops_s"] for r in found]), spread([r["p90_us"] for r in found], 2, 1e-3), len(found)]
+            for clients in by_clients(store.rows(part="consensus")) for variant, name in variants.items()
+            if (found := store.rows(part="consensus", variant=variant, clients=clients))]
     routine = store.rows(part="routine")
-    if not lines and not routine:
+    if not rows and not routine:
         return
     page.heading("Consensus alone, logging alone")
-    if lines:
+    if rows:
         page.text("Replicas started with `-discard` agree on each command and drop it.")
-        page.chart("consensus", "Consensus alone: throughput against latency", plot.chart(
-            "Consensus alone", "each point is a number of clients, named at the ends", "writes per second",
-            "90th percentile of latency (ms)", lines, [("x", ORIGINAL["consensus"], f"original: {ORIGINAL['consensus']:,}/s")], log_y=True))
-        table(page, store, "consensus", variants)
+        page.table(["clients:", "log", "writes/s:", "p90 ms:", "n:"], rows, "consensus")
     for r in routine:
         page.text(f"The routine that records, fed from memory with commands of 1 KiB, makes {r['records_s']:,.0f} commands/s durable "
-                  f"({r['mb_s']} MB/s); the original's did {ORIGINAL['routine']:,}.")
+                  f"({r['mb_s']} MB/s).")
