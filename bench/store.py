@@ -73,10 +73,13 @@ class Store:
         return shlex.join([os.path.relpath(sys.argv[0], ROOT), *self.about.get("arguments", [])])
 
     def machine(self):
-        """A sentence on where and when."""
-        a = self.about
-        return (f"Measured on {a['time']} at commit {a['commit']}{' with changes' if a['dirty'] else ''}: {a['cores']} cores "
-                f"({a['cpu']}), {a['memory_gib']} GiB of memory, Linux {a['kernel']}, .NET {a['dotnet']}.")
+        return describe(self.about)
+
+
+def describe(a):
+    """A sentence on where and when, from surroundings()."""
+    return (f"Measured on {a['time']} at commit {a['commit']}{' with changes' if a['dirty'] else ''}: {a['cores']} cores "
+            f"({a['cpu']}), {a['memory_gib']} GiB of memory, Linux {a['kernel']}, .NET {a['dotnet']}.")
 
 
 def key_of(key):
