@@ -14,7 +14,9 @@ namespace Chorus.Recovery;
 internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress progress, CancellationToken stop)
 {
     private readonly SystemClock _clock = new();
-    private readonly KvStateMachine _store = new();
+
+    // The records that stream past push even a small state out of the processor's cache.
+    private readonly KvStateMachine _store = new(new KvStateMachineOptions { LookaheadEntriesMin = 2_048 });
 
     /// <summary>Recovers.</summary>
     /// <param name="context">Outlives the call.</param>

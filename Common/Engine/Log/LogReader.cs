@@ -12,7 +12,8 @@ namespace Chorus.Common.Log;
 /// Keeps at most 16 files open and 8 places to go on from, so that as many streams can be read side by side, each in
 /// blocks of 1 MiB and a buffer of twice that; a larger record makes one of the buffers larger. The first access behind
 /// the begin of a segment reads the segment up to there; later ones begin at most 64 KiB before what they want. Every
-/// call may throw <see cref="IOException"/> where the disk does not answer.
+/// call may throw <see cref="IOException"/> where the disk does not answer. A long read of a segment that no longer
+/// changes takes another handle and 2 MiB, with which the next block is read meanwhile.
 /// </remarks>
 /// <param name="storage">The directory of the log; only read.</param>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -48,9 +49,12 @@ public sealed class LogReader(IStorage storage) : IDisposable
         if (Cursor(place, from.Value, extent.ClusterId) is not RecordCursor cursor)
             return default;
         ulong end = number + 1 < extent.Segments.Count ? extent.Segments[number + 1].First : ulong.MaxValue;
+        cursor.IsSealed = end != ulong.MaxValue;
         ReadOnlySpan<byte> records = cursor.Read(
             from.Value, Math.Min(until.Value, end), bytesMax, extent.Limit.Index.Value);
         readUntil = new LogIndex(cursor.Next);
+        if (cursor.Next == end)
+            cursor.EndReadAhead();
         return records;
     }
 
@@ -81,6 +85,8 @@ public sealed class LogReader(IStorage storage) : IDisposable
     {
         foreach (SegmentFile file in _files)
             file.Dispose();
+        foreach (RecordCursor cursor in _cursors)
+            cursor.Leave();
         _files.Clear();
         _cursors.Clear();
     }

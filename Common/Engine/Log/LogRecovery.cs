@@ -18,6 +18,7 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
     private readonly List<LogHole> _holes = [];
     private readonly IStorage _storage = catalog.Storage;
     private RecordHeader _shown = opening.StartAfter;
+    private RecordSums _sums;
     private bool _isChainKnown = true;
     private bool _isCut;
     private bool _mayBeStale;
@@ -162,10 +163,14 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
     {
         ulong limit = next?.Header.First ?? ulong.MaxValue;
         string name = segment.Header.Name;
-        using IStorageFile file = next is null ? _storage.Open(name, writable: true) : _storage.OpenCold(name);
         if (next is null)
-            file.Sync(); // what a killed process wrote may not be durable yet
+        {
+            using IStorageFile written = _storage.Open(name, writable: true);
+            written.Sync(); // what a killed process wrote may not be durable yet
+        }
+        using IStorageFile file = _storage.OpenSequential(name);
         _cursor.Begin(file, SegmentHeader.BlockBytes, file.Length);
+        _sums.Forget();
         segment.End = 0;
         while (Last.Index.Value + 1 < limit && !(Mutants.RecoverOnlyCommitted && Last.Index >= commit))
         {
@@ -193,6 +198,7 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
         }
         ulong limit = next?.Header.First ?? ulong.MaxValue;
         _cursor.Begin(file, position, file.Length);
+        _sums.Forget();
         bool resumes = BatchMark.Find(_cursor, segment.Salt, segment.Header.Sequence, expected.Value, out ulong first)
             && first < limit;
         if (!resumes && next is null)
@@ -253,7 +259,8 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
         if (RecordCheck.Shape(bytes, expected) is string shape)
             return shape;
         ReadOnlySpan<byte> record = bytes[..(int)RecordCodec.Length(bytes)];
-        return RecordCodec.CrcMatches(record) ? Accept(segment, record) : "its checksum does not match";
+        _sums.Compute(Last.Chain, record, bytes[record.Length..], out uint crc, out ulong chain);
+        return RecordCodec.CrcOf(record) == crc ? Accept(segment, record, chain) : "its checksum does not match";
     }
 
     private Exception Unreadable(Segment segment, LogIndex index, ReadOnlySpan<byte> payload, string why) =>
@@ -261,12 +268,12 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
             ? NewerVersion.Record(_storage, segment.Header.Name, _cursor.Position, index, why)
             : LogDamage.Record(_storage, segment.Header.Name, _cursor.Position, index, why);
 
-    private string? Accept(Segment segment, ReadOnlySpan<byte> record)
+    private string? Accept(Segment segment, ReadOnlySpan<byte> record, ulong chain)
     {
         RecordHeader header = RecordCodec.Header(record);
         if (RecordCheck.Kind(record) is string kind)
             throw NewerVersion.Record(_storage, segment.Header.Name, _cursor.Position, header.Index, kind);
-        if (_isChainKnown && RecordCheck.Continues(record, Last) is string error)
+        if (_isChainKnown && RecordCheck.Continues(record, Last, chain) is string error)
             return error;
         if (header.Term != Last.Term || _terms.Count == 0)
             _terms.Add(new TermRun(header.Index, header.Term));

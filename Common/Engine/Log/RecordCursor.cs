@@ -28,6 +28,7 @@ internal sealed class RecordCursor
     private ulong _freshUntil;
     private RecordHeader _peeked;
     private RecordSums _sums;
+    private IStorageFile? _ahead;
 
     /// <summary>Where it stands; null before the first use and after a damage.</summary>
     public SegmentFile? Segment { get; private set; }
@@ -44,12 +45,16 @@ internal sealed class RecordCursor
     /// <summary>Whether what was found wrong last is sound, and of a newer version.</summary>
     public bool IsAtNewer { get; private set; }
 
+    /// <summary>Whether a later segment has begun, so that this one no longer changes and may be prefetched.</summary>
+    public bool IsSealed { get; set; }
+
     /// <summary>When it was last used.</summary>
     public long LastUse { get; set; }
 
     /// <summary>Goes to a known place at or before a record.</summary>
     public void Begin(SegmentFile segment, ulong index)
     {
+        Leave();
         Segment = segment;
         (Next, Position) = segment.Locate(index);
         Previous = Next == segment.Header.First ? segment.Header.Previous : null;
@@ -59,7 +64,18 @@ internal sealed class RecordCursor
     }
 
     /// <summary>Forgets its place.</summary>
-    public void Leave() => Segment = null;
+    public void Leave()
+    {
+        EndReadAhead();
+        (Segment, IsSealed) = (null, false);
+    }
+
+    /// <summary>Releases the handle and the memory with which it prefetches.</summary>
+    public void EndReadAhead()
+    {
+        _ahead?.Dispose();
+        _ahead = null;
+    }
 
     /// <summary>Reads whole records, at least one.</summary>
     /// <param name="from">First index; not before <see cref="Next"/>.</param>
@@ -189,8 +205,10 @@ internal sealed class RecordCursor
         _buffer.AsSpan(_start, unread).CopyTo(target.AsSpan(gathered));
         _buffer = target;
         (_outStart, _outEnd, _start, _filled) = (0, gathered, gathered, gathered + unread);
+        if (IsSealed && _fillBytes == BlockBytes)
+            _ahead ??= Segment!.TryOpenSequential();
         _fillBytes = Math.Min(BlockBytes, _fillBytes * 2);
-        _filled += Segment!.File.Read(Position + unread, target.AsSpan(_filled, wanted - _filled));
+        _filled += (_ahead ?? Segment!.File).Read(Position + unread, target.AsSpan(_filled, wanted - _filled));
     }
 
     private Exception Damage(string what)

@@ -55,6 +55,19 @@ internal sealed class SegmentFile : IDisposable
         throw LogDamage.ReadFile(storage, name, wrong);
     }
 
+    /// <summary>Opens the file once more, to be read ahead; null when it has been removed.</summary>
+    public IStorageFile? TryOpenSequential()
+    {
+        try
+        {
+            return _storage.OpenSequential(Header.Name);
+        }
+        catch (Exception error) when (error is FileNotFoundException or DirectoryNotFoundException)
+        {
+            return null;
+        }
+    }
+
     /// <summary>Whether a valid mark of a batch stands at a position.</summary>
     public bool IsMark(ReadOnlySpan<byte> bytes, long position, ulong first) =>
         BatchMark.TryDecode(bytes, _salt, Header.Sequence, position, out ulong named) && named == first;

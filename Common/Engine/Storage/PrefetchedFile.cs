@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Microsoft.Win32.SafeHandles;
 
 namespace Chorus.Common.Log;
@@ -8,11 +9,13 @@ namespace Chorus.Common.Log;
 /// </summary>
 internal sealed class PrefetchedFile(string path, SafeFileHandle handle) : IStorageFile
 {
-    private const int BlockBytes = 256 << 10;
+    // No shorter than what callers read at once: only one block is read ahead.
+    private const int BlockBytes = 1 << 20;
 
     private Block _current = new();
     private Block _next = new();
     private Task? _reading;
+    private StrongBox<int> _claims = new();
 
     /// <inheritdoc/>
     public string Name { get; } = Path.GetFileName(path);
@@ -57,6 +60,8 @@ internal sealed class PrefetchedFile(string path, SafeFileHandle handle) : IStor
 
     private static InvalidOperationException ReadOnly() => new("a file that is read ahead is not written");
 
+    private static bool TryClaim(StrongBox<int> claims) => Interlocked.Increment(ref claims.Value) == 1;
+
     private ReadOnlySpan<byte> At(long offset)
     {
         if (!_current.Holds(offset))
@@ -64,12 +69,17 @@ internal sealed class PrefetchedFile(string path, SafeFileHandle handle) : IStor
             Settle();
             (_current, _next) = (_next, _current);
             if (!_current.Holds(offset))
-                _current.Fill(handle, offset & -BlockBytes);
+                _current.Fill(handle, offset & -IStorage.UncachedBlockBytes);
             if (_current.IsFull)
             {
                 Block next = _next;
                 long at = _current.End;
-                _reading = Task.Run(() => next.Fill(handle, at));
+                StrongBox<int> claims = _claims = new();
+                _reading = Task.Run(() =>
+                {
+                    if (TryClaim(claims))
+                        next.Fill(handle, at);
+                });
             }
         }
         return _current.From(offset);
@@ -80,20 +90,21 @@ internal sealed class PrefetchedFile(string path, SafeFileHandle handle) : IStor
     {
         if (_reading is null)
             return;
-        Task.WaitAny(_reading);
-        if (_reading.Exception is not null)
+        // A read that a busy thread pool has not begun is withdrawn.
+        bool isBegun = !TryClaim(_claims);
+        if (isBegun)
+            Task.WaitAny(_reading);
+        if (!isBegun || _reading.Exception is not null)
             _next.Clear();
         _reading = null;
     }
 
     private sealed class Block
     {
-        private readonly byte[] _bytes;
-        private readonly int _start;
+        private byte[]? _bytes;
+        private int _start;
         private long _at;
         private int _length;
-
-        public Block() => _bytes = UncachedFile.Allocate(BlockBytes, out _start);
 
         public long End => _at + _length;
 
@@ -108,6 +119,7 @@ internal sealed class PrefetchedFile(string path, SafeFileHandle handle) : IStor
 
         public void Fill(SafeFileHandle handle, long at)
         {
+            _bytes ??= UncachedFile.Allocate(BlockBytes, out _start);
             (_at, _length) = (at, 0);
             while (_length < BlockBytes)
             {

@@ -36,6 +36,29 @@ public sealed class LogReaderTests : IDisposable
     }
 
     [Fact]
+    public void Long_segments_on_a_disk_are_prefetched_and_damage_in_them_is_found()
+    {
+        using var folder = TemporaryDirectory.OnDisk();
+        var disk = new PosixStorage(folder.Path);
+        using var driver = new LogDriver(disk, new LogOptions { SegmentSizeBytes = 4 << 20 });
+        driver.Save(1);
+        for (int i = 0; i < 600; i++)
+        {
+            driver.Append(1, new string((char)('a' + (i % 26)), 9_001));
+            if (i % 50 == 49)
+                driver.Settle();
+        }
+        LogExtent extent = driver.Log.ExtentUpTo(driver.Log.LastIndex);
+        Assert.Equal(2, extent.Segments.Count);
+        using var reader = new LogReader(disk);
+        Assert.Equal(driver.All(), LogReading.All(reader, extent, new LogIndex(1), 256 << 10));
+
+        using (IStorageFile first = disk.Open(SegmentHeader.NameOf(extent.Segments[0].Sequence), writable: true))
+            first.Write(3 << 20, "damage"u8);
+        Assert.Throws<LogCorruptionException>(() => LogReading.All(reader, extent, new LogIndex(1), 256 << 10));
+    }
+
+    [Fact]
     public void A_record_larger_than_the_limit_comes_alone_and_whole()
     {
         _driver.Append(1, "small");

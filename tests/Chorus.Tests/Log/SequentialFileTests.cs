@@ -52,7 +52,7 @@ public sealed class SequentialFileTests : IDisposable
     [InlineData(2 * Staging + 5)]
     public void A_file_is_read_ahead_from_its_beginning_to_its_end(int piece)
     {
-        byte[] bytes = Bytes(piece == 1 ? 5_000 : 4 * Staging + 777);
+        byte[] bytes = Bytes(piece == 1 ? 5_000 : 12 * Staging + 777);
         Write("a", bytes);
         using IStorageFile file = _posix.OpenSequential("a");
         Assert.Equal(("a", bytes.Length), (file.Name, file.Length));
