@@ -26,6 +26,9 @@ internal sealed class ElectionTimer(int electionTimeoutTicks, SplitMix random, b
     /// </summary>
     public bool HeardRecently => _sinceHeard < electionTimeoutTicks;
 
+    /// <summary>Ticks since a leader was heard.</summary>
+    public int SinceHeard => _sinceHeard;
+
     /// <summary>The leader heard last; none when that was in an earlier life, or never.</summary>
     public NodeId HeardFrom { get; private set; } = NodeId.None;
 

@@ -24,6 +24,14 @@ internal sealed class Follower(NodeState state, Campaign campaign)
         }
     }
 
+    /// <summary>See <see cref="RaftNode.QuietTicks"/>: until the next heartbeat is overdue.</summary>
+    public int QuietTicks => state.Leader.IsNone || state.Configuration.IsOnlyVoter(state.Self)
+        ? 0
+        : Math.Max(
+            0,
+            Math.Min(state.Options.HeartbeatTicks + 1, state.Options.ElectionTimeoutTicks / 2)
+                - state.Timer.SinceHeard);
+
     /// <summary>One tick has passed.</summary>
     public void Tick()
     {

@@ -76,6 +76,13 @@ internal sealed class Leader
         _state.Effects.ReadsDropped |= _reads.Drop();
     }
 
+    /// <summary>See <see cref="RaftNode.QuietTicks"/>: until the next heartbeat, or the loss of the quorum.</summary>
+    public int QuietTicks => _transfer.IsUnderWay || _roundDue
+        ? 0
+        : (int)Math.Max(0, Math.Min(
+            _state.Options.HeartbeatTicks - 1 - _sinceHeartbeat,
+            _state.Options.ElectionTimeoutTicks - (long)TicksSinceQuorum));
+
     /// <summary>One tick has passed.</summary>
     public void Tick()
     {
@@ -239,11 +246,9 @@ internal sealed class Leader
     }
 
     /// <summary>Whether a quorum has answered within an election timeout.</summary>
-    private bool HasQuorum()
-    {
-        ulong answered = _replication.ReachedByQuorum(_state.Now, static p => p.AnsweredAt);
-        return _state.Now - answered <= (ulong)_state.Options.ElectionTimeoutTicks;
-    }
+    private bool HasQuorum() => TicksSinceQuorum <= (ulong)_state.Options.ElectionTimeoutTicks;
+
+    private ulong TicksSinceQuorum => _state.Now - _replication.ReachedByQuorum(_state.Now, static p => p.AnsweredAt);
 
     /// <summary>Commits what a majority of the voters has, if it ends with an entry of this term.</summary>
     /// <remarks>

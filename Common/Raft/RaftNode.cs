@@ -122,6 +122,17 @@ public sealed class RaftNode
     /// </summary>
     public NodeId TransferTarget => _leader.Transfer.Target;
 
+    /// <summary>
+    /// How many of the next ticks neither send a heartbeat nor end a timeout. An owner that has nothing else to do may
+    /// sleep through them, and must then count them before any other input.
+    /// </summary>
+    internal int QuietTicks => Commit < LastIndex || DurableIndex < LastIndex ? 0 : _state.Role switch
+    {
+        Role.Follower => _follower.QuietTicks,
+        Role.Leader => _leader.QuietTicks,
+        _ => 0,
+    };
+
     /// <summary>One tick of time has passed.</summary>
     public void Tick()
     {

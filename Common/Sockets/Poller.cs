@@ -26,6 +26,12 @@ public sealed unsafe partial class Poller : IWatched
     // Waits instead of ppoll, as long as there are sockets that need it.
     private Reactor? _reactor;
 
+    /// <summary>
+    /// Shortens a wait to this length if bytes may have arrived that complete no message, so that the owner can limit
+    /// them. A library does not report those, so with one every wait is shortened.
+    /// </summary>
+    internal long TrafficMicros { get; init; } = long.MaxValue;
+
     /// <summary>Adds a socket. At most once each, and to one poller only.</summary>
     public void Add(ZmqSocket socket)
     {
@@ -69,8 +75,10 @@ public sealed unsafe partial class Poller : IWatched
     public int WaitMicros(long timeoutMicros)
     {
         long start = timeoutMicros > 0 ? Stopwatch.GetTimestamp() : 0;
-        long left = timeoutMicros;
         Reactor? reactor = FindReactor();
+        if (reactor is null)
+            timeoutMicros = Math.Min(timeoutMicros, TrafficMicros);
+        long left = timeoutMicros;
         reactor?.Enter();
         int ready = WaitMicros(timeoutMicros, start, left);
         reactor?.Leave();
@@ -91,6 +99,8 @@ public sealed unsafe partial class Poller : IWatched
             // What was signalled was no message: a connection that came or went.
             if (timeoutMicros <= 0)
                 continue;
+            if (signalled > 0)
+                timeoutMicros = Math.Min(timeoutMicros, TrafficMicros);
             left = timeoutMicros - (long)Stopwatch.GetElapsedTime(start).TotalMicroseconds;
             if (left <= 0)
                 return 0;

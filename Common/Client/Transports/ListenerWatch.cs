@@ -14,6 +14,9 @@ internal sealed class ListenerWatch : IDisposable
     /// </summary>
     internal const int Backlog = 4_096;
 
+    /// <summary>How often <see cref="Look()"/> is due while bytes arrive.</summary>
+    internal const long LookMicros = LookIntervalMs * 1_000;
+
     private const int LookIntervalMs = 20;
 
     // A socket that never is empty is looked after, too, whenever each of its connections has had several turns.

@@ -85,6 +85,9 @@ public sealed class FeedPublisher
     /// <summary>Gives <see cref="Protocol.ShardLayout.Groups"/>; null, or a null result: it is not sharded.</summary>
     internal Func<byte[]?>? Groups { get; init; }
 
+    /// <summary>Whether something waits to be sent before the next heartbeat.</summary>
+    internal bool IsPacing => NextWorkMicros < _heartbeatMicros;
+
     /// <summary>Publishes what is new.</summary>
     /// <param name="log">Holds the records.</param>
     /// <param name="commit">Last index that may be published: committed; a logger's: durable.</param>

@@ -33,6 +33,7 @@ public sealed class ReplicaHost(
     private const int DrainTimeoutMs = 2_000;
     private const long HandOverMicrosMax = 2_000_000;
     private const long LastAnswersMicros = 50_000;
+    private const long IdleAfterMicros = 200_000;
     private const string LossRemedy =
         "If the whole directory is gone, run Client members replace and start the node with -join. Otherwise start it "
             + "again: it fetches what its log lacks from the other members, or says how to replace it";
@@ -197,7 +198,7 @@ public sealed class ReplicaHost(
         bool onThread = options.AppliesOnThread || options.KeepsStateInFile;
         using DiskThread? apply = onThread ? new DiskThread("apply", wakeup.Signal) : null;
         source.Image = state.Image;
-        var poller = new Poller();
+        var poller = new Poller { TrafficMicros = ListenerWatch.LookMicros };
         using HostedTopics? topics = state.Machine is ITopicState { Topics: not null }
             ? new HostedTopics(directory?.Storage, _messagesInMemory, sockets.OpenFetch(poller), wakeup)
             : null;
@@ -354,6 +355,8 @@ public sealed class ReplicaHost(
         Snapshots = options.Snapshots,
         ApplyBytesPerRound = options.ApplyBytesPerRound,
         BatchWaitMicros = options.BatchWaitMicros,
+        // Messages that chaos delays leave with the ticks.
+        IdleAfterMicros = options.Chaos ? null : IdleAfterMicros,
         StateBase = options.StateBase,
         IsDurable = !options.InMemory,
         Reads = options.Reads,

@@ -19,13 +19,16 @@ public sealed record TransferService(TransferServer Server, ZmqTransferServer So
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class TransferThread : IDisposable
 {
-    // So soon a socket notices what comes to it without an end.
-    private const long WaitMicrosMax = 20_000;
+    // A stream may wait for something that wakes no thread, such as room in its socket.
+    private const long ServingWaitMicrosMax = 20_000;
+
+    // Silent connections have timeouts, too.
+    private const long WaitMicrosMax = 500_000;
 
     private readonly IReadOnlyList<TransferService> _services;
     private readonly IClock _clock;
     private readonly ILogger _logger;
-    private readonly Poller _poller = new();
+    private readonly Poller _poller = new() { TrafficMicros = ListenerWatch.LookMicros };
     private readonly Wakeup _wakeup = new();
     private readonly Thread _thread;
     private volatile bool _isStopping;
@@ -71,6 +74,8 @@ public sealed class TransferThread : IDisposable
                 {
                     service.Server.DoWork();
                     next = Math.Min(next, service.Server.NextWorkMicros);
+                    if (service.Server.StreamCount > 0)
+                        next = Math.Min(next, _clock.MonotonicMicros + ServingWaitMicrosMax);
                 }
                 _poller.WaitMicros(MicrosUntil(next));
             }

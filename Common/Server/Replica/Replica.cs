@@ -18,10 +18,6 @@ namespace Chorus.Common.Replica;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class Replica
 {
-    // After a pause of the whole process, heartbeats that waited in the socket must be seen before time is: so a long
-    // gap counts as at most this many ticks.
-    private const int TicksPerRoundMax = 2;
-
     private const long IntroduceMicros = 1_000_000;
 
     private readonly ReplicaOptions _options;
@@ -59,8 +55,8 @@ public sealed class Replica
     private readonly RemovalWatch? _removal;
     private readonly SnapshotCoordinator? _snapshots;
     private readonly Queue<(long HardStates, Term Term)> _hardStateTerms = new();
+    private readonly TickSchedule _ticks;
     private Rejoin? _rejoin;
-    private long _nextTickMicros;
     private long _introduceAt;
 
     /// <summary>Puts a replica together from its ports.</summary>
@@ -89,7 +85,7 @@ public sealed class Replica
         Counters = new ReplicaCounters { WriteTimes = times };
         _time = new LogClock(options.Id, clock, log, logger);
         RecoveredState recovered = Recover(options, log, ports.Snapshots, out long hardStates);
-        RaftOptions raft = options.Raft with { LeaseMicros = LeaseLength.Micros(options, TicksPerRoundMax) };
+        RaftOptions raft = options.Raft with { LeaseMicros = LeaseLength.Micros(options, TickSchedule.LateTicksMax) };
         _node = new RaftNode(options.Id, options.Incarnation, recovered, raft, log, options.Seed);
         _telemetry = new ReplicaTelemetry(_node, Counters, times, clock);
         log.MeasureBy(() => clock.MonotonicMicros);
@@ -180,7 +176,7 @@ public sealed class Replica
         _intake = new PeerIntake(options, Processes, _link, _forwarding, Counters, logger);
         if (ports.Fetch is { } fetch)
             _catchUp = new CatchUp(options, _node, log, _link, fetch, _snapshots?.Fetch, Counters, logger);
-        _nextTickMicros = clock.MonotonicMicros + options.TickMicros;
+        _ticks = new TickSchedule(options, clock.MonotonicMicros);
         _log.Flush();
         foreach (string note in log.RecoveryNotes)
             logger.RecoveryNote(options.Id, note);
@@ -264,11 +260,13 @@ public sealed class Replica
         bool worked = StepConsensus(out bool peersLeft);
         if (Installed is not null)
             return true;
-        worked |= TakeRequests(out bool clientsLeft);
+        bool served = TakeRequests(out bool clientsLeft);
         Replicate();
-        worked |= ApplyAndAnswer();
+        served |= ApplyAndAnswer();
+        if (served)
+            _ticks.NoteActivity(_responder.NowMicros);
         MaintainLog();
-        worked |= Publish();
+        worked |= served | Publish();
         _telemetry.EndRound(AppliedIndex);
         ScheduleNextRound(peersLeft || clientsLeft);
         return worked;
@@ -278,10 +276,12 @@ public sealed class Replica
     private bool StepConsensus(out bool peersLeft)
     {
         _applier.Reads.BeginRound(_options.ClientBytesPerRound);
-        _node.ClockRead(_clock.MonotonicMicros);
+        long now = _clock.MonotonicMicros;
+        _node.ClockRead(now);
+        bool hasSlept = CountTicks(_ticks.TakeSlept(now));
         bool worked = TakeDiskCompletions();
-        worked |= ReceiveFromPeers(out peersLeft);
-        worked |= Tick();
+        worked |= ReceiveFromPeers(now, out peersLeft);
+        worked |= Tick(hasSlept);
         _telemetry.Reached(WriteStage.Committed, _node.Commit);
         _time.Work(_node.LeaderCommit, _node.Role == Role.Leader);
         return worked | CatchUp();
@@ -346,10 +346,17 @@ public sealed class Replica
     {
         bool left = messagesLeft || _catchUp is { HasMore: true } || _feed is { HasMore: true }
             || _applier.HasWork(Applicable) || _requests.CanReleaseWrites || Topics is { HasWork: true };
-        long due = Math.Min(_feed?.NextWorkMicros ?? long.MaxValue, _snapshots?.NextWorkMicros ?? long.MaxValue);
-        due = Math.Min(due, _batch.NextWorkMicros);
-        NextWorkMicros = left ? _clock.MonotonicMicros : Math.Min(_nextTickMicros, due);
+        long due = Math.Min(_snapshots?.NextWorkMicros ?? long.MaxValue, _batch.NextWorkMicros);
+        // The heartbeat of an idle feed goes with the next round.
+        if (!left && IsIdle)
+            _ticks.SleepThrough(_node.QuietTicks);
+        else
+            due = Math.Min(due, _feed?.NextWorkMicros ?? long.MaxValue);
+        NextWorkMicros = left ? _clock.MonotonicMicros : Math.Min(_ticks.WakeMicros, due);
     }
+
+    private bool IsIdle => _ticks.IsIdle(_responder.NowMicros) && _rejoin is null && !_due.HasWork && !_log.IsRemoving
+        && _catchUp is not { IsActive: true } && _feed is not { IsPacing: true };
 
     /// <summary>Says what the node starts from; writes the first configuration where there is none yet.</summary>
     /// <param name="options">Who the node is.</param>
@@ -446,7 +453,7 @@ public sealed class Replica
         return stopped;
     }
 
-    private bool ReceiveFromPeers(out bool left)
+    private bool ReceiveFromPeers(long now, out bool left)
     {
         for (int i = 0; i < _options.FramesPerRound; i++)
         {
@@ -469,6 +476,8 @@ public sealed class Replica
                 ReceiveForwarded(message, frame.Records);
                 continue;
             }
+            if (message.Message is not (HeartbeatRequest or HeartbeatResponse))
+                _ticks.NoteActivity(now);
             if (_rejoin is not null)
             {
                 _rejoin.Receive(message.Message, frame.Records);
@@ -562,19 +571,18 @@ public sealed class Replica
         return stopped;
     }
 
-    private bool Tick()
+    private bool CountTicks(int ticks)
+    {
+        for (int i = 0; i < ticks && _rejoin is null; i++)
+            _node.Tick();
+        return ticks > 0;
+    }
+
+    private bool Tick(bool hasSlept)
     {
         long now = _clock.MonotonicMicros;
-        if (now < _nextTickMicros)
+        if (!CountTicks(_ticks.TakeDue(now)) && !hasSlept)
             return false;
-        for (int i = 0; i < TicksPerRoundMax && now >= _nextTickMicros; i++)
-        {
-            if (_rejoin is null)
-                _node.Tick();
-            _nextTickMicros += _options.TickMicros;
-        }
-        if (now >= _nextTickMicros)
-            _nextTickMicros = now + _options.TickMicros;
         _membership.CompleteAddresses(_link);
         _addresses.Work(now);
         _forwarding.Expire();

@@ -147,6 +147,9 @@ public sealed record ReplicaOptions
     /// <summary>Whether <see cref="FullDiskPolicy"/> is in force; old seeds of the simulator run without it.</summary>
     internal bool HasFullDiskPolicy { get; init; } = true;
 
+    /// <summary>After this long with only heartbeats, the loop sleeps from one to the next; null: never.</summary>
+    internal long? IdleAfterMicros { get; init; }
+
     /// <summary>Seed of the randomised timeouts.</summary>
     public ulong Seed { get; init; } = 1;
 

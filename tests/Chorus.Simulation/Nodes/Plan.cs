@@ -34,6 +34,9 @@ internal sealed class Plan
     /// <summary>Seeds after this one have memory quotas, and replicas that act on full disks.</summary>
     public const ulong LastSeedWithoutQuota = 40_000;
 
+    /// <summary>In seeds this far into their million, idle replicas sleep through ticks.</summary>
+    public const ulong LastSeedWithoutSleep = 50_000;
+
     /// <summary>Seeds after this one are runs of a sharded store: see <see cref="Shards.ShardedRun"/>.</summary>
     public const ulong LastUnshardedSeed = 1_000_000;
 
@@ -116,6 +119,9 @@ internal sealed class Plan
             (Workload.Clients, Workload.ThinkMicros, MemoryQuotaBytes) = (2, 80_000, 0);
             Log = Log with { SegmentSizeBytes = 8 << 10 };
         }
+        // Far sooner than in production: the workload leaves only short pauses.
+        if (seed % LastUnshardedSeed > LastSeedWithoutSleep)
+            IdleAfterMicros = random.Pick([0, 2 * TickMicros]);
         HasLateVoter = seed > LastSeedWithoutLateVoter && Snapshots.CutsLog;
         if (!HasLateVoter)
             return;
@@ -255,6 +261,8 @@ internal sealed class Plan
     public long DurationMicros { get; }
 
     public long TickMicros { get; }
+
+    public long? IdleAfterMicros { get; }
 
     public RaftOptions Raft { get; }
 

@@ -301,6 +301,7 @@ internal sealed class Process : IMachineProcess
         Raft = plan.Raft,
         TickMicros = plan.TickMicros,
         BatchWaitMicros = plan.BatchWaitMicros,
+        IdleAfterMicros = plan.IdleAfterMicros,
         FramesPerRound = plan.FramesPerRound,
         ApplyBytesPerRound = plan.ApplyBytesPerRound,
         OutstandingRequestsMax = plan.OutstandingRequestsMax,

@@ -45,6 +45,9 @@ internal sealed class SessionWorld : IDisposable
 
     public SessionLimits Limits { get; set; }
 
+    /// <summary>For the replica that starts next.</summary>
+    public long? IdleAfterMicros { get; set; }
+
     public ManualClock Clock { get; } = new();
 
     public Chorus.Common.Replica.Replica Replica { get; private set; }
@@ -222,6 +225,7 @@ internal sealed class SessionWorld : IDisposable
             Sessions = Limits,
             Snapshots = _snapshots ?? new SnapshotOptions(),
             IsDurable = _isDurable,
+            IdleAfterMicros = IdleAfterMicros,
         };
         var ports = new ReplicaPorts
         {

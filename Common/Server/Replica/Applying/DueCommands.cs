@@ -18,6 +18,9 @@ internal sealed class DueCommands(
     private Term _term;
     private long _lookAt;
 
+    /// <summary>Whether commands were found that the next round writes.</summary>
+    public bool HasWork => _found.Count > 0;
+
     /// <summary>Asks the state machine, while nothing is being applied.</summary>
     /// <param name="applied">Last index applied.</param>
     /// <param name="appliedTerm">Its term.</param>
