@@ -49,7 +49,7 @@ internal sealed class PublishLane(
         if (_isRunning)
             return;
         _isRunning = true;
-        _ = Task.Run(RunAsync);
+        _ = RunAsync();
     }
 
     private static TopicException Overtakes() => new(
@@ -69,7 +69,9 @@ internal sealed class PublishLane(
                     return;
                 batch = _sent.Peek();
             }
-            await ((Task)batch.Reply).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            // Always yields, so that no reply is taken within Add.
+            await ((Task)batch.Reply)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
             lock (gate)
                 hasFailed |= !TakeReply(batch, hasFailed);
         }

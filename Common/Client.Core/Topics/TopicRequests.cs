@@ -22,7 +22,7 @@ internal sealed class TopicRequests(ICommandClient client)
 
     /// <summary>Sends a step. The reply may be a failure.</summary>
     public async ValueTask<TopicReply> TryAsync(TopicStep step, CancellationToken cancellation) =>
-        (await TryAsync(step.Kind.ToString().ToLowerInvariant(), TopicCommand.Write(step), cancellation)
+        (await TryAsync(OperationOf(step.Kind), TopicCommand.Write(step), cancellation)
             .ConfigureAwait(false)).Reply!;
 
     /// <summary>Sends a step, and throws if it is refused.</summary>
@@ -92,6 +92,9 @@ internal sealed class TopicRequests(ICommandClient client)
             .ConfigureAwait(false);
         return [.. results.SelectMany(result => ListOf(result)).OrderBy(topic => topic.Name, StringComparer.Ordinal)];
     }
+
+    private static string OperationOf(Kind kind) =>
+        kind == Kind.Publish ? "publish" : kind.ToString().ToLowerInvariant();
 
     // Older servers, and DiskStorage, only say that they do not know the operation.
     private static ClientResult Explain(in ClientResult result) =>
