@@ -20,6 +20,7 @@ internal sealed class LateLogger(Run run, Programs programs, Cluster[] clusters)
         "-hrecov", string.Join(',', _transfer), "-feed", string.Join(',', _feed),
         "-join", string.Join(',', clusters.Select(cluster => cluster.Nodes[0].Join)),
         "-logfolder", Folder, "-format", "text", "-http", _http, "-chaos", .. PortAccess.Flags,
+        "-flushpause", (run.Seed % 3) switch { 1 => "auto", 2 => "0", _ => "100ms" },
     ]);
 
     /// <summary>With no writes under way: it is ready, and what it recorded gives the state of the replicas.</summary>
