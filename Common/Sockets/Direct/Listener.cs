@@ -49,6 +49,8 @@ internal sealed class Listener(DirectSocket socket, string address, int descript
     internal void Close()
     {
         Await(0);
+        // A child process that is starting has a copy of the descriptor, which would keep the port in use.
+        TcpConnection.End(descriptor);
         LinuxSockets.Close(descriptor);
     }
 

@@ -1,8 +1,10 @@
 using System.Buffers.Binary;
+using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using Chorus.Common.Messaging;
+using Chorus.Tests.LoggerProgram;
 
 namespace Chorus.Tests.Messaging;
 
@@ -42,6 +44,27 @@ public sealed class DirectSocketTests : IDisposable
     {
         // A machine that stalls for the whole of the shorter limit ends the connection rightly.
         Assert.True(OutlastsBusyOwner(other, 1_500) || OutlastsBusyOwner(other, 6_000), "the connection has ended");
+    }
+
+    [Fact]
+    public async Task A_port_is_free_at_once_although_child_processes_are_starting()
+    {
+        var endpoint = new Endpoint(Endpoint.Loopback, RunningCluster.FreePorts(1)[0]);
+        Task children = Task.Run(() =>
+        {
+            for (int i = 0; i < 20; i++)
+            {
+                using Process child = Process.Start("true");
+                child.WaitForExit();
+            }
+        });
+        do
+        {
+            using RouterSocket router = new(_context);
+            Assert.Equal(endpoint, router.Bind(endpoint));
+        }
+        while (!children.IsCompleted);
+        await children;
     }
 
     private bool OutlastsBusyOwner(ZmqLibrary other, int patienceMs)
