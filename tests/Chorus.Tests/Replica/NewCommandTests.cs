@@ -24,9 +24,15 @@ public sealed class NewCommandTests
         {
             await Until(async () => (await StatusOf(a))?.Members.Count(
                 member => member.Member.Kind == Common.Protocol.Member.Types.Kind.Voter) == 3, "three voters");
-            await client.TransferLeadershipAsync("a");
             Assert.Equal(Code.Ok, (await client.WriteAsync("old"u8.ToArray())).Code);
-            ClientResult refused = await client.WriteAsync("new"u8.ToArray());
+            ClientResult refused = default;
+            // On a busy machine c may lead, and then rejects the command as unknown.
+            await Until(async () =>
+            {
+                await client.TransferLeadershipAsync("a");
+                refused = await client.WriteAsync("new"u8.ToArray());
+                return refused.Code != Code.BadRequest;
+            }, "a leader that knows the command");
             Assert.Equal(Code.Refused, refused.Code);
             Assert.StartsWith("c does not support this command yet", refused.Message, StringComparison.Ordinal);
 
