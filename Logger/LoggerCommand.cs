@@ -13,6 +13,7 @@ internal sealed class LoggerCommand
     private const string KeepAll = "all";
     private const long KeepBytesMin = 1 << 20;
     private const string AutomaticPause = "auto";
+    private const long AutomaticPauseMicros = -1;
     private const int FlushPauseMsMax = 1_000;
 
     private readonly FlagOption<IReadOnlyList<string>> _id = Flag.CommaList(
@@ -37,10 +38,10 @@ internal sealed class LoggerCommand
         ParseSize, null, KeepAll);
     private readonly FlagOption<bool> _newRecord = Flag.Switch(
         "newrecord", "at a gap that no source can fill, keep the old log in a subfolder and begin a new one");
-    private readonly FlagOption<long?> _flushPause = Flag.Value<long?>(
+    private readonly FlagOption<long> _flushPause = Flag.Value(
         "flushpause", "TIME", "least time from one flush to the next, 0 to 1000ms: 0 for the least lag, more for less "
             + "load on the disk",
-        ParseFlushPause, null, AutomaticPause);
+        ParseFlushPause, AutomaticPauseMicros, AutomaticPause);
     private readonly FlagOption<bool> _shards = Flag.Switch(
         "shards", "also record the other groups of a sharded store as they join, at the ports after those given");
     private readonly FlagOption<IReadOnlyList<string>> _upstream = Flag.CommaList(
@@ -97,7 +98,7 @@ internal sealed class LoggerCommand
         Format = parsed.GetValue(_format),
         KeepBytes = parsed.GetValue(_keep),
         NewRecord = parsed.GetValue(_newRecord),
-        FlushPauseMicros = parsed.GetValue(_flushPause),
+        FlushPauseMicros = parsed.GetValue(_flushPause) is not AutomaticPauseMicros and var pause ? pause : null,
         FollowsShards = parsed.GetValue(_shards),
         AdvertisedHost = parsed.GetValue(_advertise),
         Insecure = parsed.GetValue(_insecure),
@@ -174,10 +175,10 @@ internal sealed class LoggerCommand
         _ => throw ChorusException.Usage($"-format: unknown format '{text}'", "Use records or text"),
     };
 
-    private static long? ParseFlushPause(string text)
+    private static long ParseFlushPause(string text)
     {
         if (text == AutomaticPause)
-            return null;
+            return AutomaticPauseMicros;
         string number = text.EndsWith("ms", StringComparison.Ordinal) ? text[..^2] : text;
         return int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out int ms)
             && ms <= FlushPauseMsMax

@@ -7,6 +7,10 @@ namespace Chorus.Tests.LoggerProgram;
 public sealed class LoggerCommandTests
 {
     [Fact]
+    public void The_default_pause_between_flushes_can_be_named() =>
+        Assert.Null(Accept("-id", "a", "-raft", ":1", "-join", ":2", "-flushpause", "auto").FlushPauseMicros);
+
+    [Fact]
     public void One_process_takes_a_list_of_clusters()
     {
         LoggerOptions options = Accept("-id", "log0,log1", "-raft", ":12003,:12004", "-join", ":13000,:13001");
