@@ -79,8 +79,9 @@ def result(page, store):
     logged = found["logger"]
     page.text(f"Three Kvstore replicas, {clients} clients, values of 1 KiB; medians with [min–max] of the repeats. With a Logger the cluster "
               f"writes {gain['application']} times as fast as with an application's log that is flushed for each command, and "
-              f"{gain['batched']} times as fast as with one that is flushed for each batch. The second figure is the gain of decoupling "
-              f"itself. Its price is the Logger's lag: typically {statistics.median(r['lag'] for r in logged):,.0f} committed writes, and "
+              f"{gain['batched']} times as fast as with one that is flushed for each batch. The second ratio is the fairer one, although "
+              f"the three logs share one disk. The price is the Logger's lag: "
+              f"typically {statistics.median(r['lag'] for r in logged):,.0f} committed writes, and "
               f"at most {max(r['lag_max'] for r in logged):,}, were not yet on a disk. They are lost if all replicas lose power together.")
     page.chart("kvstore-writes", "Kvstore: writes per second by the number of clients", writes_chart(store, "kvstore", "Kvstore"))
 
@@ -103,8 +104,8 @@ def method(page, store):
     page.text("Clients, replicas and the Logger share the cores and one disk. That counts against the Logger, whose processor time is taken "
               "from the replicas, and against the logs of the replicas, whose three flushes compete. The leader sends the Logger no "
               "records; a follower does. With `-inmem` the Raft log stays in memory. Chorus by default flushes it in batches. The "
-              "application's log is a growing file, written by a thread that also applies the commands. The runtime may still be "
-              "optimizing code during the first point of a cluster, which then errs towards slow.")
+              "application's log is a growing file, written by a thread that also applies the commands. The first point of a "
+              "cluster may be low, because the runtime may still be optimizing.")
 
 
 def summary(page, store):
@@ -197,12 +198,12 @@ def loggers(page, store):
     groups = {count: [r for r in found if r["key"]["clusters"] == count] for count in counts}
     page.heading("One Logger for several clusters")
     page.text(f"One Logger records {counts[-1]} clusters, some or all of them under load. Each has a single replica with its log in memory, "
-              "and 16 clients that write 1 KiB. More busy clusters leave less of the cores to each, so the total does not grow. The Logger "
+              "and 16 clients that write 1 KiB. More busy clusters leave less of the cores to each, so the total falls. The Logger "
               "keeps up where both bars are equal.")
     page.chart("loggers", "Commands that one Logger records, by the number of clusters", plot.bars(
         "One Logger for several clusters", BARS, "clusters under load", "commands per second, all clusters",
         [(name, series(found, "clusters", field)) for name, field in (("committed", "committed_s"), ("durable at the Logger", "logged_s"))]))
-    page.table(["clusters:", "committed/s:", "logged/s:", "lag in writes, median / max:", "cores used by the Logger:", "n:"],
+    page.table(["busy clusters:", "committed/s:", "logged/s:", "lag in writes, median / max:", "cores used by the Logger:", "n:"],
                [[count, spread([r["committed_s"] for r in rows]), spread([r["logged_s"] for r in rows]), lag_of(rows),
                  spread([r["logger_cores"] for r in rows], 2), len(rows)] for count, rows in groups.items()], "loggers")
 
@@ -241,5 +242,5 @@ def consensus(page, store):
         page.text("Replicas started with `-discard` agree on each command and drop it.")
         page.table(["clients:", "log", "writes/s:", "p90 ms:", "n:"], rows, "consensus")
     for r in routine:
-        page.text(f"The routine that records, fed from memory with commands of 1 KiB, makes {r['records_s']:,.0f} commands/s durable "
+        page.text(f"Fed from memory, the Logger's writer flushes {r['records_s']:,.0f} commands of 1 KiB a second "
                   f"({r['mb_s']} MB/s).")
