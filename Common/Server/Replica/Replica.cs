@@ -54,7 +54,7 @@ public sealed class Replica
     private readonly CatchUp? _catchUp;
     private readonly RemovalWatch? _removal;
     private readonly SnapshotCoordinator? _snapshots;
-    private readonly Queue<(long HardStates, Term Term)> _hardStateTerms = new();
+    private readonly Queue<(long HardStates, HardState State)> _hardStateTerms = new();
     private readonly TickSchedule _ticks;
     private Rejoin? _rejoin;
     private long _introduceAt;
@@ -424,7 +424,11 @@ public sealed class Replica
                 throw Stopped(error);
             _link.HardStatesDurable(completion.HardStates);
             while (_hardStateTerms.Count > 0 && _hardStateTerms.Peek().HardStates <= completion.HardStates)
-                _node.HardStateDurable(_hardStateTerms.Dequeue().Term);
+            {
+                HardState stored = _hardStateTerms.Dequeue().State;
+                _node.HardStateDurable(stored.Term);
+                Topics?.StoredCommit = stored.HasLostEntries ? LogIndex.Zero : stored.Commit;
+            }
             if (completion.LastIndex > LogIndex.Zero)
                 _node.LogDurable(completion.LastIndex, completion.LastTerm);
             _telemetry.Flushed(completion.LastIndex, _log.LastFlushMicros);
@@ -638,7 +642,7 @@ public sealed class Replica
         {
             long hardStates = _log.SaveHardState(state);
             _link.HardStateQueued(hardStates);
-            _hardStateTerms.Enqueue((hardStates, state.Term));
+            _hardStateTerms.Enqueue((hardStates, state));
         }
         if (effects.TruncateFrom is { } from)
         {

@@ -22,6 +22,13 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     public void Topics_under_faults_keep_every_promise() =>
         Assert.NotEqual(0, Sweep(RunKind.Topics, 10)[Situation.BatchAcknowledged]);
 
+    [Theory]
+    // Log time stood still under a leader that had caught up with records from a clock that was ahead.
+    [InlineData(1_714)]
+    // A restarted leader had deleted files for a trim that it could not commit again without a member that needed them.
+    [InlineData(50_890)]
+    public void A_seed_that_has_failed_stays_clean(int number) => Assert.Null(Run(RunKind.Topics, number).Failure);
+
     [Fact]
     public void A_seed_means_the_same_run() =>
         Assert.Equal(Run(RunKind.Topics, 1).TraceHash, Run(RunKind.Topics, 1).TraceHash);

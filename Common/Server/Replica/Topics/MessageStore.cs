@@ -149,7 +149,7 @@ internal sealed class MessageStore : IMessageSink
     public void AfterFlush(Action done) => _afterFlush.Add(done);
 
     /// <summary>Hands the disk what is due.</summary>
-    /// <param name="durable">The last index that is durable in this node's log.</param>
+    /// <param name="durable">The last index that is durable in this node's log, and stored as committed.</param>
     public void Work(LogIndex durable)
     {
         if (_isWriting)

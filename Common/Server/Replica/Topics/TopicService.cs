@@ -42,7 +42,7 @@ internal sealed class TopicService : ITopicSource
     {
         (_options, _port, _state, _node, _link, _responder, _clock) =
             (options, port, state, node, link, responder, clock);
-        _disk = new TopicDisk(port.Executor);
+        (_disk, StoredCommit) = (new TopicDisk(port.Executor), node.Commit);
         state.Sink = _store = new MessageStore(options, port, state, _disk, clock, logger);
         TopicTransferClient? client = port.Fetch is { } fetch ? new(fetch, options.ClusterId, options.Seed) : null;
         _repair = new ExtentRepair(
@@ -54,6 +54,9 @@ internal sealed class TopicService : ITopicSource
 
     /// <summary>The present size of the log.</summary>
     public Func<long> LogBytes { private get; init; } = () => 0;
+
+    /// <summary>The last index that a restart applies without hearing from a leader.</summary>
+    public LogIndex StoredCommit { private get; set; }
 
     /// <summary>Whether more may be applied.</summary>
     public bool HasRoom => _store.HasRoom;
@@ -131,7 +134,7 @@ internal sealed class TopicService : ITopicSource
             bool worked = _disk.Work() | _reads.Work();
             if (!_store.IsUnused || _repair.IsPreparing)
                 _repair.Work();
-            _store.Work(_node.DurableIndex);
+            _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex));
             HasWork = _reads.HasWork || _disk.HasResult;
             return worked;
         }
