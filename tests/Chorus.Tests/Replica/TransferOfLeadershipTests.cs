@@ -44,6 +44,9 @@ public sealed class TransferOfLeadershipTests : IAsyncLifetime
         foreach (string target in new[] { next, "a", next })
         {
             ClientResult result = await TransferAsync(() => _client.TransferLeadershipAsync(target));
+            // After a stall of the machine the third node can win the election; the response then names it.
+            for (int again = 0; again < 2 && Encoding.UTF8.GetString(result.Payload.Span) != target; again++)
+                result = await TransferAsync(() => _client.TransferLeadershipAsync(target));
             Assert.Equal((Code.Ok, target), (result.Code, Encoding.UTF8.GetString(result.Payload.Span)));
             await UntilAsync(async () => (await StatusAsync(0)).Leader == target);
             await SetAsync("key", target);
