@@ -25,13 +25,20 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
     private const string ForeignCure =
         "Start a replica of its own cluster. To record a restored or a new cluster, start it with another -logfolder";
 
+    private const string IsolatedCure =
+        "Check that a replica is running, and that this machine reaches its feed port; it resumes automatically. "
+            + "If it should follow another logger, name that one with -upstream";
+
     // Longer than a subscriber needs to leave a stalled source and to try the next one.
     private const long StallMicros = 10_000_000;
 
     private LogIndex _durable;
     private LogIndex _commit;
     private long? _progressMicros;
+    private LogIndex _position;
+    private long? _connectedMicros;
     private bool _wasStalled;
+    private bool _wasIsolated;
     private string _notice = "";
 
     /// <summary>The present report. Logs what the follower does not log itself.</summary>
@@ -40,6 +47,7 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
         bool isFetching = fetch is { IsActive: true };
         _commit = isFetching ? _commit : follower.Commit;
         bool isStalled = IsStalled(isFetching, nowMicros);
+        bool isIsolated = IsIsolated(nowMicros);
         (string state, string why, string cure) = (isRemoved, fetch) switch
         {
             (true, _) => ("removed", RemovedWhy, RemovedCure),
@@ -51,11 +59,15 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
             _ when isStalled && follower.Why.Length == 0 => Stall(),
             _ when follower is { State: FollowerState.Searching, Why.Length: > 0, Counters.MessagesForeign: > 0 } =>
                 ("searching", follower.Why, ForeignCure),
+            _ when isIsolated => (
+                "searching", $"it hears only other loggers, which have no new records: {follower.Troubles}",
+                follower.Counters.MessagesForeign > 0 ? ForeignCure : IsolatedCure),
             _ => (WordsFor(follower.State), follower.Why, follower.Cure),
         };
-        if (state == "stalled" && !_wasStalled)
+        isIsolated &= state == "searching";
+        if ((state == "stalled" && !_wasStalled) || (isIsolated && !_wasIsolated))
             logger.RecordStalls(options.Id, log.DurableIndex, why, cure);
-        _wasStalled = state == "stalled";
+        (_wasStalled, _wasIsolated) = (state == "stalled", isIsolated);
         return new FollowingReport
         {
             State = state,
@@ -74,6 +86,15 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
             || LogIndex.Max(log.LastIndex, follower.HighestCommit) <= log.DurableIndex)
             (_durable, _progressMicros) = (log.DurableIndex, nowMicros);
         return nowMicros - _progressMicros >= StallMicros;
+    }
+
+    // Loggers that have lost the replicas follow each other, and each finds the other's feed alive.
+    private bool IsIsolated(long nowMicros)
+    {
+        if (_connectedMicros is null || follower.State != FollowerState.Live || log.LastIndex != _position
+            || follower.Heard.Any(source => source.Role != FeedRole.Logger || source.Who.IsPreferred))
+            (_position, _connectedMicros) = (log.LastIndex, nowMicros);
+        return nowMicros - _connectedMicros >= StallMicros;
     }
 
     private (string State, string Why, string Cure) Stall() => log.PendingBytes > 0

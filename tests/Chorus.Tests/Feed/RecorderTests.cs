@@ -320,6 +320,45 @@ public sealed class RecorderTests
         Assert.Equal("log1", world.Follower.Source);
     }
 
+    [Theory]
+    [InlineData("", false, "searching", "a replica is running")]
+    [InlineData("", true, "searching", "another -logfolder")]
+    [InlineData("log1", false, "live", "")]
+    public void A_logger_that_hears_only_idle_loggers_does_not_claim_to_record(
+        string upstream, bool isReplaced, string state, string cure)
+    {
+        var members = new Configuration(
+        [
+            .. RecorderWorld.Cluster(true, "a").Members,
+            new(new NodeId("log1"), 1, MemberKind.Observer, "log1:12000", ""),
+        ]);
+        using var world = new RecorderWorld(Records(100, (1, ConfigurationCodec.Encode(members))))
+        {
+            Upstream = upstream,
+        };
+        FakeSource replica = world.Add("a", commit: 10);
+        FakeSource other = world.Add("log1", FeedRole.Logger, 10);
+        world.Start(members);
+        world.Pass(20 * Second);
+        Assert.Equal("live", world.Following.Newest!.State);
+
+        (replica.IsUp, replica.ClusterId) = (isReplaced, isReplaced ? Guid.NewGuid() : FakeSource.Cluster);
+        for (ulong index = 11; index <= 20; index++)
+        {
+            world.Commit(index, other);
+            world.Pass(2 * Second);
+            Assert.Empty(world.Following.Newest!.Why);
+        }
+        world.Pass(10 * Second);
+        FollowingReport report = world.Following.Newest!;
+        Assert.Equal((state, state != "live"), (report.State, report.Why.Length > 0));
+        Assert.Contains(cure, report.Cure, StringComparison.Ordinal);
+
+        (replica.IsUp, replica.ClusterId, replica.Commit) = (true, FakeSource.Cluster, 20);
+        world.Pass(Second);
+        Assert.Equal(("live", ""), (world.Following.Newest!.State, world.Following.Newest.Why));
+    }
+
     [Fact]
     public void Draining_makes_everything_durable_and_writes_the_commit_index_down()
     {

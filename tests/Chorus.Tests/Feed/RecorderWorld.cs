@@ -52,6 +52,8 @@ internal sealed class RecorderWorld : FeedWorld, IDiskExecutor, IDisposable
     /// <summary>A fixed pause between flushes; null: the default.</summary>
     public long? FlushPauseMicros { get; init; }
 
+    public string Upstream { get; init; } = "";
+
     public void Start(Configuration? welcome = null, long? keepBytes = null, Configuration? known = null)
     {
         _log?.Dispose();
@@ -67,6 +69,7 @@ internal sealed class RecorderWorld : FeedWorld, IDiskExecutor, IDisposable
                 Members = welcome?.Members ?? [],
                 KnownMembers = known?.Members ?? [],
                 KeepBytes = keepBytes,
+                Upstream = Upstream,
                 FlushPauseMicros = FlushPauseMicros ?? RecorderOptions.DefaultFlushPauseMicros,
                 AdaptsFlushPause = FlushPauseMicros is null,
                 Follow = new LogFollowerOptions
