@@ -43,6 +43,9 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
     /// </summary>
     internal FeedGroups? Groups { get; init; }
 
+    /// <summary>Whether to ask the source whose records are followed to publish them without pauses.</summary>
+    internal bool WantsNoDelay { get; init; }
+
     /// <inheritdoc/>
     public void Follow(string address, FeedInterest interest)
     {
@@ -191,13 +194,9 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
             if (_interest == FeedInterest.None)
                 socket.Subscribe(FeedTopics.Heartbeat);
             if (interest == FeedInterest.Everything && _interest != FeedInterest.Everything)
-                socket.Subscribe(FeedTopics.Log);
+                SubscribeToRecords(socket);
             if (interest != FeedInterest.Everything && _interest == FeedInterest.Everything)
-                socket.Unsubscribe(FeedTopics.Log);
-            if (inlet.Groups is not null && interest != _interest && interest == FeedInterest.Everything)
-                socket.Subscribe(FeedTopics.Shards);
-            if (inlet.Groups is not null && interest != _interest && _interest == FeedInterest.Everything)
-                socket.Unsubscribe(FeedTopics.Shards);
+                UnsubscribeFromRecords(socket);
             _interest = interest;
         }
 
@@ -219,6 +218,24 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
         {
             _monitor?.Dispose();
             Socket?.Dispose();
+        }
+
+        private void SubscribeToRecords(SubscriberSocket socket)
+        {
+            socket.Subscribe(FeedTopics.Log);
+            if (inlet.Groups is not null)
+                socket.Subscribe(FeedTopics.Shards);
+            if (inlet.WantsNoDelay)
+                socket.Subscribe(FeedTopics.NoDelay);
+        }
+
+        private void UnsubscribeFromRecords(SubscriberSocket socket)
+        {
+            socket.Unsubscribe(FeedTopics.Log);
+            if (inlet.Groups is not null)
+                socket.Unsubscribe(FeedTopics.Shards);
+            if (inlet.WantsNoDelay)
+                socket.Unsubscribe(FeedTopics.NoDelay);
         }
 
         private void Open()

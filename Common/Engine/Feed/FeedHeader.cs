@@ -120,4 +120,7 @@ public static class FeedTopics
 
     /// <summary>In a sharded store, a copy of each heartbeat with the groups, while records are wanted.</summary>
     internal static ReadOnlySpan<byte> Shards => "shards"u8;
+
+    /// <summary>Has no messages. While it has a subscriber, records are published without pauses.</summary>
+    internal static ReadOnlySpan<byte> NoDelay => "nodelay"u8;
 }

@@ -100,6 +100,8 @@ public sealed class FeedPublisher
         bool worked = TakeSubscriptions();
         LogIndex end = Mutants.FeedPublishesOnAppend ? log.LastIndex : commit;
         bool isHeartbeatDue = nowMicros >= _heartbeatMicros;
+        if (_subscriptions.WantsNoDelay)
+            _paceMicros = nowMicros;
         // Whoever hears a heartbeat may count on everything that the one before it knew having been published.
         if (nowMicros >= _paceMicros || isHeartbeatDue)
         {

@@ -11,9 +11,13 @@ internal sealed class FeedSubscriptions
 
     private readonly KeyPrefixes _keys = new();
     private int _log;
+    private int _noDelay;
 
     /// <summary>Whether anybody wants all records.</summary>
     public bool WantsLog => _log > 0;
+
+    /// <summary>Whether anybody wants each commit published at once.</summary>
+    public bool WantsNoDelay => _noDelay > 0;
 
     /// <summary>Whether anybody watches keys.</summary>
     public bool WantsKeys => _keys.Count > 0;
@@ -31,6 +35,9 @@ internal sealed class FeedSubscriptions
         // be taken back all the same, by a subscriber that means harm.
         if (FeedTopics.Log.StartsWith(topic))
             _log = Math.Max(0, _log + (isAdded ? 1 : -1));
+        // Not by prefix: a subscriber to everything has not asked for it.
+        if (topic.SequenceEqual(FeedTopics.NoDelay))
+            _noDelay = Math.Max(0, _noDelay + (isAdded ? 1 : -1));
         if (FeedTopics.Key.StartsWith(topic))
             ChangeKeys(isAdded, default);
         else if (topic.StartsWith(FeedTopics.Key))

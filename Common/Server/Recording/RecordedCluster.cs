@@ -328,7 +328,12 @@ internal sealed class RecordedCluster : IDisposable
             return false;
         // Only a recorder reads the socket; without one, a subscription would keep the loop awake.
         Wait(_outlet!.Socket, true);
-        _inlet = new ZmqFeedInlet(_context, _logger) { SocketChanged = Wait, Groups = _heardGroups };
+        _inlet = new ZmqFeedInlet(_context, _logger)
+        {
+            SocketChanged = Wait,
+            Groups = _heardGroups,
+            WantsNoDelay = _host.FlushPauseMicros == 0,
+        };
         _fetch = new ZmqTransferClient(_context, _poller, null, _logger);
         FaultSwitch? faults = _host.Chaos ? new FaultSwitch(_options.Id) : null;
         if (faults is not null)

@@ -82,6 +82,26 @@ public sealed class FeedPublisherTests : IDisposable
         Assert.True(_publisher.NextWorkMicros > _now + FeedPublisher.PaceMicros);
     }
 
+    [Theory]
+    [InlineData("nodelay", 3)]
+    [InlineData("", 1)]
+    [InlineData("no", 1)]
+    public void Only_the_exact_topic_nodelay_turns_the_pauses_off(string topic, int batches)
+    {
+        _outlet.Subscribe("log"u8);
+        _outlet.Subscribe(Encoding.ASCII.GetBytes(topic));
+        Append(4);
+        Work(1);
+        _publisher.Work(Log, new LogIndex(2), One, FeedRole.Follower, _now);
+        _publisher.Work(Log, new LogIndex(3), One, FeedRole.Follower, _now);
+        Assert.Equal(batches, _outlet.Of(FeedMessageKind.Batch).Count());
+
+        _outlet.Unsubscribe(Encoding.ASCII.GetBytes(topic));
+        _publisher.Work(Log, new LogIndex(4), One, FeedRole.Follower, _now);
+        Assert.Equal(batches, _outlet.Of(FeedMessageKind.Batch).Count());
+        Assert.Equal(_now + FeedPublisher.PaceMicros, _publisher.NextWorkMicros);
+    }
+
     [Fact]
     public void The_more_bytes_a_round_has_had_the_longer_is_the_pause_behind_it()
     {

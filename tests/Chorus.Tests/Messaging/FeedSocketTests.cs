@@ -52,6 +52,23 @@ public sealed class FeedSocketTests : IDisposable
     }
 
     [Fact]
+    public void Only_the_followed_source_is_asked_to_publish_without_pauses()
+    {
+        using var inlet = new ZmqFeedInlet(_context) { WantsNoDelay = true };
+        inlet.Follow(Address, FeedInterest.Everything);
+        Waiting.Until(() => Wants(true), "the subscription");
+        inlet.Follow(Address, FeedInterest.Heartbeats);
+        Waiting.Until(() => Wants(false), "the subscription to end");
+
+        bool Wants(bool noDelay)
+        {
+            inlet.TryReceive(out _);
+            Publishes("hb");
+            return _subscriptions.WantsNoDelay == noDelay;
+        }
+    }
+
+    [Fact]
     public void What_is_no_subscription_is_counted_and_disturbs_nobody()
     {
         _inlet.Follow(Address, FeedInterest.Everything);
