@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Net.Sockets;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
 
@@ -78,7 +79,7 @@ public sealed class CounterProgramTests : IDisposable
         {
             return (await _http.GetAsync($"http://127.0.0.1:{_web[i]}/healthz")).IsSuccessStatusCode;
         }
-        catch (Exception error) when (error is HttpRequestException or TaskCanceledException)
+        catch (Exception error) when (error is HttpRequestException or SocketException or TaskCanceledException)
         {
             return false;
         }

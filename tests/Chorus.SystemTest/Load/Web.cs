@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Sockets;
 
 namespace Chorus.SystemTest;
 
@@ -32,11 +33,18 @@ internal static class Web
         {
             return (0, error.Message);
         }
-        catch (Exception error) when (error is HttpRequestException or IOException or OperationCanceledException)
+        catch (Exception error) when (IsConnectionFailure(error))
         {
             return (HttpStatusCode.GatewayTimeout, error.Message);
         }
     }
+
+    /// <summary>
+    /// Whether a request failed as it does at a dead server. HttpClient does not wrap the SocketException of a
+    /// connection that is reset right after it was accepted.
+    /// </summary>
+    public static bool IsConnectionFailure(Exception error) =>
+        error is HttpRequestException or SocketException or IOException or OperationCanceledException;
 
     /// <summary>Null if a GET succeeds, otherwise the answer.</summary>
     public static async Task<string?> ObstacleAsync(string url) =>

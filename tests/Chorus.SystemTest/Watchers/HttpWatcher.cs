@@ -36,7 +36,7 @@ internal sealed class HttpWatcher(Run run, Cluster cluster, Store store) : Watch
                 _lastId = id;
             }
         }
-        catch (Exception error) when (error is HttpRequestException or IOException or OperationCanceledException)
+        catch (Exception error) when (Web.IsConnectionFailure(error))
         {
             // The replica is down.
         }

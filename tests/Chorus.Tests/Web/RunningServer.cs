@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Sockets;
 using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
 using Chorus.Kvstore;
@@ -53,7 +54,7 @@ internal sealed class RunningServer : IDisposable
             using HttpResponseMessage answer = await Http.GetAsync(path);
             return (answer.StatusCode, await answer.Content.ReadAsStringAsync());
         }
-        catch (HttpRequestException)
+        catch (Exception error) when (error is HttpRequestException or SocketException)
         {
             return null;
         }
