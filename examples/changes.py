@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The changes of keys that took place, out of the log: changes.py [transfer host:port] [--follow] [--after CURSOR]"""
 import argparse
+import io
 import struct
 import sys
 import time
@@ -38,15 +39,15 @@ class Record:
 
 def fields(data: bytes) -> Iterator[tuple[int, Any]]:
     """Number and value of each field of a message: a number, or bytes."""
-    stream = iter(data)
+    stream = io.BytesIO(data)
 
     def number(byte: int) -> int:
-        return byte if byte < 128 else byte & 127 | number(next(stream)) << 7
+        return byte if byte < 128 else byte & 127 | number(stream.read(1)[0]) << 7
 
-    for byte in stream:
-        tag = number(byte)
-        length = {1: 8, 5: 4}.get(tag & 7) or number(next(stream))
-        yield tag >> 3, bytes(next(stream) for _ in range(length)) if tag & 7 else length
+    while first := stream.read(1):
+        tag = number(first[0])
+        length = {1: 8, 5: 4}.get(tag & 7) or number(stream.read(1)[0])
+        yield tag >> 3, stream.read(length) if tag & 7 else length
 
 
 def zigzag(number: int) -> int:
