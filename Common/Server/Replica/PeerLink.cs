@@ -32,6 +32,7 @@ internal sealed class PeerLink
     private readonly byte[] _header = new byte[PeerCodec.HeaderBytesMax];
     private readonly byte[] _mark = new byte[ProcessFrame.BytesMax];
     private readonly HashSet<NodeId> _withoutHistories = [];
+    private readonly List<NodeId> _awaitingResponse = [];
     private ulong _found;
     private Configuration _configuration = Configuration.Empty;
     private long _hardStatesQueued;
@@ -129,6 +130,15 @@ internal sealed class PeerLink
         _transport.Send(address, _header.AsSpan(0, length), body);
     }
 
+    /// <summary>
+    /// Keeps the connection to a member until <see cref="Release"/>, even if it is removed meanwhile: a response on a
+    /// connection that is not established yet is dropped.
+    /// </summary>
+    public void Keep(NodeId member) => _awaitingResponse.Add(member);
+
+    /// <summary>Ends one <see cref="Keep"/>; the connection is closed with the next configuration.</summary>
+    public void Release(NodeId member) => _awaitingResponse.Remove(member);
+
     /// <summary>Answers a node that has no cluster yet, where it says that it is.</summary>
     public void AnswerFounder(in PeerMessage question, ReadOnlySpan<byte> reply)
     {
@@ -214,7 +224,8 @@ internal sealed class PeerLink
         if (configuration.Members.Count == 0)
             return;
         _transport.Retain([.. configuration.All
-            .Where(m => m.Id != _options.Id && m.Kind != MemberKind.Observer).Select(m => m.PeerAddress)]);
+            .Where(m => m.Id != _options.Id && m.Kind != MemberKind.Observer).Select(m => m.PeerAddress)
+            .Union(_awaitingResponse.Select(PeerAddressOf).Where(address => address.Length > 0))]);
     }
 
     /// <summary>Notes where the sender of a checked message can be reached.</summary>

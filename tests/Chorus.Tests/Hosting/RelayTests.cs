@@ -86,6 +86,18 @@ public sealed class RelayTests : IDisposable
     }
 
     [Fact]
+    public async Task A_member_that_forwards_its_own_removal_gets_the_response()
+    {
+        await StartAsync();
+        using var peer = new RawClient(Address(1));
+        var removal = new Requests { Requests_ = { new Request { Id = 7, RemoveMember = new() { Id = "n1" } } } };
+        Response? response = null;
+        // Refused while the last member's promotion is not committed.
+        Waiting.Until(() => (response = peer.Ask(removal)).Code != Code.Refused, "the removal");
+        Assert.Equal((Code.Ok, "n0 (voter), n2 (voter)"), (response!.Code, response.Payload.ToStringUtf8()));
+    }
+
+    [Fact]
     public async Task A_released_client_that_keeps_looking_for_the_leader_is_relayed()
     {
         await StartAsync();

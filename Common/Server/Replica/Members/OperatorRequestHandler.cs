@@ -72,7 +72,14 @@ internal sealed class OperatorRequestHandler(
             forwarding.Answer(question, new Response { Payload = survey.Describe().ToByteString() }.ToByteArray());
         }
         else
-            Decide(request, response => forwarding.Answer(question, response.ToByteArray()));
+        {
+            link.Keep(question.Envelope.From);
+            Decide(request, response =>
+            {
+                forwarding.Answer(question, response.ToByteArray());
+                link.Release(question.Envelope.From);
+            });
+        }
     }
 
     private void Decide(Request request, Action<Response> done)
