@@ -61,13 +61,13 @@ public sealed class LogFolderTests : IDisposable
         { IsBackground = true };
         thread.Start();
         var random = new Random(3);
-        Waiting.Until(
-            () =>
-            {
-                AppendAndTruncate(driver, random, 20);
-                return failure is not null || Volatile.Read(ref looks) >= 40;
-            },
-            "forty looks");
+        // The writer waits for the reader: otherwise, on a busy machine, the log grows and each look takes longer.
+        for (int round = 0; round < 40 && failure is null; round++)
+        {
+            int before = Volatile.Read(ref looks);
+            AppendAndTruncate(driver, random, 10);
+            Waiting.Until(() => failure is not null || Volatile.Read(ref looks) > before, "another look");
+        }
         done.Cancel();
         Assert.True(thread.Join(TimeSpan.FromSeconds(10)));
         Assert.Null(failure);

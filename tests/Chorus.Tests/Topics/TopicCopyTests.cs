@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using Chorus.Common.Backup;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
@@ -108,7 +109,7 @@ public sealed class TopicCopyTests : IDisposable
         Directory.CreateDirectory(Folder("forced"));
         Restore("a", "forced", ports, isForced: true);
         Restore("backup", "new0", ports);
-        Assert.Equal(MessageFiles("forced").Select(File.ReadAllBytes), MessageFiles("new0").Select(File.ReadAllBytes));
+        Assert.Equal(MessageFiles("forced").Select(HashOf), MessageFiles("new0").Select(HashOf));
 
         using var restored = new RunningReplica("new0", Folder("new0"), endpoints: ports);
         await using ChorusClient other = ClientOf(restored);
@@ -205,6 +206,8 @@ public sealed class TopicCopyTests : IDisposable
     private static Task<int> CountAsync(ChorusClient client, TopicPosition from) => new KeyValueStore(client)
         .Topic("orders").ReadAsync<string>(from, ToEnd with { Patience = TimeSpan.FromSeconds(8) })
         .CountAsync().AsTask();
+
+    private static string HashOf(string file) => Convert.ToHexString(SHA256.HashData(File.ReadAllBytes(file)));
 
     private void WaitForArchive(RunningLogger logger) => Waiting.Until(
         () => logger.View.DescribeTopic("orders")?.Partitions[0].End == (ulong)_published, "all is archived");
