@@ -100,7 +100,8 @@ def method(page, store):
         page.text(f"Each client has its own connection and one write outstanding, to a random one of {point['keys']:,} keys. A repeat starts "
                   f"and warms up a new cluster for each variant, in another order each time, and measures each point for {point['seconds']:g} s. "
                   "Shares are taken within a repeat. Error bars and brackets span the repeats; where they overlap, the run shows no "
-                  "difference. The lag is the leader's commit index minus the Logger's last flushed index, sampled every 50 ms.")
+                  "difference. The machine's speed drifts, so compare figures only within one table. "
+                  "The lag is the leader's commit index minus the Logger's last flushed index, sampled every 50 ms.")
     page.text("Clients, replicas and the Logger share the cores and one disk. That counts against the Logger, whose processor time is taken "
               "from the replicas, and against the logs of the replicas, whose three flushes compete. The leader sends the Logger no "
               "records; a follower does. With `-inmem` the Raft log stays in memory. Chorus by default flushes it in batches. The "
