@@ -77,7 +77,8 @@ def result(page, store):
                 for variant, name in VARIANTS.items()], "result")
     gain = {base: spread(shares(store, "kvstore", "logger", clients, base), 1) for base in ("application", "batched")}
     logged = found["logger"]
-    page.text(f"Three Kvstore replicas, {clients} clients, values of 1 KiB; medians with [min–max] of the repeats. With a Logger the cluster "
+    page.text(f"Three Kvstore replicas, {clients} clients, values of 1 KiB; medians with [min–max] of the repeats. Shares are "
+              "taken within each repeat, so they can differ from the ratio of the medians. With a Logger the cluster "
               f"writes {gain['application']} times as fast as with an application's log that is flushed for each command, and "
               f"{gain['batched']} times as fast as with one that is flushed for each batch. The second ratio is the fairer one, although "
               f"the three logs share one disk. The price is the Logger's lag: "
@@ -91,22 +92,23 @@ def method(page, store):
     page.text("The idea comes from Luiz Gustavo C. Xavier, Fernando Luís Dotti, Cristina Meinhardt and Odorico Machado Mendizabal, "
               "[Scalable and Decoupled Logging for State Machine Replication](https://sol.sbc.org.br/index.php/sbrc/article/view/12288), "
               'SBRC 2020. "The original" below is [raft-demo](https://github.com/Lz-Gustavo/raft-demo), a set of Go programs on '
-              "hashicorp/raft. Chorus repeats its experiments, and takes its program names and basic flags from it. The application's log "
-              "with batches and Chorus by default are added here.")
+              "hashicorp/raft. Chorus repeats its experiments, and takes its program names and basic flags from it. Two variants are new: "
+              "the application's log with batches, and the default configuration of Chorus.")
     page.text(store.machine())
     page.code(store.command())
     point = next(iter(store.rows(part="kvstore") + store.rows(part="diskstorage")), {})
     if "keys" in point:
         page.text(f"Each client has its own connection and one write outstanding, to a random one of {point['keys']:,} keys. A repeat starts "
                   f"and warms up a new cluster for each variant, in another order each time, and measures each point for {point['seconds']:g} s. "
-                  "Shares are taken within a repeat. Error bars and brackets span the repeats; where they overlap, the run shows no "
+                  "Error bars and brackets span the repeats; where they overlap, the run shows no "
                   "difference. The machine's speed drifts, so compare figures only within one table. "
                   "The lag is the leader's commit index minus the Logger's last flushed index, sampled every 50 ms.")
     page.text("Clients, replicas and the Logger share the cores and one disk. That counts against the Logger, whose processor time is taken "
               "from the replicas, and against the logs of the replicas, whose three flushes compete. The leader sends the Logger no "
               "records; a follower does. With `-inmem` the Raft log stays in memory. Chorus by default flushes it in batches. The "
               "application's log is a growing file, written by a thread that also applies the commands. The first point of a "
-              "cluster may be low, because the runtime may still be optimizing.")
+              "cluster may be low, because the runtime may still be optimizing. A share above 1 is noise: a Logger does not make a "
+              "cluster faster.")
 
 
 def summary(page, store):
@@ -137,7 +139,7 @@ def summary(page, store):
     if rows:
         page.heading("Beside the original")
         page.text("The original's figures are those that it published. They come from other machines and from stores of 1,000,000 keys, "
-                  "so this table shows orders of magnitude and is no comparison of speed.")
+                  "so this table shows orders of magnitude and is not a speed comparison.")
         page.table(["what", "original", "here"], rows, "summary")
 
 
@@ -199,7 +201,7 @@ def loggers(page, store):
     groups = {count: [r for r in found if r["key"]["clusters"] == count] for count in counts}
     page.heading("One Logger for several clusters")
     page.text(f"One Logger records {counts[-1]} clusters, some or all of them under load. Each has a single replica with its log in memory, "
-              "and 16 clients that write 1 KiB. More busy clusters leave less of the cores to each, so the total falls. The Logger "
+              "and 16 clients that write 1 KiB. The clusters share the cores, so the total falls as more are busy. The Logger "
               "keeps up where both bars are equal.")
     page.chart("loggers", "Commands that one Logger records, by the number of clusters", plot.bars(
         "One Logger for several clusters", BARS, "clusters under load", "commands per second, all clusters",
