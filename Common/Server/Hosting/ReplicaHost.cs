@@ -203,6 +203,7 @@ public sealed class ReplicaHost(
             ? new HostedTopics(directory?.Storage, _messagesInMemory, sockets.OpenFetch(poller), wakeup)
             : null;
         IClientTransport clients = _faults is null ? sockets.Clients : new SilentClients(sockets.Clients, _faults);
+        RequestGuard.WarmUp();
         var guard = new RequestGuard(state.Machine, new AccessLog(_logger, _clock));
         using ClientRelay relay = _relay = new ClientRelay(clients, guard, sockets.Context, poller, _clock, own);
         var replica = new Replica.Replica(

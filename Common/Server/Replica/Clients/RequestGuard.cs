@@ -11,6 +11,18 @@ internal sealed class RequestGuard(IStateMachine machine, AccessLog log)
 {
     private readonly bool _isKeyValue = machine is IKeyValueState { IsKeyValue: true };
 
+    /// <summary>
+    /// Formats sample actions on another thread. Protobuf builds its reflection tables on first use, which would stall
+    /// the loop at the first logged request; on a busy machine, for long enough to cause an election.
+    /// </summary>
+    public static void WarmUp() => new Thread(() =>
+    {
+        var change = new MemberChange { Action = MemberChange.Types.Action.Add, Id = "id" };
+        _ = ActionOf(Request.ChangeMembersFieldNumber, new ChangeMembers { Changes = { change } }.ToByteArray());
+        _ = new ShardEvent { Version = 1 }.ToString();
+    })
+    { Name = "warm-up", IsBackground = true }.Start();
+
     /// <summary>Why a request may not proceed; null if it may.</summary>
     /// <param name="connection">Who sent it.</param>
     /// <param name="field">Its field in <see cref="Request"/>.</param>
