@@ -63,6 +63,7 @@ public sealed class ShardedRunTests
     public void A_seed_means_the_same_run() => Assert.Equal(Run(2).TraceHash, Run(2).TraceHash);
 
     [Theory]
+    [Trait("Run", "long")]
     [MemberData(nameof(Mutants))]
     public void A_broken_rule_of_sharding_is_found(string mutant)
     {

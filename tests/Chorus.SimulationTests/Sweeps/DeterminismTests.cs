@@ -7,9 +7,14 @@ namespace Chorus.SimulationTests.Sweeps;
 public sealed class DeterminismTests
 {
     [Theory]
+    [Trait("Run", "long")]
     [InlineData(3)]
     [InlineData(17)]
     [InlineData(42)]
+    public void Further_seeds_mean_the_same_run_in_every_process(int seed) =>
+        A_seed_means_the_same_run_in_every_process(seed);
+
+    [Theory]
     [InlineData(10_007)]
     public void A_seed_means_the_same_run_in_every_process(int seed)
     {

@@ -8,6 +8,7 @@ namespace Chorus.Tests.Client;
 public sealed class ClientLoadTests(ITestOutputHelper output)
 {
     [Theory]
+    [Trait("Run", "long")]
     [InlineData(true)]
     [InlineData(false)]
     public async Task A_hundred_thousand_operations_of_64_callers_travel_together(bool inline)

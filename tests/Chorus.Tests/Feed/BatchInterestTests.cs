@@ -87,6 +87,7 @@ public sealed class BatchInterestTests
     }
 
     [Fact]
+    [Trait("Run", "long")]
     public void Where_it_falls_behind_again_and_again_it_does_not_go_to_and_fro()
     {
         var world = new SubscriberWorld(60_000, Options);

@@ -79,6 +79,7 @@ public sealed class LinearizabilityCheckerTests
     }
 
     [Theory]
+    [Trait("Run", "long")]
     [InlineData(1, false)]
     [InlineData(20, false)]
     [InlineData(1, true)]

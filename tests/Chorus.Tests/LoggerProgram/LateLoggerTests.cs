@@ -50,6 +50,7 @@ public sealed class LateLoggerTests : IDisposable
     }
 
     [Fact]
+    [Trait("Run", "long")]
     public async Task A_gap_names_the_flag_that_keeps_the_old_record_and_begins_a_new_one()
     {
         using var cluster = new RunningCluster(Folder("a"), cutsLog: true);

@@ -37,6 +37,7 @@ public sealed class FullQueueTests : IDisposable
     }
 
     [LinuxFact]
+    [Trait("Run", "long")]
     public void A_backlog_beyond_its_limit_is_dropped_and_later_requests_are_served()
     {
         const int Sent = 2_500_000;

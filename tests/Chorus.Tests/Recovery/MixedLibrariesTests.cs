@@ -28,6 +28,7 @@ public sealed class MixedLibrariesTests : IDisposable
     }
 
     [Fact]
+    [Trait("Run", "long")]
     public async Task A_cluster_of_replicas_that_speak_ZeroMQ_in_different_ways_survives_the_kill_of_each()
     {
         (ReplicaProcess managed, ReplicaProcess b, ReplicaProcess c) = (_replicas[0], _replicas[1], _replicas[2]);

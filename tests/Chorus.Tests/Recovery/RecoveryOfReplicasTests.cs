@@ -38,6 +38,7 @@ public sealed class RecoveryOfReplicasTests : IDisposable
     }
 
     [Fact]
+    [Trait("Run", "long")]
     public async Task A_log_that_was_cut_is_recovered_from_a_snapshot_into_a_directory_for_a_new_replica()
     {
         var slots = new SlotGeometry(4096, 512);

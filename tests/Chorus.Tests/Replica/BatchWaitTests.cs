@@ -30,6 +30,7 @@ public sealed class BatchWaitTests
         Assert.Equal(0, new Load(WaitMicros).Closed(callers, turnMicros: 300).LongestWait);
 
     [Theory]
+    [Trait("Run", "long")]
     [InlineData(500)]
     [InlineData(2_000)]
     [InlineData(5_000)]

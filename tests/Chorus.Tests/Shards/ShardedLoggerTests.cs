@@ -13,6 +13,7 @@ namespace Chorus.Tests.Shards;
 public sealed class ShardedLoggerTests
 {
     [Fact]
+    [Trait("Run", "long")]
     public async Task One_logger_follows_groups_as_they_come_and_go_and_finds_them_again_while_the_home_is_down()
     {
         using var store = new RunningStore();

@@ -34,6 +34,7 @@ public sealed class ShardedWatchTests : IDisposable
     }
 
     [Fact]
+    [Trait("Run", "long")]
     public async Task Watches_go_on_while_a_store_is_sharded_and_groups_come_and_go_and_resume_from_any_cursor()
     {
         var started = new TaskCompletionSource();
@@ -95,6 +96,7 @@ public sealed class ShardedWatchTests : IDisposable
     }
 
     [Fact]
+    [Trait("Run", "long")]
     public async Task A_state_that_is_listed_during_appends_and_moves_is_exact_and_feeds_find_the_other_groups()
     {
         Status status = Status.Parser.ParseFrom((await _client.Client.AskStatusAsync(_store.Home.ClientAddress))

@@ -19,6 +19,7 @@ public sealed class StoreBackupTests : IDisposable
     public void Dispose() => _store.Dispose();
 
     [Fact]
+    [Trait("Run", "long")]
     public async Task A_store_is_backed_up_recovered_and_restored_beside_itself_and_then_in_part()
     {
         string lines = string.Concat(Enumerable.Range(0, Keys).Select(i => $"set k{i} v\nset k{i} old\n"));
