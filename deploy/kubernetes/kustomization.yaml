@@ -19,4 +19,4 @@ replicas:
 images:
   - name: chorus
     newName: chorus
-    newTag: 0.3.0
+    newTag: 0.4.0
