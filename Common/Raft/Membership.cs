@@ -92,6 +92,7 @@ internal sealed class Membership(NodeState state, Replication replication)
         foreach (Member member in state.Configuration.Members)
         {
             bool isDue = member is { Kind: MemberKind.Learner, IsHeld: false, Incarnation: not 0 }
+                && state.Promotable?.Contains((member.Id, member.Incarnation)) != false
                 && replication.Find(member.Id) is { } peer && HasCaughtUp(peer);
             if (!isDue)
                 continue;

@@ -110,6 +110,9 @@ internal sealed class NodeState
     /// <summary>First entry that a leader does not stream yet; null: it streams all.</summary>
     public LogIndex? HeldFrom { get; set; }
 
+    /// <summary>The learners, with their incarnations, that a leader may promote by itself; null: all.</summary>
+    public IReadOnlySet<(NodeId, ulong)>? Promotable { get; set; }
+
     /// <summary>Whether entries wait in the effects to be taken.</summary>
     public bool HasUntakenAppend => Effects.AppendUntil > Effects.AppendFrom;
 

@@ -400,6 +400,12 @@ public sealed class RaftNode
     internal void HoldEntries(LogIndex? from) => _state.HeldFrom = from;
 
     /// <summary>
+    /// Has a leader promote by itself only these learners, named with their incarnations; null ends that. To the others
+    /// it is as if they had not caught up.
+    /// </summary>
+    internal void LimitPromotions(IReadOnlySet<(NodeId, ulong)>? learners) => _state.Promotable = learners;
+
+    /// <summary>
     /// The committed entry that a leader has contradicted, after <see cref="Receive"/> has thrown for that reason.
     /// </summary>
     internal LogIndex ContradictedIndex => _state.Contradicted;

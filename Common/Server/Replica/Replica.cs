@@ -136,6 +136,7 @@ public sealed class Replica
         _survey = new MemberSurvey(options, _node, state, _forwarding, clock, logger)
         {
             Resources = voters,
+            Learners = size is null ? null : new LearnerQuotas(_node, _applier, size, voters, logger),
             Topics = Topics,
             LacksMessageStore = Topics is null && stateMachine is ITopicState { Topics: not null },
         };

@@ -20,4 +20,8 @@ internal static partial class ResourceLog
         "keeps less log than -keep and -keepfor ask for, because its disk is nearly full. Members and Loggers that "
             + "fall behind may not find their records here. Enlarge the disk, or lower -keep")]
     public static partial void KeepsLessLog(this ILogger logger, NodeId node);
+
+    [LoggerMessage(603, LogLevel.Warning,
+        "does not promote the learner {Learner}: {Problem}. Restart it with more memory or a higher -maxmemory")]
+    public static partial void LearnerLacksMemory(this ILogger logger, NodeId node, NodeId learner, string problem);
 }

@@ -1,6 +1,7 @@
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 using static Chorus.Tests.Replica.ResourceWorld;
+using Action = Chorus.Common.Protocol.MemberChange.Types.Action;
 
 namespace Chorus.Tests.Replica;
 
@@ -86,6 +87,78 @@ public sealed class MemoryQuotaTests
         Assert.Equal(8, Fill(world));
         Assert.Contains($"{small.Name} allows", world.Ask(Set("more", 2_000)).Message, StringComparison.Ordinal);
     }
+
+    [Fact]
+    public void A_learner_whose_quota_is_below_the_state_is_not_promoted_on_request()
+    {
+        using var world = new ResourceWorld(Quota, Quota, Quota);
+        Node small = StopLearner(world, Quota / 10);
+        small.Start();
+        world.Run(1_000);
+        Response refusal = world.Ask(Change(Action.Promote, small));
+        Assert.Equal(Code.Refused, refusal.Code);
+        Assert.Contains("its memory quota is 1000 bytes", refusal.Message, StringComparison.Ordinal);
+        Assert.Equal(Member.Types.Kind.Learner, Seen(world, small).Member.Kind);
+    }
+
+    [Fact]
+    public void No_leader_promotes_a_learner_until_it_is_restarted_with_room_for_the_state()
+    {
+        using var world = new ResourceWorld(Quota, Quota, Quota);
+        Node small = StopLearner(world, Quota / 10);
+        Assert.Equal(Code.Ok, world.Ask(Change(Action.Promote, small)).Code);
+        small.Start();
+        for (int leaders = 0; leaders < 2; leaders++)
+        {
+            world.Run(1_000);
+            Assert.Equal(Member.Types.Kind.Learner, Seen(world, small).Member.Kind);
+            Assert.Contains("-maxmemory", Seen(world, small).WaitsFor, StringComparison.Ordinal);
+            Assert.Single(world.Leader.Heard.Lines, line => line.Contains("not promote", StringComparison.Ordinal));
+            Assert.Equal(Code.Ok, world.Ask(Set($"more{leaders}", 100)).Code);
+            Assert.Equal(Code.Ok, world.Leader.Ask(new Request { TransferLeadership = new() }).Code);
+        }
+        small.Stop();
+        world.Run(1_000);
+        small.QuotaBytes = Quota;
+        small.Start();
+        world.Run(1_000);
+        Assert.Equal(Member.Types.Kind.Voter, Seen(world, small).Member.Kind);
+    }
+
+    [Fact]
+    public void A_cluster_that_is_over_its_quota_promotes_a_learner_with_the_same_quota()
+    {
+        using var world = new ResourceWorld(Quota, Quota, Quota);
+        Node learner = StopLearner(world, Quota / 10);
+        foreach (Node node in world.Nodes)
+        {
+            node.Stop();
+            node.QuotaBytes = Quota / 10;
+            node.Start();
+        }
+        world.Run(2_000);
+        Assert.Equal(Code.Ok, world.Ask(Change(Action.Promote, learner)).Code);
+        Assert.Equal(Member.Types.Kind.Voter, Seen(world, learner).Member.Kind);
+    }
+
+    // Leaves a state of 2,000 bytes, and a demoted member that will have the quota when it is started.
+    private static Node StopLearner(ResourceWorld world, long quota)
+    {
+        Node learner = world.Followers[0];
+        Assert.Equal(Code.Ok, world.Ask(Set("key", 2_000)).Code);
+        Assert.Equal(Code.Ok, world.Ask(Change(Action.Demote, learner)).Code);
+        world.Run(6_000);
+        learner.Stop();
+        learner.QuotaBytes = quota;
+        world.Run(1_000);
+        return learner;
+    }
+
+    private static Request Change(Action action, Node node) =>
+        new() { ChangeMembers = new() { Changes = { new MemberChange { Action = action, Id = node.Name } } } };
+
+    private static MemberStatus Seen(ResourceWorld world, Node node) =>
+        world.Leader.Status().Members.Single(member => member.Member.Id == node.Name);
 
     private static int Fill(ResourceWorld world) =>
         Enumerable.Range(0, 100).First(i => world.Ask(Set($"k{i}", 1_000)).Code != Code.Ok);

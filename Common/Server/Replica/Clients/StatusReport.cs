@@ -113,7 +113,7 @@ internal sealed class StatusReport(
                 continue;
             status.MatchIndex = peer.Match.Value;
             status.RecentlyActive = peer.RecentlyActive;
-            status.WaitsFor = Text(peer);
+            status.WaitsFor = (member.IsHeld ? null : survey.Learners?.WaitOf(member)) ?? Text(peer);
             status.RoundTrip = trips.Of(peer.Id)?.Describe();
         }
         if (member.Kind == MemberKind.Observer && ports.Reports?.Find(member) is { } report)

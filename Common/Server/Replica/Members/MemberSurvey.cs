@@ -22,7 +22,7 @@ internal sealed class MemberSurvey(
     /// <summary>Pause between two rounds of questions.</summary>
     public const long AskMicros = 5_000_000;
 
-    // The same while a disk may be full, or this node lacks messages.
+    // The same while a disk may be full, this node lacks messages, or a learner's quota is not known.
     private const long UrgentAskMicros = 250_000;
 
     private readonly Dictionary<NodeId, Said> _said = [];
@@ -35,6 +35,9 @@ internal sealed class MemberSurvey(
 
     /// <summary>Exchanges memory quotas and the states of disks in the same requests.</summary>
     public VoterResources? Resources { get; init; }
+
+    /// <summary>Judges the memory quotas of learners; null if the state is not measured.</summary>
+    public LearnerQuotas? Learners { get; init; }
 
     /// <summary>Whether the state machine has topics, and this node cannot store their messages.</summary>
     public bool LacksMessageStore { get; init; }
@@ -68,6 +71,7 @@ internal sealed class MemberSurvey(
     /// <summary>Asks, where this node leads and it is time.</summary>
     public void Work()
     {
+        Learners?.Work();
         if (node.Role != Role.Leader)
             return;
         if (node.Term != _term)
@@ -75,7 +79,7 @@ internal sealed class MemberSurvey(
             (_term, _nextMicros) = (node.Term, clock.MonotonicMicros);
             _said.Clear();
         }
-        bool isUrgent = Resources is { IsUrgent: true } || Topics is { MayLack: true };
+        bool isUrgent = Resources is { IsUrgent: true } || Topics is { MayLack: true } || Learners is { IsUrgent: true };
         if (clock.MonotonicMicros < _nextMicros - (isUrgent ? AskMicros - UrgentAskMicros : 0))
             return;
         _nextMicros = clock.MonotonicMicros + AskMicros;
@@ -159,12 +163,14 @@ internal sealed class MemberSurvey(
         if (said is null)
         {
             _said[member.Id] = new Said(member.Incarnation, 0, HasAllMessages: false);
+            Learners?.Take(member.Id, member.Incarnation, quotaBytes: 0);
             return;
         }
         if (said.Id != member.Id.Value)
             return;
         _said[member.Id] = new Said(said.Incarnation, said.CommandVersion, HasAllMessages: said.Topics.IsEmpty);
         Resources?.Take(member.Id, said);
+        Learners?.Take(member.Id, said.Incarnation, said.MemoryQuotaBytes);
         Compare(member.Id, said);
     }
 

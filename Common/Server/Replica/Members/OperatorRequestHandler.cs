@@ -110,7 +110,7 @@ internal sealed class OperatorRequestHandler(
 
     private void Change(IReadOnlyCollection<MemberChange> changes, Action<OperatorAnswer> answer)
     {
-        if (survey.CheckRemovals(changes) is { } refusal)
+        if ((survey.CheckRemovals(changes) ?? survey.Learners?.CheckPromotions(changes)) is { } refusal)
             answer(refusal);
         else
             membership.Change(changes, answer);
