@@ -159,9 +159,16 @@ internal sealed partial class ServerTls : IDisposable
     [LoggerMessage(4053, LogLevel.Warning, "refused the client at {Peer}: {Cause}")]
     private static partial void Refused(ILogger logger, EndPoint? peer, string cause);
 
+    [LoggerMessage(4059, LogLevel.Warning,
+        "{File}: {Subject}, issued by {Issuer}, is not in the chain of the first certificate, so it is not sent. "
+            + "List one chain, from the server's certificate upwards")]
+    private static partial void NotSent(ILogger logger, string file, string subject, string issuer);
+
     private void Announce()
     {
         Loaded(_logger, _files.Certificate, Certificate.SerialNumber, Utc(Certificate.NotAfter));
+        foreach (X509Certificate2 unsent in _credentials.Unsent)
+            NotSent(_logger, _files.Certificate, unsent.Subject, unsent.Issuer);
         CheckValidity();
     }
 

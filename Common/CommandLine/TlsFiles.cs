@@ -1,7 +1,8 @@
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using System.Text;
+using System.Text.RegularExpressions;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Common.Hosting;
 
@@ -9,7 +10,7 @@ namespace Chorus.Common.Hosting;
 /// <param name="Certificate">The server's certificate, followed by its intermediates.</param>
 /// <param name="Key">Its private key.</param>
 /// <param name="ClientCa">The CAs that issue client certificates; null: clients need none.</param>
-internal sealed record TlsFiles(string Certificate, string Key, string? ClientCa)
+internal sealed partial record TlsFiles(string Certificate, string Key, string? ClientCa)
 {
     private const int FileBytesMax = 1 << 20;
 
@@ -34,17 +35,31 @@ internal sealed record TlsFiles(string Certificate, string Key, string? ClientCa
         if (clientCas?.Any(ca => ca.Subject == ca.Issuer) == false)
             throw Error($"-tls-client-ca: {ClientCa} has no root certificate", "Add the self-signed root of the CA");
         X509Certificate2 own = WithKey(content);
-        chain.RemoveAt(0);
+        // .NET sends the chain that it builds, which ends at the first root that it knows. Clients may know only an
+        // older root that has signed that one. So it gets no roots, and is told to prefer these to the system's.
+        X509Certificate2[] intermediates = [.. chain.Skip(1).Where(other => !IsRoot(other))];
         EnsureHome();
         try
         {
-            return new TlsCredentials(SslStreamCertificateContext.Create(own, chain, offline: true), clientCas);
+            var server = SslStreamCertificateContext.Create(
+                own, [.. intermediates], offline: true, SslCertificateTrust.CreateForX509Collection([.. intermediates]));
+            return new TlsCredentials(server, clientCas)
+            {
+                Unsent = [.. intermediates.Except([own, .. server.IntermediateCertificates])],
+            };
         }
         catch (Exception error) when (error is CryptographicException or NotSupportedException)
         {
             throw Error($"-tls-cert: {Certificate} cannot be used for TLS: {error.Message}", "Use RSA or ECDSA");
         }
     }
+
+    // When a CA changes its key, it signs the new one with the old one, under the same name.
+    private static bool IsRoot(X509Certificate2 certificate) => certificate.Subject == certificate.Issuer
+        && (certificate.Extensions.OfType<X509AuthorityKeyIdentifierExtension>().FirstOrDefault()?.KeyIdentifier
+                is not { } signer
+            || certificate.Extensions.OfType<X509SubjectKeyIdentifierExtension>()
+                .All(own => own.SubjectKeyIdentifierBytes.Span.SequenceEqual(signer.Span)));
 
     // .NET looks into the user's certificate stores for every chain, and throws if the user has no home directory, as
     // with an arbitrary user id in a container. One that does not exist counts as empty.
@@ -63,7 +78,10 @@ internal sealed record TlsFiles(string Certificate, string Key, string? ClientCa
             if (!file.CanSeek || file.Length > FileBytesMax)
                 throw Error($"{flag}: {path} is not a regular file of at most 1 MiB", "Name a PEM file");
             byte[] bytes = new byte[file.Length];
-            return Encoding.UTF8.GetString(bytes, 0, file.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false));
+            int count = file.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false);
+            // A chain is often concatenated from files in different encodings, or without a final line end.
+            return NotPem().Replace(UserText.Decode(bytes.AsSpan(..count)), "")
+                .Replace("----------BEGIN", "-----\n-----BEGIN");
         }
         catch (Exception error) when (error is FileNotFoundException or DirectoryNotFoundException)
         {
@@ -92,6 +110,9 @@ internal sealed record TlsFiles(string Certificate, string Key, string? ClientCa
             throw Error($"{flag}: {path} has an incomplete certificate", "Copy the whole file");
         return certificates.Count > 0 ? certificates : throw Error($"{flag}: {path} has no certificate", cure);
     }
+
+    [GeneratedRegex(@"[^\t\n -~]")]
+    private static partial Regex NotPem();
 
     private static ChorusException Error(string cause, string cure) => ChorusException.Failed("tls", cause, cure);
 
@@ -128,4 +149,8 @@ internal sealed record TlsContent(string Certificate, string Key, string? Client
 /// <summary>What a handshake needs.</summary>
 /// <param name="Server">The certificate, its key and its intermediates.</param>
 /// <param name="ClientCas">The CAs of client certificates; null: clients need none.</param>
-internal sealed record TlsCredentials(SslStreamCertificateContext Server, X509Certificate2Collection? ClientCas);
+internal sealed record TlsCredentials(SslStreamCertificateContext Server, X509Certificate2Collection? ClientCas)
+{
+    /// <summary>Certificates in the server's file that are neither in its chain nor roots.</summary>
+    public IReadOnlyList<X509Certificate2> Unsent { get; init; } = [];
+}

@@ -45,6 +45,15 @@ internal sealed class TestCertificate
     public TestCertificate Issue(string name, bool isCa = false, int days = 10, string? usage = null) =>
         new(name, this, isCa, days, usage);
 
+    /// <summary>The name and key of another CA, signed by this one.</summary>
+    public string CrossSign(TestCertificate other)
+    {
+        var request = new CertificateRequest(
+            other.Certificate.SubjectName, other.Certificate.PublicKey, HashAlgorithmName.SHA256);
+        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, true));
+        return request.Create(Certificate, Start.AddDays(-1), Start.AddDays(1), [1]).ExportCertificatePem() + "\n";
+    }
+
     /// <summary>Writes <c>tls.crt</c> and <c>tls.key</c>.</summary>
     public void WriteTo(string folder)
     {

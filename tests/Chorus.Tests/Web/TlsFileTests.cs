@@ -50,6 +50,33 @@ public sealed class TlsFileTests : IDisposable
         Assert.Equal("CN=first", SubjectOf(tls));
     }
 
+    [Theory]
+    [MemberData(nameof(SavedText.Forms), MemberType = typeof(SavedText))]
+    public void Files_are_read_however_an_editor_has_saved_them(string form)
+    {
+        File.WriteAllBytes(In("tls.crt"), SavedText.As(form, First.ChainPem));
+        File.WriteAllBytes(In("tls.key"), SavedText.As(form, First.KeyPem));
+        File.WriteAllBytes(In("ca"), SavedText.As(form, Root.ChainPem));
+        using ServerTls tls = Unwatched(Files with { ClientCa = In("ca") });
+        Assert.Equal(["CN=issuer by CN=root"], IntermediatesOf(tls));
+        File.WriteAllText(In("tls.crt"), Second.Certificate.ExportCertificatePem());
+        File.AppendAllBytes(In("tls.crt"), SavedText.As(form, Issuer.ChainPem));
+        File.WriteAllText(In("tls.key"), Second.KeyPem);
+        tls.Reload();
+        Assert.Equal("CN=second", SubjectOf(tls));
+        Assert.Equal(["CN=issuer by CN=root"], IntermediatesOf(tls));
+    }
+
+    [LinuxFact]
+    public void A_cross_signed_root_is_sent_although_the_root_is_known_and_a_stray_certificate_is_a_warning()
+    {
+        string cross = TestCertificate.Root("old").CrossSign(Root);
+        File.WriteAllText(In("tls.crt"), First.ChainPem + Root.ChainPem + cross + Second.ChainPem);
+        using ServerTls tls = Unwatched(Files);
+        Assert.Equal(["CN=issuer by CN=root", "CN=root by CN=old"], IntermediatesOf(tls));
+        Assert.Contains("CN=second, issued by CN=issuer", Assert.Single(_log.Warnings), StringComparison.Ordinal);
+    }
+
     [Fact]
     public void A_half_replaced_pair_leaves_the_old_one_in_use_and_warns_once_if_it_stays()
     {
@@ -94,6 +121,9 @@ public sealed class TlsFileTests : IDisposable
 
     private static string SubjectOf(ServerTls tls) =>
         tls.OptionsFor(null).ServerCertificateContext!.TargetCertificate.Subject;
+
+    private static IEnumerable<string> IntermediatesOf(ServerTls tls) => tls.OptionsFor(null)
+        .ServerCertificateContext!.IntermediateCertificates.Select(sent => $"{sent.Subject} by {sent.Issuer}");
 
     private ServerTls Unwatched(TlsFiles files) => new(files, _log, Timeout.InfiniteTimeSpan);
 
