@@ -9,7 +9,7 @@ RUN for program in Kvstore DiskStorage Logger Recovery Client; do \
     done
 
 FROM mcr.microsoft.com/dotnet/aspnet:10.0
-RUN apt-get update && apt-get install -y --no-install-recommends libzmq5 && rm -rf /var/lib/apt/lists/* \
+RUN apt-get update && apt-get install -y --no-install-recommends curl libzmq5 && rm -rf /var/lib/apt/lists/* \
  && install -d -o 1654 -g 1654 /data
 COPY --from=build /chorus /chorus
 # Without diagnostics, .NET writes nothing outside /data: the root file system may be read-only.
@@ -18,8 +18,9 @@ USER 1654
 WORKDIR /data
 VOLUME /data
 EXPOSE 11000 12000 13000 14000 16000 18000
-# /livez does not depend on other nodes: it fails only when the process hangs. The shell asks, for the image has no curl.
-HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["bash", "-c", \
-  "exec 3<>/dev/tcp/127.0.0.1/18000 && printf 'GET /livez HTTP/1.0\\r\\n\\r\\n' >&3 && read -r _ code _ <&3 && [ $code = 200 ]"]
+# /livez does not depend on other nodes: it fails only when the process hangs.
+# TLS is tried first, because a TLS port logs plain text as a warning. The certificate need not name 127.0.0.1.
+HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["sh", "-c", \
+  "ask() { curl -fsk --noproxy '*' -o /dev/null $1://127.0.0.1:18000/livez; }; ask https || ask http || exit 1"]
 # A program and its flags: docker run chorus Kvstore -id node0. The program is process 1 and gets SIGTERM itself.
 CMD ["Kvstore", "-help"]

@@ -23,8 +23,15 @@ patches:
         value: {name: tls, secret: {secretName: chorus-tls, defaultMode: 288}}
       - {op: add, path: /spec/template/spec/containers/0/livenessProbe/httpGet/scheme, value: HTTPS}
       - {op: add, path: /spec/template/spec/containers/0/readinessProbe/httpGet/scheme, value: HTTPS}
+      - {op: add, path: /spec/template/metadata/annotations/prometheus.io~1scheme, value: https}
   - target:
       kind: StatefulSet
       name: chorus
     patch: |-
       - {op: add, path: /spec/template/spec/containers/0/startupProbe/httpGet/scheme, value: HTTPS}
+  # For https://chorus-http. Port 80 stays, and speaks TLS as well.
+  - target:
+      kind: Service
+      name: chorus-http
+    patch: |-
+      - {op: add, path: /spec/ports/-, value: {name: https, port: 443, targetPort: http, appProtocol: https}}
