@@ -6,7 +6,7 @@ using Chorus.Tests.LoggerProgram;
 
 namespace Chorus.ExampleTests;
 
-/// <summary>The program of docs/dotnet.md as three processes.</summary>
+/// <summary>The program of docs/custom-state-machines.md as three processes.</summary>
 public sealed class CounterProgramTests : IDisposable
 {
     private const int Nodes = 3;
