@@ -74,18 +74,13 @@ internal sealed class ReplayedMessages(
         if (!state.Extents.Any())
             return;
         var folder = new TopicFolder(target);
-        var writer = new ExtentWriter(folder);
-        try
+        using (var writer = new ExtentWriter(folder))
         {
             foreach (ExtentInfo extent in Needed)
                 Copy(extent, writer);
             if (state.Extents.Sum(extent => (long)extent.Bytes) > Needed.Sum(extent => extent.Bytes))
                 replay(new Sink(state, writer));
             writer.Sync();
-        }
-        finally
-        {
-            writer.Close();
         }
         HashSet<ExtentKey> missing = [.. Missing.Select(ExtentKey.Of)];
         Extent[] held = [.. state.Extents.Where(extent => !missing.Contains(extent.Key))];

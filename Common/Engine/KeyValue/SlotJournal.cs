@@ -125,7 +125,7 @@ internal sealed class SlotJournal : IDisposable
         _crc = Crc32C.Compute(sessions, _crc);
         Encode(superblock, changes.Count, slotsBytes, sessions.Length);
         file.Write(0, _header);
-        file.Sync();
+        file.SyncDraft();
     }
 
     /// <summary>Takes the first slot from those of a checkpoint.</summary>

@@ -89,7 +89,7 @@ internal sealed class SegmentCopy : IDisposable
     public void Sync()
     {
         WriteBatch();
-        _file.Sync();
+        _file.SyncDraft();
     }
 
     public void Dispose() => _file.Dispose();

@@ -209,10 +209,10 @@ internal sealed class PrepareJob(IStorage storage) : IDiskJob, IDisposable
     /// <inheritdoc/>
     public void Sync()
     {
-        _file!.Sync();
+        _file!.SyncDraft();
         if (_written == _fillEnd)
         {
-            _file.Dispose();
+            _file!.Dispose();
             _file = null;
             storage.Rename(SegmentHeader.SpareTempName, SegmentHeader.SpareName);
             storage.SyncDirectory();

@@ -122,13 +122,13 @@ internal sealed class SegmentWriter : IDisposable
         Put(block);
         Sync();
         string name = segment.Header.Name;
-        _storage.Rename(SegmentHeader.SpareName, name);
+        IoRetry.ChangeName(() => _storage.Rename(SegmentHeader.SpareName, name));
         _storage.SyncDirectory();
         before?.Dispose();
         if (operation.Sealed is Segment last)
             Cut(last);
         foreach (string superseded in operation.Superseded!)
-            _storage.Delete(superseded);
+            IoRetry.ChangeName(() => _storage.Delete(superseded));
     }
 
     /// <summary>Goes on with the segment that an earlier process has written last, from a position on.</summary>

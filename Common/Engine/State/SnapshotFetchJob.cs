@@ -59,8 +59,8 @@ internal sealed class SnapshotFetchJob(IStorage storage, Func<SnapshotHeader, IS
     public void Verify() => Prepare(() =>
     {
         Verified = null;
-        _file!.Sync();
-        _reader ??= SnapshotReader.Open(storage, _file);
+        _file!.SyncDraft();
+        _reader ??= SnapshotReader.Open(storage, _file!);
         Begin(_reader.Header);
         Verified = _reader.VerifyRest(_installation);
         CloseFile();

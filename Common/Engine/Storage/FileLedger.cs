@@ -57,11 +57,19 @@ internal sealed class FileLedger
             _entries.Remove(from, out entry);
             _entries.Remove(to);
         }
-        rename();
-        lock (_lock)
+        string name = from;
+        try
         {
-            if (entry is not null)
-                _entries[to] = new Entry(to, entry.Open, entry.Length, entry.Loss);
+            rename();
+            name = to;
+        }
+        finally
+        {
+            lock (_lock)
+            {
+                if (entry is not null)
+                    _entries[name] = new Entry(name, entry.Open, entry.Length, entry.Loss);
+            }
         }
     }
 

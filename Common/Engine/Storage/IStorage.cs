@@ -9,7 +9,7 @@ namespace Chorus.Common.Log;
 /// <remarks>
 /// Nothing is durable before <see cref="IStorageFile.Sync"/> (contents) or <see cref="SyncDirectory"/> (creation,
 /// rename, removal of names). Every call may throw <see cref="IOException"/>; a failed sync is final: never retried.
-/// Want of room is a <see cref="DiskFullException"/>: the only failure that passes, met only where a file grows.
+/// Lack of space in any other call is a <see cref="DiskFullException"/>, the only failure that may be retried.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public interface IStorage
@@ -130,7 +130,7 @@ public interface IStorageFile : IDisposable
     void Sync();
 }
 
-/// <summary>The device has no room. Thrown by an <see cref="IStorage"/> where a file would have to grow.</summary>
+/// <summary>The device has no room. Thrown by any call of an <see cref="IStorage"/> but a sync.</summary>
 /// <param name="message">What did not fit, and where.</param>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class DiskFullException(string message) : IOException(message);

@@ -55,4 +55,22 @@ internal sealed class IoRetry(Func<bool> isWanted)
             }
         }
     }
+
+    /// <summary>Renames or deletes, and waits while the directory has no room for that.</summary>
+    public static void ChangeName(Action change)
+    {
+        while (true)
+        {
+            try
+            {
+                change();
+                return;
+            }
+            catch (DiskFullException error)
+            {
+                if (!TryRest(error))
+                    throw;
+            }
+        }
+    }
 }

@@ -25,6 +25,19 @@ internal static partial class LibC
     private const int EmptyPath = 0x1000;
     private const uint WantsInode = 0x100;
     private const int StatusBytes = 256;
+    private const int LimitOfOpenFiles = 7;
+
+    /// <summary>How many files this process may have open; a cautious guess except on Linux.</summary>
+    public static ulong OpenFilesMax
+    {
+        get
+        {
+            Span<ulong> limits = stackalloc ulong[2];
+            return OperatingSystem.IsLinux() && Environment.Is64BitProcess && GetLimit(LimitOfOpenFiles, limits) == 0
+                ? limits[0]
+                : 1_024;
+        }
+    }
 
     /// <summary>
     /// Calls again what a signal has interrupted: it has done nothing, and nothing has failed. Any other error of a
@@ -46,7 +59,7 @@ internal static partial class LibC
         if (OperatingSystem.IsLinux())
         {
             if (Uninterrupted(() => DataSync(file)) != 0)
-                throw Error("fdatasync", path);
+                throw Failure("fdatasync", path, Marshal.GetLastPInvokeError());
             return;
         }
         // macOS: .NET asks for F_FULLFSYNC there; a plain fsync would stop at the drive's cache.
@@ -65,7 +78,7 @@ internal static partial class LibC
             return true;
         return Marshal.GetLastPInvokeError() is InvalidArgument or NotSupported or NotImplemented
             ? false
-            : throw Error("fsync", path);
+            : throw Failure("fsync", path, Marshal.GetLastPInvokeError());
     }
 
     /// <summary>Locks a file for its one holder, until it is closed.</summary>
@@ -181,8 +194,15 @@ internal static partial class LibC
 
     private static IOException Error(string call, string path) => Error(call, path, Marshal.GetLastPInvokeError());
 
-    private static IOException Error(string call, string path, int code) => PosixStorage.Translate(
-        new IOException($"{call} of {path} failed: {Describe(code)}", code));
+    private static IOException Error(string call, string path, int code) =>
+        PosixStorage.Translate(Failure(call, path, code));
+
+    // Never a DiskFullException, after which callers try again.
+    private static IOException Failure(string call, string path, int code) =>
+        new($"{call} of {path} failed: {Describe(code)}", code);
+
+    [LibraryImport("libc", EntryPoint = "getrlimit")]
+    private static partial int GetLimit(int resource, Span<ulong> softAndHard);
 
     [LibraryImport("libc", EntryPoint = "statx", StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Status(SafeFileHandle file, string path, int flags, uint mask, Span<byte> status);

@@ -25,7 +25,7 @@ public sealed class PosixStorage : IStorage
         Location = Path.GetFullPath(path);
         if (!Directory.Exists(Location))
         {
-            Directory.CreateDirectory(Location);
+            Translated(() => Directory.CreateDirectory(Location));
             if (Path.GetDirectoryName(Location) is string parent)
                 LibC.SyncDirectory(parent);
         }
@@ -135,9 +135,9 @@ public sealed class PosixStorage : IStorage
     public void Rename(string from, string to)
     {
         if (_ledger is { } ledger)
-            ledger.Rename(from, to, () => Move(PathOf(from), PathOf(to)));
+            Translated(() => ledger.Rename(from, to, () => Move(PathOf(from), PathOf(to))));
         else
-            Move(PathOf(from), PathOf(to));
+            Translated(() => Move(PathOf(from), PathOf(to)));
     }
 
     /// <inheritdoc/>
@@ -147,7 +147,7 @@ public sealed class PosixStorage : IStorage
         if (OperatingSystem.IsWindows())
             WindowsFiles.Delete(PathOf(name));
         else
-            File.Delete(PathOf(name));
+            Translated(() => File.Delete(PathOf(name)));
     }
 
     /// <inheritdoc/>
@@ -161,7 +161,7 @@ public sealed class PosixStorage : IStorage
     internal void MoveTo(PosixStorage other, string name)
     {
         _ledger?.Removing(name);
-        File.Move(PathOf(name), other.PathOf(name));
+        Translated(() => File.Move(PathOf(name), other.PathOf(name)));
     }
 
     /// <summary>Tells a full device, or an exhausted quota, from other failures.</summary>
@@ -170,6 +170,19 @@ public sealed class PosixStorage : IStorage
         || error.HResult == (OperatingSystem.IsMacOS() ? QuotaExceededMac : QuotaExceededLinux)
             ? new DiskFullException(error.Message)
             : error;
+
+    /// <summary>Makes a call whose lack of room is a <see cref="DiskFullException"/>.</summary>
+    internal static void Translated(Action call)
+    {
+        try
+        {
+            call();
+        }
+        catch (IOException error) when (Translate(error) != error)
+        {
+            throw Translate(error);
+        }
+    }
 
     /// <summary>
     /// Whether a failure says that the process, or the system, has as many files open as it may: nothing is wrong with

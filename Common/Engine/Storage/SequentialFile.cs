@@ -60,7 +60,7 @@ internal sealed class SequentialFile : IDisposable
             _file.SetLength(length);
             WrittenBytes = length;
         }
-        _file.Sync();
+        _file.SyncDraft();
     }
 
     /// <summary>Closes the file. What was not finished is of no use.</summary>

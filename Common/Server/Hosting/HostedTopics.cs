@@ -35,6 +35,7 @@ internal sealed class HostedTopics : IDisposable
     public void Dispose()
     {
         _thread.Dispose();
+        Port.Files.Dispose();
         _fetch.Dispose();
     }
 }

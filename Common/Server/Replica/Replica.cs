@@ -449,7 +449,7 @@ public sealed class Replica
     {
         var stopped = new ReplicaStoppedException(
             $"the disk failed: {error.Message}",
-            error is DiskFullException
+            FullDisk.HasCaused(error)
                 ? "Make room, then start this node again"
                 : "Check the disk. Restart this node when the disk is healthy; if its data is lost, remove the node "
                     + "from the cluster and join it again with an empty data directory",

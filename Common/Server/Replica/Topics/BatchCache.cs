@@ -23,9 +23,13 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
     public void Add(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
     {
         int length = header.Length + messages.Length;
-        if (_byExtent.GetValueOrDefault(key) is not [.., { } block] || block.Position + block.Used != position
-            || block.Used + length > block.Buffer.Length)
-            block = Begin(key, position, length);
+        Block? block = _byExtent.GetValueOrDefault(key) is [.., { } last] ? last : null;
+        if (block is null || block.Position + block.Used != position || block.Used + length > block.Buffer.Length)
+        {
+            // Blocks begin small, so that thousands of quiet partitions do not fill the cache.
+            int usual = Math.Min(blockBytes, 4 * (block?.Buffer.Length ?? length));
+            block = Begin(key, position, Math.Max(length, usual));
+        }
         if (block.Written == block.Used)
         {
             _unwritten.Add(block);
@@ -71,10 +75,15 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
     public int? PositionAfter(ExtentKey key, ulong offset) =>
         _byExtent.GetValueOrDefault(key)?.Find(block => block.End > offset)?.Position;
 
+    /// <summary>Where in an extent the batches begin that wait for the disk; null if none does.</summary>
+    public int? UnwrittenFrom(ExtentKey key) =>
+        _byExtent.GetValueOrDefault(key)?.Find(block => block.Written < block.Used) is { } first
+            ? first.Position + first.Written
+            : null;
+
     private Block Begin(ExtentKey key, int position, int length)
     {
         byte[]? buffer = null;
-        length = Math.Max(length, blockBytes);
         while (_bytes + length > bytesMax && _byAge.TryPeek(out Block? oldest) && oldest.Written == oldest.Used)
         {
             List<Block> siblings = _byExtent[_byAge.Dequeue().Key];

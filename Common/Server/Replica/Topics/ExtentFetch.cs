@@ -50,7 +50,7 @@ internal sealed class ExtentFetch(
         (_extent, _done, _hasWritten, _hasTimedOut) = (extent, done, false, false);
         _sources = new(client is null ? [] : sources.Distinct().OrderBy(source => source != _source));
         _source = "";
-        store.AfterWrite(() => Change(null));
+        store.AfterWrite(Verify);
     }
 
     /// <summary>Takes a response, or gives up on a source.</summary>
@@ -77,37 +77,58 @@ internal sealed class ExtentFetch(
         }
     }
 
-    // Writes the valid batches of a piece, if there is one, and finds out how far the file is complete.
-    private void Change(ReadOnlyMemory<byte>? piece)
+    // Finds out how far the file is complete. The page cache may still have what is damaged on the disk.
+    private void Verify()
     {
-        (ExtentInfo extent, ExtentPrefix before, ExtentPrefix after) = (_extent, _prefix, default);
+        (ExtentInfo extent, ExtentPrefix onDisk, ExtentPrefix after) = (_extent, default, default);
         var key = ExtentKey.Of(extent);
         disk.Run(
             () =>
             {
-                after = piece is { } bytes ? Write(before, bytes.Span) : default;
-                // The piece may have closed a gap, after which this file is valid again.
-                if (piece is null || (after.Bytes > before.Bytes && after.Bytes < extent.Bytes))
-                    after = ExtentReader.Verify(port.Storage, key, (int)extent.Bytes);
                 store.Writer.Adopt(key);
+                after = onDisk = ExtentReader.Verify(port.Storage, key, (int)extent.Bytes);
+                for (int before = -1; after.Bytes > before && after.Bytes < extent.Bytes;)
+                {
+                    before = after.Bytes;
+                    after = Write(after, ExtentReader.ReadPiece(port.Storage, RestOf(extent, after)).Data.Span);
+                }
             },
-            hasRoom => TakeChange(hasRoom, after, isProgress: piece is not null && after.Bytes > before.Bytes));
+            hasRoom =>
+            {
+                _hasWritten = after.Bytes > onDisk.Bytes;
+                TakeChange(hasRoom, after, isProgress: false);
+            });
+    }
+
+    // Writes the valid batches of a piece.
+    private void Change(ReadOnlyMemory<byte> piece)
+    {
+        (ExtentInfo extent, ExtentPrefix before, ExtentPrefix after) = (_extent, _prefix, default);
+        disk.Run(
+            () =>
+            {
+                after = Write(before, piece.Span);
+                // The piece may have closed a gap, after which this file is valid again.
+                if (after.Bytes > before.Bytes && after.Bytes < extent.Bytes)
+                    after = ExtentReader.Verify(port.Storage, before.Key, (int)extent.Bytes);
+            },
+            hasRoom => TakeChange(hasRoom, after, isProgress: after.Bytes > before.Bytes));
     }
 
     private ExtentPrefix Write(ExtentPrefix before, ReadOnlySpan<byte> bytes)
     {
         ExtentPrefix after = before.Extend(bytes);
-        try
-        {
-            if (after.Bytes > before.Bytes)
-                store.Writer.Write(before.Key, before.Bytes, bytes[..(after.Bytes - before.Bytes)]);
-            return after;
-        }
-        finally
-        {
-            store.Writer.Close();
-        }
+        if (after.Bytes > before.Bytes)
+            store.Writer.Write(before.Key, before.Bytes, bytes[..(after.Bytes - before.Bytes)]);
+        return after;
     }
+
+    private static ExtentRead RestOf(ExtentInfo extent, ExtentPrefix prefix) => new()
+    {
+        Extent = extent,
+        Position = (uint)prefix.Bytes,
+        BytesMax = Math.Min(extent.Bytes - (uint)prefix.Bytes, TopicLimits.PieceBytesMax),
+    };
 
     private void TakeChange(bool hasRoom, ExtentPrefix prefix, bool isProgress)
     {
@@ -142,15 +163,7 @@ internal sealed class ExtentFetch(
     private void Ask()
     {
         _deadlineMicros = clock.MonotonicMicros + (_patience * port.FetchTimeoutMicros);
-        client!.Send(_source, new TopicTransferRequest
-        {
-            Read = new ExtentRead
-            {
-                Extent = _extent,
-                Position = (uint)_prefix.Bytes,
-                BytesMax = Math.Min(_extent.Bytes - (uint)_prefix.Bytes, TopicLimits.PieceBytesMax),
-            },
-        });
+        client!.Send(_source, new TopicTransferRequest { Read = RestOf(_extent, _prefix) });
     }
 
     private void End(FetchOutcome outcome)

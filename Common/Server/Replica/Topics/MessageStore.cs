@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Replica;
 
 /// <summary>
-/// The message files of a replica: writes what is applied, deletes what is trimmed, flushes for snapshots, and knows
-/// which extents it holds. Every call needs the lock of the state.
+/// The message files of a replica: writes what is applied, deletes what is trimmed, and knows which extents it holds.
+/// Every call needs the lock of the state.
 /// </summary>
 internal sealed class MessageStore : IMessageSink
 {
@@ -18,6 +18,7 @@ internal sealed class MessageStore : IMessageSink
     private readonly TopicPort _port;
     private readonly TopicState _state;
     private readonly TopicDisk _disk;
+    private readonly MessageFlush _flush;
     private readonly IClock _clock;
     private readonly ILogger _logger;
 
@@ -27,7 +28,6 @@ internal sealed class MessageStore : IMessageSink
     private readonly Queue<(Extent Extent, LogIndex Index, long AtMicros)> _trimmed = new();
     private List<ExtentKey> _garbage = [];
     private List<Action> _afterWrite = [];
-    private List<Action> _afterFlush = [];
     private bool _isWriting;
     private bool _isDiskFull;
     private long _writeAtMicros;
@@ -39,7 +39,9 @@ internal sealed class MessageStore : IMessageSink
         ReplicaOptions options, TopicPort port, TopicState state, TopicDisk disk, IClock clock, ILogger logger)
     {
         (_options, _port, _state, _disk, _clock, _logger) = (options, port, state, disk, clock, logger);
-        (Cache, Writer) = (new BatchCache(port.BlockBytes, port.CacheBytes), new ExtentWriter(port.Storage));
+        Cache = new BatchCache(port.BlockBytes, port.CacheBytes);
+        Writer = port.Files.Add(new ExtentWriter(port.Storage, port.OpenFilesMax));
+        _flush = new MessageFlush(options.ClusterId, port.Storage, Writer, disk);
         Dictionary<ExtentKey, int> flushed = HeldFile.Load(port.Storage, options.ClusterId);
         _held = [];
         foreach (string name in port.Storage.List())
@@ -49,9 +51,17 @@ internal sealed class MessageStore : IMessageSink
             if (state.IsTrimmed(key))
                 _garbage.Add(key);
             else if (TopicMutants.FilesTrustedAtStart)
-                _held[key] = Math.Max(state.Find(key)?.Bytes ?? 0, LengthOf(name));
+                _held[key] = Math.Max(state.Find(key)?.Bytes ?? 0, (int)ExtentReader.LengthOf(port.Storage, key));
             else if (flushed.TryGetValue(key, out int bytes))
                 _held[key] = bytes;
+        }
+        foreach ((ExtentKey key, int bytes) in flushed.Where(listed => !state.IsTrimmed(listed.Key)))
+        {
+            // A missing file is no cause for a warning yet: a trim after the snapshot may have deleted it.
+            if (!_held.ContainsKey(key))
+                _flush.Forget(key);
+            else if (ExtentReader.LengthOf(port.Storage, key) < bytes && !TopicMutants.FilesTrustedAtStart)
+                NoteDamaged(key);
         }
         MayLack = state.LastId != 0;
     }
@@ -74,6 +84,9 @@ internal sealed class MessageStore : IMessageSink
 
     /// <summary>Whether more may be applied.</summary>
     public bool HasRoom => Cache.UnwrittenBytes < _port.CacheBytes;
+
+    /// <summary>Whether the disk is so far behind that more publishes would soon pause applying.</summary>
+    public bool IsBehind => Cache.UnwrittenBytes > _port.CacheBytes / 2;
 
     /// <summary>The extents that were trimmed, and whose files are still here.</summary>
     public IEnumerable<Extent> Trimmed => _trimmed.Select(trimmed => trimmed.Extent);
@@ -98,6 +111,10 @@ internal sealed class MessageStore : IMessageSink
     /// <summary>How much of an extent is here.</summary>
     public int HeldOf(ExtentKey key) => _held.GetValueOrDefault(key);
 
+    /// <summary>How much of an extent must be in its file.</summary>
+    public int WrittenOf(Extent extent) =>
+        Math.Min(Math.Min(extent.Bytes, HeldOf(extent.Key)), Cache.UnwrittenFrom(extent.Key) ?? int.MaxValue);
+
     /// <summary>The file of an extent was verified up to a length.</summary>
     public void NoteHeld(ExtentKey key, int bytes)
     {
@@ -110,8 +127,9 @@ internal sealed class MessageStore : IMessageSink
     /// <summary>The file of an extent is not what it should be.</summary>
     public void NoteDamaged(ExtentKey key)
     {
-        if (!_held.Remove(key) || _state.Find(key) is null)
+        if (!_held.Remove(key))
             return;
+        _flush.Forget(key);
         MayLack = true;
         _logger.ExtentDamaged(_options.Id, PathOf(key));
     }
@@ -146,19 +164,21 @@ internal sealed class MessageStore : IMessageSink
     public void AfterWrite(Action done) => _afterWrite.Add(done);
 
     /// <summary>Calls back when they are durable, too, and a start will know that.</summary>
-    public void AfterFlush(Action done) => _afterFlush.Add(done);
+    public void AfterFlush(Action done) => _flush.After(done);
 
     /// <summary>Hands the disk what is due.</summary>
     /// <param name="durable">The last index that is durable in this node's log, and stored as committed.</param>
     public void Work(LogIndex durable)
     {
+        if (_flush.TryBegin(_held))
+            AfterWrite(_flush.Run);
         if (_isWriting)
             return;
         long now = _clock.MonotonicMicros;
         while (_trimmed.TryPeek(out var next) && (next.Index <= durable || TopicMutants.FilesGoBeforeTrimIsDurable)
             && (next.AtMicros <= now || IsShortOfSpace))
             _garbage.Add(_trimmed.Dequeue().Extent.Key);
-        bool isUrgent = _afterWrite.Count + _afterFlush.Count > 0 || Cache.UnwrittenBytes >= _port.CacheBytes / 16;
+        bool isUrgent = _afterWrite.Count > 0 || Cache.UnwrittenBytes >= _port.CacheBytes / 16;
         bool isDue = (isUrgent || Cache.HasUnwritten) && now >= _writeAtMicros;
         if (_garbage.Count > 0 || isDue || (isUrgent && !_isDiskFull))
             Write();
@@ -166,23 +186,22 @@ internal sealed class MessageStore : IMessageSink
 
     private void Write()
     {
-        (List<ExtentKey> garbage, List<Action> written, List<Action> flushed) = (_garbage, _afterWrite, _afterFlush);
-        (_garbage, _afterWrite, _afterFlush, _isWriting) = ([], [], [], true);
+        (List<ExtentKey> garbage, List<Action> written) = (_garbage, _afterWrite);
+        (_garbage, _afterWrite, _isWriting) = ([], [], true);
         BatchCache.Piece[] pieces = Cache.TakeUnwritten();
-        byte[]? held = flushed.Count > 0 ? HeldFile.Encode(_options.ClusterId, _held) : null;
         List<ExtentKey> cut = [];
-        _disk.Run(() => WriteFiles(garbage, pieces, held, cut), hasRoom =>
+        _disk.Run(() => WriteFiles(garbage, pieces, cut), hasRoom =>
         {
             _isWriting = false;
             if (!hasRoom && !_isDiskFull)
                 _logger.MessagesWithoutRoom(_options.Id);
             _isDiskFull = !hasRoom;
+            _lookAtMicros = garbage.Count > 0 ? 0 : _lookAtMicros;
             cut.ForEach(NoteDamaged);
             if (hasRoom)
             {
                 Cache.NoteWritten(pieces);
-                foreach (Action done in written.Concat(flushed))
-                    done();
+                written.ForEach(done => done());
                 return;
             }
             // The next attempt must not create the deleted files again.
@@ -190,37 +209,19 @@ internal sealed class MessageStore : IMessageSink
             Cache.NoteWritten([.. pieces.Where(piece => gone.Contains(piece.Block.Key))]);
             _writeAtMicros = _clock.MonotonicMicros + LookMicros;
             _afterWrite.AddRange(written);
-            _afterFlush.AddRange(flushed);
         });
     }
 
     // Files are deleted first, since that may be what makes room.
-    private void WriteFiles(List<ExtentKey> garbage, BatchCache.Piece[] pieces, byte[]? held, List<ExtentKey> cut)
+    private void WriteFiles(List<ExtentKey> garbage, BatchCache.Piece[] pieces, List<ExtentKey> cut)
     {
-        try
+        garbage.ForEach(Writer.Delete);
+        HashSet<ExtentKey> gone = [.. garbage];
+        foreach (BatchCache.Piece piece in pieces.Where(piece => !gone.Contains(piece.Block.Key))
+            .GroupBy(piece => piece.Block.Key).SelectMany(file => file))
         {
-            garbage.ForEach(Writer.Delete);
-            HashSet<ExtentKey> gone = [.. garbage];
-            foreach (BatchCache.Piece piece in pieces.Where(piece => !gone.Contains(piece.Block.Key))
-                .GroupBy(piece => piece.Block.Key).SelectMany(file => file))
-            {
-                if (!Writer.Write(piece.Block.Key, piece.Position, piece.Bytes))
-                    cut.Add(piece.Block.Key);
-            }
-            if (held is null)
-                return;
-            Writer.Sync();
-            HeldFile.Save(_port.Storage, held);
+            if (!Writer.Write(piece.Block.Key, piece.Position, piece.Bytes))
+                cut.Add(piece.Block.Key);
         }
-        finally
-        {
-            Writer.Close();
-        }
-    }
-
-    private int LengthOf(string name)
-    {
-        using IStorageFile file = _port.Storage.Open(name, writable: false);
-        return (int)file.Length;
     }
 }

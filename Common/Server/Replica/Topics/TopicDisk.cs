@@ -32,7 +32,8 @@ internal sealed class TopicDisk(IDiskExecutor executor)
             {
                 throw new ReplicaStoppedException(
                     $"the disk failed while messages were written: {error.Message}",
-                    "Check the disk, and start this node again when the disk is healthy; its log still holds them",
+                    (FullDisk.HasCaused(error) ? "Make room on the disk" : "Repair or replace the disk")
+                        + ", then start this node again; its log still holds them",
                     error);
             }
             job.Done(job.Error is null);

@@ -16,7 +16,13 @@ internal sealed record TopicPort
     /// <summary>Fetches extents from other nodes; used by nothing else. Null: none can be asked.</summary>
     public ITransferClientTransport? Fetch { get; init; }
 
-    /// <summary>Size of the buffers that hold the newest batches.</summary>
+    /// <summary>Closed by the owner when <see cref="Executor"/> has ended.</summary>
+    public OpenFiles Files { get; init; } = new();
+
+    /// <summary>Most files that wait for a flush; 0: a share of what the process may open.</summary>
+    public int OpenFilesMax { get; init; }
+
+    /// <summary>Largest size of the buffers that hold the newest batches.</summary>
     public int BlockBytes { get; init; } = 32 << 10;
 
     /// <summary>Memory for those. Applying pauses while as much waits for the disk.</summary>

@@ -29,11 +29,28 @@ internal sealed class ExtentReader(IStorage storage)
         return piece;
     }
 
+    /// <summary>The length of an extent's file; 0 if it is missing.</summary>
+    public static long LengthOf(IStorage storage, ExtentKey key)
+    {
+        try
+        {
+            if (!storage.Exists(key.FileName))
+                return 0;
+            using IStorageFile file = storage.Open(key.FileName, writable: false);
+            return file.Length;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return 0;
+        }
+    }
+
     /// <summary>How much of an extent its file holds, up to a length.</summary>
+    /// <remarks>Reads the disk: the page cache can hide damage, and keeps pages whose write-back has failed.</remarks>
     public static ExtentPrefix Verify(IStorage storage, ExtentKey key, int bytes)
     {
         byte[] buffer = ArrayPool<byte>.Shared.Rent(bytes);
-        int length = Read(storage, key, 0, buffer.AsSpan(0, bytes));
+        int length = Read(storage, key, 0, buffer.AsSpan(0, bytes), isCold: true);
         ExtentPrefix prefix = ExtentPrefix.Empty(key).Extend(buffer.AsSpan(0, length));
         ArrayPool<byte>.Shared.Return(buffer);
         return prefix;
@@ -71,13 +88,14 @@ internal sealed class ExtentReader(IStorage storage)
         return true;
     }
 
-    private static int Read(IStorage storage, ExtentKey key, long position, Span<byte> into)
+    private static int Read(IStorage storage, ExtentKey key, long position, Span<byte> into, bool isCold = false)
     {
         try
         {
-            if (!storage.Exists(key.FileName))
+            string name = key.FileName;
+            if (!storage.Exists(name))
                 return 0;
-            using IStorageFile file = storage.Open(key.FileName, writable: false);
+            using IStorageFile file = isCold ? storage.OpenCold(name) : storage.Open(name, writable: false);
             return file.Read(position, into);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)

@@ -2,62 +2,129 @@ using Chorus.Common.Log;
 
 namespace Chorus.Common.KeyValue;
 
-/// <summary>
-/// Writes and deletes the files of extents. Nothing is durable before <see cref="Sync"/>. One thread.
-/// </summary>
-internal sealed class ExtentWriter(IStorage storage)
+/// <summary>Writes and deletes the files of extents. Nothing is durable before it is synced. One thread.</summary>
+/// <remarks>
+/// A file stays open until it is synced, because the system may forget a failed write-back of a closed file.
+/// </remarks>
+/// <param name="storage">The folder.</param>
+/// <param name="openMax">Beyond so many open files, the one that was written longest ago is synced; 0: the default.
+/// </param>
+internal sealed class ExtentWriter(IStorage storage, int openMax = 0) : IDisposable
 {
-    private readonly SortedSet<string> _unsynced = new(StringComparer.Ordinal);
-    private IStorageFile? _file;
-    private ExtentKey _key;
+    private readonly int _openMax = openMax > 0 ? openMax : (int)Math.Clamp(LibC.OpenFilesMax / 4, 16, 32_768);
+    private readonly LinkedList<(ExtentKey Key, IStorageFile File)> _byLastWrite = new();
+    private readonly Dictionary<ExtentKey, LinkedListNode<(ExtentKey Key, IStorageFile File)>> _open = [];
+    private Queue<ExtentKey> _due = new();
+    private IOException? _failure;
 
-    /// <summary>
-    /// Writes at a position, and creates the file if it is missing. It stays open for the next write.
-    /// </summary>
+    /// <summary>Writes at a position, and creates the file if it is missing.</summary>
     /// <returns>False if the file ended before the position.</returns>
     public bool Write(ExtentKey key, int position, ReadOnlySpan<byte> bytes)
     {
-        if (_file is null || key != _key)
-        {
-            Close();
-            string name = key.FileName;
-            (_file, _key) = (storage.Exists(name) ? storage.Open(name, writable: true) : storage.Create(name), key);
-            _unsynced.Add(name);
-        }
-        bool isContinued = _file.Length >= position;
-        _file.Write(position, bytes);
+        IStorageFile file = Open(key);
+        bool isContinued = file.Length >= position;
+        file.Write(position, bytes);
         return isContinued;
     }
 
-    /// <summary>Includes a file in the next <see cref="Sync"/> that an earlier process may not have flushed.</summary>
-    public void Adopt(ExtentKey key) => _unsynced.Add(key.FileName);
+    /// <summary>
+    /// Continues with the file that has the extent's name now, and includes it in the next sync: an earlier process
+    /// may not have synced it. The caller must then verify it on the disk.
+    /// </summary>
+    public void Adopt(ExtentKey key)
+    {
+        Close(key);
+        if (storage.Exists(key.FileName))
+            Open(key);
+    }
 
     /// <summary>Deletes a file, if it exists.</summary>
     public void Delete(ExtentKey key)
     {
-        Close();
-        _unsynced.Remove(key.FileName);
+        Close(key);
         if (storage.Exists(key.FileName))
             storage.Delete(key.FileName);
     }
 
     /// <summary>Makes everything durable that was written.</summary>
+    /// <exception cref="IOException">A sync has failed, now or before; never a <see cref="DiskFullException"/>.
+    /// </exception>
     public void Sync()
     {
-        Close();
-        foreach (string name in _unsynced.Where(storage.Exists))
+        BeginSync();
+        while (ContinueSync())
         {
-            using IStorageFile file = storage.Open(name, writable: true);
-            file.Sync();
         }
-        _unsynced.Clear();
-        storage.SyncDirectory();
     }
 
-    /// <summary>Closes the open file.</summary>
-    public void Close()
+    /// <summary>Begins a <see cref="Sync"/> in steps, between which files may be written.</summary>
+    public void BeginSync() => _due = new(_byLastWrite.Select(open => open.Key));
+
+    /// <summary>Syncs the next file, or at last the folder.</summary>
+    /// <returns>False when all that was written before <see cref="BeginSync"/> is durable.</returns>
+    public bool ContinueSync()
     {
-        _file?.Dispose();
-        _file = null;
+        while (_due.TryDequeue(out ExtentKey key))
+        {
+            if (!_open.ContainsKey(key))
+                continue;
+            SyncAndClose(key);
+            return true;
+        }
+        SyncOnce(storage.SyncDirectory);
+        return false;
+    }
+
+    /// <summary>Closes all files, without a sync.</summary>
+    public void Dispose()
+    {
+        while (_byLastWrite.First is { } first)
+            Close(first.Value.Key);
+    }
+
+    private IStorageFile Open(ExtentKey key)
+    {
+        if (_open.TryGetValue(key, out var node))
+            _byLastWrite.Remove(node);
+        else
+        {
+            if (_open.Count >= _openMax)
+                SyncAndClose(_byLastWrite.First!.Value.Key);
+            string name = key.FileName;
+            IStorageFile file = storage.Exists(name) ? storage.Open(name, writable: true) : storage.Create(name);
+            _open[key] = node = new((key, file));
+        }
+        _byLastWrite.AddLast(node);
+        return node.Value.File;
+    }
+
+    private void SyncAndClose(ExtentKey key)
+    {
+        SyncOnce(_open[key].Value.File.Sync);
+        Close(key);
+    }
+
+    // The system drops the pages that it could not write, so another sync would succeed without them.
+    private void SyncOnce(Action sync)
+    {
+        if (_failure is not null)
+            throw _failure;
+        try
+        {
+            sync();
+        }
+        catch (IOException error)
+        {
+            _failure = error;
+            throw;
+        }
+    }
+
+    private void Close(ExtentKey key)
+    {
+        if (!_open.Remove(key, out var node))
+            return;
+        _byLastWrite.Remove(node);
+        node.Value.File.Dispose();
     }
 }

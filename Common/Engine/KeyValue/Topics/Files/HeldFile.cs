@@ -48,9 +48,18 @@ internal static class HeldFile
         using (IStorageFile file = storage.Create(TempName))
         {
             file.Write(0, content);
-            file.Sync();
+            file.SyncDraft();
         }
         storage.Rename(TempName, Name);
+        storage.SyncDirectory();
+    }
+
+    /// <summary>Deletes the file, durably.</summary>
+    public static void Delete(IStorage storage)
+    {
+        if (!storage.Exists(Name))
+            return;
+        storage.Delete(Name);
         storage.SyncDirectory();
     }
 

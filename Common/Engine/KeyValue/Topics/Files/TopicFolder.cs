@@ -37,6 +37,9 @@ internal sealed class TopicFolder(IStorage parent) : IStorage
     public IStorageFile Open(string name, bool writable) => Created.Open(name, writable);
 
     /// <inheritdoc/>
+    public IStorageFile OpenCold(string name) => Created.OpenCold(name);
+
+    /// <inheritdoc/>
     public bool Exists(string name) => Existing?.Exists(name) ?? false;
 
     /// <inheritdoc/>
