@@ -190,7 +190,7 @@ def curve(page, store, part, title):
                              *(f"{statistics.median(r[field] for r in found) / 1e3:.2f}" for field in ("p50_us", "p90_us", "p99_us")),
                              f"{statistics.median(r['servers_us'] for r in found):,.0f}", lag_of(found), len(found)])
     page.table(["clients:", "log", "writes/s:", "share of no log:", "p50 ms:", "p90 ms:", "p99 ms:", "servers' CPU, µs a write:",
-                "lag in writes, median / max:", "n:"], rows, part)
+                "lag in writes, median / max:", "n:"], rows, part, linked=True)
 
 
 def loggers(page, store):
@@ -208,7 +208,7 @@ def loggers(page, store):
         [(name, series(found, "clusters", field)) for name, field in (("committed", "committed_s"), ("durable at the Logger", "logged_s"))]))
     page.table(["busy clusters:", "committed/s:", "logged/s:", "lag in writes, median / max:", "cores used by the Logger:", "n:"],
                [[count, spread([r["committed_s"] for r in rows]), spread([r["logged_s"] for r in rows]), lag_of(rows),
-                 spread([r["logger_cores"] for r in rows], 2), len(rows)] for count, rows in groups.items()], "loggers")
+                 spread([r["logger_cores"] for r in rows], 2), len(rows)] for count, rows in groups.items()], "loggers", linked=True)
 
 
 def recovery(page, store):
@@ -229,7 +229,7 @@ def recovery(page, store):
                [[f"{m * MINUTE_COMMANDS:,}", name, f"{group[0]['bytes'] / 1e6:,.1f}", spread([r["wall_s"] for r in group], 2),
                  spread([r["install_s"] for r in group], 2), ", ".join(sorted({compared[r["equal"]] for r in group})), len(group)]
                 for m in series(found, "minutes", "wall_s") for source, name in SOURCES.items()
-                if (group := store.rows(part="recovery", source=source, minutes=m))], "recovery")
+                if (group := store.rows(part="recovery", source=source, minutes=m))], "recovery", linked=True)
 
 
 def consensus(page, store):

@@ -17,13 +17,14 @@ svg { max-width: 100%; height: auto; margin: .5rem 0; }
 code, pre { font: 13px/1.5 ui-monospace, "DejaVu Sans Mono", monospace; background: #f3f4f6; border-radius: 4px; }
 code { padding: .1rem .3rem; } pre { padding: .7rem 1rem; overflow-x: auto; }
 """
+GENERATED = "*This page is generated from measurements; do not edit it.*"
 
 
 class Page:
     """Collects headings, paragraphs, tables and charts. In text, words between backquotes are code."""
 
     def __init__(self, title):
-        self.title, self.markdown, self.body, self.files = title, [f"# {title}"], [f"<h1>{html.escape(title)}</h1>"], {}
+        self.title, self.markdown, self.body, self.files = title, [f"# {title}", GENERATED], [f"<h1>{html.escape(title)}</h1>"], {}
 
     def heading(self, text):
         self.markdown.append(f"## {text}")
@@ -37,13 +38,13 @@ class Page:
         self.markdown.append("\n".join("    " + line for line in text.splitlines()))
         self.body.append(f"<pre>{html.escape(text)}</pre>")
 
-    def table(self, head, rows, name=None):
-        """Columns whose heading ends with a colon have numbers. name: also a CSV file of that name."""
+    def table(self, head, rows, name=None, linked=False):
+        """Columns whose heading ends with a colon have numbers. name: also a CSV file of that name. linked: the Markdown only links to it."""
         heads = [h.rstrip(":") for h in head]
         numbers = [h.endswith(":") for h in head]
         rows = [[str(cell) for cell in row] for row in rows]
         rule = "|".join("--:" if n else "---" for n in numbers)
-        self.markdown.append("\n".join(
+        self.markdown.append(f"Figures: [{name}.csv]({name}.csv)" if linked else "\n".join(
             ["| " + " | ".join(heads) + " |", f"|{rule}|"]
             + ["| " + " | ".join(cell.replace("|", "\\|") for cell in row) + " |" for row in rows]))
         classes = [' class="number"' if n else "" for n in numbers]
