@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;
 
@@ -85,7 +86,7 @@ internal sealed partial class KubernetesManifests
     private static Dictionary<string, string> Read(string folder) => File.Exists(Path.Combine(folder, Kustomization))
         ? Directory.GetFiles(folder, "*", SearchOption.AllDirectories).ToDictionary(
             file => Path.GetRelativePath(folder, file).Replace('\\', '/'),
-            file => File.ReadAllText(file).ReplaceLineEndings("\n"))
+            file => UserText.Read(file))
         : throw ChorusException.Usage(
             $"-manifests: there is no {Kustomization} in {folder}", "Name a copy of deploy/kubernetes");
 

@@ -1,4 +1,5 @@
 using System.Text;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
@@ -10,16 +11,22 @@ internal sealed class ByteLineReader(Stream input) : TextReader
 {
     private const char Replacement = '\uFFFD';
 
-    // A letter a byte, unless the input begins with a mark that says otherwise.
-    private readonly StreamReader _reader = new(input, Encoding.Latin1);
+    private StreamReader? _reader;
 
     /// <inheritdoc/>
     public override string? ReadLine()
     {
+        _reader ??= Open();
         if (_reader.ReadLine() is not { } line)
             return null;
         return _reader.CurrentEncoding.CodePage == Encoding.Latin1.CodePage
             ? ByteText.Decode(Encoding.Latin1.GetBytes(line))
             : line.Replace(Replacement, ByteText.Lost);
     }
+
+    // UTF-8 is read a letter a byte, so that invalid bytes are kept.
+    private StreamReader Open() => new(
+        UserText.Open(input, out Encoding encoding),
+        encoding is UTF8Encoding ? Encoding.Latin1 : Encoding.GetEncoding(encoding.CodePage),
+        detectEncodingFromByteOrderMarks: false);
 }

@@ -3,6 +3,7 @@ using Chorus.Client.Chaos;
 using Chorus.Client.CommandLine;
 using Chorus.Common.Chaos;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Commands;
 
@@ -184,7 +185,7 @@ internal sealed class ChaosCommands
         string path = Path.Combine(_context.Terminal.Folder, name);
         try
         {
-            return MatrixText.Parse(File.ReadAllText(path), name, sizes, max);
+            return MatrixText.Parse(UserText.Read(path), name, sizes, max);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {

@@ -5,6 +5,7 @@ using Chorus.Client.CommandLine;
 using Chorus.Client.Report;
 using Chorus.Common.History;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
@@ -89,7 +90,7 @@ internal static class CheckHistoryCommand
         try
         {
             // Replacing invalid bytes would make different values equal.
-            return parse(File.ReadAllText(path, new UTF8Encoding(false, throwOnInvalidBytes: true)));
+            return parse(UserText.DecodeExactly(File.ReadAllBytes(path)));
         }
         catch (DecoderFallbackException error)
         {

@@ -41,7 +41,7 @@ internal sealed class KeyringFolder(Terminal terminal)
 
     /// <summary>Reads the file of a token; null if it is not valid.</summary>
     public static TokenFile? ReadToken(string path) =>
-        TokenFile.Parse(File.ReadAllText(path), Path.GetFileNameWithoutExtension(path));
+        TokenFile.Parse(UserText.Read(path), Path.GetFileNameWithoutExtension(path));
 
     /// <summary>Refuses a name that cannot be part of a file name.</summary>
     public static void CheckName(string text, string what)

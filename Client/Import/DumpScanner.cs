@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Import;
 
@@ -14,14 +15,6 @@ internal sealed class DumpScanner
 
     private const int FirstBufferBytes = 64 << 10;
 
-    private static readonly Encoding[] MarkedEncodings =
-    [
-        new UTF32Encoding(bigEndian: false, byteOrderMark: true, throwOnInvalidCharacters: true),
-        new UTF32Encoding(bigEndian: true, byteOrderMark: true, throwOnInvalidCharacters: true),
-        new UnicodeEncoding(bigEndian: false, byteOrderMark: true, throwOnInvalidBytes: true),
-        new UnicodeEncoding(bigEndian: true, byteOrderMark: true, throwOnInvalidBytes: true),
-    ];
-
     private readonly Stream _input;
     private byte[] _buffer = new byte[FirstBufferBytes];
     private int _start;
@@ -29,20 +22,11 @@ internal sealed class DumpScanner
     private bool _isAtEnd;
     private byte _previous;
 
-    /// <param name="input">UTF-8, or the encoding of its byte order mark. Not disposed here.</param>
+    /// <param name="input">In any encoding of <see cref="UserText"/>. Not disposed here.</param>
     public DumpScanner(Stream input)
     {
-        _input = input;
-        Fill(sizeof(int));
-        // Windows PowerShell redirects output as UTF-16.
-        if (Array.Find(MarkedEncodings, marked => Pending.StartsWith(marked.Preamble)) is { } encoding)
-        {
-            var whole = new MemoryStream();
-            whole.Write(Pending);
-            input.CopyTo(whole);
-            whole.Position = 0;
-            (_input, _end, _isAtEnd) = (Encoding.CreateTranscodingStream(whole, encoding, Encoding.UTF8), 0, false);
-        }
+        Stream text = UserText.Open(input, out Encoding encoding);
+        _input = encoding is UTF8Encoding ? text : Encoding.CreateTranscodingStream(text, encoding, Encoding.UTF8);
     }
 
     /// <summary>The current line, from 1.</summary>

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Chorus.Client.Report;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
@@ -104,13 +105,17 @@ internal sealed class LinePublisher(
         _pendingBytes += bytes + BytesPerLine;
     }
 
-    private static byte[] WithoutByteOrderMark(byte[] line) => line switch
+    // Values are bytes, so they are not converted. Without a mark they may only look like UTF-16.
+    private byte[] WithoutByteOrderMark(byte[] line)
     {
-        [0xEF, 0xBB, 0xBF, .. var rest] => rest,
-        [0xFF, 0xFE, ..] or [0xFE, 0xFF, ..] => throw ChorusException.Usage(
-            "the input is UTF-16", "Convert it with iconv -f utf-16 -t utf-8, or use -hex for binary values"),
-        _ => line,
-    };
+        const string Cure = "Convert it with iconv -f utf-16 -t utf-8, or use -hex for binary values";
+        if (UserText.EncodingOf(line, out int markBytes) is UTF8Encoding)
+            return line[markBytes..];
+        if (markBytes > 0 || topics.Text.IsHex)
+            throw ChorusException.Usage("the input is UTF-16", Cure);
+        topics.Warn($"warning: the input looks like UTF-16, and is published byte by byte. {Cure}.");
+        return line;
+    }
 
     private static byte[] FromHex(byte[] line, long number)
     {

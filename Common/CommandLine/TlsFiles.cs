@@ -42,7 +42,8 @@ internal sealed partial record TlsFiles(string Certificate, string Key, string? 
         try
         {
             var server = SslStreamCertificateContext.Create(
-                own, [.. intermediates], offline: true, SslCertificateTrust.CreateForX509Collection([.. intermediates]));
+                own, [.. intermediates], offline: true,
+                SslCertificateTrust.CreateForX509Collection([.. intermediates]));
             return new TlsCredentials(server, clientCas)
             {
                 Unsent = [.. intermediates.Except([own, .. server.IntermediateCertificates])],

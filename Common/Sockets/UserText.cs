@@ -46,6 +46,16 @@ internal static class UserText
     public static string DecodeExactly(ReadOnlySpan<byte> text) =>
         EncodingOf(text, out int markBytes).GetString(text[markBytes..]);
 
+    /// <summary>The same as UTF-8. Text that already is UTF-8 is not checked.</summary>
+    /// <exception cref="DecoderFallbackException">A byte is invalid.</exception>
+    public static ReadOnlySpan<byte> ToUtf8(ReadOnlySpan<byte> text) =>
+        EncodingOf(text, out int markBytes) is UTF8Encoding ? text[markBytes..] : Utf8.GetBytes(DecodeExactly(text));
+
+    /// <summary>
+    /// Removes from a word what <c>$(cat FILE)</c> leaves around it: a byte order mark, and the CR of a line end.
+    /// </summary>
+    public static string Trim(string word) => word.Trim('\uFEFF', '\r', '\n', ' ');
+
     /// <summary>
     /// Decodes settings. Lines end in LF, the marks of concatenated files are removed, and invalid bytes are replaced,
     /// so that a comment may be in any code page.

@@ -1,5 +1,7 @@
+using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
+using Chorus.Common.Messaging;
 using Chorus.Web;
 using Google.Protobuf;
 
@@ -23,10 +25,11 @@ internal readonly struct JsonFields
         _json.TryGetProperty(name, out JsonElement value) && value.ValueKind != JsonValueKind.Null ? value : null;
 
     /// <summary>Parses a body; an empty one counts as an empty object.</summary>
-    public static JsonElement Parse(byte[] body)
+    public static JsonElement Parse(ReadOnlySpan<byte> body)
     {
         try
         {
+            body = UserText.ToUtf8(body);
             // A document finds an invalid string only when it is read.
             for (var reader = new Utf8JsonReader(body); body.Length > 0 && reader.Read();)
             {
@@ -36,7 +39,7 @@ internal readonly struct JsonFields
             if (Utf8.IsValid(body))
                 return JsonElement.Parse(body.Length > 0 ? body : "{}"u8);
         }
-        catch (Exception error) when (error is JsonException or InvalidOperationException)
+        catch (Exception error) when (error is JsonException or InvalidOperationException or DecoderFallbackException)
         {
         }
         throw Invalid("the body must be JSON in UTF-8");

@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
 using Chorus.Common.Client;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
 using Chorus.Web;
@@ -136,7 +137,7 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
         List<ReadOnlyMemory<byte>> keys = [];
         try
         {
-            var json = new Utf8JsonReader(body);
+            var json = new Utf8JsonReader(UserText.ToUtf8(body));
             if (json.Read() && json.TokenType == JsonTokenType.StartArray)
             {
                 while (json.Read() && json.TokenType == JsonTokenType.String && keys.Count <= KvListing.EntriesMax)
@@ -145,7 +146,7 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
                     return keys;
             }
         }
-        catch (Exception error) when (error is JsonException or InvalidOperationException)
+        catch (Exception error) when (error is JsonException or InvalidOperationException or DecoderFallbackException)
         {
         }
         throw new ProblemException(Problem.BadRequest(

@@ -1,4 +1,5 @@
 using System.Text;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Common.Toml;
 
@@ -7,15 +8,6 @@ public sealed class TomlDocument
 {
     /// <summary>Longest file that is read, in bytes: a configuration, not a data set.</summary>
     public const int FileBytesMax = 16 << 20;
-
-    // The longest mark first: that of UTF-32 begins as that of UTF-16.
-    private static readonly Encoding[] Encodings =
-    [
-        new UTF32Encoding(bigEndian: false, byteOrderMark: true, throwOnInvalidCharacters: true),
-        new UnicodeEncoding(bigEndian: false, byteOrderMark: true, throwOnInvalidBytes: true),
-        new UnicodeEncoding(bigEndian: true, byteOrderMark: true, throwOnInvalidBytes: true),
-        new UTF8Encoding(encoderShouldEmitUTF8Identifier: true, throwOnInvalidBytes: true),
-    ];
 
     private TomlDocument(string file, TomlTable root)
     {
@@ -45,16 +37,8 @@ public sealed class TomlDocument
     /// <exception cref="TomlException">It is not TOML.</exception>
     public static TomlDocument Parse(ReadOnlySpan<byte> utf8, string file)
     {
-        ReadOnlySpan<byte> bytes = utf8;
-        Encoding encoding = Encodings[^1];
-        foreach (Encoding marked in Encodings)
-        {
-            if (!bytes.StartsWith(marked.Preamble))
-                continue;
-            encoding = marked;
-            bytes = bytes[marked.Preamble.Length..];
-            break;
-        }
+        Encoding encoding = UserText.EncodingOf(utf8, out int markBytes);
+        ReadOnlySpan<byte> bytes = utf8[markBytes..];
         try
         {
             return Parse(encoding.GetString(bytes), file);

@@ -55,7 +55,7 @@ public sealed class KeyFile
             if (new FileInfo(path) is { Length: > FileBytesMax })
                 throw new KeyringException($"{path} is too long for a CURVE key", "Name a CURVE key file");
             string name = Path.GetFileNameWithoutExtension(path);
-            return Parse(File.ReadAllText(path), name) is { } key && (key.IsSecret || !isSecret)
+            return Parse(UserText.Read(path), name) is { } key && (key.IsSecret || !isSecret)
                 ? key
                 : throw new KeyringException(
                     $"{path} holds no {(isSecret ? "secret" : "public")} key",

@@ -40,11 +40,11 @@ internal static class TrustedFiles
     {
         try
         {
-            return File.ReadAllText(path);
+            return UserText.Read(path);
         }
         catch (IOException)
         {
-            return File.ReadAllText(path);
+            return UserText.Read(path);
         }
     }
 }
