@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 
 namespace Chorus.Logger;
@@ -111,7 +112,7 @@ internal sealed class LoggerCommand
         MemoryProfile = parsed.GetValue(_memoryProfile),
         LogForm = parsed.GetValue(_logFormat),
         Verbose = parsed.GetValue(_verbose),
-        Quiet = parsed.GetValue(_quiet),
+        Quiet = parsed.IsOnUnless(_quiet, _verbose),
     };
 
     private LoggerAttachment[] Attachments(ParseResult parsed)
@@ -179,10 +180,8 @@ internal sealed class LoggerCommand
     {
         if (text == AutomaticPause)
             return AutomaticPauseMicros;
-        string number = text.EndsWith("ms", StringComparison.Ordinal) ? text[..^2] : text;
-        return int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out int ms)
-            && ms <= FlushPauseMsMax
-            ? ms * 1_000L
+        return TimeText.Milliseconds(text) is { } ms and >= 0 and <= FlushPauseMsMax
+            ? (long)ms * 1_000
             : throw ChorusException.Usage(
                 $"-flushpause: '{text}' is not a time from 0 to {FlushPauseMsMax}ms",
                 $"Write whole milliseconds, as in 0 or 100ms, or {AutomaticPause}");

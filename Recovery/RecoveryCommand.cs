@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Recovery;
 
@@ -16,7 +17,7 @@ internal sealed class RecoveryCommand
 
     private readonly FlagOption<IReadOnlyList<IReadOnlyList<HostEndpoint>>> _recov = Flag.List(
         "recov", "HOST:PORT,...", "transfer addresses (-hrecov) of replicas or loggers to get the state from",
-        text => HostEndpoint.ParseList(text, "-recov"));
+        text => HostEndpoint.ParseList(text, "-recov")).WithVariableUnlessGiven("-logfolder");
     private readonly FlagOption<string?> _logFolder = Flag.Text(
         "logfolder", "PATH", "instead of -recov: install what a replica wrote to its -logfolder")
         .WithVariableUnlessGiven("-recov");
@@ -101,7 +102,7 @@ internal sealed class RecoveryCommand
         CpuProfile = parsed.GetValue(_cpuProfile),
         MemoryProfile = parsed.GetValue(_memoryProfile),
         Verbose = parsed.GetValue(_verbose),
-        Quiet = parsed.GetValue(_quiet),
+        Quiet = parsed.IsOnUnless(_quiet, _verbose),
     };
 
     private static ulong ParseIndex(string flag, string text) =>
@@ -114,15 +115,9 @@ internal sealed class RecoveryCommand
         ? text
         : throw ChorusException.Usage($"-o: '{text}' is not an output format", "Write table or json");
 
-    private static TimeSpan ParseTime(string text)
-    {
-        (string Unit, double Seconds)[] units = [("ms", 1e-3), ("s", 1), ("m", 60), ("h", 3600), ("", 1)];
-        (string unit, double seconds) = units.First(unit => text.EndsWith(unit.Unit, StringComparison.Ordinal));
-        return double.TryParse(
-                text[..^unit.Length], NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double number)
-            && number * seconds <= TimeSpan.FromDays(1).TotalSeconds
-            ? TimeSpan.FromSeconds(number * seconds)
+    private static TimeSpan ParseTime(string text) =>
+        TimeText.Seconds(text) is { } seconds and >= 0 and <= TimeSpan.SecondsPerDay
+            ? TimeSpan.FromSeconds(seconds)
             : throw ChorusException.Usage(
                 $"-after: '{text}' is not a duration of at most a day", "Write it as in 30s, 500ms or 2m");
-    }
 }

@@ -132,7 +132,7 @@ internal sealed class ChaosTestCommand
             Keys = 8,
             OperationsPerKey = 150,
             RatePerSec = 1e6,
-            TimeSec = parsed.Given(_time, 0, SecondsMax) ?? (count is null ? SecondsDefault : SecondsMax),
+            TimeSec = parsed.GivenSeconds(_time, SecondsMax) ?? (count is null ? SecondsDefault : SecondsMax),
             Count = count ?? int.MaxValue,
             Seed = seed,
             Prefix = string.Create(CultureInfo.InvariantCulture, $"history/{Random.Shared.NextInt64():x}/"),

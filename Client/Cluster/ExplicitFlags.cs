@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Cluster;
 
@@ -18,6 +19,11 @@ internal static class ExplicitFlags
 
     public static int? Given(this ParseResult parsed, FlagOption<string?> flag, int min, int max) =>
         parsed.Given(flag) is { } text ? Integer(text, flag.Name, min, max) : null;
+
+    public static int? GivenSeconds(this ParseResult parsed, FlagOption<string?> flag, int max) =>
+        parsed.Given(flag) is { } text && TimeText.Duration(text)?.TotalSeconds is { } seconds && seconds <= max
+            ? (int)Math.Ceiling(seconds)
+            : parsed.Given(flag, 0, max);
 
     /// <summary>A path that holds in every working directory.</summary>
     public static string? FullPath(string? path, string folder) =>

@@ -16,8 +16,8 @@ internal sealed class LaunchCommands
         "dir", "FOLDER", $"holds the plan, and the data and output of local nodes (default {FolderDefault})");
     private readonly FlagOption<string?> _group = Flag.Text(
         "group", "NAME", "the group of a sharded store, such as g1 (default g0)");
-    private readonly FlagOption<double> _wait = Flag.Number<double>(
-        "wait", "SECONDS", "how long to wait for servers that run but are not ready",
+    private readonly FlagOption<double> _wait = Flag.Seconds(
+        "wait", "how long to wait for servers that run but are not ready",
         LaunchContext.WaitSecondsDefault, 0, 1e6);
 
     private LaunchCommands(CommandContext context) => _context = context;

@@ -32,8 +32,8 @@ internal sealed class BenchCommand
     private readonly FlagOption<long> _keys = Flag.Number("keys", "N", "distinct keys", 10_000, 1, 1_000_000_000_000);
     private readonly FlagOption<int> _readShare = Flag.Value(
         "mode", "put|get", "operation to measure; get first sets 1000 keys", ParseMode, 0, "put");
-    private readonly FlagOption<double> _warm = Flag.Number("warm", "SECONDS", "warm-up", 2, 0, 1e6);
-    private readonly FlagOption<double> _time = Flag.Number("dur", "SECONDS",
+    private readonly FlagOption<double> _warm = Flag.Seconds("warm", "warm-up", 2, 0, 1e6);
+    private readonly FlagOption<double> _time = Flag.Seconds("dur",
         "length of the measurement", 10, 0.01, 1e6);
     private readonly FlagOption<string> _sessions = Flag.Value(
         "sessions", "on|off", "send writes in sessions", ParseSessions, SessionsOn, SessionsOn);

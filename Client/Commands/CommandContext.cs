@@ -21,8 +21,8 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
     public FlagOption<string?> Servers { get; } = Flag.Text(
         "servers", "LIST", "client addresses, as in :11000,:11001");
 
-    public FlagOption<double> Timeout { get; } = Flag.Number(
-        "timeout", "SECONDS", "deadline of one operation", TimeoutSecDefault, TimeoutSecMin, TimeoutSecMax);
+    public FlagOption<double> Timeout { get; } = Flag.Seconds(
+        "timeout", "deadline of one operation", TimeoutSecDefault, TimeoutSecMin, TimeoutSecMax);
 
     public FlagOption<AnswerForm> Output { get; } = Flag.Value(
         "o", "table|json", "output format, also for errors", Answer.ParseForm, AnswerForm.Table, "table")

@@ -16,7 +16,7 @@ internal sealed class HistoryCommand
 {
     private readonly CommandContext _context;
     private readonly FlagOption<string?> _out = Flag.Path("out", "FILE", "file to write the history to").AsRequired();
-    private readonly FlagOption<double> _time = Flag.Number("time", "SECONDS", "length", 10, 0, 1e6);
+    private readonly FlagOption<double> _time = Flag.Seconds("time", "length", 10, 0, 1e6);
     private readonly FlagOption<int> _clients = Flag.Number(
         "clients", "N", "callers, each with one operation outstanding", 8, 1, LoadSettingSpecs.ClientsMax);
     private readonly FlagOption<int> _connections = Flag.Number(

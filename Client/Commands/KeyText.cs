@@ -45,13 +45,12 @@ internal sealed class KeyText(bool hex)
     /// <summary>Reads the value of <c>-ttl</c>.</summary>
     /// <exception cref="ChorusException">It is no number of seconds.</exception>
     public static TimeSpan ReadLifetime(string text) =>
-        double.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double seconds)
-            && seconds is > 0 and < 1e10
+        TimeText.Seconds(text) is { } seconds and > 0 and < 1e10
             // Rounded to zero, it would remove the key at once.
             ? TimeSpan.FromSeconds(Math.Max(seconds, 0.001))
             : throw ChorusException.Usage(
                 $"-ttl: '{ByteText.Show(text)}' is not a positive number of seconds",
-                "Write -ttl 60, or -ttl 0.5");
+                "Write -ttl 60, -ttl 0.5 or -ttl 1h30m");
 
     /// <summary>Text of bytes that are to be shown; of those that are no UTF-8 each as <c>\xfc</c>.</summary>
     public string Show(ReadOnlySpan<byte> bytes) =>

@@ -24,7 +24,7 @@ internal static class WaitCommand
         FlagOption<double?> lag = Flag.Value<double?>(
             "lag", "TIME", "wait until no member lags by more than this time, such as 5s or 200ms", ParseLag,
             null, null);
-        FlagOption<double> time = Flag.Number("time", "SECONDS", "give up after this time", PatienceDefault, 0, 1e6);
+        FlagOption<double> time = Flag.Seconds("time", "give up after this time", PatienceDefault, 0, 1e6);
         return new Command(
             "wait", "Waits until all members respond, there is a leader, and no disk is full or damaged; or, with "
                 + "-lag, until every member and logger has caught up with the leader. The exit code is 4 on timeout.")
@@ -94,17 +94,8 @@ internal static class WaitCommand
         }
     }
 
-    private static double? ParseLag(string text)
-    {
-        (string number, double unit) = text switch
-        {
-            _ when text.EndsWith("ms", StringComparison.Ordinal) => (text[..^2], 1e-3),
-            _ when text.EndsWith('s') => (text[..^1], 1),
-            _ when text.EndsWith('m') => (text[..^1], 60),
-            _ => (text, 1.0),
-        };
-        return double.TryParse(number, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double value)
-            ? value * unit
+    private static double? ParseLag(string text) =>
+        TimeText.Seconds(text) is >= 0 and var seconds
+            ? seconds
             : throw ChorusException.Usage($"-lag: '{text}' is not a duration", "Write it as in 5s, 200ms or 2m");
-    }
 }

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 using Chorus.Common.Toml;
 
 namespace Chorus.Client.Settings;
@@ -18,9 +19,12 @@ internal static class SettingReader
             SettingKind.Whole when spec.Key == "load.seed" =>
                 ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong seed)
                     ? unchecked((long)seed) : null,
+            SettingKind.Whole when spec == LoadSettingSpecs.ThinkingTime => (long?)TimeText.Milliseconds(text),
             SettingKind.Whole =>
                 long.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long whole)
                     ? whole : null,
+            _ when spec.Key.EndsWith("Sec", StringComparison.Ordinal) && spec != LoadSettingSpecs.Rate =>
+                TimeText.Seconds(text),
             _ => double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double number)
                 && double.IsFinite(number) ? number : null,
         };

@@ -3,6 +3,7 @@ using System.Text;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
@@ -16,12 +17,6 @@ internal static class TopicWords
 
     private static readonly (char Name, long Seconds)[] TimeUnits = [('d', 86_400), ('h', 3_600), ('m', 60), ('s', 1)];
 
-    private static readonly string[] TimeForms =
-    [
-        "yyyy-MM-dd", "yyyy-MM-dd'T'HH:mmK", "yyyy-MM-dd'T'HH:mm:ss.FFFFFFFK", "yyyy-MM-dd HH:mmK",
-        "yyyy-MM-dd HH:mm:ss.FFFFFFFK",
-    ];
-
     /// <summary>Checks the name of a topic or a consumer.</summary>
     public static string Name(string what, string name) => TopicRules.CheckName(what, name) is { } error
         ? throw ChorusException.Usage($"'{ByteText.Show(name)}' is not valid: {error}")
@@ -30,23 +25,24 @@ internal static class TopicWords
     public static int Partition(string text) => Flag.ParseNumber("-partition", text, 0, TopicLimits.PartitionsMax - 1);
 
     /// <summary>Reads an offset, a time, a duration before now, <c>start</c> or <c>end</c>.</summary>
-    public static TopicPosition Position(string flag, string text) =>
-        text == "start" ? TopicPosition.Beginning
-        : text == "end" ? TopicPosition.End
-        : Number(text) is { } offset ? TopicPosition.At(offset)
-        : Duration(text) is { } ago ? TopicPosition.At(DateTimeOffset.UtcNow - ago)
-        : DateTimeOffset.TryParseExact(
-            text, TimeForms, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out DateTimeOffset time)
-            ? TopicPosition.At(time)
-        : throw ChorusException.Usage(
-            $"{flag}: '{text}' is not a position in a topic",
-            "Write start, end, an offset, a time such as 2030-01-31T12:00:00Z, or a duration before now such as 10m");
+    public static TopicPosition Position(string flag, string text) => UserText.Trim(text) switch
+    {
+        "start" => TopicPosition.Beginning,
+        "end" => TopicPosition.End,
+        var word when Number(word) is { } offset => TopicPosition.At(offset),
+        var word when TimeText.TimeOrAgo(word, DateTimeOffset.UtcNow) is { } time => TopicPosition.At(time),
+        _ => throw ChorusException.Usage(
+            $"{flag}: '{text}' is not a position in a topic", $"Write start, end, an offset, {TimeText.Forms}"),
+    };
 
     /// <summary>Reads the value of <c>-age</c>.</summary>
     public static TimeSpan Age(string text) =>
-        text is "none" or "0" ? TimeSpan.Zero : Duration(text) ?? throw ChorusException.Usage(
+        text is "none" or "0" ? TimeSpan.Zero
+        : TimeText.Duration(text) is { Microseconds: 0, Nanoseconds: 0, TotalMilliseconds: <= TopicLimits.AgeMsMax } age
+            ? age
+        : throw ChorusException.Usage(
             $"-age: '{text}' is not a duration of up to 100 years",
-            "Write an integer with s, m, h or d, such as 7d; or none");
+            "Write it with s, m, h or d, such as 7d or 1h30m; or none");
 
     /// <summary>The opposite of <see cref="Age"/>.</summary>
     public static string AgeText(TimeSpan age) =>
@@ -133,11 +129,4 @@ internal static class TopicWords
 
     private static long? Number(string text) =>
         long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : null;
-
-    private static TimeSpan? Duration(string text) =>
-        text is [.. var digits, var name]
-            && Array.Find(TimeUnits, unit => unit.Name == name).Seconds is > 0 and var each
-        && Number(digits) is { } count && count <= (long)TopicLimits.AgeMsMax / 1_000 / each
-            ? TimeSpan.FromSeconds(count * each)
-            : null;
 }

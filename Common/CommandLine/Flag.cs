@@ -3,6 +3,7 @@ using System.CommandLine.Parsing;
 using System.Globalization;
 using System.Numerics;
 using System.Runtime.CompilerServices;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Hosting;
 
@@ -12,6 +13,8 @@ namespace Chorus.Common.Hosting;
 /// </summary>
 public static class Flag
 {
+    internal const string SecondsCure = "Write seconds, or a duration such as 500ms or 1h30m";
+
     private static readonly ConditionalWeakTable<Command, Func<string, string?>> VariablesOf = [];
 
     /// <summary>A flag with a text.</summary>
@@ -69,6 +72,23 @@ public static class Flag
             text => ParseNumber("-" + name, text, min, max),
             whenAbsent,
             string.Create(CultureInfo.InvariantCulture, $"{whenAbsent}"));
+
+    /// <summary>A flag with a number of seconds within limits; also written as <c>1h30m</c>.</summary>
+    internal static FlagOption<double> Seconds(string name, string help, double whenAbsent, double min, double max) =>
+        Value(
+            name, "SECONDS", help, text => Within(name, text, TimeText.Seconds(text), min, max, SecondsCure),
+            whenAbsent, whenAbsent.ToString(CultureInfo.InvariantCulture));
+
+    /// <summary>A flag with a whole number of milliseconds within limits; also written as <c>1.5s</c>.</summary>
+    internal static FlagOption<int> Milliseconds(string name, string help, int whenAbsent, int min, int max) => Value(
+        name, "MS", help,
+        text => (int)Within(name, text, TimeText.Milliseconds(text), min, max, "Write whole milliseconds"),
+        whenAbsent, whenAbsent.ToString(CultureInfo.InvariantCulture));
+
+    /// <summary>Reads a switch. Its variable yields to the opposite switch on the command line.</summary>
+    internal static bool IsOnUnless(this ParseResult parsed, FlagOption<bool> flag, FlagOption<bool> opposite) =>
+        parsed.GetValue(flag) && (parsed.GetResult(flag) is { Implicit: false }
+            || parsed.GetResult(opposite) is not { Implicit: false } || !parsed.GetValue(opposite));
 
     /// <summary>Reads the value of a flag with a number.</summary>
     /// <param name="flag">Its name, for the error.</param>
@@ -241,6 +261,11 @@ public static class Flag
             ? null
             : text;
     }
+
+    private static double Within(string name, string text, double? number, double min, double max, string cure) =>
+        number >= min && number <= max ? number.Value : throw ChorusException.Usage(
+            string.Create(CultureInfo.InvariantCulture, $"-{name}: '{text}' is not a number from {min} to {max}"),
+            number is null ? cure : "");
 
     private static string[] Split(string? list) => list?.Split(',', StringSplitOptions.TrimEntries) ?? [];
 

@@ -1,4 +1,4 @@
-using System.Globalization;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Hosting;
 
@@ -13,23 +13,12 @@ internal static class RetentionText
     /// <exception cref="ChorusException">It is neither.</exception>
     public static long Bytes(string text) => text == "all" ? AllBytes : SizeText.Parse("-keep", text, 0, "0");
 
-    /// <summary>Reads a number of seconds, or a number with the unit s, m, h or d.</summary>
+    /// <summary>Reads a number of seconds, or a duration with units.</summary>
     /// <exception cref="ChorusException">It is neither.</exception>
-    public static int Seconds(string text)
-    {
-        int unit = text.Length == 0 ? 0 : text[^1] switch
-        {
-            's' => 1,
-            'm' => 60,
-            'h' => 3_600,
-            'd' => 86_400,
-            _ => 0,
-        };
-        return int.TryParse(unit > 0 ? text[..^1] : text, NumberStyles.Integer, CultureInfo.InvariantCulture, out int n)
-            && n >= 0 && n <= SecondsMax / Math.Max(unit, 1)
-            ? n * Math.Max(unit, 1)
+    public static int Seconds(string text) =>
+        TimeText.Seconds(text) is { } seconds and >= 0 and <= SecondsMax && double.IsInteger(seconds)
+            ? (int)seconds
             : throw ChorusException.Usage(
                 $"-keepfor: '{text}' is not a duration from 0 to {SecondsMax} seconds",
-                "Write a number of seconds, or a number with s, m, h or d, such as 7d");
-    }
+                "Write whole seconds, or a duration such as 1h30m or 7d");
 }

@@ -101,12 +101,10 @@ internal static class KeyRequest
     {
         if (context.Request.Query["ttl"].FirstOrDefault() is not { } text)
             return null;
-        bool isNumber = double.TryParse(
-            text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double seconds);
-        return isNumber && seconds is > 0 and < 1e10
-            ? TimeSpan.FromSeconds(seconds)
+        return TimeText.Seconds(text) is { } seconds and > 0 and < 1e10
+            ? TimeSpan.FromSeconds(Math.Max(seconds, 0.001))
             : throw new ProblemException(Problem.BadRequest(
-                $"ttl={text} is not a valid number of seconds", "Write ?ttl=60, or ?ttl=0.5"));
+                $"ttl={text} is not a valid number of seconds", "Write ?ttl=60, ?ttl=0.5 or ?ttl=1h30m"));
     }
 
     private static byte[] Permitted(HttpContext context, byte[] key)

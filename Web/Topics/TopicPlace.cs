@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
 using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
@@ -29,19 +30,21 @@ internal sealed record TopicPlace
     private long NotBeforeMicros { get; init; }
 
     /// <exception cref="ProblemException">The text names no place.</exception>
-    public static TopicPlace Parse(string text) => text switch
+    public static TopicPlace Parse(string text) => (text = UserText.Trim(text)) switch
     {
         "start" => Start,
         "end" => new() { IsEnd = true },
         _ when ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong offset) =>
             new() { Offset = offset },
         _ when TopicCursor.Parse(text) is { } cursor => new() { Cursor = cursor },
-        // A plus sign in a URL arrives as a space.
-        _ when TimeOf(text.Replace(' ', '+')) is { } time =>
-            Start with { NotBeforeMicros = Math.Max(0, time.ToUnixTimeMilliseconds() * 1_000) },
+        _ when (TimeText.TimeOrAgo(text, DateTimeOffset.UtcNow) ?? TimeText.Time(WithPlus(text))) is { } time =>
+            Start with
+            {
+                NotBeforeMicros = Math.Max(0, (time - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond),
+            },
         _ => throw new ProblemException(Problem.BadRequest(
             "a position must be start, end, an offset, a time or a cursor",
-            "Write a time as 2026-01-31T12:00:00Z, and send a cursor unchanged")),
+            $"Send a cursor unchanged, or write {TimeText.Forms}")),
     };
 
     /// <summary>Finds the offsets in one partition or in all.</summary>
@@ -71,16 +74,16 @@ internal sealed record TopicPlace
             {
                 throw new ProblemException(Problem.BadRequest(
                     $"partition {number} of topic {name} ends at offset {range.End}, before {found.Offsets[i]}",
-                    count > 1 ? "Each partition has its own offsets: name one, or use a cursor" : ""));
+                    Offset >= 1_000_000_000 ? $"If that is a Unix time, write @{Offset}"
+                    : count > 1 ? "Each partition has its own offsets: name one, or use a cursor" : ""));
             }
         }
         return found;
     }
 
-    // In UTC unless it names a zone.
-    private static DateTimeOffset? TimeOf(string text) => DateTimeOffset.TryParseExact(
-        text, ["yyyy-MM-dd", "yyyy-MM-dd'T'HH:mm:ss.FFFFFFFK"], CultureInfo.InvariantCulture,
-        DateTimeStyles.AssumeUniversal, out DateTimeOffset time) ? time : null;
+    // In a URL the plus sign of a zone arrives as a space.
+    private static string WithPlus(string time) =>
+        time.LastIndexOf(' ') is >= 0 and var at ? $"{time[..at]}+{time[(at + 1)..]}" : time;
 
     private async ValueTask<ulong> FindOldestAsync(
         ITopicPages pages, string name, TopicInfo topic, int partition, CancellationToken cancellation)

@@ -1,0 +1,98 @@
+using System.Globalization;
+using System.Text.RegularExpressions;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>Reads the times and durations of flags, routes, settings and dumps. Invalid text gives null.</summary>
+internal static partial class TimeText
+{
+    /// <summary>The forms of <see cref="Time"/> and <see cref="Duration"/>, for errors.</summary>
+    public const string Forms =
+        "a time such as 2030-01-31T12:00:00Z, a Unix time such as @1896091200, or a duration before now such as 1h30m";
+
+    private const RegexOptions Options = RegexOptions.IgnorePatternWhitespace | RegexOptions.CultureInvariant;
+
+    // In the year 5138 as seconds, and in 1973 as milliseconds.
+    private const decimal UnixSecondsMax = 1e11m;
+
+    /// <summary>Numbers with units, as Go writes them: <c>1h30m</c>, <c>1.5s</c>; also <c>7d</c>.</summary>
+    public static TimeSpan? Duration(string text)
+    {
+        if (DurationPattern().Match(text) is not { Success: true } match)
+            return null;
+        decimal ticks = match.Groups["count"].Captures
+            .Zip(match.Groups["unit"].Captures, (count, unit) => NumberOf(count.Value) * TicksOf(unit.Value)).Sum();
+        // Zero often means "no limit", so nothing else is rounded to it.
+        return ticks <= long.MaxValue ? new TimeSpan((long)Math.Ceiling(ticks)) : null;
+    }
+
+    /// <summary>A number of seconds, or a <see cref="Duration"/>.</summary>
+    public static double? Seconds(string text) => Number(text) ?? Duration(text)?.TotalSeconds;
+
+    /// <summary>A whole number of milliseconds, or a <see cref="Duration"/> that is one.</summary>
+    public static double? Milliseconds(string text) =>
+        (Number(text) ?? Duration(text)?.TotalMilliseconds) is { } ms && double.IsInteger(ms) ? ms : null;
+
+    /// <summary>
+    /// A time of RFC 3339, in which all after the date is optional and UTC is the default; or <c>@</c> and a Unix time
+    /// in seconds, milliseconds, microseconds or nanoseconds, which its size tells apart.
+    /// </summary>
+    public static DateTimeOffset? Time(string text)
+    {
+        if (TimePattern().Match(text) is not { Success: true } match)
+            return null;
+        string Part(string group, string absent) => match.Groups[group] is { Success: true } part ? part.Value : absent;
+        if (match.Groups["unix"].Success)
+        {
+            decimal unix = NumberOf(Part("unix", ""));
+            while (unix >= UnixSecondsMax)
+                unix /= 1_000;
+            return DateTimeOffset.UnixEpoch.AddTicks((long)(unix * TimeSpan.TicksPerSecond));
+        }
+        // The clocks of computers have no leap second.
+        string seconds = Part("seconds", "00") is not "60" and var whole
+            ? $"{whole}.{Part("fraction", "0")}"
+            : "59.9999999";
+        return DateTimeOffset.TryParseExact(
+            $"{Part("date", "")} {Part("clock", "00:00")}:{seconds} {Part("hours", "+00")}:{Part("minutes", "00")}",
+            "yyyy-MM-dd HH:mm:ss.FFFFFFF zzz", CultureInfo.InvariantCulture, DateTimeStyles.None,
+            out DateTimeOffset time) ? time : null;
+    }
+
+    /// <summary>A <see cref="Time"/>, or a <see cref="Duration"/> before <paramref name="now"/>.</summary>
+    public static DateTimeOffset? TimeOrAgo(string text, DateTimeOffset now) =>
+        Duration(text) is not { } ago ? Time(text)
+        : ago < now - DateTimeOffset.UnixEpoch ? now - ago
+        : DateTimeOffset.UnixEpoch;
+
+    private static double? Number(string text) =>
+        double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double number)
+            && double.IsFinite(number) ? number : null;
+
+    private static decimal NumberOf(string digits) => decimal.Parse(digits, CultureInfo.InvariantCulture);
+
+    private static decimal TicksOf(string unit) => unit switch
+    {
+        "d" => TimeSpan.TicksPerDay,
+        "h" => TimeSpan.TicksPerHour,
+        "m" => TimeSpan.TicksPerMinute,
+        "s" => TimeSpan.TicksPerSecond,
+        "ms" => TimeSpan.TicksPerMillisecond,
+        "ns" => 1m / TimeSpan.NanosecondsPerTick,
+        _ => TimeSpan.TicksPerMicrosecond,
+    };
+
+    [GeneratedRegex(
+        @"^(?:(?<count>[0-9]{1,15}(?:\.[0-9]{0,20})?|\.[0-9]{1,20})(?<unit>[nuµm]s|[smhd])){1,7}\z", Options)]
+    private static partial Regex DurationPattern();
+
+    [GeneratedRegex(
+        """
+        ^(?:@(?<unix>[0-9]{1,19}(?:\.[0-9]{1,9})?)
+        |(?<date>\d{4}-\d\d-\d\d)
+          (?:[T\ ](?<clock>\d\d:\d\d)(?::(?<seconds>\d\d)(?:[.,](?:(?<fraction>\d{1,7})\d*)?)?)?
+          \ ?(?:Z|(?<hours>[+-]\d\d?)(?::?(?<minutes>\d\d))?)?(?:\ ?UTC)?)?)\z
+        """,
+        Options | RegexOptions.IgnoreCase)]
+    private static partial Regex TimePattern();
+}
