@@ -4,6 +4,7 @@ using Chorus.Client.CommandLine;
 using Chorus.Client.Import;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
@@ -11,6 +12,10 @@ namespace Chorus.Client.Commands;
 /// <summary><c>import</c>: sets the keys of a dump.</summary>
 internal sealed class ImportCommand(CommandContext context)
 {
+    private const int WarningsMax = 20;
+
+    private static readonly KvStateMachineOptions Defaults = new();
+
     private readonly FlagOption<string?> _file = Flag.Path("file", "FILE", "the dump (default: standard input)")
         .WithoutVariable();
     private readonly FlagOption<DumpFormat> _format = Flag.Value(
@@ -41,7 +46,7 @@ internal sealed class ImportCommand(CommandContext context)
             note => terminal.Error.WriteLine($"note: {KeyText.Printable(note)}"));
         await using ClusterAccess? cluster = parsed.GetValue(_dryRun) ? null : context.Open(parsed, stop);
         ImportBatch? batch = cluster is null ? null : new ImportBatch(cluster);
-        long keys = 0;
+        (long keys, long large) = (0, 0);
         DumpException? wrong = null;
         try
         {
@@ -51,6 +56,9 @@ internal sealed class ImportCommand(CommandContext context)
                 keys++;
                 if (batch is not null)
                     await batch.AddAsync(line, edit).ConfigureAwait(false);
+                else if (ExcessOf(edit) is { } excess && ++large <= WarningsMax)
+                    terminal.Error.WriteLine(
+                        KeyText.Printable($"warning: {ImportBatch.PlaceOf(line, edit.Key.Span)}: {excess}"));
             }
         }
         catch (DumpException error)
@@ -65,10 +73,20 @@ internal sealed class ImportCommand(CommandContext context)
                 "wrong_line", $"{wrong.Message}; {Plural.Of(batch?.Done ?? 0, "key")} set", wrong.Cure, wrong);
         }
         context.AnswerFor(parsed).Tell(
-            batch is null ? $"{Plural.Of(keys, "key")} read, none set" : $"{Plural.Of(keys, "key")} set",
-            () => new JsonObject { ["keys"] = keys });
+            $"{Plural.Of(keys, "key")} {(batch is null ? "read, none set" : "set")}"
+                + (large > 0 ? $"; {large} too large for a server with the default limits" : ""),
+            () => large > 0 ? new() { ["keys"] = keys, ["too_large"] = large } : new JsonObject { ["keys"] = keys });
         return ExitCodes.Ok;
     }
+
+    // A dry run asks no server, so it knows only the default limits.
+    private static string? ExcessOf(KeyEdit edit) =>
+        edit.Key.Length > Defaults.KeyBytesMax
+            ? $"the key has {edit.Key.Length} bytes, which needs a -keymax above the default of {Defaults.KeyBytesMax}"
+        : edit.Value.Length > Defaults.ValueBytesMax
+            ? $"the value has {edit.Value.Length} bytes, which needs a -valuemax above the default of "
+                + $"{Defaults.ValueBytesMax}"
+        : null;
 
     private static DumpFormat ParseFormat(string text) => text switch
     {

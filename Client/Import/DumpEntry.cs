@@ -1,12 +1,12 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
-using System.Text.RegularExpressions;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Import;
 
 /// <summary>One JSON object of a dump. Its errors name line and field. A null field counts as missing.</summary>
-internal sealed partial class DumpEntry(long line, bool isInArray)
+internal sealed class DumpEntry(long line, bool isInArray)
 {
     private readonly Dictionary<string, JsonElement> _fields = [];
 
@@ -36,14 +36,19 @@ internal sealed partial class DumpEntry(long line, bool isInArray)
     public byte[]? Base64(string name, string cure = "Encode it, with padding") =>
         Decode(name, Convert.FromBase64String, "base64", cure);
 
-    public uint Flags(string name) => Find(name) switch
+    /// <summary>The bytes of a string in base64; null if the field is anything else.</summary>
+    public byte[]? TryBase64(string name) =>
+        Find(name) is { ValueKind: JsonValueKind.String } field && TextOf(field) is { } text
+            && System.Buffers.Text.Base64.IsValid(text) ? Convert.FromBase64String(text) : null;
+
+    public ulong Flags(string name, ulong most) => Find(name) switch
     {
         null => 0,
         // Spreadsheets and data frames write 7 as 7.0 or "7".
-        { } field when uint.TryParse(
+        { } field when ulong.TryParse(
             field.ValueKind == JsonValueKind.String ? StringOf(name) : field.GetRawText(), NumberStyles.Float,
-            CultureInfo.InvariantCulture, out uint flags) => flags,
-        _ => throw Wrong($"'{name}' must be an integer from 0 to {uint.MaxValue}", "Change or remove the field"),
+            CultureInfo.InvariantCulture, out ulong flags) && flags <= most => flags,
+        _ => throw Wrong($"'{name}' must be an integer from 0 to {most}", "Change or remove the field"),
     };
 
     /// <summary>A number of seconds. Other stores write 0 or -1 for a key that does not expire.</summary>
@@ -52,27 +57,14 @@ internal sealed partial class DumpEntry(long line, bool isInArray)
         if (Find(name) is not { } field)
             return null;
         string text = field.ValueKind == JsonValueKind.String ? StringOf(name)! : field.GetRawText();
-        return double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double seconds)
-            && seconds is -1 or (>= 0 and < 1e10)
+        return TimeText.Seconds(text) is { } seconds and (-1 or (>= 0 and < 1e10))
             ? seconds > 0 ? TimeSpan.FromSeconds(Math.Max(seconds, 0.001)) : null
             : throw Wrong($"'{name}' must be a number of seconds", $"Write \"{name}\":60");
     }
 
-    /// <summary>A time in the order of ISO 8601; UTC if it has no offset.</summary>
-    public DateTimeOffset? Time(string name)
-    {
-        if (Find(name) is not { } field)
-            return null;
-        Match match = TimePattern().Match(field.ValueKind == JsonValueKind.String ? StringOf(name)! : "");
-        string Part(string group, string absent) => match.Groups[group] is { Success: true } part ? part.Value : absent;
-        string text = $"{Part("date", "")} {Part("clock", "00:00")}:{Part("seconds", "00")}.{Part("fraction", "0")} "
-            + $"{Part("hours", "+00")}:{Part("minutes", "00")}";
-        return DateTimeOffset.TryParseExact(
-            text, "yyyy-MM-dd HH:mm:ss.FFFFFFF zzz", CultureInfo.InvariantCulture, DateTimeStyles.None,
-            out DateTimeOffset time)
-            ? time
-            : throw Wrong($"'{name}' must be a time with year, month and day", "Write it as \"2030-01-31T12:00:00Z\"");
-    }
+    public DateTimeOffset? Time(string name) => Find(name) is not { } field ? null
+        : TimeText.Time(field.ValueKind == JsonValueKind.String ? StringOf(name)! : "")
+            ?? throw Wrong($"'{name}' must be a time with year, month and day", "Write it as \"2030-01-31T12:00:00Z\"");
 
     public DumpException Wrong(string cause, string cure) => new(line, cause, cure);
 
@@ -110,13 +102,4 @@ internal sealed partial class DumpEntry(long line, bool isInArray)
             return null;
         }
     }
-
-    [GeneratedRegex(
-        """
-        ^(?<date>\d{4}-\d\d-\d\d)
-        (?:[T\ ](?<clock>\d\d:\d\d)(?::(?<seconds>\d\d)(?:[.,](?:(?<fraction>\d{1,7})\d*)?)?)?
-          \ ?(?:Z|(?<hours>[+-]\d\d)(?::?(?<minutes>\d\d))?)?(?:\ ?UTC)?)?\z
-        """,
-        RegexOptions.IgnorePatternWhitespace | RegexOptions.IgnoreCase | RegexOptions.CultureInvariant)]
-    private static partial Regex TimePattern();
 }

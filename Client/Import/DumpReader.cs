@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Text.Json;
+using System.Text.Unicode;
 using Chorus.Common.Client;
 
 namespace Chorus.Client.Import;
@@ -126,12 +127,16 @@ internal sealed class DumpReader(Stream input, DumpFormat format, Action<string>
         // Chorus writes flags only together with a version.
         bool hasConsulFields = entry.Names.Contains("flags")
             && !entry.Names.Except(["key", "flags", "value"]).Intersect(ChorusFields).Any();
-        if (entry.Has("ModifyIndex") || (hasConsulFields && entry.IsInArray))
+        byte[]? decoded = hasConsulFields ? entry.TryBase64("value") : null;
+        if (entry.Has("ModifyIndex")
+            || (hasConsulFields && entry.IsInArray && (decoded is not null || !entry.Has("value"))))
         {
             Note($"reading a dump of Consul: values are base64. {TextCure}");
             return DumpFormat.Consul;
         }
-        if (hasConsulFields && entry.Flags("flags") == 0)
+        // Any word of four or eight letters is base64, but seldom that of text.
+        if (decoded is { Length: > 0 } && (decoded.Length is not (3 or 6) || Utf8.IsValid(decoded))
+            && entry.Flags("flags", ulong.MaxValue) is 0 or > uint.MaxValue)
             Note("values are stored as written. If they are base64 from Consul, import again with -format consul");
         return DumpFormat.Chorus;
     }
@@ -145,7 +150,7 @@ internal sealed class DumpReader(Stream input, DumpFormat format, Action<string>
         {
             Value = BytesOf("value")
                 ?? throw entry.Wrong("'value' is missing", "For an empty value write \"value\":\"\""),
-            Flags = entry.Flags("flags"),
+            Flags = (uint)entry.Flags("flags", uint.MaxValue),
             Expires = entry.Time("expires"),
         };
         return edit.Expires is null ? edit with { Lifetime = entry.Lifetime("ttl") } : edit;
@@ -162,16 +167,19 @@ internal sealed class DumpReader(Stream input, DumpFormat format, Action<string>
         return edit;
     }
 
-    private static KeyEdit FromConsul(DumpEntry entry)
+    private KeyEdit FromConsul(DumpEntry entry)
     {
         (string key, string value, string flags) =
             entry.Has("Key") ? ("Key", "Value", "Flags") : ("key", "value", "flags");
+        ulong number = entry.Flags(flags, ulong.MaxValue);
+        if (number > uint.MaxValue)
+            Note("flags of more than 32 bits, as Consul's locks have, become 0; no lock is held here", entry);
         return new KeyEdit(KeyOf(entry, entry.Text(key)))
         {
             Value = entry.Names.Contains(value)
                 ? entry.Base64(value, TextCure)
                 : throw entry.Wrong($"'{value}' is missing", "Export the keys with their values"),
-            Flags = entry.Flags(flags),
+            Flags = number > uint.MaxValue ? 0 : (uint)number,
         };
     }
 

@@ -10,13 +10,19 @@ internal sealed class ImportBatch(ClusterAccess cluster)
 {
     private const int WritesMax = 1_000;
     private const long BytesMax = 16 << 20;
+    private const int KeyBytesShown = 100;
 
-    private readonly List<(long Line, ValueTask<ClientResult> Write)> _writes = [];
+    private readonly List<(long Line, ReadOnlyMemory<byte> Key, ValueTask<ClientResult> Write)> _writes = [];
     private readonly HashSet<string> _keys = [];
     private long _bytes;
 
     /// <summary>Acknowledged writes so far.</summary>
     public long Done { get; private set; }
+
+    /// <summary>Names an entry. Its line is not enough: a whole dump may be one line.</summary>
+    public static string PlaceOf(long line, ReadOnlySpan<byte> key) => key.Length > KeyBytesShown
+        ? $"line {line}, key '{new KeyText(hex: false).Show(key[..KeyBytesShown])}...'"
+        : $"line {line}, key '{new KeyText(hex: false).Show(key)}'";
 
     /// <summary>Starts a write; waits for the earlier ones first if the batch is full.</summary>
     /// <exception cref="ChorusException">An earlier write failed.</exception>
@@ -29,7 +35,7 @@ internal sealed class ImportBatch(ClusterAccess cluster)
         _keys.Add(key);
         _bytes += edit.Key.Length + edit.Value.Length;
         // A plain set works with every store and version.
-        _writes.Add((line, edit is { Flags: 0, Expires: null, Lifetime: null }
+        _writes.Add((line, edit.Key, edit is { Flags: 0, Expires: null, Lifetime: null }
             ? cluster.SetAsync(edit.Key, edit.Value)
             : cluster.EditAsync(edit)));
     }
@@ -38,26 +44,26 @@ internal sealed class ImportBatch(ClusterAccess cluster)
     /// <exception cref="ChorusException">One failed; names the first such line.</exception>
     public async Task FlushAsync()
     {
-        (long Line, ChorusException Error)? first = null;
+        (string Place, ChorusException Error)? first = null;
         long failed = 0;
         long lastLine = 0;
-        foreach ((long line, ValueTask<ClientResult> write) in _writes)
+        foreach ((long line, ReadOnlyMemory<byte> key, ValueTask<ClientResult> write) in _writes)
         {
             ClientResult result = await write.ConfigureAwait(false);
             lastLine = line;
             if (result.IsSuccess)
                 Done++;
             else if (++failed == 1)
-                first = (line, Answer.Explain(result));
+                first = (PlaceOf(line, key.Span), Answer.Explain(result));
         }
         _writes.Clear();
         _keys.Clear();
         _bytes = 0;
-        if (first is (long at, ChorusException error))
+        if (first is (string at, ChorusException error))
         {
             throw new ChorusException(
                 error.ExitCode, error.Code,
-                $"line {at}: {error.Message.TrimEnd('.')}; {Plural.Of(Done, "key")} set and {failed} failed, "
+                $"{at}: {error.Message.TrimEnd('.')}; {Plural.Of(Done, "key")} set and {failed} failed, "
                     + $"up to line {lastLine}",
                 error.Cure);
         }

@@ -20,6 +20,10 @@ public sealed class ImportTests : IDisposable
     [InlineData("""[\n\t{\n\t\t"key": "host",\n\t\t"flags": 0,\n\t\t"value": "ZGIx"\n\t}\n]""", "Consul")]
     [InlineData("""[{"key":"host","flags":0,"value":"ZGIx","owner":"ann"}]""", "Consul")]
     [InlineData("""[{"key":"host","flags":null,"value":"ZGIx"}]""", "Consul")]
+    [InlineData("""[{"key":"host","flags":16210313421097356768,"value":"ZGIx"}]""", "more than 32 bits")]
+    [InlineData("""[{"key":"host","flags":0,"value":"db1"}]""", "")]
+    [InlineData("""{"key":"host","flags":0,"value":"blue"}\n{"key":"host","flags":0,"value":"db1"}""", "")]
+    [InlineData("""{"key":"host","flags":0,"value":"ZGIx"}\n{"key":"host","value":"db1"}""", "-format consul")]
     [InlineData("""[{"Key":"host","Flags":0,"Value":"ZGIx","ModifyIndex":7}]""", "Consul")]
     [InlineData("""{"key":"aG9zdA==","create_revision":2,"mod_revision":2,"version":1,"value":"ZGIx"}""", "etcd")]
     [InlineData("""{"header":{},"kvs":[{"key":"aG9zdA==","mod_revision":"2","value":"ZGIx"}],"more":true}""", "limit")]
@@ -44,8 +48,8 @@ public sealed class ImportTests : IDisposable
     [InlineData("""{"key":"a","value_hex":"xyz"}""", "'value_hex' is not hexadecimal")]
     [InlineData("""{"key":"a","value":"1","flags":-1}""", "'flags' must be an integer")]
     [InlineData("""{"key":"a","value":"1","expires":"01/02/2030"}""", "'expires' must be a time")]
-    [InlineData("""{"key":"a","value":"1","ttl":"1h"}""", "'ttl' must be a number")]
-    [InlineData("""[{"key":"a","flags":0,"value":"not encoded"}]""", "'value' is not base64")]
+    [InlineData("""{"key":"a","value":"1","ttl":"soon"}""", "'ttl' must be a number")]
+    [InlineData("""[{"Key":"a","Value":"not encoded","ModifyIndex":7}]""", "'Value' is not base64")]
     [InlineData("""{"key":"a","value":"1""", "invalid JSON")]
     [InlineData("key,value", "expected a JSON object")]
     public void A_refusal_names_line_field_and_how_many_keys_were_set(string line, string cause)
@@ -66,7 +70,7 @@ public sealed class ImportTests : IDisposable
         };
         string dump = First + First.Replace("first", "b") + First.Replace("first", "c");
         Assert.Equal(1, program.RunWithInput(dump, "import"));
-        Assert.Contains("line 2: refused with TooLarge; 2 keys set", program.Error, StringComparison.Ordinal);
+        Assert.Contains("line 2, key 'b': refused with TooLarge; 2 keys", program.Error, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -77,6 +81,15 @@ public sealed class ImportTests : IDisposable
         Assert.Empty(_program.Cluster.Connections);
         Assert.Equal(0, _program.RunWithInput(Dump, "import", "-format", "chorus"));
         Assert.Equal("test"u8.ToArray(), _program.Cluster.Values["a"]);
+    }
+
+    [Fact]
+    public void A_dry_run_names_a_value_above_the_default_limit()
+    {
+        string dump = First + $$"""{"key":"big","value":"{{new string('x', 1_200_000)}}"}""";
+        Assert.Equal(0, _program.RunWithInput(dump, "import", "-dry-run"));
+        Assert.Contains("line 2, key 'big': the value has 1200000 bytes", _program.Error, StringComparison.Ordinal);
+        Assert.Contains("1 too large", _program.Out, StringComparison.Ordinal);
     }
 
     [Theory]
