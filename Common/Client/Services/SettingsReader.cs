@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
+using Chorus.Common.Protocol;
 using Microsoft.Extensions.Configuration;
 
 namespace Chorus.Common.Client;
@@ -35,7 +36,9 @@ internal static class SettingsReader
                 throw new FormatException(
                     $"{setting.Path}: there is no such setting. Valid settings: {string.Join(", ", known.Keys)}");
             }
-            property.SetValue(options, ValueOf(setting, property.PropertyType));
+            property.SetValue(options, property.PropertyType == typeof(IReadOnlyList<string>)
+                ? ListOf(section, setting)
+                : ValueOf(setting, property.PropertyType));
         }
         return options;
     }
@@ -44,13 +47,37 @@ internal static class SettingsReader
         type == typeof(IReadOnlyList<string>) || type.IsEnum || type == typeof(TimeSpan)
         || type == typeof(string) || type == typeof(int) || type == typeof(bool);
 
+    // A list is an array or one string. Configuration keeps both if its sources use different forms.
+    private static string[] ListOf(IConfiguration section, IConfigurationSection setting)
+    {
+        IConfigurationSection[] items = [.. setting.GetChildren().Where(item => item.Value is not null)];
+        if (string.IsNullOrEmpty(setting.Value))
+            return [.. items.Select(item => item.Value!)];
+        if (items.Length == 0)
+            return [setting.Value];
+        IConfigurationProvider[] sources = [.. RootOf(section)?.Providers ?? []];
+        int SourceOf(IConfigurationSection one) =>
+            Array.FindLastIndex(sources, source => source.TryGet(one.Path, out _));
+        int last = SourceOf(setting);
+        if (items.Any(item => SourceOf(item) == last))
+        {
+            throw new FormatException(
+                $"{setting.Path}: it is given as a string and as an array, and neither is later. Use one of the forms");
+        }
+        string[] later = [.. items.Where(item => SourceOf(item) > last).Select(item => item.Value!)];
+        return later.Length > 0 ? later : [setting.Value];
+    }
+
+    // No public member leads from a section to its sources.
+    [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "A section uses the field, so it is kept.")]
+    private static IConfigurationRoot? RootOf(IConfiguration section) => section as IConfigurationRoot
+        ?? section.GetType().GetFields(BindingFlags.NonPublic | BindingFlags.Instance)
+            .Select(field => field.GetValue(section)).OfType<IConfigurationRoot>().FirstOrDefault();
+
     private static object ValueOf(IConfigurationSection setting, Type type)
     {
-        if (type == typeof(IReadOnlyList<string>))
-        {
-            string[] list = [.. setting.GetChildren().Select(one => one.Value).OfType<string>()];
-            return list.Length > 0 || setting.Value is null ? list : [setting.Value];
-        }
+        if (type == typeof(TimeSpan) && TimeText.Duration(setting.Value ?? "") is { } duration)
+            return duration;
         try
         {
             return TypeDescriptor.GetConverter(type).ConvertFromInvariantString(setting.Value ?? "")!;
@@ -58,7 +85,7 @@ internal static class SettingsReader
         catch (Exception error) when (error is FormatException or ArgumentException or NotSupportedException)
         {
             string example = type.IsEnum ? string.Join(", ", Enum.GetNames(type))
-                : type == typeof(TimeSpan) ? "a duration, such as 00:00:05"
+                : type == typeof(TimeSpan) ? "a duration, such as 5s or 00:00:05"
                 : type == typeof(bool) ? "true or false"
                 : "a number";
             throw new FormatException($"{setting.Path}: '{setting.Value}' is not valid. Write {example}", error);
