@@ -32,7 +32,10 @@ internal sealed class OutputPipe
     public bool IsClosed => _polled?.Poll(0, SelectMode.SelectError) == true;
 
     /// <summary>The standard output of this process; null if that is a file or a terminal.</summary>
-    public static OutputPipe? OfProcess() => Opened.Value;
+    /// <exception cref="ChorusException">The process has none.</exception>
+    public static OutputPipe? OfProcess() => StandardStreams.IsOutputClosed
+        ? throw ChorusException.Failed("no_output", "standard output is closed", "Redirect it to a file or /dev/null")
+        : Opened.Value;
 
     /// <summary>Writes without a buffer; false if the reader has closed the pipe.</summary>
     public bool TryWrite(ReadOnlySpan<byte> bytes)

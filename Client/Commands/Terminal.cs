@@ -6,6 +6,8 @@ namespace Chorus.Client.Commands;
 /// <summary>Where commands read and write, and what they know of their context.</summary>
 internal sealed record Terminal
 {
+    private const int PipeCheckMs = 250;
+
     /// <summary>Standard output, for bytes that are no text.</summary>
     public required Stream OutBytes { get; init; }
 
@@ -54,12 +56,27 @@ internal sealed record Terminal
     public Task<string?> ReadLineAsync(CancellationToken stop) =>
         Task.Run(In.ReadLine, CancellationToken.None).WaitAsync(stop);
 
+    /// <summary>Runs a command that prints without end, and stops it once the reader has closed the pipe.</summary>
+    public async Task<int> WhileReadAsync(Func<CancellationToken, Task<int>> run, CancellationToken stop)
+    {
+        OutputPipe? pipe = OpenPipe();
+        using var end = CancellationTokenSource.CreateLinkedTokenSource(stop);
+        await using var timer = new Timer(
+            _ =>
+            {
+                if (pipe is { IsClosed: true })
+                    end.Cancel();
+            },
+            null, PipeCheckMs, PipeCheckMs);
+        return await run(end.Token).ConfigureAwait(false);
+    }
+
     /// <summary>The console of this process.</summary>
     public static Terminal OfProcess()
     {
-        WindowsProcess.Prepare();
-        Stream output = Console.OpenStandardOutput();
-        Stream input = Console.OpenStandardInput();
+        StandardStreams.Prepare();
+        Stream output = StandardStreams.OpenOutput();
+        Stream input = StandardStreams.OpenInput();
         return new Terminal
         {
             OutBytes = output,

@@ -28,7 +28,7 @@ internal static class TopCommand
     /// <summary>Makes the command.</summary>
     public static Command Create(CommandContext context)
     {
-        FlagOption<double> every = Flag.Number("every", "SECONDS", "refresh interval", 1, 0.1, 3600);
+        FlagOption<double> every = Flag.Seconds("every", "refresh interval", 1, 0.1, 3600);
         FlagOption<int> count = Flag.Integer(
             "count", "N", "stop after N refreshes (default: never)", 0, 0, int.MaxValue);
         return new Command(
@@ -42,9 +42,12 @@ internal static class TopCommand
             {
                 Answer answer = context.AnswerFor(parsed);
                 await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
-                return await RunAsync(
+                Task<int> ShowAsync(CancellationToken end) => RunAsync(
                     context.Terminal, answer, cluster, cluster.Servers,
-                    TimeSpan.FromSeconds(parsed.GetValue(every)), parsed.GetValue(count), stop).ConfigureAwait(false);
+                    TimeSpan.FromSeconds(parsed.GetValue(every)), parsed.GetValue(count), end);
+                return await (parsed.GetValue(count) > 0
+                    ? ShowAsync(stop)
+                    : context.Terminal.WhileReadAsync(ShowAsync, stop)).ConfigureAwait(false);
             });
     }
 

@@ -5,6 +5,7 @@ using Chorus.Client.CommandLine;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
@@ -35,12 +36,11 @@ internal sealed class WatchCommand
     private readonly FlagOption<bool> _exact = Flag.Switch(
         "exact", "only the key PREFIX itself, not longer keys");
     private readonly FlagOption<double> _time = Flag.Value(
-        "time", "SECONDS", "stop after this time (default: never)", text => ParseEnd("-time", text, SecondsMax),
+        "time", "SECONDS", "stop after this time (default: never)", ParseTime,
         double.PositiveInfinity, null);
     private readonly FlagOption<double> _count = Flag.Value(
         "count", "N", "stop after N changes and the rest of their transaction (default: never)",
-        text => ParseEnd("-count", text, long.MaxValue),
-        double.PositiveInfinity, null);
+        ParseCount, double.PositiveInfinity, null);
     private readonly FlagOption<ulong> _from = Flag.Value(
         "from", "INDEX", "every change from this log index on, inclusive (default: new changes only, best effort)",
         text => Flag.ParseNumber<ulong>("-from", text, 1, long.MaxValue), 0ul, null);
@@ -48,7 +48,7 @@ internal sealed class WatchCommand
         "cursor", "CURSOR",
             "every change after this cursor of an earlier watch, or after 'now'; fails if it is of a different log",
         text => text == "now" ? Now
-            : FeedCursor.TryParse(text, out FeedCursor cursor)
+            : FeedCursor.TryParse(UserText.Trim(text), out FeedCursor cursor)
                 && cursor.Positions.All(position => position.Index.Value < long.MaxValue) ? cursor
             : throw ChorusException.Usage(
                 $"-cursor: '{text}' is not a cursor",
@@ -84,7 +84,10 @@ internal sealed class WatchCommand
                 new("Client watch -exact greeting -count 1", "wait for the next change of one key"),
                 new("Client watch user/ -from 1", "all past and future changes"),
                 new("Client watch '' -time 10 -o json", "all changes for ten seconds, as JSON lines"))
-            .Does(watch.RunAsync);
+            // With -count a script may wait for changes and ignore the output.
+            .Does((parsed, stop) => double.IsFinite(parsed.GetValue(watch._count))
+                ? watch.RunAsync(parsed, stop)
+                : context.Terminal.WhileReadAsync(end => watch.RunAsync(parsed, end), stop));
     }
 
     private async Task<int> RunAsync(ParseResult parsed, CancellationToken stop)
@@ -284,11 +287,15 @@ internal sealed class WatchCommand
         status.Answered.Where(node => node.Status!.FeedAddress.Length > 0 && node.Status.ClusterId.Length == 16)
             .OrderBy(node => node == status.Leader);
 
-    private static double ParseEnd(string flag, string text, double most) =>
+    private static double ParseTime(string text) => TimeText.Seconds(text) is { } seconds and > 0 and <= SecondsMax
+        ? seconds
+        : throw ChorusException.Usage($"-time: '{text}' is not a positive number", Flag.SecondsCure);
+
+    private static double ParseCount(string text) =>
         double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double number)
-            && number > 0 && number <= most
+            && number > 0 && number <= long.MaxValue
             ? number
-            : throw ChorusException.Usage($"{flag}: '{text}' is not a positive number");
+            : throw ChorusException.Usage($"-count: '{text}' is not a positive number");
 
     private sealed record Request(byte[] Prefix, bool IsExact, double Seconds, double Count, TimeSpan Timeout)
     {

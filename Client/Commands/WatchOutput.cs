@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
+using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
@@ -48,7 +49,8 @@ internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text
     /// <summary>Says where a later watch continues. In JSON each change says it.</summary>
     public void NoteEnd(FeedCursor cursor)
     {
-        if (!answer.IsJson)
+        // A reader that has left has not seen all changes up to the cursor.
+        if (!answer.IsJson && !StandardStreams.IsOutputClosed && terminal.OpenPipe() is not { IsClosed: true })
             Warn($"continue with -cursor {cursor}");
     }
 

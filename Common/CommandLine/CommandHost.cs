@@ -43,7 +43,7 @@ public static class CommandHost
     /// <returns>The exit code: one of <see cref="ExitCodes"/>.</returns>
     public static int Run(RootCommand root, string[] args, Func<ParseResult, bool>? asJson = null)
     {
-        WindowsProcess.Prepare();
+        StandardStreams.Prepare();
         return Run(root, ProcessArguments.Read(args), Console.Out, Console.Error, asJson);
     }
 

@@ -1,3 +1,5 @@
+using Chorus.Common.Hosting;
+
 namespace Chorus.Logger.Tools;
 
 /// <summary>Where the tools write.</summary>
@@ -15,7 +17,7 @@ internal sealed record ToolContext
     /// <summary>The console of this process.</summary>
     public static ToolContext OfProcess() => new()
     {
-        Output = Console.OpenStandardOutput(),
+        Output = StandardStreams.OpenOutput(),
         IsTerminal = !Console.IsOutputRedirected,
         Width = Console.IsOutputRedirected ? int.MaxValue : Math.Max(60, Console.WindowWidth),
     };
