@@ -13,8 +13,13 @@ namespace Chorus.Web;
 /// </summary>
 internal static class TokenGate
 {
-    // Basic makes a browser ask for the token, and send it with the page's own requests.
-    private static readonly string[] Challenges = ["Basic realm=\"Chorus\"", "Bearer realm=\"Chorus\""];
+    /// <summary>The challenge of a 403 for a valid token (RFC 6750, 3.1).</summary>
+    public const string InsufficientScope = Bearer + ", error=\"insufficient_scope\"";
+
+    private const string Bearer = "Bearer realm=\"Chorus\"";
+
+    // Makes a browser ask for the token, and send it with the page's own requests.
+    private const string Basic = "Basic realm=\"Chorus\"";
 
     /// <summary>The middleware; it must follow routing.</summary>
     public static Task RunAsync(HttpContext context, RequestDelegate next, TrustedTokens tokens)
@@ -34,14 +39,16 @@ internal static class TokenGate
         string header = context.Request.Headers.Authorization.ToString();
         if (Find(header, tokens) is not { } token)
         {
-            context.Response.Headers.WWWAuthenticate = Challenges;
+            context.Response.Headers.WWWAuthenticate =
+                new([Basic, header.Length == 0 ? Bearer : Bearer + ", error=\"invalid_token\""]);
             return RefuseAsync(context, tokens, null, StatusCodes.Status401Unauthorized, "unauthorized", new Denial(
                 header.Length == 0 ? "the request has no token" : "the token is unknown or revoked",
                 "Send Authorization: Bearer TOKEN, or the token as the password of Basic authentication"));
         }
-        return token.Caller.Check(needed) is { } denial
-            ? RefuseAsync(context, tokens, token.Caller, StatusCodes.Status403Forbidden, "forbidden", denial)
-            : ServeAsync(context, next, new TokenCaller(token.Caller, tokens), token.Revoked);
+        if (token.Caller.Check(needed) is not { } denial)
+            return ServeAsync(context, next, new TokenCaller(token.Caller, tokens), token.Revoked);
+        context.Response.Headers.WWWAuthenticate = InsufficientScope;
+        return RefuseAsync(context, tokens, token.Caller, StatusCodes.Status403Forbidden, "forbidden", denial);
     }
 
     /// <summary>The owner of a request's token; null without <c>-auth</c>.</summary>

@@ -37,6 +37,7 @@ internal sealed class DataGuard(HostEndpoint endpoint, bool authenticates, bool 
             return;
         Denial denial = token.Caller.OutsidePrefixes;
         TokenGate.Log(context, token.Tokens, token.Caller, denial);
+        context.Response.Headers.WWWAuthenticate = TokenGate.InsufficientScope;
         throw new ProblemException(Problem.Forbidden(denial.Message, denial.Cure));
     }
 

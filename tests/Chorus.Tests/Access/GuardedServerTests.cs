@@ -31,6 +31,27 @@ public sealed class GuardedServerTests(GuardedServer server)
     }
 
     [Fact]
+    public async Task A_challenge_says_what_is_wrong_with_the_token()
+    {
+        static async Task<string?> ChallengeOf(Task<HttpResponseMessage> sent)
+        {
+            using HttpResponseMessage response = await sent;
+            return response.Headers.WwwAuthenticate.Single(challenge => challenge.Scheme == "Bearer").Parameter;
+        }
+        Assert.Equal("realm=\"Chorus\"", await ChallengeOf(server.SendAsync(null, "GET", "/topics")));
+        Assert.Equal(
+            "realm=\"Chorus\", error=\"invalid_token\"",
+            await ChallengeOf(server.SendAsync(new("Bearer", "old"), "GET", "/topics")));
+        User limited = server.Everyone.First(user => user.Grant?.Prefixes.Count > 0);
+        foreach (User user in (User[])[server["reader"], limited])
+        {
+            Assert.Equal(
+                "realm=\"Chorus\", error=\"insufficient_scope\"",
+                await ChallengeOf(user.SendAsync("PUT", "/topic/other", null)));
+        }
+    }
+
+    [Fact]
     public async Task Refusals_and_administration_are_logged_with_name_and_address_and_never_with_a_token()
     {
         string token = server["client"].Token;
