@@ -107,11 +107,10 @@ internal sealed class RebindPlan
         Tables.Max(table => Math.Max(table.State.PreparedGeneration, table.Layout.Map.Generation)), ClockMicros);
 
     /// <summary>The clusters that running groups still take for groups of the store, and that are replaced.</summary>
-    public IEnumerable<ShardGroup> Replaced => _groups.Values.Where(one => one.IsRunning)
-        .SelectMany(one => one.Table!.Layout.Present)
-        .Where(group => _groups.TryGetValue(group.Number, out FoundGroup? now)
-            && now.Cluster.ClusterId != group.ClusterId)
-        .Distinct();
+    public IEnumerable<ShardGroup> Replaced => ReplacedIn(_groups.Values.Where(one => one.IsRunning));
+
+    /// <summary>Those, and the clusters that the backups of restored groups name.</summary>
+    public IEnumerable<ShardGroup> Former => ReplacedIn(_groups.Values);
 
     private IEnumerable<ShardTable> Tables => _groups.Values.Select(one => one.Table).OfType<ShardTable>();
 
@@ -124,6 +123,12 @@ internal sealed class RebindPlan
     // The epoch in which the keys that a group holds were written.
     private static ulong EpochOf(FoundGroup group, int slot) =>
         group.Table!.Serves(slot) ? group.Table.StampOf(slot).Epoch : group.Table.Layout[slot].Epoch;
+
+    private IEnumerable<ShardGroup> ReplacedIn(IEnumerable<FoundGroup> witnesses) => witnesses
+        .SelectMany(one => one.Table?.Layout.Present ?? [])
+        .Where(group => _groups.TryGetValue(group.Number, out FoundGroup? now)
+            && now.Cluster.ClusterId != group.ClusterId)
+        .Distinct();
 
     private void Place(FoundGroup cluster)
     {

@@ -44,10 +44,10 @@ internal sealed class ShardRebind(ShardCalls calls)
             plan = await SurveyAsync(named).ConfigureAwait(false);
         }
         // One address at a time: a client refuses a list whose servers belong to two clusters.
-        await Task.WhenAll(plan.Replaced
+        await Task.WhenAll((IsCopy ? plan.Replaced : plan.Former)
             .SelectMany(group => ShardLayout.AddressesOf(group).Select(address => (Group: group, Address: address)))
-            .DistinctBy(one => (one.Group.ClusterId, one.Address))
-            .Select(one => RefuseRunningAsync(one.Group, one.Address))).ConfigureAwait(false);
+            .DistinctBy(one => one.Address)
+            .Select(one => RefuseRunningAsync(plan, one.Group, one.Address))).ConfigureAwait(false);
         return plan;
     }
 
@@ -86,19 +86,23 @@ internal sealed class ShardRebind(ShardCalls calls)
     private async Task<RebindPlan> SurveyAsync(IEnumerable<ShardGroup> named) =>
         new(await new RebindSurvey(calls, followsCallers: !IsCopy).RunAsync(named).ConfigureAwait(false), IsCopy);
 
-    private async Task RefuseRunningAsync(ShardGroup old, string address)
+    // Whichever cluster serves the store there counts: a rebind since the backup may have given the group another one.
+    private async Task RefuseRunningAsync(RebindPlan plan, ShardGroup old, string address)
     {
-        Status status;
+        ShardReport report;
         try
         {
-            status = await calls.StatusAsync(RebindSurvey.At(old.Name, [address])).ConfigureAwait(false);
+            report = await calls.ReportAsync(RebindSurvey.At(old.Name, [address])).ConfigureAwait(false);
         }
         catch (ShardException)
         {
             return;
         }
-        if (status.ClusterId == old.ClusterId)
-            throw StillRuns(old.Name, address);
+        if (report.State is { Unbound: false } state && plan.After.Find(state.ClusterId) is null
+            && ShardLayout.Parse(state.Map) is { } theirs
+            && (theirs.Map.Store, theirs.Map.Copy) == (plan.Before.Map.Store, plan.Before.Map.Copy)
+            && theirs.Find(state.ClusterId) is { } group)
+            throw StillRuns(group.Name, address);
     }
 
     private void CheckConsent(RebindPlan plan)
