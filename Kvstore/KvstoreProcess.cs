@@ -18,7 +18,15 @@ internal static class KvstoreProcess
         return ReplicaProcess.Run(
             options.Process with
             {
-                Host = options.Host with { OpenPorts = [.. options.OpenPorts()] },
+                Host = options.Host with
+                {
+                    OpenPorts = [.. options.OpenPorts()],
+                    AddToStatus = status =>
+                    {
+                        status.Limits["-keymax"] = (ulong)options.Limits.KeyBytesMax;
+                        status.Limits["-valuemax"] = (ulong)options.Limits.ValueBytesMax;
+                    },
+                },
                 Beside = replica => FrontDoors.Open(options, replica, CountKeys),
                 ShardWorkers = replica => [ShardWorker.Mover(replica), ShardWorker.Sentry(replica, Table, permit)],
             },

@@ -44,8 +44,10 @@ internal static class Https
     /// <summary>Adds the metrics of TLS, if it is on.</summary>
     public static void AddMetrics(MetricSet set, ServerTls? tls)
     {
-        if (tls is not null)
-            set.Add("chorus_tls_certificate_expiry_time_seconds", tls.Expiry.ToUnixTimeSeconds());
+        if (tls?.Validity is not { } validity)
+            return;
+        set.Add("chorus_tls_certificate_start_time_seconds", validity.Start.ToUnixTimeSeconds());
+        set.Add("chorus_tls_certificate_expiry_time_seconds", validity.Expiry.ToUnixTimeSeconds());
     }
 
     /// <summary>Refuses a request without a client certificate, except health checks: probes cannot send one.</summary>

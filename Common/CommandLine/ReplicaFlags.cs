@@ -8,7 +8,7 @@ namespace Chorus.Common.Hosting;
 public sealed class ReplicaFlags
 {
     private const long SnapshotBytesMin = 1 << 20;
-    private const int TickMs = 10;
+    internal const int TickMs = 10;
     private const int ElectionMsMin = 3 * TickMs;
 
     private readonly FlagOption<string?> _id = Flag.Text(

@@ -43,7 +43,13 @@ public static class ReplicaProcess
                 Tokens = tokens,
             };
             using IDisposable? beside = options.Beside?.Invoke(surroundings);
-            return new ReplicaHost(host, openLogged, logging.Factory)
+            void Describe(Protocol.Status status)
+            {
+                status.Limits["-election"] = (ulong)(host.Raft.ElectionTimeoutTicks * ReplicaFlags.TickMs);
+                if (tls?.Problem is { } problem)
+                    (status.TlsProblem, status.TlsCure) = (problem.Cause, problem.Cure);
+            }
+            return new ReplicaHost(host with { AddToStatus = host.AddToStatus + Describe }, openLogged, logging.Factory)
             {
                 MakeState = makeState,
                 View = beside is null ? null : view,

@@ -1,4 +1,4 @@
-using System.Globalization;
+using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.Security;
 using System.Security.Authentication;
@@ -33,7 +33,6 @@ internal sealed partial class ServerTls : IDisposable
     private volatile TlsCredentials _credentials;
     private TlsContent _loaded;
     private (string Cause, int Count) _failures;
-    private bool _warnedOfValidity;
 
     /// <summary>Loads the files, and begins to watch them.</summary>
     /// <exception cref="ChorusException">They cannot be used.</exception>
@@ -53,8 +52,11 @@ internal sealed partial class ServerTls : IDisposable
     /// </summary>
     public bool RequiresClientCertificate => _files.ClientCa is not null;
 
-    /// <summary>When the current certificate expires.</summary>
-    public DateTimeOffset Expiry => Certificate.NotAfter.ToUniversalTime();
+    /// <summary>When the current certificates are valid.</summary>
+    public TlsValidity Validity { get; private set; }
+
+    /// <summary>What is wrong with them, as of the last check; null if nothing is.</summary>
+    public TlsProblem? Problem { get; private set; }
 
     private X509Certificate2 Certificate => _credentials.Server.TargetCertificate;
 
@@ -113,7 +115,7 @@ internal sealed partial class ServerTls : IDisposable
             TlsContent content = _files.Read();
             if (content != _loaded)
             {
-                (_credentials, _loaded, _warnedOfValidity) = (_files.Parse(content), content, false);
+                (_credentials, _loaded) = (_files.Parse(content), content);
                 Announce();
             }
             _failures = default;
@@ -144,17 +146,14 @@ internal sealed partial class ServerTls : IDisposable
             : "was not issued by a CA in -tls-client-ca";
     }
 
-    private static string Utc(DateTime time) => time.ToUniversalTime().ToString("u", CultureInfo.InvariantCulture);
-
     [LoggerMessage(4050, LogLevel.Information, "loaded the TLS certificate {File}: serial {Serial}, expires {Expiry}")]
     private static partial void Loaded(ILogger logger, string file, string serial, string expiry);
 
     [LoggerMessage(4051, LogLevel.Warning, "cannot reload the TLS files, so the previous ones stay in use: {Cause}")]
     private static partial void ReloadFailed(ILogger logger, string cause);
 
-    [LoggerMessage(4052, LogLevel.Warning,
-        "the TLS certificate {File} is valid only from {From} to {Until}, so clients refuse it. Replace the file")]
-    private static partial void NotValid(ILogger logger, string file, string from, string until);
+    [LoggerMessage(4052, LogLevel.Warning, "{Cause}. {Cure}")]
+    private static partial void NotValid(ILogger logger, string cause, string cure);
 
     [LoggerMessage(4053, LogLevel.Warning, "refused the client at {Peer}: {Cause}")]
     private static partial void Refused(ILogger logger, EndPoint? peer, string cause);
@@ -164,9 +163,11 @@ internal sealed partial class ServerTls : IDisposable
             + "List one chain, from the server's certificate upwards")]
     private static partial void NotSent(ILogger logger, string file, string subject, string issuer);
 
+    [MemberNotNull(nameof(Validity))]
     private void Announce()
     {
-        Loaded(_logger, _files.Certificate, Certificate.SerialNumber, Utc(Certificate.NotAfter));
+        Validity = new TlsValidity(_files, _credentials);
+        Loaded(_logger, _files.Certificate, Certificate.SerialNumber, TlsValidity.Text(Validity.Expiry));
         foreach (X509Certificate2 unsent in _credentials.Unsent)
             NotSent(_logger, _files.Certificate, unsent.Subject, unsent.Issuer);
         CheckValidity();
@@ -175,11 +176,10 @@ internal sealed partial class ServerTls : IDisposable
     // Only a warning: a replica that refused to start would take its vote from the cluster.
     private void CheckValidity()
     {
-        DateTime now = DateTime.UtcNow;
-        bool isValid = now >= Certificate.NotBefore.ToUniversalTime() && now <= Expiry;
-        if (!isValid && !_warnedOfValidity)
-            NotValid(_logger, _files.Certificate, Utc(Certificate.NotBefore), Utc(Certificate.NotAfter));
-        _warnedOfValidity = !isValid;
+        TlsProblem? problem = Validity.ProblemAt(DateTimeOffset.UtcNow);
+        if (problem is { IsInvalid: true } && problem != Problem)
+            NotValid(_logger, problem.Cause, problem.Cure);
+        Problem = problem;
     }
 
     private void LogRefusal(TlsRefusal kind, EndPoint? peer, string cause)

@@ -365,6 +365,7 @@ public sealed class ReplicaHost(
         Version = ProgramVersion.Text,
         Zmq = ZeroMq.Description,
         OpenPorts = options.OpenPorts,
+        AddToStatus = options.AddToStatus,
         Relays = true,
     };
 

@@ -91,6 +91,9 @@ public sealed record ReplicaHostOptions
     /// <summary>As <see cref="Protocol.Status.OpenPorts"/>.</summary>
     internal IReadOnlyList<string> OpenPorts { get; init; } = [];
 
+    /// <inheritdoc cref="ReplicaOptions.AddToStatus"/>
+    internal Action<Protocol.Status>? AddToStatus { get; init; }
+
     /// <summary>Whether listening beyond loopback without keys, where anybody may connect, is wanted.</summary>
     public bool Insecure { get; init; }
 

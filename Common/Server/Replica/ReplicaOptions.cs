@@ -165,6 +165,9 @@ public sealed record ReplicaOptions
     /// <summary>As <see cref="Status.OpenPorts"/>.</summary>
     internal IReadOnlyList<string> OpenPorts { get; init; } = [];
 
+    /// <summary>Adds what only the process knows to a status. Called on the loop's thread.</summary>
+    internal Action<Status>? AddToStatus { get; init; }
+
     /// <summary>Whether the client socket relays requests to other replicas; for the status.</summary>
     internal bool Relays { get; init; }
 }

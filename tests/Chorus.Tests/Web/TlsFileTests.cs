@@ -119,6 +119,22 @@ public sealed class TlsFileTests : IDisposable
         Assert.Contains("is valid only from", Assert.Single(_log.Warnings), StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void The_certificate_that_is_valid_for_the_shortest_time_counts_wherever_it_is_in_the_chain()
+    {
+        // The issuer's cross-signed certificate is valid from yesterday until tomorrow.
+        File.WriteAllText(In("tls.crt"), $"{First.Certificate.ExportCertificatePem()}\n{Root.CrossSign(Issuer)}");
+        using ServerTls tls = Unwatched(Files);
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+
+        Assert.InRange(tls.Validity.Expiry, now, now.AddDays(1));
+        Assert.InRange(tls.Validity.Start, now.AddDays(-2), now);
+        Assert.Matches("intermediate certificate CN=issuer .* expires at", tls.Problem!.Cause);
+        Assert.Empty(_log.Warnings);
+        Assert.Matches("CN=issuer .* connections fail", tls.Validity.ProblemAt(now.AddDays(2))!.Cause);
+        Assert.Contains("clocks", tls.Validity.ProblemAt(now.AddDays(-2))!.Cure, StringComparison.Ordinal);
+    }
+
     private static string SubjectOf(ServerTls tls) =>
         tls.OptionsFor(null).ServerCertificateContext!.TargetCertificate.Subject;
 

@@ -70,6 +70,7 @@ internal sealed class StatusReport(
             ClockAheadMs = time.WallAheadMicros / 1_000,
         };
         status.OpenPorts.AddRange(options.OpenPorts);
+        options.AddToStatus?.Invoke(status);
         status.Marks.AddRange(survey.Marks());
         _shards.AddTo(status);
         status.Topics = Topics?.Summarize() ?? ByteString.Empty;
