@@ -112,8 +112,12 @@ internal static class ShardCommands
             {
                 string[] list = [.. parsed.GetRequiredValue(addresses).Split(',').Select(AddressOf)];
                 string group = parsed.GetRequiredValue(name);
-                ShardLayout layout = await new ShardAdmin(calls) { SharesKeyring = Keyring.IsChosen }
-                    .JoinAsync(group, list).ConfigureAwait(false);
+                var admin = new ShardAdmin(calls)
+                {
+                    SharesKeyring = Keyring.IsChosen,
+                    Warn = text => context.Terminal.Error.WriteLine(KeyText.Printable($"warning: {text}")),
+                };
+                ShardLayout layout = await admin.JoinAsync(group, list).ConfigureAwait(false);
                 return Tell(answer, layout, $"{group} has joined");
             });
     }

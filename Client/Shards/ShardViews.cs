@@ -94,9 +94,7 @@ internal static class ShardViews
                 KeyText.Printable(group.Group.Name), group.State, Units.Count(group.Slots),
                 Units.Count(group.WantedSlots), group.Keys is { } keys ? Units.Count(keys) : "-",
                 group.Bytes is { } bytes ? ShardText.Size(bytes) : "-", KeyText.Printable(Addresses(group.Group)),
-                group.Group.Gone ? "may be switched off"
-                : group.Group.Number == overview.Layout.Home.Number ? "home"
-                : group.Group.Leaving ? "keep it running" : "");
+                KeyText.Printable(Remark(group, overview.Layout)));
         }
         string paused = overview.Layout is { Map.Paused: true, HasMoves: false } ? "; moves are paused" : "";
         string[] lines =
@@ -107,6 +105,14 @@ internal static class ShardViews
         ];
         return $"{table}\n{string.Join('\n', lines.Select(KeyText.Printable))}";
     }
+
+    private static string Remark(GroupOverview group, ShardLayout layout) =>
+        group.MaySwitchOff ? "may be switched off"
+        : group.Successor is { } next && ShardLayout.ShareAddress(next, group.Group)
+            ? $"its address now serves group {next.Name}"
+        : group.Successor is not null ? "a new group has its name"
+        : group.Group.Number == layout.Home.Number ? "home"
+        : group.Group is { Leaving: true, Gone: false } ? "keep it running" : "";
 
     private static string Addresses(ShardGroup group) => string.Join(',', ShardLayout.AddressesOf(group));
 

@@ -58,7 +58,9 @@ internal static class ShardWait
             ? new ChorusException(ExitCodes.CheckFailed, "paused", "moves are paused", "Run Client shards resume")
             : new ChorusException(
                 ExitCodes.CheckFailed, "not_ready", $"timed out: {Summary(overview)}",
-                "Moves continue in the background; wait longer with -time"));
+                ShardText.Problems(overview).Any()
+                    ? "Moves continue by themselves when that is resolved; see Client shards status"
+                    : "Moves continue in the background; wait longer with -time"));
     }
 
     private static string Summary(ShardOverview overview) =>

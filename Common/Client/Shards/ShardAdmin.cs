@@ -15,6 +15,9 @@ internal sealed class ShardAdmin(ShardCalls calls)
     /// <summary>Whether the groups use a keyring, which identifies nodes by name.</summary>
     public bool SharesKeyring { get; init; }
 
+    /// <summary>Gets what speaks against a change that is made all the same.</summary>
+    public Action<string>? Warn { get; init; }
+
     /// <summary>Makes the cluster that the client was given the home of a sharded store.</summary>
     /// <param name="name">Its name as a group.</param>
     /// <param name="force">Whether to go on although programs use transactions that will be refused.</param>
@@ -40,31 +43,29 @@ internal sealed class ShardAdmin(ShardCalls calls)
     /// <summary>Adds an empty cluster as a group. After a failure it can be run again.</summary>
     public async Task<ShardLayout> JoinAsync(string name, IEnumerable<string> addresses)
     {
+        long askedMs = calls.NowMs;
         (ShardLayout layout, ShardReport home) = await calls.MapAsync().ConfigureAwait(false);
-        var named = new ShardGroup { Name = name };
-        named.Members.AddRange(addresses.Select(address => new Member { ClientAddress = address }));
-        ShardGroup group = ShardCalls.GroupOf(name, await calls.StatusAsync(named).ConfigureAwait(false));
+        var homeClock = ClockReading.Of(layout.Home, home.TimeMicros, askedMs, calls.NowMs);
+        Status status = await calls.StatusAsync(RebindSurvey.At(name, addresses)).ConfigureAwait(false);
+        ShardGroup group = ShardCalls.GroupOf(name, status);
+        askedMs = calls.NowMs;
+        ShardReport report = await calls.ReportAsync(group, withTopics: true).ConfigureAwait(false);
+        var clock = ClockReading.Of(group, report.TimeMicros, askedMs, calls.NowMs);
+        JoinRules.CheckState(layout, report);
         Action<ShardPlanner> join =
             await WithTopicsAsync(layout, null, planner => planner.Join(group)).ConfigureAwait(false);
         ShardLayout planned = Preview(layout, join);
         if (SharesKeyring)
-            CheckNodeNames(layout, group);
-        ShardReport report = await calls.ReportAsync(group, withTopics: true).ConfigureAwait(false);
-        if (report.State is null && report.Topics.Count > 0)
+            JoinRules.CheckNodeNames(layout, group);
+        // A group that is leaving may always stay.
+        if (layout.Find(group.ClusterId) is not { Gone: false })
         {
-            throw new ShardException(
-                $"that cluster is not empty ({ShardTopics.Text(report.Topics)}), and a group must join without data",
-                "Delete its topics, or join a new cluster");
+            JoinRules.CheckAddresses(layout, group, Warn);
+            if (status.Limits.Count > 0)
+                JoinRules.CheckSettings(status, await calls.StatusAsync(layout.Home).ConfigureAwait(false), Warn);
+            await ShardClocks.CheckAsync(calls, clock, homeClock, ShardClocks.SkewMsMax, isNew: true)
+                .ConfigureAwait(false);
         }
-        if (report.State is null && report.Keys > 0)
-        {
-            throw new ShardException(
-                $"that cluster is not empty (keys: {report.Keys}), and a group must join without data",
-                "Export its keys, import them into the store, and join a new cluster");
-        }
-        if (report.State is { } state
-            && (state.Unbound || ShardLayout.Parse(state.Map)?.Home.ClusterId != layout.Home.ClusterId))
-            throw new ShardException("that cluster belongs to another sharded store", "Join a new cluster");
         await CheckRoomAsync(layout, planned).ConfigureAwait(false);
         var step = new ShardStep
         {
@@ -106,19 +107,6 @@ internal sealed class ShardAdmin(ShardCalls calls)
     public static ShardException NoRoom(ShardGroup group, ulong bytes, ulong room) => new(
         $"the slots need {bytes} bytes, and the memory quota of group {group.Name} leaves {room}",
         "Join another group, delete keys, or restart its replicas with more memory or a higher -maxmemory");
-
-    private static void CheckNodeNames(ShardLayout layout, ShardGroup joining)
-    {
-        foreach (ShardGroup other in layout.Present.Where(other => other.ClusterId != joining.ClusterId))
-        {
-            if (joining.Members.FirstOrDefault(node => other.Members.Any(used => used.Id == node.Id)) is { } twin)
-            {
-                throw new ShardException(
-                    $"group {other.Name} also has a node {twin.Id}, and the keyring identifies nodes by name",
-                    "Start the new cluster with -id names that no other group uses");
-            }
-        }
-    }
 
     private static ShardLayout Preview(ShardLayout layout, Action<ShardPlanner> change)
     {

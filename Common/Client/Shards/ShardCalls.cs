@@ -66,6 +66,8 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
             throw new ShardException(
                 $"{NameOf(group)} does not support sharding", "It needs Kvstore 0.3.0 or later on every member");
         }
+        if (result.Code == Code.NotFound)
+            throw new ShardException($"{NameOf(group)} stores no keys", "Use a cluster of Kvstore without -discard");
         ShardReport report = Parse(ShardReport.Parser, group, result);
         if (report.State is { Unbound: false } state)
             CheckCluster(group, state.ClusterId);

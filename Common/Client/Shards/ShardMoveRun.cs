@@ -58,8 +58,7 @@ internal sealed class ShardMoveRun(ShardCalls calls, ShardMoverOptions options, 
     {
         long askedMs = calls.NowMs;
         ShardReply reply = await calls.StepAsync(group, Step(kind)).ConfigureAwait(false);
-        long timeMs = reply.TimeMicros / 1_000;
-        return (reply, new ClockReading(timeMs - calls.NowMs, timeMs - askedMs));
+        return (reply, ClockReading.Of(group, reply.TimeMicros, askedMs, calls.NowMs));
     }
 
     // Returns the number of the attempt, once the target has dropped what an earlier one left.
@@ -68,14 +67,8 @@ internal sealed class ShardMoveRun(ShardCalls calls, ShardMoverOptions options, 
         for (long pauseMs = PollMs; ; pauseMs = Math.Min(2 * pauseMs, 10 * PollMs))
         {
             (ShardReply reply, ClockReading target) = await TimedAsync(_target, Kind.Arrive).ConfigureAwait(false);
-            long skewMs = Math.Max(source.AheadMsMin - target.AheadMsMax, target.AheadMsMin - source.AheadMsMax);
-            if (!IsDecided && skewMs > options.ClockSkewMsMax)
-            {
-                throw new ShardException(
-                    $"the clocks of groups {_source.Name} and {_target.Name} differ by more than "
-                        + $"{options.ClockSkewMsMax} ms, which would shift expiry times",
-                    "Synchronize the clocks of their machines");
-            }
+            if (!IsDecided)
+                await ShardClocks.CheckAsync(calls, target, source, options.ClockSkewMsMax).ConfigureAwait(false);
             if (reply.Progress is { } progress)
                 return progress.Attempt;
             await calls.DelayAsync(pauseMs).ConfigureAwait(false);
@@ -158,7 +151,4 @@ internal sealed class ShardMoveRun(ShardCalls calls, ShardMoverOptions options, 
                 .ConfigureAwait(false);
         }
     }
-
-    /// <summary>How far the time of a group's log is ahead of the mover's clock; the round trip blurs it.</summary>
-    private readonly record struct ClockReading(long AheadMsMin, long AheadMsMax);
 }

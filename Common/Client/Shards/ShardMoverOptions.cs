@@ -22,7 +22,7 @@ internal sealed record ShardMoverOptions
     public int PausePerPiece { get; init; } = 1;
 
     /// <summary>Most difference between the clocks of two groups that exchange slots.</summary>
-    public long ClockSkewMsMax { get; init; } = 1_000;
+    public long ClockSkewMsMax { get; init; } = ShardClocks.SkewMsMax;
 
     /// <summary>Pause between two looks at a map that wants no move.</summary>
     public long IdleMs { get; init; } = 200;

@@ -12,6 +12,18 @@ namespace Chorus.Common.Shards;
 internal sealed record GroupOverview(
     ShardGroup Group, int Slots, int WantedSlots, ulong? Keys, ulong? Bytes, string Problem)
 {
+    /// <summary>What to do about the problem; may be empty.</summary>
+    public string Cure { get; init; } = "";
+
+    /// <summary>If it has left, the group that has its name or one of its addresses now.</summary>
+    public ShardGroup? Successor { get; init; }
+
+    /// <summary>Whether it has left and has no successor, by a map that is current.</summary>
+    public bool MaySwitchOff { get; init; }
+
+    /// <summary>The problem and its cure.</summary>
+    public string Advice => Cure.Length > 0 ? $"{Problem}. {Cure}" : Problem;
+
     /// <summary>Whether it is part of the store, and did not respond.</summary>
     public bool IsDown => !Group.Gone && Problem.Length > 0;
 
@@ -26,9 +38,9 @@ internal sealed record GroupOverview(
 /// <summary>A sharded store at a glance, as far as its groups respond.</summary>
 internal sealed class ShardOverview
 {
-    private readonly Dictionary<uint, (ShardReport? Report, string Problem)> _reports;
+    private readonly Dictionary<uint, (ShardReport? Report, ShardException? Problem)> _reports;
 
-    private ShardOverview(ShardLayout layout, Dictionary<uint, (ShardReport?, string)> reports) =>
+    private ShardOverview(ShardLayout layout, Dictionary<uint, (ShardReport?, ShardException?)> reports) =>
         (Layout, _reports) = (layout, reports);
 
     /// <summary>The newest map that a group has.</summary>
@@ -37,6 +49,9 @@ internal sealed class ShardOverview
     /// <summary>Whether the home has responded; otherwise the map is a copy, and may be out of date.</summary>
     public bool IsCurrent => ReportOf(Layout.Home.Number) is not null;
 
+    /// <summary>Whether a rebind has prepared the home, and has not ended.</summary>
+    public bool IsRebinding => ReportOf(Layout.Home.Number)?.State.PreparedGeneration > 0;
+
     /// <summary>Whether a backup holds the moves.</summary>
     public bool IsHeld => ReportOf(Layout.Home.Number)?.TimeMicros < Layout.Map.HeldUntilMicros;
 
@@ -44,11 +59,17 @@ internal sealed class ShardOverview
     public IEnumerable<GroupOverview> Groups => Layout.Map.Groups.Select(group =>
     {
         uint[] slots = [.. Layout.SlotsOf(group)];
-        ShardReport? report = ReportOf(group.Number);
+        (ShardReport? report, ShardException? problem) = _reports.GetValueOrDefault(group.Number);
+        ShardGroup? successor = !group.Gone ? null
+            : Layout.Present.FirstOrDefault(other => ShardLayout.ShareAddress(other, group)) ?? Layout.Find(group.Name);
         return new GroupOverview(
             group, slots.Length, Layout.Map.Ranges.Sum(range => range.Wanted == group.Number ? (int)range.Count : 0),
-            Sum(report?.SlotKeys, slots), Sum(report?.SlotBytes, slots),
-            _reports.GetValueOrDefault(group.Number).Problem ?? "");
+            Sum(report?.SlotKeys, slots), Sum(report?.SlotBytes, slots), problem?.Message ?? "")
+        {
+            Cure = problem?.Cure ?? "",
+            Successor = successor,
+            MaySwitchOff = group.Gone && successor is null && IsCurrent,
+        };
     });
 
     /// <summary>Memory of the keys that the target of the move has received; null if that is unknown.</summary>
@@ -72,7 +93,8 @@ internal sealed class ShardOverview
     /// <summary>Why moves do not advance; empty if they do, or if none is wanted.</summary>
     public string Obstacle =>
         !IsBusy(Layout) ? ""
-        : !IsCurrent ? $"the home, group {Layout.Home.Name}, is down. Start a majority of its members"
+        : !IsCurrent ? $"the home, group {Layout.Home.Name}, is down"
+        : IsRebinding ? "a rebind has begun and not ended"
         : IsPaused(Layout) ? "moves are paused. Run Client shards resume"
         : Layout.HasMoves && IsHeld && Layout.Map.Move is not { Decided: true } ? "a backup holds the moves"
         : Layout.Map.Obstacle.Length > 0 ? Layout.Map.Obstacle
@@ -96,11 +118,11 @@ internal sealed class ShardOverview
     /// <param name="known">A map that names them; it may be out of date.</param>
     public static async Task<ShardOverview> AskAsync(ShardCalls calls, ShardLayout known)
     {
-        Dictionary<uint, (ShardReport?, string)> reports = [];
+        Dictionary<uint, (ShardReport?, ShardException?)> reports = [];
         // A newer map may name more groups.
         while (known.Present.Where(group => !reports.ContainsKey(group.Number)).ToArray() is { Length: > 0 } groups)
         {
-            (ShardReport? Report, string Problem)[] answers =
+            (ShardReport? Report, ShardException? Problem)[] answers =
                 await Task.WhenAll(groups.Select(group => AskAsync(calls, group))).ConfigureAwait(false);
             for (int at = 0; at < groups.Length; at++)
             {
@@ -116,22 +138,25 @@ internal sealed class ShardOverview
         return new ShardOverview(known, reports);
     }
 
-    private static async Task<(ShardReport?, string)> AskAsync(ShardCalls calls, ShardGroup group)
+    private static async Task<(ShardReport?, ShardException?)> AskAsync(ShardCalls calls, ShardGroup group)
     {
         try
         {
             ShardReport report = await calls.ReportAsync(group, withSlots: true).ConfigureAwait(false);
             return report.State switch
             {
-                null => (null, $"group {group.Name}: a cluster that is not sharded answers at its addresses"),
-                { Fenced: true } => (null, $"group {group.Name}: {KeyValue.ShardRefusal.Replaced.Message}"),
-                { Unbound: true } => (null, $"group {group.Name} was restored. Run Client shards rebind"),
-                _ => (report, ""),
+                null => (null, new(
+                    $"group {group.Name}: a cluster that is not sharded answers at its addresses",
+                    KeyValue.ShardRefusal.OtherCluster.Cure)),
+                { Fenced: true } => (null, new(
+                    $"group {group.Name}: {KeyValue.ShardRefusal.Replaced.Message}", ShardSummaries.FenceCure)),
+                { Unbound: true } => (null, new($"group {group.Name} was restored. Run Client shards rebind")),
+                _ => (report, null),
             };
         }
         catch (ShardException error)
         {
-            return (null, error.Message);
+            return (null, error);
         }
     }
 

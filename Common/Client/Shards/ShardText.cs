@@ -44,7 +44,9 @@ internal static class ShardText
                 : $"waiting: {overview.Obstacle}";
         }
         foreach (GroupOverview group in overview.Groups.Where(group => group.IsDown))
-            yield return group.Problem;
+            yield return group.Advice;
+        if (overview.IsRebinding)
+            yield return $"{KeyValue.ShardRefusal.Rebinding.Message}. {KeyValue.ShardRefusal.Rebinding.Cure}";
         if (!overview.IsCurrent)
             yield return "the home has not responded, so this copy of the map may be out of date";
     }
@@ -101,7 +103,7 @@ internal static class ShardText
         ["keys"] = group.Keys,
         ["bytes"] = group.Bytes,
         ["addresses"] = Addresses(group.Group),
-        ["may_switch_off"] = group.Group.Gone,
+        ["may_switch_off"] = group.MaySwitchOff,
         ["problem"] = group.Problem,
     };
 }

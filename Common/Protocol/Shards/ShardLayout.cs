@@ -66,6 +66,10 @@ internal sealed class ShardLayout
     public static string[] AddressesOf(ShardGroup group) =>
         [.. group.Members.Select(member => member.ClientAddress).Where(address => address.Length > 0)];
 
+    /// <summary>Whether two groups have a client address in common.</summary>
+    public static bool ShareAddress(ShardGroup one, ShardGroup other) =>
+        AddressesOf(one).Intersect(AddressesOf(other)).Any();
+
     /// <summary>Whether this map replaces another of the same store.</summary>
     public bool IsNewerThan(ShardLayout other) =>
         (Map.Generation, Map.Version).CompareTo((other.Map.Generation, other.Map.Version)) > 0;

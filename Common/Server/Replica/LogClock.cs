@@ -72,7 +72,7 @@ internal sealed class LogClock
             {
                 // Nobody knows how long nothing was written: the process has just started, perhaps the whole cluster.
                 long first = Math.Max(wall, _log.LastTimeMicros);
-                _anchor = (first, now);
+                (_anchor, WallAheadMicros) = ((first, now), wall - first);
                 return first;
             }
             long passed = now - anchor.Monotonic;

@@ -92,8 +92,8 @@ internal static partial class LogMessages
     public static partial void NoDigest(this ILogger logger, NodeId node);
 
     [LoggerMessage(20, LogLevel.Warning,
-        "its clock is {Seconds} s {Side} the time in the log, by which sessions expire. Synchronize the clocks of all "
-            + "machines with NTP; the log follows slowly")]
+        "its clock is {Seconds} s {Side} the time in the log, by which sessions expire. Either this clock is wrong, or "
+            + "a leader's is or was. Once all are right, the log corrects itself by 15 s a minute")]
     public static partial void ClockDiffers(this ILogger logger, NodeId node, long seconds, string side);
 
     [LoggerMessage(21, LogLevel.Information, "its clock and the time in the log agree again")]

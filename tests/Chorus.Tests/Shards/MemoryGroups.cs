@@ -89,7 +89,8 @@ internal sealed class MemoryGroups : IShardNetwork
         Ask(group, found =>
         {
             var answer = new ArrayBufferWriter<byte>();
-            Code code = found.Machine.QueryAt(NowMs * 1_000, query.Span, answer, out string message);
+            Code code = found.Machine.QueryAt(
+                (NowMs + found.ClockAheadMs) * 1_000, query.Span, answer, out string message);
             return new ClientResult(code, answer.WrittenMemory, found.Index, message, "");
         });
 
@@ -100,6 +101,7 @@ internal sealed class MemoryGroups : IShardNetwork
             ClusterId = found.ClusterId,
             Members = { new MemberStatus { Member = new Member { Id = found.Name, ClientAddress = found.Name } } },
             ClusterQuotaBytes = found.QuotaBytes,
+            ClockAheadMs = found.WallAheadMs - found.ClockAheadMs,
             StateBytes = (ulong)((Chorus.Common.State.IMeasuredState)found.Machine).Size!.UsedBytes,
         }.ToByteArray(),
         0, "", ""));
@@ -145,7 +147,11 @@ internal sealed class MemoryGroups : IShardNetwork
 
         public bool IsDown { get; set; }
 
+        /// <summary>How far the time in its log is wrong.</summary>
         public long ClockAheadMs { get; set; }
+
+        /// <summary>How far the clock of its machine is wrong.</summary>
+        public long WallAheadMs { get; set; }
 
         public ulong QuotaBytes { get; set; }
 

@@ -214,6 +214,27 @@ public sealed class RebindTests
     }
 
     [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_whole_store_is_not_replaced_while_a_group_of_it_runs(bool wasRebound)
+    {
+        await BeginAsync();
+        Records[] backup = [BackUp("a"), BackUp("b")];
+        if (wasRebound)
+        {
+            Restore("b", backup[1]);
+            await RebindAsync();
+        }
+        _groups["a"].IsDown = true;
+        _groups.Own = Restore("a", backup[0], address: "a2", stopsOld: false);
+        Restore("b", backup[1], address: "b2", stopsOld: false);
+
+        Assert.Contains("still runs at b", (await RefusalAsync(RebindAsync(named: ["a", "a2", "b", "b2"]))).Message);
+        _groups["b"].IsDown = true;
+        await RebindAsync(named: ["a", "a2", "b", "b2"]);
+    }
+
+    [Theory]
     [InlineData("a")]
     [InlineData("b")]
     [InlineData("ab")]
@@ -334,6 +355,9 @@ public sealed class RebindTests
             Assert.Contains("has not ended", (await RefusalAsync(RebindAsync(replacesHome: true))).Message);
             _groups.BeforeStep = _ => { };
             Assert.Contains("rebind", (await RefusalAsync(_groups.Admin.PauseAsync(true))).Cure);
+            ShardOverview overview = await ShardOverview.AskAsync(new ShardCalls(_groups, default), _groups.Layout);
+            if (overview.IsCurrent)
+                Assert.Contains("shards rebind again", string.Concat(ShardText.Problems(overview)));
             await _groups.DelayAsync(1, default);
         }
         await RebindAsync(replacesHome: true);

@@ -164,17 +164,73 @@ public sealed class ShardMoveTests
         Assert.Equal(indexes, "abc".Select(name => _groups[$"{name}"].Index));
     }
 
-    [Fact]
-    public async Task Nothing_moves_between_groups_whose_clocks_differ()
+    [Theory]
+    [InlineData(5_000, "Synchronize the clocks")]
+    [InlineData(0, "the time in the log of group b is 5.0 s ahead")]
+    public async Task Nothing_moves_between_groups_whose_times_differ(long wallAheadMs, string cause)
     {
         await _groups.Admin.InitAsync("a", force: false);
         await _groups.Admin.JoinAsync("b", ["b"]);
-        _groups["b"].ClockAheadMs = 5_000;
+        (_groups["b"].ClockAheadMs, _groups["b"].WallAheadMs) = (5_000, wallAheadMs);
 
         await _groups.SettleAsync();
 
         Assert.Empty(_groups.Layout.SlotsOf(_groups.Layout.Find("b")!));
-        Assert.Contains("clocks", _groups.Layout.Map.Obstacle);
+        Assert.Contains(cause, _groups.Layout.Map.Obstacle);
+    }
+
+    [Theory]
+    [InlineData("b", 3_600_000, "Synchronize the clocks of their machines")]
+    [InlineData("b", 0, "Wait about 241 min, .* or start that cluster again")]
+    [InlineData("a", 0, "corrects itself$")]
+    public async Task A_cluster_with_another_time_does_not_join(string wrong, long wallAheadMs, string cure)
+    {
+        await _groups.Admin.InitAsync("a", force: false);
+        (_groups[wrong].ClockAheadMs, _groups[wrong].WallAheadMs) = (3_600_000, wallAheadMs);
+
+        Assert.Matches(cure, (await Refusal(_groups.Admin.JoinAsync("b", ["b"]))).Cure);
+        Assert.Equal(0ul, _groups["b"].Index);
+    }
+
+    [Fact]
+    public void A_cluster_that_the_home_cannot_reach_or_that_refuses_its_values_does_not_join()
+    {
+        ShardGroup home = RebindSurvey.At("a", ["10.0.0.1:11000", "10.0.0.2:11000"]);
+        home.ClusterId = _groups["a"].ClusterId;
+        string CureFor(string address) => Assert.Throws<ShardException>(
+            () => JoinRules.CheckAddresses(ShardPlanner.First(home), RebindSurvey.At("b", [address]), null)).Cure;
+        Status small = new() { Limits = { ["-valuemax"] = 1 } }, large = new() { Limits = { ["-valuemax"] = 2 } };
+        small.Durable = true;
+        List<string> warnings = [];
+
+        Assert.Contains("-port", CureFor("127.0.0.1:11000"));
+        Assert.Contains("rebind a", CureFor("10.0.0.2:11000"));
+        Assert.Contains(
+            "-valuemax 2", Assert.Throws<ShardException>(() => JoinRules.CheckSettings(small, large, null)).Cure);
+        JoinRules.CheckSettings(large, small, warnings.Add);
+        Assert.Matches("same -valuemax.*-inmem", string.Concat(warnings));
+    }
+
+    [Theory]
+    [InlineData("b", "b")]
+    [InlineData("b", "c")]
+    [InlineData("c", "b")]
+    public async Task A_name_or_address_that_serves_again_may_not_be_switched_off(string name, string address)
+    {
+        async Task<bool> MaySwitchOffAsync() =>
+            (await ShardOverview.AskAsync(new ShardCalls(_groups, default), _groups.Layout)).Groups
+                .Any(group => group.MaySwitchOff);
+        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.PauseAsync(true);
+        await _groups.Admin.JoinAsync("b", ["b"]);
+        await _groups.Admin.LeaveAsync("b");
+        await _groups.SettleAsync();
+        Assert.True(await MaySwitchOffAsync());
+
+        (_groups["b"].Name, _groups["c"].Name) = ("old", address);
+        await _groups.Admin.JoinAsync(name, [address]);
+
+        Assert.False(await MaySwitchOffAsync());
     }
 
     [Fact]
