@@ -16,6 +16,7 @@ internal static class Diagnosis
     private const long ClockDifferenceMaxMs = 1_000;
     private const ulong LoopMicrosMax = 100_000;
     private const double QuotaShareMax = 0.8;
+    private const double QuotaLikeness = 0.9;
 
     /// <summary>All findings.</summary>
     public static IEnumerable<Finding> Of(ClusterStatus status) =>
@@ -23,6 +24,7 @@ internal static class Diagnosis
         .. status.Problems(only: false).Select(problem => new Finding("cluster", problem, CureOf(problem, status))),
         .. Voters(status),
         .. Memory(status),
+        .. Limits(status),
         .. TopicSpace(status),
         .. status.Answered.SelectMany(node => OfNode(node.Status!)),
         .. Clocks(status),
@@ -34,17 +36,31 @@ internal static class Diagnosis
                 logger.Id ?? logger.Address, logger.Following!.Why, logger.Following.Cure)),
     ];
 
-    /// <summary>The cure for a problem if it is about a replica's messages; otherwise null.</summary>
-    public static string? TopicCureOf(string? problem, ClusterStatus status) => status.Answered
-        .Where(node => TopicStatus.ProblemOf(node.Status!) == problem)
-        .Select(node => TopicStatus.TroubleOf(node.Status!)?.Cure).FirstOrDefault();
+    /// <summary>What to do about the log's time where all clocks differ from it alike; otherwise null.</summary>
+    public static Finding? LogTime(ClusterStatus status, long differenceMaxMs)
+    {
+        long[] ahead = [.. status.Answered.Select(node => -node.Status!.ClockAheadMs)];
+        if (ahead.Min() <= differenceMaxMs && ahead.Max() >= -differenceMaxMs)
+            return null;
+        long ms = status.Leader is { } leader ? -leader.Status!.ClockAheadMs : ahead.MinBy(Math.Abs);
+        return new(
+            "cluster", $"the time in the log is {ShardClocks.Lead(ms)} the clocks of its members",
+            "If their clocks are right, one was wrong earlier, and the log corrects itself in "
+                + $"{ShardClocks.CatchUpTime(ms)}. Until then, expiry times are shifted");
+    }
 
-    private static string CureOf(string problem, ClusterStatus status)
+    /// <summary>The cure for one of <see cref="ClusterStatus.Problems"/>.</summary>
+    public static string CureOf(string problem, ClusterStatus status, bool only = false)
     {
         if (status.Shards is { Fenced: true })
             return ShardSummaries.FenceCure;
-        if (TopicCureOf(problem, status) is { } cure)
-            return cure;
+        foreach (Status node in status.Answered.Select(node => node.Status!))
+        {
+            if (problem == TopicStatus.ProblemOf(node) && TopicStatus.TroubleOf(node) is { } trouble)
+                return trouble.Cure;
+            if (problem == $"{node.Id}: {node.Repair}")
+                return $"Keep the other members running, and see the log of {node.Id}";
+        }
         if (status.Answered.Any(node => problem == ClusterStatus.DiskFullText(node.Status!.Id)))
             return "Make room on it, or enlarge it; the node resumes without a restart";
         Status newest = (status.Leader ?? status.Answered.MaxBy(node => node.Status!.ConfigurationIndex)!).Status!;
@@ -55,8 +71,11 @@ internal static class Diagnosis
                select member.Member.Id,
         ];
         int running = status.Answered.Count(node => voters.Contains(node.Status!.Id));
+        if (newest.Members.Any(member => member.RecentlyActive && problem == ClusterStatus.SilenceText(member.Member))
+            && status.Leader is not null)
+            return "It runs, and the leader hears it. Check its -port, and the network from this machine to it";
         // A leader proves a majority, even if its voters cannot be reached from here.
-        if (status.Leader is not null)
+        if (status.Leader is not null || (only && status.Answered.Any(node => node.Status!.Leader.Length > 0)))
             return "Start the missing members; remove members that are gone for good: Client members remove";
         return running > voters.Length / 2
             ? "A majority is running: check the network between the voters, and their logs"
@@ -73,10 +92,44 @@ internal static class Diagnosis
                 yield return new(
                     node.Id,
                     Text($"its state takes {share * 100:0} % of its memory quota of ")
-                        + Text($"{node.MemoryQuotaBytes / 1048576.0:0.#} MiB, beyond which writes are refused"),
+                        + Text($"{node.MemoryQuotaBytes / 1048576.0:0.#} MiB, beyond which ")
+                        + (node.Role == "learner" ? "it does not become a voter" : "writes are refused"),
                     "Delete keys, or restart it with more memory or a higher -maxmemory");
         }
     }
+
+    private static IEnumerable<Finding> Limits(ClusterStatus status)
+    {
+        Status[] nodes = [.. status.Answered.Select(node => node.Status!)];
+        foreach (IGrouping<string, (string Id, string Value)> flag in nodes
+            .SelectMany(node => node.Limits.Select(limit => (node.Id, Flag: limit.Key, Value: Text($"{limit.Value}"))))
+            .GroupBy(one => one.Flag, one => (one.Id, one.Value)).OrderBy(flag => flag.Key, StringComparer.Ordinal))
+        {
+            if (Variants(flag) is { } variants)
+                yield return new(
+                    "cluster", KeyText.Printable($"{flag.Key} differs between its members: {variants}"),
+                    "What clients see changes with the leader. Restart the members one by one with the same value");
+        }
+        // The default follows the machine's memory, which differs a little between equal machines.
+        Status[] measured = [.. nodes.Where(node => node.MemoryQuotaBytes > 0 || node.Limits.ContainsKey("-keymax"))];
+        double[] quotas =
+            [.. measured.Select(node => node.MemoryQuotaBytes > 0 ? node.MemoryQuotaBytes : double.MaxValue)];
+        if (quotas.Length > 0 && quotas.Min() < QuotaLikeness * quotas.Max())
+        {
+            string? variants = Variants(measured.Select(
+                node => (node.Id, node.MemoryQuotaBytes > 0 ? ShardText.Size(node.MemoryQuotaBytes) : "none")));
+            yield return new(
+                "cluster", $"the memory quota differs between its members: {variants}",
+                "The smallest among the voters counts. Give all members the same memory and the same -maxmemory");
+        }
+    }
+
+    // Each value with the members that have it; null if all have the same.
+    private static string? Variants(IEnumerable<(string Id, string Value)> members) =>
+        members.GroupBy(one => one.Value, one => one.Id).OrderBy(same => same.Key, StringComparer.Ordinal)
+            .Select(same => $"{same.Key} ({string.Join(", ", same)})").ToArray() is { Length: > 1 } variants
+            ? string.Join(", ", variants)
+            : null;
 
     private static IEnumerable<Finding> TopicSpace(ClusterStatus status) =>
         from node in status.Answered
@@ -90,14 +143,18 @@ internal static class Diagnosis
 
     private static IEnumerable<Finding> Voters(ClusterStatus status)
     {
-        int voters = (status.Leader?.Status ?? status.Answered.First().Status!).Members
-            .Count(member => member.Member.Kind == Member.Types.Kind.Voter);
+        MemberStatus[] members = [.. (status.Leader?.Status ?? status.Answered.First().Status!).Members];
+        int voters = members.Count(member => member.Member.Kind == Member.Types.Kind.Voter);
+        string? waiting = members.FirstOrDefault(member => member.WaitsFor.Length > 0) is { } learner
+            ? KeyText.Printable($"Let {learner.Member.Id} become a voter. It waits: {learner.WaitsFor}")
+            : null;
         if (voters == 1)
-            yield return new("cluster", "it has one voter: any failure stops it", "Add two more nodes with -join");
+            yield return new(
+                "cluster", "it has one voter: any failure stops it", waiting ?? "Add two more nodes with -join");
         else if (voters % 2 == 0)
             yield return new(
                 "cluster", Text($"it has {voters} voters, and tolerates no more failures than with {voters - 1}"),
-                "Add a node, or make one a learner: Client members demote");
+                waiting ?? "Add a node, or make one a learner: Client members demote");
     }
 
     private static IEnumerable<Finding> OfNode(Status node)
@@ -106,6 +163,8 @@ internal static class Diagnosis
             yield return new(
                 node.Id, $"its ZeroMQ ports are encrypted, but {port}",
                 "Start it with -auth, and with -tls-cert and -tls-key beyond its machine; or close the port");
+        if (node.TlsProblem.Length > 0)
+            yield return new(node.Id, KeyText.Printable(node.TlsProblem), KeyText.Printable(node.TlsCure));
         if (!node.Durable)
             yield return new(
                 node.Id, "its log is in memory: a restart loses the writes that it acknowledged",
@@ -125,31 +184,28 @@ internal static class Diagnosis
         if (node.Zmq.Contains("NetMQ", StringComparison.Ordinal))
             yield return new(
                 node.Id, "it uses NetMQ, which is slower and less resistant to bad input",
-                "Install libzmq on its machine (package libzmq5 or zeromq; not on Windows), and start it again");
+                "Install libzmq on its machine (package libzmq5 or zeromq; not on Windows), and start it again, "
+                    + "without -zmq managed or CHORUS_ZMQ=managed");
     }
 
     private static IEnumerable<Finding> Clocks(ClusterStatus status)
     {
         NodeStatus[] nodes = [.. status.Answered.OrderBy(node => node.Status!.ClockAheadMs)];
         long difference = nodes[^1].Status!.ClockAheadMs - nodes[0].Status!.ClockAheadMs;
-        if (difference > ClockDifferenceMaxMs)
+        // Each node reckons the log's time by itself, so until the log is right, differences say nothing of clocks.
+        if (LogTime(status, ClockDifferenceMaxMs) is { } log)
+            yield return log;
+        else if (difference > ClockDifferenceMaxMs)
             yield return new(
                 nodes[^1].Id!, Text($"its clock is {difference / 1e3:0.0} s ahead of that of {nodes[0].Id}"),
-                "Nothing breaks, but logs are hard to compare. Synchronize all clocks with NTP");
+                "Expiry times shift when the leader changes. Synchronize all clocks with NTP");
     }
 
     private static IEnumerable<Finding> Versions(ClusterStatus status)
     {
-        string[] versions =
-        [
-            .. from node in status.Answered
-               group node.Id by node.Status!.Version into same
-               orderby same.Key
-               select $"{same.Key} ({string.Join(", ", same)})",
-        ];
-        if (versions.Length > 1)
+        if (Variants(status.Answered.Select(node => (node.Status!.Id, node.Status.Version))) is { } versions)
             yield return new(
-                "cluster", $"its members run several versions: {string.Join(", ", versions)}",
+                "cluster", $"its members run several versions: {versions}",
                 "This is supported during an upgrade. Finish the upgrade: new commands are unavailable until all "
                     + "members support them");
     }

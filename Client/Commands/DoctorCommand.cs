@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
@@ -14,8 +15,8 @@ internal static class DoctorCommand
     /// <summary>Makes the command.</summary>
     public static Command Create(CommandContext context) => new Command(
         "doctor", "Checks for problems that make a cluster slow or fragile, and suggests a fix for each: slow disks, "
-            + "clock skew, unreachable ports, host names that do not resolve, mixed versions and missing members. The "
-            + "exit code is 4 if a problem is found.")
+            + "clock skew, unreachable ports, host names that do not resolve, mixed versions and limits, expiring "
+            + "certificates and missing members. The exit code is 4 if a problem is found.")
         .WithFlags(context.MemberFlags)
         .WithExamples(
             new("Client doctor", "all members of the cluster in client-config.toml, or at :11000"),
@@ -31,7 +32,7 @@ internal static class DoctorCommand
             IReadOnlyList<Finding> findings =
             [
                 .. Diagnosis.Of(status), .. await context.Reach.LookAsync(status, stop).ConfigureAwait(false),
-                .. status.Shards is null ? [] : await OfShardsAsync(cluster, stop).ConfigureAwait(false),
+                .. await OfShardsAsync(cluster, status.Shards, stop).ConfigureAwait(false),
             ];
             answer.Tell(Text(status, findings), () => new JsonObject
             {
@@ -45,12 +46,20 @@ internal static class DoctorCommand
             return findings.Count == 0 ? ExitCodes.Ok : ExitCodes.CheckFailed;
         });
 
-    private static async Task<IEnumerable<Finding>> OfShardsAsync(ClusterAccess cluster, CancellationToken stop) =>
-        (await new ShardProbe(cluster.Groups!, stop).LatestAsync().ConfigureAwait(false) is { } overview
-            ? ShardText.Problems(overview)
-            : ["the shard map cannot be read"])
-        .Select(problem => new Finding(
-            "shards", KeyText.Printable(problem), "See Client shards status, and Client doctor -group NAME"));
+    private static async Task<IEnumerable<Finding>> OfShardsAsync(
+        ClusterAccess cluster, ShardSummary? own, CancellationToken stop)
+    {
+        // That a cluster is fenced is among its own problems.
+        if (own is null or { Fenced: true })
+            return [];
+        if (own.Home.IsEmpty)
+            return [new("shards", ShardRefusal.Unbound.Message, ShardRefusal.Unbound.Cure)];
+        return (await new ShardProbe(cluster.Groups!, stop).LatestAsync().ConfigureAwait(false) is { } overview
+                ? ShardText.Problems(overview)
+                : ["the shard map cannot be read"])
+            .Select(problem => new Finding(
+                "shards", KeyText.Printable(problem), "See Client shards status, and Client doctor -group NAME"));
+    }
 
     private static string Text(ClusterStatus status, IReadOnlyList<Finding> findings) => findings.Count == 0
         ? $"nothing found: {Plural.Of(status.Answered.Count(), "member")} checked"

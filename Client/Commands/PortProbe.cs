@@ -69,7 +69,9 @@ internal sealed record PortProbe
         {
             return new Finding(
                 node, $"{at}, its {flag}, does not accept connections from this machine",
-                "Open the port in the firewall for this machine and for all members");
+                at.IsLoopback
+                    ? $"Only its own machine reaches a loopback address. Run this there, or give {flag} another host"
+                    : "Open the port in the firewall for this machine and for all members");
         }
     }
 

@@ -38,9 +38,7 @@ internal static class StatusReport
             return answer.Fail(new ChorusException(
                 ExitCodes.CheckFailed, "not_healthy", string.Join("; ", [.. problems, .. ofLoggers]),
                 (problems.Length == 0 ? LoggerReport.Cure(status.Loggers) : null)
-                    ?? (status.Shards is { Fenced: true } ? ShardSummaries.FenceCure : null)
-                    ?? Diagnosis.TopicCureOf(problems.FirstOrDefault(), status)
-                    ?? "Start the members that do not answer; remove those that are gone for good"));
+                    ?? Diagnosis.CureOf(problems.FirstOrDefault(""), status, only)));
         bool hasLeader = status.Answered.Any(node => node.Status!.Leader.Length > 0);
         return hasLeader || only ? ExitCodes.Ok : answer.Fail(new ChorusException(
             ExitCodes.Unreachable, "no_leader", "the cluster has no leader at the moment",
@@ -122,6 +120,9 @@ internal static class StatusReport
         select $"{node.Status!.Id}: {node.Status.Repair}";
 
     private static IEnumerable<string> Clocks(ClusterStatus status) =>
+        Diagnosis.LogTime(status, ClockDifferenceMaxMs) is { } log ? [$"{log.Message}. {log.Cure}"] : Outliers(status);
+
+    private static IEnumerable<string> Outliers(ClusterStatus status) =>
         from node in status.Answered
         let ahead = node.Status!.ClockAheadMs
         where Math.Abs(ahead) > ClockDifferenceMaxMs

@@ -124,7 +124,7 @@ public sealed record ClusterStatus
                     || Loggers.Any(logger => logger.Id == member.Member.Id && logger.Following is { Why.Length: > 0 })
                 : answering.Contains(member.Member.Id);
             if (!answers)
-                yield return $"{member.Member.Id} ({member.Member.Kind.ToString().ToLowerInvariant()}) does not answer";
+                yield return SilenceText(member.Member);
         }
         foreach (Status state in Answered.Select(node => node.Status!))
         {
@@ -138,6 +138,10 @@ public sealed record ClusterStatus
                 yield return problem;
         }
     }
+
+    /// <summary>How <see cref="Problems"/> reports a member that does not answer.</summary>
+    internal static string SilenceText(Member member) =>
+        $"{member.Id} ({member.Kind.ToString().ToLowerInvariant()}) does not answer";
 
     /// <summary>How <see cref="Problems"/> reports a full disk.</summary>
     internal static string DiskFullText(string node) => $"the disk of {node} is full";

@@ -120,6 +120,48 @@ public sealed class LookingTests : IDisposable
     }
 
     [Fact]
+    public void A_doctor_finds_limits_that_differ_and_a_certificate_that_expires()
+    {
+        _program.Reach = Reached;
+        foreach (Status node in _program.Cluster.Statuses.Values)
+            (node.Limits["-valuemax"], node.Limits["-election"], node.MemoryQuotaBytes) = (1_000, 300, 100 << 20);
+        Status second = _program.Cluster.Statuses[AddressOf("b")];
+        second.MemoryQuotaBytes = 99 << 20;
+        Assert.Equal(0, _program.Run("doctor", "-servers", ":11000"));
+        (second.Limits["-valuemax"], second.MemoryQuotaBytes) = (500, 50 << 20);
+        (second.TlsProblem, second.TlsCure) = ("the certificate expires", "Replace it");
+        Assert.Equal(4, _program.Run("doctor", "-servers", ":11000"));
+        Assert.Contains("-valuemax differs between its members: 1000 (a, c), 500 (b)", _program.Out);
+        Assert.Contains("quota differs between its members: 100.0 MiB (a, c), 50.0 MiB (b)", _program.Out);
+        Assert.Contains("b: the certificate expires\n    Replace it", _program.Out);
+        Assert.DoesNotContain("-election", _program.Out);
+    }
+
+    [Theory]
+    [InlineData("doctor")]
+    [InlineData("status")]
+    public void Clocks_that_agree_are_not_blamed_for_the_time_in_the_log(string command)
+    {
+        _program.Reach = Reached;
+        foreach (Status node in _program.Cluster.Statuses.Values)
+            node.ClockAheadMs = node.Id == "b" ? -3_500_000 : -3_600_000;
+        _program.Run(command, "-servers", ":11000");
+        Assert.Contains("the time in the log is 3600.0 s ahead of the clocks", _program.Out);
+        Assert.DoesNotContain("Synchronize", _program.Out);
+    }
+
+    [Fact]
+    public void A_check_does_not_advise_starting_members_that_run()
+    {
+        _program.Cluster.Statuses[AddressOf("b")].DiskFull = true;
+        Assert.Equal(4, _program.Run("status", "-check", "-servers", ":11000"));
+        Assert.Contains("Make room", _program.Error);
+        _program.Cluster.Statuses.Remove(AddressOf("b"));
+        Assert.Equal(4, _program.Run("status", "-check", "-servers", ":11000"));
+        Assert.Contains("the leader hears it", _program.Error);
+    }
+
+    [Fact]
     public void Without_a_majority_a_doctor_proposes_nothing_that_needs_one()
     {
         _program.Reach = Reached;
