@@ -156,3 +156,81 @@ tests:
       - {expr: *firing, eval_time: 35m, exp_samples: [
           {labels: '{alertname="ChorusMessagesMissing",severity="critical"}', value: 1},
           {labels: '{alertname="ChorusNoRoomForMessages",severity="critical"}', value: 1}]}
+  - name: one of two groups loses its majority, then its last replica
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_info{job="chorus",instance="a",cluster="g"}', values: '1+0x40'}
+      - {series: 'chorus_is_voter{job="chorus",instance="a"}', values: '1+0x40'}
+      - {series: 'chorus_voters{job="chorus",instance="a"}', values: '3+0x40'}
+      - {series: 'chorus_shard_slots{job="chorus",instance="a",group="g"}', values: '512+0x40'}
+      - {series: 'chorus_info{job="chorus",instance="b",cluster="g"}', values: '1+0x40'}
+      - {series: 'chorus_is_voter{job="chorus",instance="b"}', values: '1+0x40'}
+      - {series: 'chorus_voters{job="chorus",instance="b"}', values: '3+0x40'}
+      - {series: 'chorus_shard_slots{job="chorus",instance="b",group="g"}', values: '512+0x40'}
+      - {series: 'chorus_info{job="chorus",instance="c",cluster="h"}', values: '1+0x19 stale'}
+      - {series: 'chorus_is_voter{job="chorus",instance="c"}', values: '1+0x19 stale'}
+      - {series: 'chorus_voters{job="chorus",instance="c"}', values: '3+0x19 stale'}
+      - {series: 'chorus_shard_slots{job="chorus",instance="c",group="h"}', values: '512+0x19 stale'}
+      - {series: 'chorus_info{job="chorus",instance="d",cluster="h"}', values: '1+0x9 stale'}
+      - {series: 'chorus_is_voter{job="chorus",instance="d"}', values: '1+0x9 stale'}
+      - {series: 'chorus_voters{job="chorus",instance="d"}', values: '3+0x9 stale'}
+      - {series: 'chorus_shard_slots{job="chorus",instance="d",group="h"}', values: '512+0x9 stale'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - {expr: *firing, eval_time: 15m, exp_samples: [
+          {labels: '{alertname="ChorusTooFewMembers",severity="critical"}', value: 1}]}
+      - {expr: *firing, eval_time: 25m, exp_samples: [
+          {labels: '{alertname="ChorusShardSlotsNotServed",severity="critical"}', value: 1}]}
+  - name: slots keep moving, and the source is always scraped after the target
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_shard_slots{job="chorus",instance="a",group="g"}', values: '1024-64x15'}
+      - {series: 'chorus_shard_slots{job="chorus",instance="b",group="h"}', values: '0 0+64x14'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: []}
+  - name: a group that has left keeps an old map
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_shard_slots{job="chorus",instance="a",group="g"}', values: '1024+0x30'}
+      - {series: 'chorus_shard_slots{job="chorus",instance="b",group="h"}', values: '0+0x30'}
+      - {series: 'chorus_is_leader{job="chorus",instance="b"}', values: '1+0x30'}
+      - {series: 'chorus_shard_decided_move{job="chorus",instance="b"}', values: '7+0x30'}
+      - {series: 'chorus_shard_moves_obstructed{job="chorus",instance="b"}', values: '1+0x30'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 25m, exp_samples: []}
+  - name: only a Logger in the same job is left
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '0+0x10'}
+      - {series: 'up{job="chorus",instance="b",role="logger"}', values: '1+0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: [
+          {labels: '{alertname="ChorusAllDown",severity="critical"}', value: 1}]}
+  - name: a learner has no room for the state
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_is_voter{job="chorus",instance="a"}', values: '0+0x10'}
+      - {series: 'chorus_memory_quota_bytes{job="chorus",instance="a"}', values: '100+0x10'}
+      - {series: 'chorus_state_bytes{job="chorus",instance="a"}', values: '200+0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 8m, exp_samples: [
+          {labels: '{alertname="ChorusMemoryQuotaNear",severity="warning"}', value: 1}]}
+  - name: a certificate nears its end, and its successor is not valid yet
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_tls_certificate_expiry_time_seconds{job="chorus",instance="a"}', values: '9000000x9 86400x9 7200x9 9000000x9'}
+      - {series: 'chorus_tls_certificate_start_time_seconds{job="chorus",instance="a"}', values: '0x29 3600x9'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: []}
+      - {expr: *firing, eval_time: 15m, exp_samples: [
+          {labels: '{alertname="ChorusCertificateExpires",severity="warning"}', value: 1}]}
+      - {expr: *firing, eval_time: 25m, exp_samples: [
+          {labels: '{alertname="ChorusCertificateExpires",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusCertificateInvalid",severity="critical"}', value: 1}]}
+      - {expr: *firing, eval_time: 35m, exp_samples: [
+          {labels: '{alertname="ChorusCertificateInvalid",severity="critical"}', value: 1}]}

@@ -1,23 +1,30 @@
-# Alerts for Prometheus: rule_files: [alerts.yml]. The job that scrapes the servers is called chorus. Label an
-# instance of Logger with role="logger", or scrape it by a job of its own; see docs/monitoring.md.
+# Alerts for Prometheus: rule_files: [alerts.yml]. The job that scrapes the servers is called chorus, and has all
+# groups of a sharded store. Label an instance of Logger with role="logger", or scrape it by a job of its own; see
+# docs/monitoring.md.
 groups:
   - name: chorus
     rules:
       # The other rules need a replica that still reports.
       - alert: ChorusAllDown
-        expr: max by (job) (up{job="chorus"}) == 0 or absent(up{job="chorus"})
+        expr: max by (job) (up{job="chorus",role!="logger"}) == 0 or absent(up{job="chorus",role!="logger"})
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: No replica answers Prometheus
           description: Start the replicas. If they run, check the targets, token and certificate of the job chorus.
+      # For each cluster, since a job may have several. If targets have a label cluster, ours is exported_cluster.
       - alert: ChorusTooFewMembers
         expr: |
-          sum by (job) (chorus_is_voter) < (max by (job) (chorus_voters) + 1) / 2
+          sum by (job, cluster, exported_cluster) (
+            chorus_is_voter * on (job, instance) group_left (cluster, exported_cluster) chorus_info
+            or on (job, instance) chorus_is_voter)
+          <= max by (job, cluster, exported_cluster) (
+            chorus_voters * on (job, instance) group_left (cluster, exported_cluster) chorus_info
+            or on (job, instance) chorus_voters) / 2
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: Fewer than a majority of the voters run
+          summary: "Fewer than a majority of the voters run in cluster {{ $labels.cluster }}"
           description: Writes stand still. Start the voters that are down.
       - alert: ChorusNoLeader
         expr: chorus_has_leader == 0
@@ -83,7 +90,7 @@ groups:
           summary: "The state of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of the memory quota"
           description: Delete keys, or restart the replicas one by one with more memory or a higher -maxmemory.
       - alert: ChorusMemoryQuotaReached
-        expr: chorus_state_bytes / (chorus_memory_quota_bytes > 0) > 0.95
+        expr: chorus_state_bytes / (chorus_memory_quota_bytes > 0) > 0.95 unless chorus_is_voter == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -103,16 +110,31 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} has no room for messages"
           description: It refuses publishes while it leads. Trim or delete a topic, lower its size, or enlarge the disk.
+      # A group that is down reports nothing, but its slots are missing from the sum. The range covers moves between
+      # the scrapes of source and target.
+      - alert: ChorusShardSlotsNotServed
+        expr: 1024 - sum by (job) (max by (job, group, exported_group) (max_over_time(chorus_shard_slots[2m]))) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No replica that answers Prometheus serves {{ $value }} of the 1,024 slots"
+          description: >-
+            Client shards status names the group that is down, or that needs a rebind. If all groups serve, add the
+            missing ones to the job.
+      # A group without slots may have left or been replaced, and then keeps the last map that it got.
       - alert: ChorusShardMoveStuck
         expr: >-
           chorus_shard_decided_move > 0 and chorus_shard_decided_move == chorus_shard_decided_move offset 1m
-          and chorus_is_leader == 1
+          and chorus_is_leader == 1 unless on (job, instance) chorus_shard_slots == 0
         labels: {severity: critical}
         annotations:
           summary: "A move of slots has been switching over for a minute, as seen by {{ $labels.instance }}"
           description: Its slots may not be served. Client shards status names the group that must return.
+      # Each new attempt clears the obstacle for a moment.
       - alert: ChorusShardMovesObstructed
-        expr: chorus_shard_moves_obstructed == 1 and chorus_is_leader == 1
+        expr: >-
+          max_over_time(chorus_shard_moves_obstructed[2m]) == 1
+          and chorus_is_leader == 1 unless on (job, instance) chorus_shard_slots == 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -130,7 +152,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is down"
-          description: Start it again with the same command line, or replace it.
+          description: Start it again with the same command line, or replace it. If it has left, remove the target.
       - alert: ChorusObserverLags
         expr: chorus_observer_lag_seconds > 30
         for: 5m
@@ -151,7 +173,25 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The time in the log is ahead of the clock of {{ $labels.instance }}"
-          description: Synchronize all clocks with NTP.
+          description: >-
+            Check the clocks of all members. If they are right, one was wrong earlier, and the log corrects itself by
+            15 s a minute.
+      - alert: ChorusCertificateExpires
+        expr: chorus_tls_certificate_expiry_time_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate in the TLS chain of {{ $labels.instance }} expires within 14 days"
+          description: Client doctor names it. Replace it in the file of -tls-cert; the server needs no restart.
+      # Before the expiry, because Prometheus itself refuses the certificate afterwards.
+      - alert: ChorusCertificateInvalid
+        expr: >-
+          chorus_tls_certificate_expiry_time_seconds - time() < 6 * 3600
+          or chorus_tls_certificate_start_time_seconds > time()
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A certificate in the TLS chain of {{ $labels.instance }} is not valid, or expires within 6 hours"
+          description: Client doctor names it. Replace it, or if it is not valid yet, check the clocks.
       - alert: ChorusGreetingRefused
         expr: increase(chorus_connections_foreign_total[5m]) > 0
         for: 5m

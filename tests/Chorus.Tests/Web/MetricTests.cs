@@ -37,7 +37,8 @@ public sealed partial class MetricTests
     {
         MetricSet set = OfReplica();
         LoggerMetrics.AddTo(set, Logger());
-        // The web server adds this one.
+        // The web server adds these.
+        set.Add("chorus_tls_certificate_start_time_seconds", 0);
         set.Add("chorus_tls_certificate_expiry_time_seconds", 0);
         Repository.Expect(
             "Add the metric to MetricCatalogue and docs/metrics.md, or remove it there.",
@@ -66,6 +67,25 @@ public sealed partial class MetricTests
         string[] asked = [.. NamePattern().Matches(Repository.Read(file)).Select(name => name.Value).Distinct()];
         Assert.True(asked.Length > 8);
         Repository.Expect($"{file} asks for what nobody answers.", asked.Except(known));
+    }
+
+    [Fact]
+    public void The_manual_lists_each_alert_with_its_severity_and_each_has_a_test()
+    {
+        string[] rules =
+        [
+            .. RulePattern().Matches(Repository.Read("monitoring/alerts.yml"))
+                .Select(rule => $"{rule.Groups[1]} {rule.Groups[2]}"),
+        ];
+        string[] listed =
+        [
+            .. AlertRowPattern().Matches(Repository.Read("docs/monitoring.md")).SelectMany(
+                row => row.Groups[1].Captures.Select(name => $"{name} {row.Groups[2]}")),
+        ];
+        string tests = Repository.Read("monitoring/alerts.test.yml");
+        Assert.True(rules.Length > 20);
+        Assert.Equal(rules.Order(), listed.Order());
+        Assert.All(rules, rule => Assert.Contains($"alertname=\"{rule.Split(' ')[0]}\"", tests));
     }
 
     [Fact]
@@ -188,6 +208,12 @@ public sealed partial class MetricTests
         });
         return view;
     }
+
+    [GeneratedRegex(@"- alert: (\w+).*?severity: (\w+)", RegexOptions.Singleline)]
+    private static partial Regex RulePattern();
+
+    [GeneratedRegex(@"^\| (?:`(Chorus\w+)`,? )+\| (\w+) \|", RegexOptions.Multiline)]
+    private static partial Regex AlertRowPattern();
 
     [GeneratedRegex(@"\b(chorus|process)_[a-z0-9_]+")]
     private static partial Regex NamePattern();
