@@ -65,15 +65,28 @@ internal sealed class MessagePrinter(TopicOperations topics)
             json.WriteString(isHex ? name : name + "_hex", Convert.ToHexStringLower(bytes));
     }
 
+    // Parsers keep only one value of a name, so a header that repeats becomes an array.
     private static void AddHeaders(Utf8JsonWriter json, IEnumerable<TopicHeader> headers)
     {
         json.WriteStartObject("headers");
-        foreach (TopicHeader header in headers)
+        foreach (IGrouping<string, TopicHeader> same in headers.GroupBy(
+            header => header.Name.ToStringUtf8() + (Utf8.IsValid(header.Value.Span) ? "" : "_hex")))
         {
-            if (header.HasValue)
-                AddBytes(json, header.Name.ToStringUtf8(), header.Value.Span, isHex: false);
-            else
-                json.WriteNull(header.Name.ToStringUtf8());
+            bool repeats = same.Count() > 1;
+            json.WritePropertyName(same.Key);
+            if (repeats)
+                json.WriteStartArray();
+            foreach (TopicHeader header in same)
+            {
+                if (!header.HasValue)
+                    json.WriteNullValue();
+                else if (Utf8.IsValid(header.Value.Span))
+                    json.WriteStringValue(header.Value.Span);
+                else
+                    json.WriteStringValue(Convert.ToHexStringLower(header.Value.Span));
+            }
+            if (repeats)
+                json.WriteEndArray();
         }
         json.WriteEndObject();
     }

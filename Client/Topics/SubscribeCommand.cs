@@ -12,8 +12,8 @@ internal sealed class SubscribeCommand(CommandContext context)
 
     private readonly FlagOption<TopicPosition?> _from = Flag.Value(
         "from", TopicWords.Positions,
-        "the first message; TIME is like 2030-01-31T12:00:00Z, or 10m for ten minutes ago (default: end; start with "
-            + "-stop-at-end, and for a new consumer)",
+        "the first message; TIME is like 2030-01-31T12:00:00Z, @1896091200, or 10m for ten minutes ago (default: end; "
+            + "start with -stop-at-end, and for a new consumer)",
         TopicCommandParts.PositionOf("-from"), null, null).WithoutVariable();
 
     private readonly FlagOption<long> _count = Flag.Value(
