@@ -41,7 +41,7 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica,
         if (HttpMethods.IsHead(context.Request.Method))
             return;
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, replica.Stop);
-        var writer = new EventWriter(response.BodyWriter, PieceWriter.AcceptsEvents(context.Request), stop.Token);
+        var writer = new EventWriter(response, PieceWriter.AcceptsEvents(context.Request), stop.Token);
         try
         {
             await new WatchStream(_hub, _snapshot, store, writer, prefix, () => _ = stop.CancelAsync(), stop.Token)

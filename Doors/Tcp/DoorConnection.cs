@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Net;
+using System.Net.Sockets;
 using System.Text;
 using Chorus.Common.Storage;
 using Chorus.Web;
@@ -37,6 +38,9 @@ internal sealed class DoorConnection(Stream stream, DoorCounters counters, Memor
 
     /// <summary>The client's address.</summary>
     public EndPoint? Peer { get; init; }
+
+    /// <summary>The socket under the stream; null if it is not known.</summary>
+    public Socket? Socket { get; init; }
 
     /// <summary>Closes the connection at once, from any thread.</summary>
     public Action Abort { get; init; } = stream.Dispose;
@@ -153,7 +157,8 @@ internal sealed class DoorConnection(Stream stream, DoorCounters counters, Memor
         {
             // In parts: who reads slowly, but reads, has time.
             ReadOnlyMemory<byte> part = left[..Math.Min(left.Length, SentBytes)];
-            await stream.WriteAsync(part, Wait()).ConfigureAwait(false);
+            await SendProgress.AwaitAsync(stream.WriteAsync(part, stop).AsTask(), Socket, Patience)
+                .ConfigureAwait(false);
             left = left[part.Length..];
         }
         Interlocked.Add(ref counters.WrittenBytes, _answers.WrittenCount);

@@ -133,6 +133,7 @@ internal sealed class DoorServer : IDisposable
             using var connection = new DoorConnection(stream, Counters, MemoryBudget.Process, _stop.Token)
             {
                 Peer = socket.RemoteEndPoint,
+                Socket = socket,
                 Abort = socket.Dispose,
             };
             await _serve(connection).ConfigureAwait(false);

@@ -6,7 +6,8 @@ namespace Chorus.Doors;
 
 /// <summary>
 /// A stretch of the log as events, which one subscription fills and many streams read at their own pace. When it is
-/// full it drops its oldest commands, and closes the streams that still need them after a grace time. Thread-safe.
+/// full it drops its oldest commands, after a grace time also those that streams still need. Those streams go on in
+/// another window. Thread-safe.
 /// </summary>
 /// <remarks>
 /// Two windows may merge the logs of a sharded store in different orders. So a reader with a cursor of several groups
@@ -18,7 +19,7 @@ namespace Chorus.Doors;
 /// <param name="budget">Pays for the commands.</param>
 internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceMs, MemoryBudget budget)
 {
-    private const int CommandsPerReadMax = 64;
+    private const int BytesPerReadMax = 32 << 10;
 
     // So much is kept without the budget, so that streams go on while other buffers have taken all of it.
     private const long UnchargedBytesMax = 1 << 20;
@@ -97,6 +98,8 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
         {
             EndIdling(reader);
             _readers.Remove(reader);
+            budget.Release(reader.ChargedBytes);
+            (reader.ChargedBytes, reader.GivenBytes) = (0, 0);
         }
     }
 
@@ -117,7 +120,7 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
             EndIdling(reader);
             Exception? trouble = _readers.Contains(reader)
                 ? Verify(reader) ?? Give(reader, commands)
-                : new OperationCanceledException("the stream has lagged");
+                : new FellBehindException();
             (cursor, position) = (reader.Cursor, reader.Position);
             return trouble;
         }
@@ -192,7 +195,7 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
             }
             _commands.RemoveRange(0, count);
             if (written < _start)
-                lagged = _readers.RemoveWhere(CloseIfLagging);
+                lagged = DropLagging();
             return !IsFull;
         }
     }
@@ -222,17 +225,22 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
     private Exception? Give(WatchReader reader, List<WatchedCommand> commands)
     {
         ulong before = reader.Written;
-        reader.Written = reader.Given;
+        (reader.Written, reader.GivenBytes) = (reader.Given, 0);
         int at = FirstAfter(reader.Given);
-        for (; at < _commands.Count && commands.Count < CommandsPerReadMax; at++)
+        for (; at < _commands.Count && reader.GivenBytes < BytesPerReadMax; at++)
         {
             WatchedCommand command = _commands[at];
             bool isKnown = reader.Cursor.Covers(command.Own);
             (reader.Given, reader.Cursor) = (command.Index, reader.Cursor.Merge(command.Cursor));
             if (!isKnown && command.LastOf(reader.Prefix) >= 0)
+            {
                 commands.Add(command);
+                reader.GivenBytes += command.Bytes;
+            }
             else if (commands.Count == 0)
+            {
                 reader.Written = command.Index;
+            }
         }
         if (at == _commands.Count)
             reader.Given = Math.Max(reader.Given, _end);
@@ -293,12 +301,22 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
         return true;
     }
 
-    private bool CloseIfLagging(WatchReader reader)
+    // A stream keeps the commands that it is writing alive. It is closed only if the budget cannot spare them.
+    private int DropLagging()
     {
-        if (reader.IsIdle || reader.Written >= _start)
-            return false;
-        reader.Lagged();
-        return true;
+        int closed = 0;
+        foreach (WatchReader reader in _readers.Where(reader => !reader.IsIdle && reader.Written < _start).ToArray())
+        {
+            _readers.Remove(reader);
+            if (budget.UsedBytes + reader.GivenBytes <= budget.BytesMax / 2)
+            {
+                budget.Take(reader.ChargedBytes = reader.GivenBytes);
+                continue;
+            }
+            reader.Lagged();
+            closed++;
+        }
+        return closed;
     }
 
     private void Release(WatchedCommand command)
@@ -310,3 +328,6 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
             _unchargedBytes -= command.Bytes;
     }
 }
+
+/// <summary>The window has dropped commands that the reader has not been given.</summary>
+internal sealed class FellBehindException() : Exception("the stream has fallen out of its window");

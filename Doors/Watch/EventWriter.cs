@@ -1,16 +1,16 @@
-using System.IO.Pipelines;
 using Chorus.Common.Feed;
 using Chorus.Web;
+using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Doors;
 
 /// <summary>Writes the events of <c>/watch</c>.</summary>
-/// <param name="output">The response.</param>
+/// <param name="response">The response.</param>
 /// <param name="isEventSource">Whether the client has asked for <c>text/event-stream</c>, as libraries do.</param>
 /// <param name="stop">Ends all writing.</param>
-internal sealed class EventWriter(PipeWriter output, bool isEventSource, CancellationToken stop)
+internal sealed class EventWriter(HttpResponse response, bool isEventSource, CancellationToken stop)
 {
-    private readonly PieceWriter _pieces = new(output, stop);
+    private readonly PieceWriter _pieces = new(response, stop);
 
     /// <inheritdoc cref="PieceWriter.UntilKeepAlive"/>
     public TimeSpan UntilKeepAlive => _pieces.UntilKeepAlive;
@@ -44,6 +44,8 @@ internal sealed class EventWriter(PipeWriter output, bool isEventSource, Cancell
         : $"id: {cursor}\n\n");
 
     public void Write(string text) => _pieces.Write(text);
+
+    public ValueTask WriteAsync(ReadOnlyMemory<byte> bytes) => _pieces.WriteAsync(bytes);
 
     /// <inheritdoc cref="PieceWriter.FlushAsync"/>
     public ValueTask FlushAsync() => _pieces.FlushAsync();

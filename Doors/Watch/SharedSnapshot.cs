@@ -1,21 +1,14 @@
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
-using Chorus.Common.Storage;
 
 namespace Chorus.Doors;
 
 /// <summary>
-/// The state for streams whose history is gone. Those that need it at the same time share one temporary file, and read
-/// it a few at a time. Thread-safe.
+/// The state for streams whose history is gone. Those that need it at the same time share one temporary file.
+/// Thread-safe.
 /// </summary>
 internal sealed class SharedSnapshot
 {
-    // Each reader holds a piece of the snapshot and its entries.
-    private const long ReaderBytes = 8 << 20;
-
-    private static readonly SemaphoreSlim Turns =
-        new((int)Math.Max(2, MemoryBudget.Share(16, 256 << 20) / ReaderBytes));
-
     private readonly Lock _gate = new();
     private Fetched? _newest;
 
@@ -24,28 +17,21 @@ internal sealed class SharedSnapshot
     /// <param name="fetch">Fetches it, unless another stream already does.</param>
     /// <param name="wait">Awaits a task that may take long.</param>
     /// <param name="use">Reads the state.</param>
-    /// <param name="stop">Ends the wait.</param>
     /// <exception cref="ChangesUnavailableException">No source sends a snapshot.</exception>
     public async Task<FeedCursor> UseAsync(
         HistoryGapException gap, Func<CancellationToken, Task<KeySnapshot>> fetch, Func<Task, Task> wait,
-        Func<KeySnapshot, Task> use, CancellationToken stop)
+        Func<StateEvents, Task> use)
     {
         Fetched fetched = Join(gap, fetch);
-        Task turn = Turns.WaitAsync(stop);
         try
         {
             await wait(fetched.State).ConfigureAwait(false);
-            KeySnapshot state = await fetched.State.ConfigureAwait(false);
-            await wait(turn).ConfigureAwait(false);
-            await turn.ConfigureAwait(false);
+            StateEvents state = await fetched.State.ConfigureAwait(false);
             await use(state).ConfigureAwait(false);
             return state.Cursor;
         }
         finally
         {
-            _ = turn.ContinueWith(
-                _ => Turns.Release(), CancellationToken.None, TaskContinuationOptions.OnlyOnRanToCompletion,
-                TaskScheduler.Default);
             Leave(fetched);
         }
     }
@@ -81,7 +67,7 @@ internal sealed class SharedSnapshot
 
         public HistoryGapException Gap { get; }
 
-        public Task<KeySnapshot> State { get; }
+        public Task<StateEvents> State { get; }
 
         public int Users { get; set; }
 
@@ -98,11 +84,14 @@ internal sealed class SharedSnapshot
                 CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
         }
 
-        private async Task<KeySnapshot> FetchAsync(Func<CancellationToken, Task<KeySnapshot>> fetch)
+        private async Task<StateEvents> FetchAsync(Func<CancellationToken, Task<KeySnapshot>> fetch)
         {
             try
             {
-                return await fetch(_stop.Token).ConfigureAwait(false);
+                using KeySnapshot state = await fetch(_stop.Token).ConfigureAwait(false);
+                return await Task.Factory.StartNew(
+                    () => new StateEvents(state.Cursor, state.ReadAll(), _stop.Token), _stop.Token,
+                    TaskCreationOptions.LongRunning, TaskScheduler.Default).ConfigureAwait(false);
             }
             catch (Exception error) when (error is IOException or UnauthorizedAccessException)
             {

@@ -102,6 +102,9 @@ internal sealed class WatchHub
     private ChangeWindow? TryAttachToHistory(WatchReader reader, Func<FeedCursor, bool, ChangeWindow> open)
     {
         FeedCursor position = reader.Position;
+        // The streams that fell out of a window may take long to detach.
+        foreach (ChangeWindow window in _subscriptions.Keys.Where(window => window != _live).ToArray())
+            EndIfUnused(window, window.IsEmpty);
         ChangeWindow[] history = [.. _subscriptions.Keys.Where(window => window != _live && !window.IsClosed)];
         bool mayOpen = history.Length < HistoryWindowsMax;
         // A window that has yet to come to the position is the last choice: it may have far to go.

@@ -8,7 +8,7 @@ namespace Chorus.Doors;
 /// </summary>
 /// <param name="prefix">What its keys begin with.</param>
 /// <param name="start">The position after which it reads.</param>
-/// <param name="lagged">Closes the stream, because the window has dropped what it needs. Must not block.</param>
+/// <param name="lagged">Closes the stream, because it is behind and holds too much. Must not block.</param>
 internal sealed class WatchReader(byte[] prefix, FeedCursor start, Action lagged) : IDisposable
 {
     private readonly SemaphoreSlim _signal = new(0);
@@ -31,6 +31,12 @@ internal sealed class WatchReader(byte[] prefix, FeedCursor start, Action lagged
 
     /// <summary>It has written everything up to this index, and holds no reference to it.</summary>
     public ulong Written { get; set; } = start.Index.Value;
+
+    /// <summary>The memory of the commands that it was given last.</summary>
+    public long GivenBytes { get; set; }
+
+    /// <summary>What the budget has paid for those since the window has dropped them.</summary>
+    public long ChargedBytes { get; set; }
 
     /// <summary>Whether the chain of <see cref="Start"/> has yet to be compared with the log.</summary>
     public bool IsUnverified { get; set; } = start is { Chain: not 0, Others: null };

@@ -129,6 +129,10 @@ internal sealed class WatchStream(
             // The window may have failed at a position before that of this stream.
             switch (trouble)
             {
+                case FellBehindException:
+                    // Streams that wait for a history window go first.
+                    await Task.Delay(2 * AttachInterval, stop).ConfigureAwait(false);
+                    continue;
                 case null:
                 case HistoryGapException gap when HasPassed(reader, gap):
                 case ChangesUnavailableException { Gap: { } missing }
@@ -206,8 +210,7 @@ internal sealed class WatchStream(
     private async Task<FeedCursor> ResetToStateAsync(HistoryGapException gap, ulong from)
     {
         FollowSource[] sources = WatchHub.SourcesOf(Status);
-        return await snapshot.UseAsync(gap, FetchAsync, KeepAliveUntilAsync, WriteStateAsync, stop)
-            .ConfigureAwait(false);
+        return await snapshot.UseAsync(gap, FetchAsync, KeepAliveUntilAsync, WriteStateAsync).ConfigureAwait(false);
 
         Task<KeySnapshot> FetchAsync(CancellationToken abandoned) => _sharded is not null
             ? KeySnapshot.ListAsync(store, null, abandoned)
@@ -215,15 +218,10 @@ internal sealed class WatchStream(
                 () => KeySnapshot.Fetch(gap.ClusterId, gap.KeptFrom - 1, sources, null, abandoned), abandoned,
                 TaskCreationOptions.LongRunning, TaskScheduler.Default);
 
-        async Task WriteStateAsync(KeySnapshot state)
+        async Task WriteStateAsync(StateEvents state)
         {
             await WriteResetAsync("history_lost", from, state.Cursor.Index.Value).ConfigureAwait(false);
-            foreach (KeyEntry entry in state.ReadAll())
-            {
-                stop.ThrowIfCancellationRequested();
-                if (entry.Key.Span.StartsWith(prefix))
-                    await writer.WriteAsync(WatchEvent.Of(entry)).ConfigureAwait(false);
-            }
+            await state.CopyAsync(prefix, writer, stop).ConfigureAwait(false);
         }
     }
 

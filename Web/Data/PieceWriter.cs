@@ -1,15 +1,16 @@
 using System.Buffers;
 using System.Diagnostics;
 using System.IO.Pipelines;
+using System.Net.Sockets;
 using System.Text;
+using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 
 namespace Chorus.Web;
 
 /// <summary>Writes a long response in small pieces, so that a client that does not read holds little memory.</summary>
-/// <param name="output">The response.</param>
-/// <param name="stop">Ends all writing.</param>
-internal sealed class PieceWriter(PipeWriter output, CancellationToken stop)
+internal sealed class PieceWriter
 {
     private const int PieceBytes = 8 << 10;
     private const string EventStream = "text/event-stream";
@@ -18,8 +19,22 @@ internal sealed class PieceWriter(PipeWriter output, CancellationToken stop)
     private static readonly TimeSpan KeepAlive = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan WriteTimeout = TimeSpan.FromSeconds(30);
 
+    private readonly PipeWriter _output;
+    private readonly Socket? _socket;
+    private readonly CancellationToken _stop;
     private int _unflushedBytes;
     private long _flushedAt = Stopwatch.GetTimestamp();
+
+    /// <param name="response">The response.</param>
+    /// <param name="stop">Ends all writing.</param>
+    public PieceWriter(HttpResponse response, CancellationToken stop)
+    {
+        (_output, _stop) = (response.BodyWriter, stop);
+        _socket = response.HttpContext.Features.Get<IConnectionSocketFeature>()?.Socket;
+        // Kestrel's own limit gives a flush only 5 s with HTTP/1.0, which proxies such as nginx speak.
+        if (response.HttpContext.Features.Get<IHttpMinResponseDataRateFeature>() is { } rate)
+            rate.MinDataRate = null;
+    }
 
     /// <summary>The time until the next keep-alive is due; zero if it is.</summary>
     public TimeSpan UntilKeepAlive =>
@@ -37,14 +52,14 @@ internal sealed class PieceWriter(PipeWriter output, CancellationToken stop)
         response.Headers["X-Accel-Buffering"] = "no";
     }
 
-    public void Write(string text) => _unflushedBytes += (int)Encoding.UTF8.GetBytes(text, output);
+    public void Write(string text) => _unflushedBytes += (int)Encoding.UTF8.GetBytes(text, _output);
 
     public async ValueTask WriteAsync(ReadOnlyMemory<byte> bytes)
     {
         for (int at = 0; at < bytes.Length; at += PieceBytes)
         {
             int length = Math.Min(PieceBytes, bytes.Length - at);
-            output.Write(bytes.Span.Slice(at, length));
+            _output.Write(bytes.Span.Slice(at, length));
             if ((_unflushedBytes += length) >= PieceBytes)
                 await FlushAsync().ConfigureAwait(false);
         }
@@ -54,10 +69,9 @@ internal sealed class PieceWriter(PipeWriter output, CancellationToken stop)
     /// <exception cref="TimeoutException">The client does not read.</exception>
     public async ValueTask FlushAsync()
     {
-        ValueTask<FlushResult> flush = output.FlushAsync(stop);
-        FlushResult result = flush.IsCompleted
-            ? await flush.ConfigureAwait(false)
-            : await flush.AsTask().WaitAsync(WriteTimeout, CancellationToken.None).ConfigureAwait(false);
+        Task<FlushResult> flush = _output.FlushAsync(_stop).AsTask();
+        await SendProgress.AwaitAsync(flush, _socket, WriteTimeout).ConfigureAwait(false);
+        FlushResult result = await flush.ConfigureAwait(false);
         if (result.IsCompleted || result.IsCanceled)
             throw new OperationCanceledException("the client has gone");
         (_unflushedBytes, _flushedAt) = (0, Stopwatch.GetTimestamp());

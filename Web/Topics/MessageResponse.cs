@@ -19,7 +19,7 @@ internal sealed class MessageResponse(
 
     private static readonly TimeSpan CreationPause = TimeSpan.FromMilliseconds(500);
 
-    private readonly PieceWriter _writer = new(context.Response.BodyWriter, stop);
+    private readonly PieceWriter _writer = new(context.Response, stop);
     private bool _isStream;
     private long _count;
     private long _bytes;

@@ -1,9 +1,11 @@
+using System.IO.Pipelines;
 using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
 using Chorus.Common.Storage;
 using Chorus.Doors;
 using Chorus.Raft;
+using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Tests.Doors;
 
@@ -18,7 +20,7 @@ public sealed class ChangeWindowTests
     private ulong _index;
 
     [Fact]
-    public void Only_a_stream_that_does_not_read_is_closed_and_the_memory_stays_within_the_window()
+    public void Only_a_stream_that_does_not_read_falls_out_and_the_memory_stays_within_the_window()
     {
         var budget = new MemoryBudget(long.MaxValue);
         var window = new ChangeWindow(At(0), WindowBytes, graceMs: 0, budget);
@@ -36,11 +38,32 @@ public sealed class ChangeWindowTests
         Append(window, "b");
         Assert.Equal(Enumerable.Range(1, 200).Select(i => (ulong)i), seen);
         Assert.Equal([201ul], Read(window, idle));
-        Assert.Equal(["stuck"], _lagged);
+        Assert.Empty(_lagged);
+        Assert.IsType<FellBehindException>(window.Read(stuck, [], out _, out _));
         Assert.False(window.TryAttach(stuck));
         window.Close(new OperationCanceledException());
         window.Clear();
         Assert.Equal(0, budget.UsedBytes);
+    }
+
+    [Theory]
+    [InlineData(4 * WindowBytes, false)]
+    [InlineData(WindowBytes, true)]
+    public void A_stream_that_falls_out_is_closed_only_if_the_budget_cannot_spare_what_it_is_writing(
+        long budgetBytes, bool isClosed)
+    {
+        var budget = new MemoryBudget(budgetBytes);
+        var window = new ChangeWindow(At(0), WindowBytes, graceMs: 0, budget);
+        using WatchReader slow = Attach(window, "slow", "");
+        for (int i = 0; i < 40; i++)
+            Append(window, "a");
+        Assert.Equal([1ul], Read(window, slow));
+        Assert.True(window.MakeRoom(out int closed));
+        Assert.Equal((isClosed, isClosed), (closed == 1, _lagged.Count == 1));
+        window.Clear();
+        Assert.Equal(isClosed ? 0 : slow.GivenBytes, budget.UsedBytes);
+        window.Detach(slow);
+        Assert.Equal((0, At(1)), (budget.UsedBytes, slow.Position));
     }
 
     [Theory]
@@ -52,11 +75,36 @@ public sealed class ChangeWindowTests
         using WatchReader slow = Attach(window, "slow", "");
         while (window.MakeRoom(out _))
             Append(window, "a");
-        Assert.Equal(fits, Read(window, slow).Length);
+        Assert.Single(Read(window, slow));
         Assert.False(window.MakeRoom(out _));
-        Assert.Empty(Read(window, slow));
+        Assert.Equal(fits - 1, Enumerable.Range(0, fits).Sum(_ => Read(window, slow).Length));
         Assert.True(window.MakeRoom(out _));
         Assert.Empty(_lagged);
+    }
+
+    [Fact]
+    public async Task Streams_that_do_not_read_a_state_keep_no_other_from_reading_it()
+    {
+        static KeyEntry Entry(string key) => new(
+            Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes(new string('v', ValueBytes)), 1, 0, null, null);
+        using var state = new StateEvents(At(1), [Entry("a1"), Entry("b"), Entry("a2")], default);
+        using var stop = new CancellationTokenSource();
+        Task[] stuck = [.. Enumerable.Range(0, 40).Select(_ => CopyAsync(new Pipe().Writer.AsStream()))];
+        using var body = new MemoryStream();
+        await CopyAsync(body);
+        string EventOf(string key) => $"event: set\ndata: {Encoding.UTF8.GetString(WatchEvent.Of(Entry(key)).Data)}\n";
+        Assert.Equal(EventOf("a1") + EventOf("a2"), Encoding.UTF8.GetString(body.ToArray()));
+        Assert.DoesNotContain(stuck, one => one.IsCompleted);
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => Task.WhenAll(stuck));
+
+        async Task CopyAsync(Stream to)
+        {
+            var context = new DefaultHttpContext { Response = { Body = to } };
+            var writer = new EventWriter(context.Response, false, stop.Token);
+            await state.CopyAsync("a"u8.ToArray(), writer, stop.Token);
+            await writer.FlushAsync();
+        }
     }
 
     [Fact]

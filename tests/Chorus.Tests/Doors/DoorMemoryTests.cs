@@ -1,7 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using Chorus.Common.Client;
-using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
 using Chorus.Doors;
 using Chorus.Web;
@@ -32,16 +30,27 @@ public sealed class DoorMemoryTests
         Assert.Equal(1 << 20, budget.UsedBytes);
     }
 
-    [Fact]
-    public async Task A_read_beyond_the_limit_does_not_reach_the_store()
+    [LinuxFact]
+    public async Task A_write_waits_for_a_client_that_reads_slowly_but_not_for_one_that_has_stopped()
     {
-        var gate = new ReadGate(1, TimeSpan.Zero);
-        var answer = new TaskCompletionSource<ClientResult>();
-        Task<ClientResult> first = gate.RunAsync(() => new(answer.Task));
-        Assert.Equal(Code.Overloaded, (await gate.RunAsync(() => throw new InvalidOperationException())).Code);
-        answer.SetResult(new ClientResult(Code.NotFound, default, 0, "", ""));
-        await first;
-        Assert.Equal(Code.NotFound, (await gate.RunAsync(() => new(answer.Task))).Code);
+        using var listener = new TcpListener(IPAddress.Loopback, 0);
+        listener.Start();
+        using var client = new TcpClient { ReceiveBufferSize = 64 << 10 };
+        await client.ConnectAsync((IPEndPoint)listener.LocalEndpoint);
+        using Socket socket = await listener.AcceptSocketAsync();
+        TimeSpan patience = TimeSpan.FromMilliseconds(900);
+        Task waiting = SendProgress.AwaitAsync(socket.SendAsync(new byte[32 << 20]), socket, patience);
+        byte[] piece = new byte[32 << 10];
+        // On a thread of its own, so that a busy pool cannot make the reader pause.
+        await Task.Factory.StartNew(
+            () =>
+            {
+                for (int i = 0; i < 100 && !((IAsyncResult)waiting).AsyncWaitHandle.WaitOne(20); i++)
+                    client.GetStream().ReadExactly(piece);
+                Assert.False(waiting.IsCompleted);
+            },
+            CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        await Assert.ThrowsAsync<TimeoutException>(() => waiting);
     }
 
     [Fact]
