@@ -18,7 +18,12 @@ public sealed class KeyDoor : IDisposable
     public KeyDoor(ReplicaHostOptions replica, ILoggerFactory loggers)
     {
         string own = replica.AdvertisedClientEndpoint.ToString();
-        var options = new ChorusClientOptions { Servers = [own], ReadFrom = own };
+        var options = new ChorusClientOptions
+        {
+            Servers = [own],
+            ReadFrom = own,
+            Gate = groups => new GroupGate(groups, new GroupLimits()),
+        };
         Store = new KvClient(new ChorusClient(options, loggers.CreateLogger("doors")));
     }
 

@@ -63,6 +63,9 @@ public sealed record ChorusClientOptions
     /// <summary>Servers of other groups of a sharded store, which relay when this group is out of reach.</summary>
     internal IReadOnlyList<string> Gateways { get; init; } = [];
 
+    /// <summary>Makes what routed requests pass on their way to the groups; null: nothing.</summary>
+    internal Func<IShardNetwork, IShardNetwork>? Gate { get; init; }
+
     /// <summary>
     /// Whether requests fail at once if only one side uses CURVE keys, instead of at their deadline. For commands.
     /// </summary>

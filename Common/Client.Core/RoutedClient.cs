@@ -9,12 +9,15 @@ namespace Chorus.Common.Client;
 /// </remarks>
 internal sealed class RoutedClient : ICommandClient
 {
+    private readonly IShardNetwork _gate;
+
     /// <summary>Routes for a client, which owns it: see <see cref="ChorusClient.Routed"/>.</summary>
     public RoutedClient(ChorusClient client)
     {
         TimeSpan timeout = client.Options.Timeout;
         (First, Groups) = (client, new GroupClients(client));
-        Router = new ShardRouter(Groups, timeout < TimeSpan.Zero ? long.MaxValue / 2 : (long)timeout.TotalMilliseconds);
+        _gate = client.Options.Gate?.Invoke(Groups) ?? Groups;
+        Router = new ShardRouter(_gate, timeout < TimeSpan.Zero ? long.MaxValue / 2 : (long)timeout.TotalMilliseconds);
     }
 
     /// <summary>The client of the servers that the caller named.</summary>
@@ -45,7 +48,7 @@ internal sealed class RoutedClient : ICommandClient
     public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>
         IsSharded
             ? Prepared.WriteAsync(command, cancellation)
-            : Groups.WriteAsync(null, command, Unrouted(null, cancellation));
+            : _gate.WriteAsync(null, command, Unrouted(null, cancellation));
 
     /// <inheritdoc/>
     public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation = default) =>
@@ -60,7 +63,7 @@ internal sealed class RoutedClient : ICommandClient
         ReadOnlyMemory<byte> query, ReadMode? reads, CancellationToken cancellation) =>
         IsSharded
             ? Prepared.ReadAsync(query, reads, cancellation)
-            : Groups.ReadAsync(null, query, Unrouted(reads, cancellation));
+            : _gate.ReadAsync(null, query, Unrouted(reads, cancellation));
 
     private ShardCall Unrouted(ReadMode? reads, CancellationToken cancellation) =>
         new(reads, null, cancellation) { IsUnrouted = true, Router = Router };

@@ -58,8 +58,7 @@ public static class Cs733
                     bool withVersion = command == "getm";
                     if (Redirects())
                         break;
-                    ClientResult read = await ReadGate.Process.RunAsync(
-                        () => store.ReadAsync(words.Copy(1), withVersion)).ConfigureAwait(false);
+                    ClientResult read = await store.ReadAsync(words.Copy(1), withVersion).ConfigureAwait(false);
                     Tell(read, withVersion);
                     break;
                 case "delete" when isKey && words.Count == 2:

@@ -14,11 +14,8 @@ internal sealed class ClusterPages(TopicRequests requests) : ITopicPages
 
     public async ValueTask<TopicPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
     {
-        ValueTask<ClientResult> Read() => requests.Client.ReadAsync(TopicCommand.Fetch(topic, fetch), cancellation);
-        // A fetch that waits would keep other reads from their turn.
-        ClientResult result = fetch.WaitMs > 0
-            ? await Read().ConfigureAwait(false)
-            : await ReadGate.Process.RunAsync(Read).ConfigureAwait(false);
+        ClientResult result =
+            await requests.Client.ReadAsync(TopicCommand.Fetch(topic, fetch), cancellation).ConfigureAwait(false);
         cancellation.ThrowIfCancellationRequested();
         return result.IsOk ? TopicPage.Parser.ParseFrom(result.Payload.Span) : throw new ClientException(result);
     }

@@ -258,8 +258,7 @@ public sealed class KeyRoutes
 
     private async Task<KeyEntry?> ReadAsync(byte[] key, ReadMode mode, CancellationToken stop)
     {
-        ClientResult result =
-            await ReadGate.Process.RunAsync(() => _store.ReadAsync(key, mode, stop)).ConfigureAwait(false);
+        ClientResult result = await _store.ReadAsync(key, mode, stop).ConfigureAwait(false);
         return result.IsSuccess ? KeyEntry.Of(result) : throw new ProblemException(Problem.Of(result));
     }
 

@@ -23,8 +23,7 @@ internal sealed class MetaCommands(MemcachedSession session)
             return;
         ClientResult result = flags.Has('T')
             ? await _storage.ReadAndTouchAsync(flags.Key, flags.ExpiryOf('T')).ConfigureAwait(false)
-            : await ReadGate.Process.RunAsync(
-                () => session.Store.ReadAsync(flags.Key, needsVersion: "cChl".Any(flags.Has))).ConfigureAwait(false);
+            : await session.Store.ReadAsync(flags.Key, needsVersion: "cChl".Any(flags.Has)).ConfigureAwait(false);
         if (!result.IsSuccess)
         {
             session.AnswerFailure(result, isQuiet: false);

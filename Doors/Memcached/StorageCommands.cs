@@ -17,7 +17,7 @@ internal sealed class StorageCommands(MemcachedSession session)
 
     /// <summary><c>get KEY...</c>, <c>gets KEY...</c></summary>
     public ValueTask GetAsync(Words words, bool withVersion) => TellAllAsync(
-        words, 1, withVersion, key => ReadGate.Process.RunAsync(() => session.Store.ReadAsync(key, withVersion)));
+        words, 1, withVersion, key => session.Store.ReadAsync(key, withVersion).AsTask());
 
     /// <summary><c>gat EXPTIME KEY...</c>, <c>gats EXPTIME KEY...</c></summary>
     public ValueTask GetAndTouchAsync(Words words, bool withVersion)
@@ -31,7 +31,7 @@ internal sealed class StorageCommands(MemcachedSession session)
     /// <summary>Gives a value another expiry, and tells that value as it was before.</summary>
     public async Task<ClientResult> ReadAndTouchAsync(byte[] key, Exptime expiry)
     {
-        ClientResult seen = await ReadGate.Process.RunAsync(() => session.Store.ReadAsync(key)).ConfigureAwait(false);
+        ClientResult seen = await session.Store.ReadAsync(key).ConfigureAwait(false);
         for (int tries = 0; KeyEntry.Of(seen) is { } entry; tries++)
         {
             var touch = new KeyEdit(key, KvEdit.Touch) { Version = tries < TouchTries ? entry.Version : null };

@@ -135,7 +135,7 @@ internal sealed class ClientRelay(
                 _replies.Fail(caller, Code.TooLarge, $"a relayed request has at most {RequestBytesMax} bytes",
                     "Split the value");
             }
-            else if (count >= RequestsMax || bytes >= _bytesMax)
+            else if ((count >= RequestsMax || bytes >= _bytesMax) && HasItsShare(link))
             {
                 _replies.Fail(caller, Code.Overloaded, "too many relayed requests are waiting", Responder.TryLater);
             }
@@ -148,6 +148,10 @@ internal sealed class ClientRelay(
         }
         return true;
     }
+
+    // A link below its share stays open, so that requests for a silent target cannot shut out those for others.
+    private bool HasItsShare(RelayLink link) =>
+        link.Count >= RequestsMax / _links.Count || link.Bytes >= _bytesMax / _links.Count;
 
     // The target must never see a request differently than the check of rights here has.
     private bool IsWellFormed(ReadOnlySpan<byte> frame)

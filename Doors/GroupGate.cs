@@ -1,0 +1,182 @@
+using System.Collections.Concurrent;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
+using Chorus.Web;
+using Google.Protobuf;
+using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
+
+namespace Chorus.Doors;
+
+/// <summary>
+/// Limits the requests that the front doors have under way at the store. Each group has its own share of the limits,
+/// so that requests for a group that is down leave room for the others. Thread-safe.
+/// </summary>
+/// <param name="groups">Where the requests go.</param>
+/// <param name="limits">For all groups together.</param>
+internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : IShardNetwork
+{
+    private const int TurnsMin = 2;
+
+    // A listing keeps the pages of the groups that have answered while it waits for the last one.
+    private const int ListingBytes = 256 << 10;
+
+    private volatile Shares _shares = new(1, []);
+
+    // Stale reads and fetches need no leader, and a fetch may wait for the disk: none delays another kind.
+    private enum ReadKind
+    {
+        Linearizable,
+        Stale,
+        Fetch,
+    }
+
+    public long NowMs => groups.NowMs;
+
+    public ValueTask<ClientResult> WriteAsync(ShardGroup? group, ReadOnlyMemory<byte> command, ShardCall call) =>
+        group is null ? groups.WriteAsync(null, command, call) : SendAsync(group, command, null, call);
+
+    public ValueTask<ClientResult> ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call)
+    {
+        // This one continues a read that still has its turn, and would wait for itself.
+        bool isRedirected = call is { IsUnrouted: true, Router: null };
+        return !isRedirected && KindOf(query.Span, call) is { } kind
+            ? SendAsync(group, query, kind, call)
+            : groups.ReadAsync(group, query, call);
+    }
+
+    public ValueTask<ClientResult> StatusAsync(ShardGroup? group, ShardCall call) => groups.StatusAsync(group, call);
+
+    public Task DelayAsync(long ms, CancellationToken cancellation) => groups.DelayAsync(ms, cancellation);
+
+    public void Learn(ShardLayout layout)
+    {
+        if (layout.Present.Count() is var count && count != _shares.GroupCount)
+            _shares = new Shares(count, []);
+        groups.Learn(layout);
+    }
+
+    // Null for what needs no turn: the shard map, and a fetch that waits for the first byte of news.
+    private static ReadKind? KindOf(ReadOnlySpan<byte> query, in ShardCall call)
+    {
+        if (KvCommandView.OperationOf(query) == Operation.TopicFetch)
+        {
+            bool waits = ShardCommand.Parse(TopicFetch.Parser, new TopicCommand(query).Body) is { WaitMs: > 0 };
+            return waits ? null : ReadKind.Fetch;
+        }
+        return ShardCommand.IsShardOperation(query) ? null
+            : call.Reads == ReadMode.Stale ? ReadKind.Stale : ReadKind.Linearizable;
+    }
+
+    private static ClientResult Overloaded(ShardGroup? group, string why) => group is null
+        ? new(Code.Overloaded, default, 0, why, "Try again later")
+        : new(
+            Code.Overloaded, default, 0, $"group {group.Name}: {why}",
+            "Try again later; Client shards status shows the groups");
+
+    private async ValueTask<ClientResult> SendAsync(
+        ShardGroup? group, ReadOnlyMemory<byte> body, ReadKind? kind, ShardCall call)
+    {
+        Shares shares = _shares;
+        Share share = shares.OfGroup.GetOrAdd(
+            group?.ClusterId ?? ByteString.Empty, static (_, all) => new Share(all.Limits, all.GroupCount),
+            (Limits: limits, shares.GroupCount));
+        long bytes = ((long)BodyBudget.Copies * body.Length)
+            + (KvCommandView.OperationOf(body.Span) is Operation.List or Operation.ReadMany ? ListingBytes : 0);
+        if (!share.TryEnter(bytes, NowMs))
+            return Overloaded(group, "it does not answer, and too many requests wait for it; nothing was done");
+        bool isAnswered = false;
+        try
+        {
+            ClientResult result = kind is { } read
+                ? await ReadInTurnAsync(share.Turns[(int)read], group, body, call).ConfigureAwait(false)
+                : await groups.WriteAsync(group, body, call).ConfigureAwait(false);
+            isAnswered = result.IsAnswer;
+            return result;
+        }
+        finally
+        {
+            share.Leave(bytes, isAnswered, NowMs);
+        }
+    }
+
+    private async ValueTask<ClientResult> ReadInTurnAsync(
+        SemaphoreSlim turns, ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call)
+    {
+        Task<bool> turn = turns.WaitAsync(limits.Patience, call.Cancellation);
+        await ((Task)turn).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (turn is not { IsCompletedSuccessfully: true, Result: true })
+            return Overloaded(group, "too many reads are waiting");
+        try
+        {
+            return await groups.ReadAsync(group, query, call).ConfigureAwait(false);
+        }
+        finally
+        {
+            turns.Release();
+        }
+    }
+
+    private sealed record Shares(int GroupCount, ConcurrentDictionary<ByteString, Share> OfGroup);
+
+    private sealed class Share(GroupLimits limits, int groupCount)
+    {
+        private readonly Lock _lock = new();
+        private int _requests;
+        private long _bytes;
+        private long? _silentSinceMs;
+
+        /// <summary>By <see cref="ReadKind"/>.</summary>
+        public SemaphoreSlim[] Turns { get; } =
+            [.. ((int[])[1, 2, 2]).Select(part => new SemaphoreSlim(
+                Math.Max(TurnsMin, limits.Reads / part / groupCount)))];
+
+        public bool TryEnter(long bytes, long nowMs)
+        {
+            lock (_lock)
+            {
+                _silentSinceMs ??= nowMs;
+                // One request always passes: it finds out that the group is back.
+                if (groupCount > 1 && _requests > 0 && nowMs - _silentSinceMs >= limits.SilenceMs
+                    && (_requests >= limits.SilentRequests / groupCount
+                        || _bytes + bytes > limits.SilentBytes / groupCount))
+                    return false;
+                (_requests, _bytes) = (_requests + 1, _bytes + bytes);
+                return true;
+            }
+        }
+
+        public void Leave(long bytes, bool isAnswered, long nowMs)
+        {
+            lock (_lock)
+            {
+                (_requests, _bytes) = (_requests - 1, _bytes - bytes);
+                if (isAnswered)
+                    _silentSinceMs = _requests > 0 ? nowMs : null;
+            }
+        }
+    }
+}
+
+/// <summary>What a <see cref="GroupGate"/> divides equally among the groups.</summary>
+internal sealed record GroupLimits
+{
+    /// <summary>
+    /// Linearizable reads at a time; stale reads and fetches get half as many each. The size of a value is known only
+    /// when it has arrived, too late for the memory budget to refuse it.
+    /// </summary>
+    public int Reads { get; init; } = (int)Math.Clamp(MemoryBudget.LimitBytes >> 25, 4, 1 << 16);
+
+    /// <summary>How long a further read waits for its turn; then it is refused as overloaded.</summary>
+    public TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(5);
+
+    /// <summary>A group counts as silent when it has answered no request for this long.</summary>
+    public long SilenceMs { get; init; } = 500;
+
+    /// <summary>Requests that may wait for silent groups; each holds a connection. More are refused at once.</summary>
+    public int SilentRequests { get; init; } = (int)Math.Min(
+        WebServer.ConnectionsMax / 2, MemoryBudget.LimitBytes / (256 << 10));
+
+    /// <summary>The same for the memory of those requests.</summary>
+    public long SilentBytes { get; init; } = MemoryBudget.Process.BytesMax / 2;
+}

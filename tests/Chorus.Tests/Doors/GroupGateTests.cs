@@ -1,0 +1,116 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Doors;
+using Chorus.Tests.Shards;
+using Google.Protobuf;
+
+namespace Chorus.Tests.Doors;
+
+/// <summary>Group "b" answers nothing until the test lets it.</summary>
+public sealed class GroupGateTests : IShardNetwork, IAsyncLifetime
+{
+    private static readonly byte[] Get = new KvCommand { Key = ByteString.CopyFromUtf8("k") }.ToByteArray();
+    private static readonly byte[] List = new KvCommand { Operation = KvCommand.Types.Operation.List }.ToByteArray();
+
+    private readonly TaskCompletionSource<ClientResult> _answerOfB = new();
+    private GroupGate _gate = null!;
+    private ShardGroup _a = null!;
+    private ShardGroup _b = null!;
+    private int _sentToB;
+
+    public long NowMs { get; private set; }
+
+    public async Task InitializeAsync()
+    {
+        var groups = new MemoryGroups("a", "b");
+        await groups.Admin.InitAsync("a", force: false);
+        await groups.Admin.JoinAsync("b", ["b"]);
+        (_a, _b) = (groups.Layout.Find("a")!, groups.Layout.Find("b")!);
+        _gate = new GroupGate(
+            this, new GroupLimits { Reads = 8, Patience = TimeSpan.Zero, SilentRequests = 20, SilentBytes = 2 << 20 });
+        _gate.Learn(groups.Layout);
+    }
+
+    public Task DisposeAsync() => Task.CompletedTask;
+
+    [Fact]
+    public async Task Reads_for_a_group_that_is_down_take_only_its_share_of_the_turns()
+    {
+        Task<ClientResult>[] reads = Many(9, () => _gate.ReadAsync(_b, Get, default));
+        Assert.Equal(4, _sentToB);
+        Assert.Equal("group b: too many reads are waiting", (await reads[^1]).Message);
+        Assert.True((await _gate.ReadAsync(_a, Get, default)).IsOk);
+        _answerOfB.SetResult(default);
+        await Task.WhenAll(reads);
+        Assert.True((await _gate.ReadAsync(_b, Get, default)).IsOk);
+    }
+
+    [Fact]
+    public void Reads_that_wait_for_a_leader_delay_neither_stale_reads_nor_fetches()
+    {
+        Many(4, () => _gate.ReadAsync(_b, Get, default));
+        Many(3, () => _gate.ReadAsync(_b, Get, new ShardCall(ReadMode.Stale)));
+        Many(3, () => _gate.ReadAsync(_b, TopicCommand.Fetch("t", new TopicFetch()), default));
+        Assert.Equal(4 + 2 + 2, _sentToB);
+        Many(50, () => _gate.ReadAsync(_b, TopicCommand.Fetch("t", new TopicFetch { WaitMs = 1 }), default));
+        Assert.Equal(8 + 50, _sentToB);
+    }
+
+    [Theory]
+    [InlineData(10, 10)]
+    [InlineData(100_000, 2)]
+    public async Task Writes_for_a_silent_group_hold_few_connections_and_little_memory(int bytes, int admitted)
+    {
+        byte[] command = new KvCommand { Value = ByteString.CopyFrom(new byte[bytes]) }.ToByteArray();
+        Task<ClientResult>[] first = Many(1, () => _gate.WriteAsync(_b, command, default));
+        NowMs += 1_000;
+        Task<ClientResult>[] writes = Many(30, () => _gate.WriteAsync(_b, command, default));
+        Assert.Equal(admitted, _sentToB);
+        Assert.Equal(Code.Overloaded, (await writes[^1]).Code);
+        Assert.True((await _gate.WriteAsync(_a, command, default)).IsOk);
+        _answerOfB.SetResult(default);
+        await Task.WhenAll([.. first, .. writes]);
+        Assert.All(
+            await Task.WhenAll(Many(30, () => _gate.WriteAsync(_b, command, default))), one => Assert.True(one.IsOk));
+    }
+
+    [Fact]
+    public async Task A_listing_counts_with_the_pages_that_wait_for_the_silent_group()
+    {
+        Many(3, () => _gate.ReadAsync(_b, List, default));
+        NowMs += 1_000;
+        Assert.Contains("does not answer", (await _gate.ReadAsync(_b, List, default)).Message);
+    }
+
+    [Fact]
+    public void A_burst_for_a_group_that_has_just_answered_is_not_limited()
+    {
+        Many(100, () => _gate.WriteAsync(_b, Get, default));
+        Assert.Equal(100, _sentToB);
+    }
+
+    ValueTask<ClientResult> IShardNetwork.WriteAsync(ShardGroup? group, ReadOnlyMemory<byte> command, ShardCall call) =>
+        Ask(group);
+
+    ValueTask<ClientResult> IShardNetwork.ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call) =>
+        Ask(group);
+
+    ValueTask<ClientResult> IShardNetwork.StatusAsync(ShardGroup? group, ShardCall call) => Ask(group);
+
+    Task IShardNetwork.DelayAsync(long ms, CancellationToken cancellation) => Task.CompletedTask;
+
+    void IShardNetwork.Learn(ShardLayout layout)
+    {
+    }
+
+    private static Task<ClientResult>[] Many(int count, Func<ValueTask<ClientResult>> send) =>
+        [.. Enumerable.Range(0, count).Select(_ => send().AsTask())];
+
+    private ValueTask<ClientResult> Ask(ShardGroup? group)
+    {
+        if (group != _b)
+            return default;
+        _sentToB++;
+        return new(_answerOfB.Task);
+    }
+}
