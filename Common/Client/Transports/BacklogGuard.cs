@@ -4,50 +4,66 @@ using Chorus.Common.Storage;
 namespace Chorus.Common.Messaging;
 
 /// <summary>
-/// Limits what libzmq has received on a connection and the loop has not taken yet. libzmq's own limit is off, because
-/// it can abort the process when a full queue's connection ends (docs/design/sockets.md). Owned by the socket's thread.
+/// Limits what libzmq has received on all connections of a socket and the loop has not taken yet. libzmq's own limit is
+/// off, because it can abort the process when a full queue's connection ends (docs/design/sockets.md). Owned by the
+/// socket's thread.
 /// </summary>
 /// <param name="gauge">Knows how much a connection has received.</param>
-/// <param name="messagesMin">A backlog of at most this many messages is accepted at any size.</param>
 /// <param name="frameOverheadBytes">What a frame has on the wire beside its content.</param>
-internal sealed class BacklogGuard(IConnectionGauge gauge, int messagesMin, int frameOverheadBytes)
+internal sealed class BacklogGuard(IConnectionGauge gauge, int frameOverheadBytes)
 {
     // A measurement costs two system calls.
-    private const int MessagesBetweenChecks = 256;
-    private const int BytesBetweenChecks = 4 << 20;
+    private const int MessagesBetweenChecks = 64;
+    private const int BytesBetweenChecks = 256 << 10;
 
     // libzmq's memory for a queued message, however short.
     private const int MessageOverheadBytes = 128;
 
-    private long _timesEmpty;
+    // A connection with less than this fraction of the limit is not the cause, unless there are more connections.
+    private const int SharesMin = 64;
 
-    /// <summary>Memory for the backlog of one connection.</summary>
-    internal long BytesMax { get; init; } = MemoryBudget.Share(16, 256L << 20);
+    private long _timesEmpty = 1;
+
+    // Of the connections that were measured since the socket was empty, also those that have ended.
+    private long _memoryBytes;
+    private int _connections;
+
+    /// <summary>Memory for the backlogs of all connections; more than the window of a leader.</summary>
+    internal long BytesMax { get; init; } = Math.Max(20 << 20, MemoryBudget.Share(16, 256L << 20));
 
     /// <summary>The socket was found empty, so no connection has a backlog.</summary>
-    internal void NoteEmpty() => _timesEmpty++;
+    internal void NoteEmpty() => (_timesEmpty, _memoryBytes, _connections) = (_timesEmpty + 1, 0, 0);
 
     /// <summary>Counts a message that was taken.</summary>
-    /// <returns>Whether it must be dropped to reduce its connection's backlog.</returns>
-    internal bool Drops(ConnectionBacklog backlog, int descriptor, long bytes)
+    /// <returns>Whether it must be dropped to reduce the backlog.</returns>
+    internal bool Drops(ConnectionTraffic traffic, int descriptor, long bytes, long nowMs)
     {
+        // Its connection has ended, so nobody waits for a response.
+        if (!traffic.IsKnown)
+            return _memoryBytes > BytesMax;
+        ConnectionBacklog backlog = traffic.Backlog;
         backlog.MessagesTaken++;
         backlog.BytesTaken += bytes + frameOverheadBytes;
         if (backlog.MessagesTaken >= MessagesBetweenChecks || backlog.BytesTaken >= BytesBetweenChecks)
-            Measure(backlog, descriptor);
-        return backlog.IsOverLimit && backlog.TimesEmpty == _timesEmpty;
+            Measure(backlog, descriptor, nowMs);
+        return _memoryBytes > BytesMax && backlog.TimesEmpty == _timesEmpty
+            && backlog.MemoryBytes > BytesMax / Math.Max(SharesMin, _connections);
     }
 
-    private void Measure(ConnectionBacklog backlog, int descriptor)
+    private void Measure(ConnectionBacklog backlog, int descriptor, long nowMs)
     {
         long read = gauge.TryMeasure(descriptor, out long received, out _)
             ? received - gauge.Unread(descriptor)
             : backlog.BytesRead;
-        // Starting from zero also forgets pings and envelopes, which are received but not counted as taken.
-        long before = backlog.TimesEmpty == _timesEmpty ? backlog.Bytes : 0;
-        backlog.Bytes = Math.Max(0, before + (read - backlog.BytesRead) - backlog.BytesTaken);
+        // Starting from zero also forgets envelopes, which are received but not counted as taken.
+        if (backlog.TimesEmpty != _timesEmpty)
+            (backlog.Bytes, backlog.MemoryBytes, _connections) = (0, 0, _connections + 1);
+        long pingBytes = (nowMs - backlog.MeasuredAtMs) * ConnectionMeter.PingBytesPerSecond / 1_000;
+        backlog.Bytes = Math.Max(0, backlog.Bytes + (read - backlog.BytesRead) - backlog.BytesTaken - pingBytes);
         long messages = backlog.Bytes * backlog.MessagesTaken / backlog.BytesTaken;
-        backlog.IsOverLimit = messages > messagesMin && backlog.Bytes + (messages * MessageOverheadBytes) > BytesMax;
-        (backlog.BytesRead, backlog.TimesEmpty, backlog.MessagesTaken, backlog.BytesTaken) = (read, _timesEmpty, 0, 0);
+        _memoryBytes -= backlog.MemoryBytes;
+        _memoryBytes += backlog.MemoryBytes = backlog.Bytes + (messages * MessageOverheadBytes);
+        (backlog.BytesRead, backlog.TimesEmpty, backlog.MeasuredAtMs) = (read, _timesEmpty, nowMs);
+        (backlog.MessagesTaken, backlog.BytesTaken) = (0, 0);
     }
 }

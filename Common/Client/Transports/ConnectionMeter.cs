@@ -11,19 +11,23 @@ namespace Chorus.Common.Messaging;
 /// <param name="gauge">Knows the connections.</param>
 /// <param name="limits">What may wait.</param>
 /// <param name="cut">Told why a connection was ended.</param>
-internal sealed class ConnectionMeter(IConnectionGauge gauge, ConnectionLimits limits, Action<string> cut)
+internal sealed class ConnectionMeter(
+    IConnectionGauge gauge, ConnectionLimits limits, Action<ConnectionTraffic, string> cut)
 {
+    /// <summary>Pings are no part of a message: what comes as slowly as this is none.</summary>
+    internal const long PingBytesPerSecond = 256;
+
     // A look at one costs a system call, so that of very many only some are looked at each time.
     private const int LinesPerLook = 256;
-
-    // Pings are no part of a message: what comes as slowly as this is none.
-    private const long PingBytesPerSecond = 256;
 
     // Who has taken nothing for so long takes nothing.
     private const long StandstillMs = 1_000;
 
     // Clients that take their answers, if slowly, may have so many times as much waiting, all together.
     private const int TakingFactor = 4;
+
+    // libzmq frees the responses of a connection some time after its end. Until then that allowance is used up.
+    private const long FreeingMs = 2_000;
 
     private readonly Dictionary<int, Line> _byDescriptor = [];
     private readonly List<Line> _lines = [];
@@ -34,6 +38,7 @@ internal sealed class ConnectionMeter(IConnectionGauge gauge, ConnectionLimits l
     private int _next;
     private long _waiting;
     private long _unfinished;
+    private long _strictUntilMs;
 
     /// <summary>Connections that are looked after.</summary>
     internal int Count => _lines.Count;
@@ -110,7 +115,11 @@ internal sealed class ConnectionMeter(IConnectionGauge gauge, ConnectionLimits l
         while (_unfinished > limits.MessageBytesInAllMax && _lines.MaxBy(static line => line.Unfinished) is { } longest)
             End(longest, "held the largest share of unfinished messages");
         while (_waiting > limits.WaitingBytesInAllMax && FindMost(nowMs) is { } most)
+        {
+            if (_waiting / TakingFactor > limits.WaitingBytesInAllMax)
+                _strictUntilMs = nowMs + FreeingMs;
             End(most, $"left {most.Waiting >> 20} MiB of responses unread, of {_waiting >> 20} MiB for all clients");
+        }
     }
 
     // What libzmq held at the look before, and what is still no whole message, though all whole ones have been taken.
@@ -158,7 +167,7 @@ internal sealed class ConnectionMeter(IConnectionGauge gauge, ConnectionLimits l
         Line? most = null;
         foreach (Line line in _lines)
         {
-            bool mayEnd = nowMs - line.StandsSinceMs >= StandstillMs
+            bool mayEnd = nowMs - line.StandsSinceMs >= StandstillMs || nowMs < _strictUntilMs
                 || _waiting / TakingFactor > limits.WaitingBytesInAllMax;
             if (mayEnd && line.Waiting > (most?.Waiting ?? 0))
                 most = line;
@@ -171,7 +180,7 @@ internal sealed class ConnectionMeter(IConnectionGauge gauge, ConnectionLimits l
         if (gauge.Identify(line.Descriptor) == line.Cookie)
         {
             gauge.End(line.Descriptor);
-            cut(why);
+            cut(line.Traffic, why);
         }
         Remove(line);
     }

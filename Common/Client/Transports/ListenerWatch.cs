@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using Chorus.Common.Replica;
 using Microsoft.Extensions.Logging;
 
@@ -22,6 +23,8 @@ internal sealed class ListenerWatch : IDisposable
     // A socket that never is empty is looked after, too, whenever each of its connections has had several turns.
     private const int MessagesBetweenLooks = 1_024;
 
+    private const int CutRememberedMax = 4_096;
+
     private const int CallerLookups = 5;
     private const int CallerLookupPauseMs = 200;
 
@@ -41,7 +44,10 @@ internal sealed class ListenerWatch : IDisposable
     private readonly SocketCounters _counters;
     private readonly ConnectionMeter _meter;
     private readonly LogThrottle _told = new();
+    private readonly HashSet<int> _cut = [];
+    private readonly long _bytesBetweenLooks;
     private BacklogGuard? _backlog;
+    private long _sentBytes;
     private long _lookAtMs;
     private int _messages;
     private int _removals;
@@ -54,6 +60,7 @@ internal sealed class ListenerWatch : IDisposable
         _counters = socket.Context.Counters;
         _endpoint = endpoint;
         _logger = logger;
+        _bytesBetweenLooks = limits.WaitingBytesInAllMax / 2;
         IConnectionGauge gauge = socket.Direct ?? (IConnectionGauge)new SystemGauge(endpoint.Port);
         _meter = new ConnectionMeter(gauge, limits, NoteCut);
     }
@@ -96,8 +103,7 @@ internal sealed class ListenerWatch : IDisposable
             if (guardsBacklog)
             {
                 watch._backlog = new BacklogGuard(
-                    new SystemGauge(local.Port), options.ReceiveQueueFrames,
-                    FrameHeaderBytes + (context.Gate is null ? 0 : CurveBytes));
+                    new SystemGauge(local.Port), FrameHeaderBytes + (context.Gate is null ? 0 : CurveBytes));
             }
             return socket;
         }
@@ -129,20 +135,48 @@ internal sealed class ListenerWatch : IDisposable
     /// <param name="moreBytes">The length of its other frames.</param>
     internal bool Sheds(ConnectionTraffic traffic, ZmqMessage frame, int moreBytes = 0)
     {
-        if (_backlog is null || !traffic.IsKnown
-            || !_backlog.Drops(traffic.Backlog, frame.Descriptor, frame.Length + moreBytes))
-        {
+        if (_backlog is null)
             return false;
-        }
+        long nowMs = Environment.TickCount64;
+        if (!_backlog.Drops(traffic, frame.Descriptor, frame.Length + moreBytes, nowMs))
+            return false;
         // Once for each measurement, so that dropping stays cheap.
-        if (traffic.Backlog.MessagesTaken == 0 && _told.Tell(
-            BacklogCause, Environment.TickCount64,
-            $"dropping messages of a connection on {_endpoint}, because more than {_backlog.BytesMax >> 20} MiB of "
-                + "them wait: its sender must wait for responses") is { } told)
+        if (traffic is { IsKnown: true, Backlog.MessagesTaken: 0 } && _told.Tell(
+            BacklogCause, nowMs,
+            $"dropping messages of {traffic.Address} on {_endpoint}, because more than {_backlog.BytesMax >> 20} MiB "
+                + "of messages wait there: their senders must wait for responses") is { } told)
         {
             MessagingLog.ConnectionTrouble(_logger, told);
         }
         return true;
+    }
+
+    /// <summary>
+    /// Whether a message is left over from a connection that was cut. libzmq frees the unread responses of that
+    /// connection only when all its messages have been taken, so they are dropped quickly.
+    /// </summary>
+    /// <param name="traffic">What <see cref="Taken"/> returned; a new connection may have the same descriptor.</param>
+    /// <param name="routingId">Of the message.</param>
+    internal bool IsOfCutConnection(ConnectionTraffic traffic, ReadOnlySpan<byte> routingId)
+    {
+        if (_backlog is null || routingId is not [0, _, _, _, _])
+            return false;
+        int number = BinaryPrimitives.ReadInt32BigEndian(routingId[1..]);
+        if (_cut.Contains(number))
+            return true;
+        traffic.RoutingNumber = number;
+        return false;
+    }
+
+    /// <summary>Notes bytes that were handed to a connection. Large responses can fill the memory between looks.
+    /// </summary>
+    internal void Sent(ConnectionTraffic traffic, int bytes)
+    {
+        traffic.BytesSent += bytes;
+        if ((_sentBytes += bytes) < _bytesBetweenLooks)
+            return;
+        _sentBytes = 0;
+        _meter.Look(Environment.TickCount64, isSettled: false);
     }
 
     /// <summary>
@@ -270,8 +304,12 @@ internal sealed class ListenerWatch : IDisposable
             TaskScheduler.Default);
     }
 
-    private void NoteCut(string why)
+    private void NoteCut(ConnectionTraffic traffic, string why)
     {
+        if (_cut.Count == CutRememberedMax)
+            _cut.Clear();
+        if (traffic.RoutingNumber is { } number)
+            _cut.Add(number);
         _counters.CountCut();
         if (_told.Tell(CutCause, Environment.TickCount64, $"closed a connection on {_endpoint} that {why}") is { } told)
             MessagingLog.ConnectionTrouble(_logger, told);

@@ -1,5 +1,7 @@
+using System.Buffers;
 using System.ComponentModel;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Storage;
 using Google.Protobuf;
@@ -18,6 +20,12 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
 {
     // So many bad messages in a row end a call, so that a flood of them cannot hold the loop.
     private const int GarbagePerCallMax = 64;
+
+    // A backlog shrinks only if its messages are dropped faster than they arrive.
+    private const int DropsPerCallMax = 16_384;
+
+    // Shorter frames of a backlog get no response, which would cost more than it cost to send them.
+    private const int RefusedBytesMin = 512;
 
     private readonly RouterSocket _socket;
     private readonly ListenerWatch _watch;
@@ -83,7 +91,7 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
     {
         connection = null!;
         frame = default;
-        for (int attempts = 0; attempts < GarbagePerCallMax; attempts++)
+        for (int attempts = 0, drops = 0; attempts - drops < GarbagePerCallMax && drops < DropsPerCallMax; attempts++)
         {
             if (!_socket.TryReceiveFrame(_identity))
             {
@@ -100,8 +108,12 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
                 continue;
             }
 
-            if (_watch.Sheds(traffic, _frame))
+            if (_watch.IsOfCutConnection(traffic, _identity.Span) || Sheds(traffic))
+            {
+                drops++;
                 continue;
+            }
+
             if (!_watch.Admits(_frame, out TrustedKey? holder))
                 continue;
             if (Signpost?.Redirect(_frame.Span) is { } answer)
@@ -144,7 +156,7 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
         if (!sent)
             DroppedTotal++;
         else if (connection.Traffic is { } traffic)
-            traffic.BytesSent += frame.Length;
+            _watch.Sent(traffic, frame.Length);
         _clients.Answered(connection);
     }
 
@@ -155,6 +167,29 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
         _socket.Dispose();
         _identity.Dispose();
         _frame.Dispose();
+    }
+
+    // Large requests are refused rather than dropped, so that a client with a burst of them tries again.
+    private bool Sheds(ConnectionTraffic traffic)
+    {
+        if (!_watch.Sheds(traffic, _frame))
+            return false;
+        if (!RelayFormat.TryUnwrap(_frame.Span, out _, out ReadOnlySpan<byte> requests))
+            requests = _frame.Span;
+        if (_takesJoins || requests.Length < RefusedBytesMin || TextCommand.IsText(requests))
+            return true;
+        var responses = new ArrayBufferWriter<byte>();
+        for (var reader = new WireReader(requests); reader.Read();)
+        {
+            if (!reader.IsDelimited || responses.WrittenCount > requests.Length / 8)
+                return true;
+            WireWriter.AppendResponse(
+                responses, RelayFormat.IdOf(reader.Bytes), Code.Overloaded, default, "too many requests are waiting",
+                "Try again later", "", 0);
+        }
+        _socket.TryAnswer(_identity.Span, [responses.WrittenSpan.ToArray()], _envelope.ToArray());
+        _watch.Sent(traffic, responses.WrittenCount);
+        return true;
     }
 
     // A question in an envelope is answered in the same one, in one frame: so it is a connection of its own.

@@ -49,11 +49,14 @@ internal sealed class ConnectionTraffic
     /// <summary>Whether the connection has ended.</summary>
     public bool IsEnded { get; set; }
 
+    /// <summary>The number in the routing id that the socket has made for it; null if there is none.</summary>
+    public int? RoutingNumber { get; set; }
+
     /// <summary>Whole messages taken from it.</summary>
     public long MessagesTaken { get; set; }
 
     /// <summary>What waits to be taken from it; only over libzmq.</summary>
-    public ConnectionBacklog Backlog => field ??= new();
+    public ConnectionBacklog Backlog { get; } = new();
 
     /// <summary>Bytes handed over to be sent on it.</summary>
     public long BytesSent { get; set; }
@@ -71,8 +74,11 @@ internal sealed class ConnectionBacklog
     /// <summary>The backlog at the last measurement, in bytes on the wire.</summary>
     public long Bytes { get; set; }
 
-    /// <summary>Whether that was too much.</summary>
-    public bool IsOverLimit { get; set; }
+    /// <summary>The memory that it took.</summary>
+    public long MemoryBytes { get; set; }
+
+    /// <summary>When that was, as <see cref="Environment.TickCount64"/>.</summary>
+    public long MeasuredAtMs { get; set; } = Environment.TickCount64;
 
     /// <summary>All bytes that the socket had read from the connection by then.</summary>
     public long BytesRead { get; set; }

@@ -1,5 +1,8 @@
 using Chorus.Common.Feed;
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Google.Protobuf;
 
 namespace Chorus.Tests.Messaging;
 
@@ -62,6 +65,38 @@ public sealed class FullQueueTests : IDisposable
             },
             "the last request");
         Assert.InRange(taken, 1, Sent - 100_000);
+    }
+
+    [LinuxFact]
+    [Trait("Run", "long")]
+    public void Large_requests_beyond_the_limit_of_the_backlog_are_refused_so_that_their_client_tries_again()
+    {
+        using var server = new ZmqClientTransport(_context, AnyPort);
+        var request = new Request { Id = 7, Write = ByteString.CopyFrom(new byte[1 << 20]) };
+        byte[] frame = new Requests { Requests_ = { request } }.ToByteArray();
+        using var client = new RawSubscriber(server.LocalEndpoint, type: "DEALER");
+        for (int i = 0; i < 300; i++)
+            client.SendMessage(frame);
+        Waiting.Until(() => AcceptedConnections.UnreadAt(server.LocalEndpoint.Port) == 0, "libzmq has read everything");
+        Assert.True(server.TryReceive(out _, out _));
+        Response response = Assert.Single(Responses.Parser.ParseFrom(client.ReadShortMessage()).Responses_);
+        Assert.Equal((7ul, Code.Overloaded), (response.Id, response.Code));
+    }
+
+    [LinuxFact]
+    public void A_client_that_does_not_read_is_cut_off_before_the_next_look_and_its_other_requests_are_dropped()
+    {
+        var options = new ZmqTransportOptions { WaitingBytesInAllMax = 1 << 20 };
+        using var server = new ZmqClientTransport(_context, AnyPort, options: options);
+        using var deaf = new RawSubscriber(server.LocalEndpoint, type: "DEALER");
+        for (int i = 0; i < 100; i++)
+            deaf.SendMessage([1]);
+        ClientConnection asker = null!;
+        Waiting.Until(() => server.TryReceive(out asker, out _), "a request");
+        for (int i = 0; i < 20; i++)
+            server.Send(asker, new byte[1 << 20]);
+        Assert.True(asker.Traffic!.IsEnded);
+        Assert.False(server.TryReceive(out _, out _));
     }
 
     [Fact]

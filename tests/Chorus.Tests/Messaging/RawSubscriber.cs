@@ -30,7 +30,7 @@ internal sealed class RawSubscriber : IDisposable
         _stream.ReadExactly(new byte[64]);
         byte[] socketType = Encoding.ASCII.GetBytes(type);
         Send(Command, [5, .. "READY"u8, 11, .. "Socket-Type"u8, 0, 0, 0, (byte)socketType.Length, .. socketType]);
-        ReadFrame();
+        ReadFrame(Command);
     }
 
     /// <summary>Whether the publisher has closed the connection, after what it had sent is read.</summary>
@@ -153,6 +153,9 @@ internal sealed class RawSubscriber : IDisposable
         return (flags & Command) != 0;
     }
 
+    /// <summary>Reads a message of one frame with up to 255 bytes.</summary>
+    public byte[] ReadShortMessage() => ReadFrame(0);
+
     public void Dispose() => _tcp.Dispose();
 
     private void Send(byte flags, ReadOnlySpan<byte> body)
@@ -164,10 +167,11 @@ internal sealed class RawSubscriber : IDisposable
         _stream.Write(frame);
     }
 
-    private void ReadFrame()
+    private byte[] ReadFrame(byte flags)
     {
-        int flags = _stream.ReadByte();
-        Assert.Equal(Command, flags);
-        _stream.ReadExactly(new byte[_stream.ReadByte()]);
+        Assert.Equal(flags, _stream.ReadByte());
+        byte[] frame = new byte[_stream.ReadByte()];
+        _stream.ReadExactly(frame);
+        return frame;
     }
 }

@@ -140,6 +140,12 @@ internal sealed class PendingReads(
         while (_answerBytesLeft > 0 && IsServable(reads, applied))
         {
             PendingRead read = reads.Peek();
+            // A client that has gone may have left thousands of reads of large values before those of others.
+            if (read.Target.Connection.Traffic is { IsEnded: true })
+            {
+                Answer(read, Code.Overloaded, default, "the connection has ended", applied);
+                continue;
+            }
             _answer.ResetWrittenCount();
             timeMicros ??= Clock?.MicrosAt(applied) ?? 0;
             Code code = stateMachine.QueryAt(timeMicros.Value, read.Query, _answer, out string message);
