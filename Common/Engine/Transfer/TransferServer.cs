@@ -206,7 +206,10 @@ public sealed class TransferServer : IDisposable
         }
         if (serving is null)
         {
-            Refuse(connection, open with { ClusterId = extent?.ClusterId ?? Guid.Empty }, refusal!);
+            // A backup or a new Logger asks every member for a snapshot, and takes the log if there is none.
+            bool isUsual = open.Content == TransferContent.Snapshot
+                && refusal!.Code is TransferRefusal.NotServed or TransferRefusal.NotYetThere;
+            Refuse(connection, open with { ClusterId = extent?.ClusterId ?? Guid.Empty }, refusal!, !isUsual);
             return;
         }
         connection.Outstanding++;
