@@ -29,6 +29,10 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
         "Check that a replica is running, and that this machine reaches its feed port; it resumes automatically. "
             + "If it should follow another logger, name that one with -upstream";
 
+    private const string MinorityCure =
+        "Check that the other replicas are running, and that this machine reaches their feed ports; it resumes "
+            + "automatically";
+
     // Longer than a subscriber needs to leave a stalled source and to try the next one.
     private const long StallMicros = 10_000_000;
 
@@ -47,7 +51,7 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
         bool isFetching = fetch is { IsActive: true };
         _commit = isFetching ? _commit : follower.Commit;
         bool isStalled = IsStalled(isFetching, nowMicros);
-        bool isIsolated = IsIsolated(nowMicros);
+        bool isIsolated = IsIsolated(membership.Latest, nowMicros);
         (string state, string why, string cure) = (isRemoved, fetch) switch
         {
             (true, _) => ("removed", RemovedWhy, RemovedCure),
@@ -59,6 +63,9 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
             _ when isStalled && follower.Why.Length == 0 => Stall(),
             _ when follower is { State: FollowerState.Searching, Why.Length: > 0, Counters.MessagesForeign: > 0 } =>
                 ("searching", follower.Why, ForeignCure),
+            _ when isIsolated && follower.Heard.Any(source => source.Role != FeedRole.Logger) => (
+                "searching", "it hears only a minority of the voters, which has no leader and no new records",
+                MinorityCure),
             _ when isIsolated => (
                 "searching", $"it hears only other loggers, which have no new records: {follower.Troubles}",
                 follower.Counters.MessagesForeign > 0 ? ForeignCure : IsolatedCure),
@@ -88,11 +95,14 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
         return nowMicros - _progressMicros >= StallMicros;
     }
 
-    // Loggers that have lost the replicas follow each other, and each finds the other's feed alive.
-    private bool IsIsolated(long nowMicros)
+    // Loggers that have lost the replicas follow each other, and each finds the other's feed alive. So is the feed of
+    // a replica that is cut off from the majority.
+    private bool IsIsolated(Configuration members, long nowMicros)
     {
         if (_connectedMicros is null || follower.State != FollowerState.Live || log.LastIndex != _position
-            || follower.Heard.Any(source => source.Role != FeedRole.Logger || source.Who.IsPreferred))
+            || follower.Heard.Any(source => source.Role == FeedRole.Leader || source.Who.IsPreferred)
+            || 2 * follower.Heard.Count(source => members.Voters.Any(voter => voter.Value == source.Who.Id))
+                > members.Voters.Count)
             (_position, _connectedMicros) = (log.LastIndex, nowMicros);
         return nowMicros - _connectedMicros >= StallMicros;
     }

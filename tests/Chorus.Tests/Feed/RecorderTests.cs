@@ -359,6 +359,27 @@ public sealed class RecorderTests
         Assert.Equal(("live", ""), (world.Following.Newest!.State, world.Following.Newest.Why));
     }
 
+    [Theory]
+    [InlineData(FeedRole.Follower, "searching")]
+    [InlineData(FeedRole.Leader, "live")]
+    public void A_logger_that_hears_only_a_minority_without_a_leader_does_not_claim_to_record(
+        FeedRole role, string state)
+    {
+        Configuration members = RecorderWorld.Cluster(true, "a", "b", "c");
+        using var world = new RecorderWorld(Records(100, (1, ConfigurationCodec.Encode(members))));
+        world.Add("a", role, 10);
+        FakeSource second = world.Add("b", FeedRole.Follower, 10);
+        world.Start(members);
+        world.Pass(20 * Second);
+        Assert.Equal("live", world.Following.Newest!.State);
+
+        second.IsUp = false;
+        world.Pass(15 * Second);
+
+        FollowingReport report = world.Following.Newest!;
+        Assert.Equal((state, state != "live"), (report.State, report.Why.Contains("minority")));
+    }
+
     [Fact]
     public void Draining_makes_everything_durable_and_writes_the_commit_index_down()
     {
