@@ -38,11 +38,18 @@ internal sealed class VerifyCommand
     private int Run(ParseResult parsed, CancellationToken stop)
     {
         bool asJson = parsed.GetValue(ToolFlags.Format) == ToolFormat.Json;
+        string[] paths = [.. parsed.GetValue(_folders)!.Where(path => !IsOtherFile(path))];
+        if (paths.Length == 0)
+        {
+            throw ChorusException.Failed(
+                "applied_log", $"{string.Join(", ", parsed.GetValue(_folders)!)}: not a log, so nothing was verified",
+                "Name a folder, or a file that -logfolder wrote");
+        }
         using var json = new Utf8JsonWriter(_context.Output, RecordJson.Options);
         if (asJson)
             json.WriteStartArray();
         bool damaged = false;
-        foreach (string path in parsed.GetValue(_folders)!)
+        foreach (string path in paths)
         {
             IReadOnlyList<string> files = AppliedLogReader.Find(path);
             foreach (string file in files)
@@ -76,6 +83,10 @@ internal sealed class VerifyCommand
         }
         return damaged ? ExitCodes.Corruption : ExitCodes.Ok;
     }
+
+    // Such as the lock among the files of a -logfolder, which would pass for a log without records.
+    private static bool IsOtherFile(string path) => File.Exists(path) && Path.GetExtension(path) != ".log"
+        && new FileInfo(path).Length < RecordHeader.SizeBytes;
 
     private static FolderVerdict Verify(LogFolder folder, CancellationToken stop)
     {

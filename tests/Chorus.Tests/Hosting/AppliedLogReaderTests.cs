@@ -65,6 +65,17 @@ public sealed class AppliedLogReaderTests : IDisposable
     }
 
     [Fact]
+    public void The_lock_is_not_verified_as_a_log()
+    {
+        string file = Path.Combine(_folder.FullName, "n0-applied.lock");
+        File.WriteAllText(file, "");
+        File.WriteAllText(FirstFile, "");
+
+        Assert.Contains("not a log", ToolRun.Of("verify", file).Error, StringComparison.Ordinal);
+        Assert.Equal(["ok"], Verdicts(ToolRun.Of("verify", file, FirstFile, "-o", "json")));
+    }
+
+    [Fact]
     public void A_folder_with_several_logs_is_not_dumped_as_one()
     {
         Write("n0", 1);
