@@ -167,6 +167,13 @@ groups:
         annotations:
           summary: "{{ $labels.observer }} does not record"
           description: Client status names the cause. Fix it before the replicas remove the records that it needs.
+      - alert: ChorusArchiveImpaired
+        expr: chorus_archive_damaged_files + chorus_archive_stopped > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.observer }} lacks message files, or cannot store messages"
+          description: Client status names the cause. Fix it before the replicas trim the messages.
       - alert: ChorusClockDiffers
         expr: chorus_clock_ahead_seconds < -1
         for: 5m

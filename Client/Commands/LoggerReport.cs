@@ -33,15 +33,17 @@ internal static class LoggerReport
             : ExitCodes.Ok;
     }
 
-    /// <summary>A sentence for each logger that answers and does not record.</summary>
+    /// <summary>A sentence for each logger that answers and does not record, or whose archive is impaired.</summary>
     public static IEnumerable<string> Problems(IReadOnlyList<LoggerStatus> loggers) =>
         from logger in loggers
-        where logger.Trouble is not null
-        select $"{logger.Id ?? logger.Address} is not recording ({logger.Trouble})";
+        let problem = logger.Trouble is { } trouble ? $"is not recording ({trouble})" : logger.ArchiveTrouble?.Text
+        where problem is not null
+        select $"{logger.Id ?? logger.Address} {problem}";
 
     /// <summary>The fix that the first of them names; null if none does.</summary>
-    public static string? Cure(IReadOnlyList<LoggerStatus> loggers) =>
-        loggers.Select(logger => logger.Following?.Cure).FirstOrDefault(cure => !string.IsNullOrEmpty(cure));
+    public static string? Cure(IReadOnlyList<LoggerStatus> loggers) => loggers
+        .SelectMany(logger => (string?[])[logger.Following?.Cure, logger.ArchiveTrouble?.Cure])
+        .FirstOrDefault(cure => !string.IsNullOrEmpty(cure));
 
     /// <summary>A table, and below it why those record nothing that do not.</summary>
     public static IEnumerable<string> Lines(IReadOnlyList<LoggerStatus> loggers)

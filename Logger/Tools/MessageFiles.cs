@@ -1,6 +1,8 @@
 using Chorus.Common.Backup;
+using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
 
@@ -9,8 +11,8 @@ namespace Chorus.Logger.Tools;
 /// <summary>Counts and verifies the message files of a folder.</summary>
 internal sealed class MessageFiles(LogFolder folder)
 {
-    private const string Remedy = "A replica fetches it again, and so does a logger when it is read or the next run "
-        + "of a backup, while another node has it. Otherwise copy it from a backup";
+    private const string Remedy = "A running replica or logger fetches it again, and so does the next run of a backup, "
+        + "while another node has it. Otherwise copy it from a backup";
 
     private readonly TopicFolder _storage = new(folder.Storage);
 
@@ -34,12 +36,15 @@ internal sealed class MessageFiles(LogFolder folder)
         return this;
     }
 
-    /// <summary>Verifies every batch; of a backup also that its state lacks none.</summary>
+    /// <summary>Verifies every batch, and that the files hold what the snapshot or a logger's index lists.</summary>
     /// <exception cref="LogCorruptionException">A file is damaged or missing.</exception>
     public void Verify(CancellationToken stop)
     {
+        bool isLogger = folder.Identity is { IsObserver: true, NodeId: not BackupRun.NodeName };
+        // Before the files, which a running process only extends or removes.
+        ExtentPrefix[] listed = isLogger ? Archived() : OfSnapshot();
         ExtentKey[] keys = [.. Keys()];
-        Dictionary<ExtentKey, int> valid = [];
+        Dictionary<ExtentKey, ExtentPrefix> valid = [];
         foreach ((int at, ExtentKey key) in keys.Index())
         {
             stop.ThrowIfCancellationRequested();
@@ -48,19 +53,69 @@ internal sealed class MessageFiles(LogFolder folder)
                 continue;
             (Files, Bytes, Messages) = (Files + 1, Bytes + prefix.Bytes, Messages + prefix.End - key.First);
             Gaps += !isLast && prefix.End < keys[at + 1].First ? 1 : 0;
-            valid[key] = prefix.Bytes;
+            valid[key] = prefix;
         }
-        if (folder.Identity is { IsObserver: true, NodeId: BackupRun.NodeName }
-            && SnapshotStore.Indexes(folder.Storage).Take(1).ToArray() is [var index]
-            && SnapshotExtents.Read(folder.Storage, SnapshotNames.Of(index))
-                .Exists(extent => valid.GetValueOrDefault(ExtentKey.Of(extent)) < extent.Bytes)
-            // Only the replay tells whether the log has trimmed them.
-            && StateReplay.Run(folder.Location, LogIndex.Max(index, folder.Extent.Limit.Index), false, stop).Messages
-                is { Lack: { } lack } messages)
+        // An index knows only the length of a file that its logger has not read yet.
+        ExtentPrefix[] lacking =
+        [
+            .. listed.Where(one => valid.GetValueOrDefault(one.Key) is var found
+                && (found.Bytes < one.Bytes || (found.Bytes == one.Bytes && one.End > one.Key.First && found != one))),
+        ];
+        if (lacking.Length > 0 && isLogger)
+            CheckArchived(lacking, valid);
+        else if (lacking.Length > 0)
+            CheckNeeded(stop);
+    }
+
+    private ExtentPrefix[] OfSnapshot()
+    {
+        try
         {
-            throw new LogCorruptionException(
-                $"{lack}. Run Client backup again", PathOf(ExtentKey.Of(messages.Missing[0])));
+            return SnapshotStore.Indexes(folder.Storage).Take(1).ToArray() is [var index]
+                ? [.. SnapshotExtents.Read(folder.Storage, SnapshotNames.Of(index)).Select(ExtentPrefix.Of)]
+                : [];
         }
+        catch (FileNotFoundException)
+        {
+            // A running replica has replaced it.
+            return OfSnapshot();
+        }
+    }
+
+    private ExtentPrefix[] Archived()
+    {
+        LogCorruptionException Damaged(IStorage storage, string name) => new(
+            $"{Path.Combine(storage.Location, name)} is damaged. The logger writes it again when it starts.",
+            Path.Combine(storage.Location, name));
+        _ = ArchiveFile.LoadCatalog(_storage) ?? throw Damaged(_storage, ArchiveFile.Catalog);
+        ArchiveIndex index = ArchiveFile.LoadIndex(folder.Storage) ?? throw Damaged(folder.Storage, ArchiveFile.Index);
+        return [.. index.Partitions.SelectMany(one => one.Extents, ArchiveLoader.ContentOf)];
+    }
+
+    // A running logger may have removed them for its limit meanwhile.
+    private void CheckArchived(ExtentPrefix[] lacking, Dictionary<ExtentKey, ExtentPrefix> valid)
+    {
+        if (lacking.IntersectBy(Archived().Select(one => one.Key), one => one.Key).ToArray() is not [var first, ..] all)
+            return;
+        string path = PathOf(first.Key);
+        string what = !valid.TryGetValue(first.Key, out ExtentPrefix found) ? "is missing"
+            : found.Bytes < first.Bytes ? $"holds only {found.Bytes} of its {first.Bytes} bytes"
+            : "holds other messages than were archived";
+        string others = all.Length > 1 ? $", and {Plural.Grouped(all.Length - 1, "more file")} likewise" : "";
+        throw new LogCorruptionException($"{path} {what}{others}. {Remedy}.", path, found.Bytes);
+    }
+
+    // Only the replay tells whether the log has trimmed them.
+    private void CheckNeeded(CancellationToken stop)
+    {
+        LogIndex? end = folder.Identity is { IsObserver: true }
+            ? LogIndex.Max(SnapshotStore.Indexes(folder.Storage).First(), folder.Extent.Limit.Index)
+            : null;
+        if (StateReplay.Run(folder.Location, end, false, stop).Messages is not { Lack: { } lack } messages)
+            return;
+        throw new LogCorruptionException(
+            $"{lack}. {(end is null ? $"{Remedy}." : "Run Client backup again")}",
+            PathOf(ExtentKey.Of(messages.Missing[0])));
     }
 
     private string PathOf(ExtentKey key) => Path.Combine(_storage.Location, key.FileName);
@@ -80,8 +135,8 @@ internal sealed class MessageFiles(LogFolder folder)
         byte[] bytes;
         try
         {
-            using IStorageFile file = _storage.Open(key.FileName, writable: false);
-            bytes = new byte[Math.Min(file.Length, 16 << 20)];
+            using IStorageFile file = _storage.OpenCold(key.FileName);
+            bytes = new byte[Math.Min(file.Length, ArchiveLoader.FileBytesMax)];
             Array.Resize(ref bytes, file.Read(0, bytes));
         }
         catch (FileNotFoundException)

@@ -12,7 +12,6 @@ internal sealed class MessageDownload
 {
     private readonly TopicFolder _folder;
     private readonly TopicPeers _peers;
-    private readonly ExtentCopier _copier;
     private readonly IStorage _directory;
     private readonly SourceChoice _sources;
     private readonly Dictionary<ExtentKey, int> _held = [];
@@ -22,26 +21,30 @@ internal sealed class MessageDownload
     {
         (_directory, _sources, _folder) = (directory, sources, new TopicFolder(directory));
         _peers = new TopicPeers(pump, clock, sources.ClusterId);
-        _copier = new ExtentCopier(_folder, _peers.Call);
     }
 
     /// <summary>Bytes received.</summary>
-    public long Bytes => _copier.Bytes;
+    public long Bytes { get; private set; }
 
-    /// <summary>Verifies the files that are there, completes them, and makes them durable.</summary>
+    /// <summary>Verifies the files on the disk, completes them, and makes them durable.</summary>
     /// <returns>The extents that are still incomplete, and whether the cluster has trimmed them.</returns>
     public List<(ExtentInfo Extent, bool IsTrimmed)> Run(IEnumerable<ExtentInfo> extents)
     {
         List<(ExtentInfo, bool)> missing = [];
+        using var writer = new ExtentWriter(_folder);
+        var copier = new ExtentCopier(_folder, writer, _peers.Call);
         // The oldest are the next to be trimmed.
         foreach (ExtentInfo extent in extents.OrderBy(extent => extent.LastMicros))
         {
-            if (TryComplete(extent))
+            // An earlier run may have ended before its sync.
+            writer.Adopt(ExtentKey.Of(extent));
+            if (copier.TryComplete(ExtentPrefix.Of(extent), Addresses()))
                 _held[ExtentKey.Of(extent)] = (int)extent.Bytes;
             else
-                missing.Add((extent, _copier.WasTrimmed));
+                missing.Add((extent, copier.WasTrimmed));
         }
-        _folder.SyncDirectory();
+        writer.Sync();
+        Bytes += copier.Bytes;
         return missing;
     }
 
@@ -71,18 +74,8 @@ internal sealed class MessageDownload
             HeldFile.Save(_folder, HeldFile.Encode(_sources.ClusterId, _held));
     }
 
-    private bool TryComplete(ExtentInfo extent)
-    {
-        (ExtentKey key, int bytes) = (ExtentKey.Of(extent), (int)extent.Bytes);
-        string[] sources =
-            [.. _sources.Sources.Select(source => source.Address).OrderBy(source => !_peers.IsResponding(source))];
-        ExtentPrefix prefix = _copier.Copy(ExtentReader.Verify(_folder, key, bytes), bytes, sources);
-        // Valid batches that do not add up to the extent are of another history.
-        if (prefix.Bytes == bytes && !prefix.Is(extent))
-            prefix = _copier.Copy(ExtentPrefix.Empty(key), bytes, sources);
-        ExtentCopier.Sync(_folder, key);
-        return prefix.Is(extent);
-    }
+    private string[] Addresses() =>
+        [.. _sources.Sources.Select(source => source.Address).OrderBy(source => !_peers.IsResponding(source))];
 }
 
 /// <summary>Names missing messages in an error.</summary>

@@ -2,6 +2,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Common.Recovery;
 using Chorus.Raft;
 
 namespace Chorus.Common.Backup;
@@ -107,13 +108,7 @@ internal sealed class ReplayedMessages(
     private void Copy(ExtentInfo extent, ExtentWriter writer)
     {
         stop.ThrowIfCancellationRequested();
-        var read = new ExtentRead { Extent = extent, BytesMax = extent.Bytes };
-        while (read.BytesMax > 0 && ExtentReader.ReadPiece(_source, read).Data is { IsEmpty: false } piece)
-        {
-            writer.Write(ExtentKey.Of(extent), (int)read.Position, piece.Span);
-            read.Position += (uint)piece.Length;
-            read.BytesMax -= (uint)piece.Length;
-        }
+        ExtentCopier.CopyFile(_source, writer, ExtentKey.Of(extent), (int)extent.Bytes);
     }
 
     // Writes only what the final state keeps, which may be a small part of a Logger's log.

@@ -170,8 +170,11 @@ public sealed record ClusterPicture
                 Applied = logger?.Description?.LastIndex ?? member.MatchIndex,
                 LagEntries = isLagKnown ? member.LagEntries : null,
                 LagSeconds = isLagKnown ? SecondsOf(member) : null,
-                Trouble = string.Join(". ", new[] { logger?.Following?.Why, logger?.Following?.Cure }
-                    .Where(text => !string.IsNullOrEmpty(text))),
+                Trouble = string.Join(". ", new[]
+                {
+                    logger?.Following?.Why, logger?.Following?.Cure, logger?.ArchiveTrouble?.Text,
+                    logger?.ArchiveTrouble?.Cure,
+                }.Where(text => !string.IsNullOrEmpty(text))),
             };
         }
     }

@@ -12,6 +12,12 @@ namespace Chorus.Common.Overview;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record LoggerStatus(string? Id, string Address, LogDescription? Description)
 {
+    /// <summary>The counter of message files that are damaged or missing.</summary>
+    internal const string DamagedFiles = "chorus_archive_damaged_files";
+
+    /// <summary>The counter that is 1 while it copies no messages.</summary>
+    internal const string ArchiveStopped = "chorus_archive_stopped";
+
     /// <summary>How it follows its cluster; null when it has not said.</summary>
     public Following? Following => Description is null ? WithoutLog : Description.Following;
 
@@ -24,6 +30,15 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
     /// </summary>
     internal string? Trouble => Following is { Why.Length: > 0 } following ? $"{following.State}: {following.Why}"
         : IsEmpty ? "has recorded nothing yet" : null;
+
+    /// <summary>What is wrong with its archive of messages, and what to do; null if nothing is.</summary>
+    internal (string Text, string Cure)? ArchiveTrouble =>
+        Trouble is null && Following?.Counters.GetValueOrDefault(ArchiveStopped) > 0
+            ? ("is not archiving messages", "Client status and its log name the cause and the cure")
+        : Following?.Counters.GetValueOrDefault(DamagedFiles) is > 0 and { } files
+            ? ($"has {Plural.Grouped(files, "damaged or missing message file")}",
+                "Start a replica or logger that has the messages. If none has, its log says what to do")
+        : null;
 
     /// <summary>Whether it answered that it has recorded nothing yet: then it has no description.</summary>
     public bool IsEmpty { get; init; }

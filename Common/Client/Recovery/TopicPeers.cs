@@ -5,10 +5,6 @@ using Google.Protobuf;
 
 namespace Chorus.Common.Recovery;
 
-/// <summary>Sends a request about topics to a transfer port, and waits.</summary>
-/// <returns>The serialized response; null if the source has sent none.</returns>
-internal delegate byte[]? TopicCall(string address, TopicTransferRequest request);
-
 /// <summary>
 /// Makes <see cref="TopicCall"/>s on the calling thread. A source gets them only after its description has said that it
 /// has topics, so servers before 0.3.0 get no message that they do not know.

@@ -31,6 +31,12 @@ internal static class TopicMutants
     public static bool TopicIdsIgnored;
     /// <summary>A topic that keeps messages until they are consumed trims them by size.</summary>
     public static bool UnconsumedTrimmed;
+    /// <summary>A Logger lists files in its index before they are flushed.</summary>
+    public static bool ArchiveIndexBeforeFlush;
+    /// <summary>A Logger that starts knows only the files that are there.</summary>
+    public static bool ArchiveIndexIgnored;
+    /// <summary>A Logger that starts does not write again what a failed sync may have dropped.</summary>
+    public static bool ArchiveTrustsPageCache;
     /// <summary>A group lets a slot move that has a topic.</summary>
     public static bool SlotsWithTopicsMove;
 #pragma warning restore CA2211, CS0649
@@ -48,6 +54,9 @@ internal static class TopicMutants
     public const bool EmptyTopicsForgetOffsets = false;
     public const bool TopicIdsIgnored = false;
     public const bool UnconsumedTrimmed = false;
+    public const bool ArchiveIndexBeforeFlush = false;
+    public const bool ArchiveIndexIgnored = false;
+    public const bool ArchiveTrustsPageCache = false;
     public const bool SlotsWithTopicsMove = false;
 #endif
 }

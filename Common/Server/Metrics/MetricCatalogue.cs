@@ -227,7 +227,11 @@ public static class MetricCatalogue
         new(
             "chorus_archive_lost_messages_total", MetricKind.Counter, "observer",
             "Messages that were trimmed before it could copy them."),
-        new("chorus_archive_damaged_files", MetricKind.Gauge, "observer", "Message files that it could not repair."),
+        new("chorus_archive_damaged_files", MetricKind.Gauge, "observer", "Message files that are damaged or missing."),
+        new(
+            "chorus_archive_missed_topics_total", MetricKind.Counter, "observer",
+            "Times that a deleted topic may have had messages that it could neither copy nor count."),
+        new("chorus_archive_stopped", MetricKind.Gauge, "observer", "1 while it cannot store messages."),
         new("process_cpu_seconds_total", MetricKind.Counter, "", "CPU time of the process."),
         new("chorus_disk_read_bytes_total", MetricKind.Counter, "", "Bytes that the process has read from disks."),
         new("chorus_disk_written_bytes_total", MetricKind.Counter, "", "Bytes that the process has written to disks."),

@@ -184,6 +184,8 @@ internal sealed class RecordedCluster : IDisposable
                 return;
             if (_files!.TryTake() is { } lost)
                 throw lost.ToError();
+            if (_topics!.Failure is { } failure)
+                throw failure;
             _recorder!.DoWork();
             _faults?.DoWork(_recorder.Members.Members.Select(MemberAddresses.TransferOf));
             _recorded!.Commands = _earlierCommands + _recorder.DurableCommands;

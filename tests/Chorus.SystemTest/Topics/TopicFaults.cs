@@ -16,7 +16,7 @@ internal sealed class TopicFaults(Run run, Cluster cluster, Pipeline pipeline, L
             ("kill the producer", KillProducerAsync), ("kill a consumer", KillConsumerAsync),
             ("freeze a consumer", FreezeConsumerAsync), ("kill the leader", KillLeaderAsync),
             ("kill all servers", KillAllAsync), ("partition", PartitionAsync), ("replace all members", ReplaceAllAsync),
-            ("damage a message file", DamageAsync),
+            ("damage a message file", DamageAsync), ("damage the Logger's archive", DamageArchiveAsync),
         ];
         for (int i = 0; i < faults.Length || run.Now < run.Time; i++)
         {
@@ -105,6 +105,35 @@ internal sealed class TopicFaults(Run run, Cluster cluster, Pipeline pipeline, L
         await run.UntilAsync($"{node.Name} has repaired {file}", () => Read(file).AsSpan().StartsWith(whole));
         if (node.Server.Output.Contains("damaged or missing"))
             run.Count("files repaired from other members");
+    }
+
+    // Nobody reads the file, so the Logger must notice by itself that it is missing or cut.
+    private async Task DamageArchiveAsync()
+    {
+        await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
+        ulong id = (await store.Topic(Shop.Orders).DescribeAsync())!.Id;
+        string[] Files() => Directory.GetFiles(logger.Folder, $"{id:x16}-*.messages", SearchOption.AllDirectories);
+        await run.UntilAsync("the Logger has archived orders", () => Files().Any(one => Read(one).Length > 0));
+        await logger.Server.StopAsync();
+        string file = _random.GetItems(Files().Where(one => Read(one).Length > 0).Order().ToArray(), 1)[0];
+        byte[] whole = Read(file);
+        bool isRunning = _random.Next(2) == 0;
+        if (isRunning)
+        {
+            logger.Start();
+            await cluster.HealthyAsync();
+        }
+        if (_random.Next(2) == 0)
+            File.Delete(file);
+        else
+        {
+            using var cut = new FileStream(file, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+            cut.SetLength(_random.Next(whole.Length));
+        }
+        if (!isRunning)
+            logger.Start();
+        await run.UntilAsync(
+            $"the Logger has repaired {file}", () => File.Exists(file) && Read(file).AsSpan().StartsWith(whole));
     }
 
     private static byte[] Read(string path)

@@ -16,6 +16,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
 {
     private readonly TopicState _state = new();
     private readonly MemoryStorage _replica = new();
+    private readonly Dictionary<MemoryStorage, MemoryStorage> _directories = [];
     private readonly List<Extent> _trimmed = [];
     private readonly Dictionary<string, Archive> _loggers = [];
     private readonly Topic _orders;
@@ -26,6 +27,12 @@ public sealed class ArchiveTests : IMessageSink, IClock
         // Three batches make an extent.
         _orders = _state.Create("orders", new TopicSettings { Bytes = 16 * 130 }, 1);
     }
+
+    public static IEnumerable<object[]> Damages =>
+        from how in (string[])["removed", "emptied", "cut in a batch", "cut between batches", "changed"]
+        from first in (ulong[])[0, 3, 6]
+        from flag in (bool[])[false, true]
+        select (object[])[how, first, flag];
 
     public long MonotonicMicros { get; private set; }
 
@@ -38,7 +45,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Publish(10);
         logger.CatchUp();
         Publish(300);
-        _state.Delete(_orders, LogIndex.Zero);
+        _state.Delete(_orders, new LogIndex(1));
 
         logger.CatchUp();
         EndGrace();
@@ -58,7 +65,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
         for (int cut = 0; cut <= length; cut++)
         {
             Archive logger = Open("a");
-            logger.CatchUp();
+            logger.Mirror.Work(["replica"], []);
             using (IStorageFile file = logger.Storage.Open(_orders.Partitions[0].Extents[^1].Key.FileName, true))
             {
                 file.SetLength(cut);
@@ -103,14 +110,12 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Assert.Equal(Numbers(0, 12), Read(second));
 
         Damage(second.Storage, 3);
-        second.Mirror.Repair(["replica"]);
         Assert.Equal([.. Numbers(0, 3), "Unavailable"], Read(second));
-        second.Mirror.Repair(["replica"]);
-        Assert.Equal(1, second.Mirror.DamagedCount);
-        MonotonicMicros += 60_000_000;
-        second.Mirror.Repair(["replica", "a"]);
+        second.CatchUp();
+        Assert.Equal(1, second.Worker.Repair.DamagedCount);
+        second.CatchUp("a");
 
-        Assert.Equal(0, second.Mirror.DamagedCount);
+        Assert.Equal(0, second.Worker.Repair.DamagedCount);
         Assert.Equal(Numbers(0, 12), Read(second));
     }
 
@@ -123,8 +128,6 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Trim(9);
         Damage(first.Storage, 3);
         Archive second = Open("b");
-        for (int round = 0; round < 3; round++, MonotonicMicros += 30_000_000)
-            second.CatchUp("a");
         second.CatchUp("a");
 
         Assert.Equal([.. Numbers(0, 3), "gap to 6", .. Numbers(6, 12)], Read(second));
@@ -148,13 +151,99 @@ public sealed class ArchiveTests : IMessageSink, IClock
     {
         Archive logger = Open("a", new MemoryStorage(capacityBytes: 400), keepBytes: 300);
         Publish(30);
-        Assert.Throws<DiskFullException>(() => logger.CatchUp());
+        logger.Worker.Work(["replica"], [], new LogIndex(1));
+        Assert.Contains("the disk is full", logger.Worker.Trouble);
         logger.Storage.CapacityBytes = long.MaxValue;
 
         logger.CatchUp();
 
         Assert.Equal(["gap to 24", .. Numbers(24, 30)], Read(logger));
-        Assert.Equal(0, logger.Mirror.LostTotal);
+        Assert.Equal((0, ""), (logger.Mirror.LostTotal, logger.Worker.Trouble));
+        Assert.Equal(2, logger.Storage.List().Count(name => ExtentKey.TryParse(name, out _)));
+        Assert.Empty(Open("a", logger.Storage).State.Damaged);
+    }
+
+    [Theory]
+    [MemberData(nameof(Damages))]
+    public void Damage_that_nobody_reads_is_found_and_remembered_until_a_source_has_the_file(
+        string how, ulong first, bool isRunning)
+    {
+        (Archive logger, Archive other) = (Open("a"), Open("b"));
+        Publish(9);
+        logger.CatchUp();
+        other.CatchUp();
+        Trim(9);
+
+        Damage(logger.Storage, first, how);
+        logger = isRunning ? logger : Open("a", logger.Storage);
+        MonotonicMicros += how == "changed" ? new ArchivePace().ScrubPauseMicros : 0;
+        logger.CatchUp();
+        Assert.Contains(KeyOf(first).FileName, Assert.Single(logger.Worker.Notices()));
+        logger = Open("a", logger.Storage);
+        Assert.Equal(KeyOf(first), Assert.Single(logger.State.Damaged).Key);
+        Publish(1);
+        logger.CatchUp();
+        Assert.Equal("Unavailable", Read(logger)[^1]);
+
+        logger.CatchUp("b");
+        Assert.Equal(Numbers(0, 10), Read(logger));
+        Assert.Empty(Open("a", logger.Storage).State.Damaged);
+    }
+
+    [Theory]
+    [MemberData(nameof(Damages))]
+    public void An_archive_without_an_index_gets_its_damaged_files_from_the_replica(
+        string how, ulong first, bool isIndexDamaged)
+    {
+        Archive logger = Open("a");
+        Publish(9);
+        logger.CatchUp();
+        _directories[logger.Storage].Delete(ArchiveFile.Index);
+        if (isIndexDamaged)
+            _directories[logger.Storage].Create(ArchiveFile.Index).Dispose();
+        Damage(logger.Storage, first, how);
+
+        logger = Open("a", logger.Storage);
+        logger.CatchUp();
+
+        Assert.Equal(Numbers(0, 9), Read(logger));
+        Assert.Empty(logger.Worker.Notices());
+    }
+
+    [Fact]
+    public void The_loss_of_the_whole_folder_is_no_gap()
+    {
+        Archive logger = Open("a");
+        Publish(9);
+        logger.CatchUp();
+        Trim(3);
+        foreach (string name in logger.Storage.List())
+            logger.Storage.Delete(name);
+
+        logger = Open("a", logger.Storage);
+        logger.CatchUp();
+
+        Assert.Equal(["Unavailable"], Read(logger));
+        Assert.Equal(Numbers(3, 9), Read(logger, 3));
+        Assert.Single(ArchiveFile.LoadCatalog(logger.Storage)!.Topics);
+    }
+
+    [Fact]
+    public void A_gap_is_no_damage_and_is_filled_when_another_logger_returns()
+    {
+        (Archive logger, Archive other) = (Open("a"), Open("b"));
+        Publish(4);
+        logger.CatchUp();
+        Publish(8);
+        other.CatchUp();
+        Trim(9);
+        logger.CatchUp();
+
+        logger = Open("a", logger.Storage);
+        Assert.Empty(logger.State.Damaged);
+        logger.CatchUp("b");
+
+        Assert.Equal(Numbers(0, 12), Read(logger));
     }
 
     [Fact]
@@ -208,7 +297,8 @@ public sealed class ArchiveTests : IMessageSink, IClock
         List<string> found = [];
         while (true)
         {
-            TopicPage page = Fetch(logger, new() { TopicId = _orders.Id, Offset = offset, BytesMax = 200 });
+            TopicPage page =
+                Fetch(logger, new() { TopicId = _orders.Id, Offset = offset, BytesMax = 200 }, _orders.Name);
             found.AddRange(page.Batches.Select(
                 batch => TopicMessages.Parser.ParseFrom(batch.Messages).Messages[0].Value.ToStringUtf8()));
             if (page.State == PageState.Trimmed)
@@ -245,32 +335,46 @@ public sealed class ArchiveTests : IMessageSink, IClock
         _trimmed.Clear();
     }
 
-    private void Damage(IStorage storage, ulong first)
+    private ExtentKey KeyOf(ulong first) => new(_orders.Files, 0, first);
+
+    private void Damage(MemoryStorage storage, ulong first, string how = "changed")
     {
-        using IStorageFile file = storage.Open(new ExtentKey(_orders.Files, 0, first).FileName, writable: true);
-        file.Write(BatchFrame.HeaderBytes, [0xFF]);
+        using IStorageFile file = storage.Open(KeyOf(first).FileName, writable: true);
+        if (how == "removed")
+            storage.Delete(file.Name);
+        else if (how == "changed")
+            file.Write(BatchFrame.HeaderBytes, [0xFF]);
+        else
+            file.SetLength(how == "emptied" ? 0 : (file.Length / 3) + (how == "cut in a batch" ? 5 : 0));
     }
 
     private Archive Open(string name, MemoryStorage? storage = null, long? keepBytes = null)
     {
-        var archive = new TopicArchive(storage ??= new MemoryStorage());
-        Assert.True(archive.Load(default));
-        var mirror = new ArchiveMirror(name, archive, Call, keepBytes, this, NullLogger.Instance);
-        return _loggers[name] = new Archive(storage, mirror, new ArchiveReads(archive));
+        _directories.TryAdd(storage ??= new MemoryStorage(), new MemoryStorage());
+        var archive = new TopicArchive(_directories[storage], storage, keepBytes);
+        archive.Load(UnixMicros, default);
+        var worker = new ArchiveWorker(name, archive, Call, new ArchivePace(), this, NullLogger.Instance);
+        return _loggers[name] = new Archive(this, storage, archive, worker, new ArchiveReads(archive));
     }
 
-    private byte[]? Call(string address, TopicTransferRequest request) =>
-        (_loggers.TryGetValue(address, out Archive? logger) ? logger.Reads.Answer(request)
-            : request.Read is { } read ? ExtentReader.ReadPiece(_replica, read)
-            : TopicCatalogs.Answer(request, _state, _trimmed))?.ToByteArray();
-
-    private sealed record Archive(MemoryStorage Storage, ArchiveMirror Mirror, ArchiveReads Reads)
+    private byte[]? Call(string address, TopicTransferRequest request)
     {
+        IMessage? response = _loggers.TryGetValue(address, out Archive? logger) ? logger.Reads.Answer(request)
+            : request.Read is { } read ? ExtentReader.ReadPiece(_replica, read)
+            : TopicCatalogs.Answer(request, _state, _trimmed);
+        return response?.ToByteArray();
+    }
+
+    private sealed record Archive(
+        ArchiveTests Test, MemoryStorage Storage, TopicArchive State, ArchiveWorker Worker, ArchiveReads Reads)
+    {
+        public ArchiveMirror Mirror => Worker.Mirror;
+
+        // Works for a minute, and so beyond every pause but the scrub's.
         public void CatchUp(params string[] loggers)
         {
-            while (Mirror.Work(["replica"], loggers))
-            {
-            }
+            for (int round = 0; round < 13; round++, Test.MonotonicMicros += 5_000_000)
+                Worker.Work(["replica"], loggers, default);
         }
     }
 }

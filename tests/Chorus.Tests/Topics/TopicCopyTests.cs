@@ -46,6 +46,7 @@ public sealed class TopicCopyTests : IDisposable
         }
         using (FileStream last = File.OpenWrite(MessageFiles("log0")[^1]))
             last.SetLength(last.Length - 7);
+        Assert.Equal(ExitCodes.Corruption, ToolRun.Of("verify", Folder("log0")).Code);
         await PublishAsync(client, 100);
         await Assert.ThrowsAsync<TopicGapException>(() => CountAsync(client, TopicPosition.Beginning));
         Assert.Equal(0, await CountAsync(client, TopicPosition.At(DateTimeOffset.UtcNow.AddDays(1))));
@@ -71,6 +72,27 @@ public sealed class TopicCopyTests : IDisposable
     }
 
     [Fact]
+    public async Task Verify_and_status_name_a_lost_file_of_a_logger_until_it_is_fetched()
+    {
+        HostEndpoint[] ports = RunningReplica.FreeEndpoints(5);
+        LoggerCluster log0;
+        using (var replica = new RunningReplica("a", Folder("a"), endpoints: ports))
+        {
+            await using ChorusClient client = ClientOf(replica);
+            using var first = new RunningLogger(log0 = RunningLogger.Cluster("log0", Folder("log0"), replica.Join));
+            await PublishAsync(client, 5);
+            WaitForArchive(first);
+        }
+        AssertDamageIsFound("log0");
+
+        using var logger = new RunningLogger(log0 with { JoinEndpoint = null });
+        Waiting.Until(() => logger.View.Statuses is [{ ArchiveTrouble: not null }], "the loss is reported");
+        using var back = new RunningReplica("a", Folder("a"), endpoints: ports);
+        Waiting.Until(() => logger.View.Statuses is [{ ArchiveTrouble: null }], "the file is fetched");
+        Assert.Equal(ExitCodes.Ok, ToolRun.Of("verify", Folder("log0")).Code);
+    }
+
+    [Fact]
     public async Task Backup_restore_and_recovery_keep_the_messages_and_name_those_that_are_missing()
     {
         ulong id;
@@ -88,12 +110,10 @@ public sealed class TopicCopyTests : IDisposable
             Assert.True(BackUp(replica).FetchedSnapshot > first.Last);
 
             string file = MessageFiles("backup")[0];
-            File.Delete(file);
+            AssertDamageIsFound("backup");
             ChorusException missing = Assert.Throws<ChorusException>(() => Restore("backup", "never", null));
             Assert.Matches($"messages 0 to .* of topic orders .*{Path.GetFileName(file)}", missing.Message);
             Assert.False(Path.Exists(Folder("never")));
-            ToolRun verify = ToolRun.Of("verify", Folder("backup"));
-            Assert.True(verify.Code == ExitCodes.Corruption, verify.Output + verify.Error);
             await PublishAsync(client, 3);
             Assert.NotEqual(false, BackUp(replica).IsEqual);
             Assert.Equal(ExitCodes.Ok, ToolRun.Of("verify", Folder("backup")).Code);
@@ -110,6 +130,7 @@ public sealed class TopicCopyTests : IDisposable
         Restore("a", "forced", ports, isForced: true);
         Restore("backup", "new0", ports);
         Assert.Equal(MessageFiles("forced").Select(HashOf), MessageFiles("new0").Select(HashOf));
+        AssertDamageIsFound("a");
 
         using var restored = new RunningReplica("new0", Folder("new0"), endpoints: ports);
         await using ChorusClient other = ClientOf(restored);
@@ -179,6 +200,24 @@ public sealed class TopicCopyTests : IDisposable
     private string[] MessageFiles(string name) =>
         [.. Directory.GetFiles(Path.Combine(Folder(name), TopicFolder.Name), "*.messages")
             .Order(StringComparer.Ordinal)];
+
+    // Cuts the first file after its first batch, then empties it, and leaves it removed.
+    private void AssertDamageIsFound(string name)
+    {
+        string file = MessageFiles(name)[0];
+        byte[] whole = File.ReadAllBytes(file);
+        Assert.Equal(ExitCodes.Ok, ToolRun.Of("verify", Folder(name)).Code);
+        foreach (int length in (int[])[new BatchFrame(whole).Length % whole.Length, 0, -1])
+        {
+            if (length < 0)
+                File.Delete(file);
+            else
+                File.WriteAllBytes(file, whole[..length]);
+            ToolRun verify = ToolRun.Of("verify", Folder(name));
+            Assert.Equal(ExitCodes.Corruption, verify.Code);
+            Assert.Contains(Path.GetFileName(file), verify.Output);
+        }
+    }
 
     // Five at a time fit into the largest record of these replicas.
     private async Task PublishAsync(ChorusClient client, int count)

@@ -17,9 +17,9 @@ internal static partial class ArchiveLog
         this ILogger logger, string name, ulong first, ulong last, int partition, string topic);
 
     [LoggerMessage(4412, LogLevel.Error,
-        "{Name} cannot serve {Path} from offset {First}: it is damaged, and no source has sent it. Copy it from a "
-            + "backup; or delete it and restart, and readers get a gap")]
-    public static partial void ArchiveDamaged(this ILogger logger, string name, string path, ulong first);
+        "{Name} cannot repair {Files}: no source has sent the messages. Start a replica or Logger that has them, or "
+            + "copy the files from a backup. To give them up, stop this Logger, and delete them and {Index}")]
+    public static partial void ArchiveDamaged(this ILogger logger, string name, string files, string index);
 
     [LoggerMessage(4413, LogLevel.Warning, "{Name} has repaired the damaged file {Path}")]
     public static partial void ArchiveRepaired(this ILogger logger, string name, string path);
@@ -31,6 +31,18 @@ internal static partial class ArchiveLog
     public static partial void ArchiveResumes(this ILogger logger, string name);
 
     [LoggerMessage(4416, LogLevel.Warning,
-        "{Name} cannot read {Path}. The replicas send the names of their topics again; deleted topics are not served")]
-    public static partial void CatalogDamaged(this ILogger logger, string name, string path);
+        "{Name} cannot read {Path}, and writes it again from what its other files and the replicas say")]
+    public static partial void ArchiveFileDamaged(this ILogger logger, string name, string path);
+
+    [LoggerMessage(4417, LogLevel.Warning, "{Name} finds {Files} damaged or missing, and asks the other members")]
+    public static partial void ArchiveFindsDamage(this ILogger logger, string name, string files);
+
+    [LoggerMessage(4418, LogLevel.Warning,
+        "{Name} may have missed {What}: its source does not remember the deletion. To prevent that, upgrade the "
+            + "replicas, or run a second Logger")]
+    public static partial void ArchiveMissesTopic(this ILogger logger, string name, string what);
+
+    [LoggerMessage(4419, LogLevel.Information,
+        "{Name} has found the messages {First} to {Last} of a gap at another member, and keeps them in {Path}")]
+    public static partial void ArchiveFillsGap(this ILogger logger, string name, ulong first, ulong last, string path);
 }

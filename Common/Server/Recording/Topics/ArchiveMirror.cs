@@ -1,39 +1,33 @@
-using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
-using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>Copies new messages into a Logger's archive, and repairs it. Used by one thread; blocks.</summary>
+/// <summary>Copies new messages into a Logger's archive. Used by one thread; blocks.</summary>
 /// <param name="name">The name of the Logger.</param>
 /// <param name="archive">Loaded.</param>
-/// <param name="call">Reaches the sources.</param>
-/// <param name="keepBytes">The size limit of the archive; null: none.</param>
+/// <param name="copier">Reaches the sources.</param>
 /// <param name="clock">Time.</param>
 /// <param name="logger">Where lines go.</param>
 internal sealed class ArchiveMirror(
-    string name, TopicArchive archive, TopicCall call, long? keepBytes, IClock clock, ILogger logger)
+    string name, TopicArchive archive, ExtentCopier copier, IClock clock, ILogger logger)
 {
     // Of one partition in one round, so that its backlog does not outlast the retention of the others.
     private const long RoundBytesMax = 16 << 20;
     private const long StalledMicrosMax = 30_000_000;
-    private const long RepairPauseMicros = 60_000_000;
 
-    private readonly ExtentCopier _copier = new(archive.Storage, call);
-    private readonly Dictionary<ExtentKey, long> _repairAtMicros = [];
     private (string Source, ulong Version) _known = ("", 0);
 
     /// <summary>Messages that the sources had and the archive lacked, after the last round.</summary>
     public long Lag { get; private set; }
 
-    /// <summary>Messages between archived ones that were given up since the start.</summary>
+    /// <summary>Messages that were given up since the start.</summary>
     public long LostTotal { get; private set; }
 
-    /// <summary>Files that are damaged, and could not be repaired.</summary>
-    public int DamagedCount => _repairAtMicros.Count;
+    /// <summary>How often since the start a topic may have been deleted with messages that nobody can count.</summary>
+    public long MissedTopicsTotal { get; private set; }
 
     /// <summary>Asks for the catalog, and copies what is new.</summary>
     /// <param name="replicas">Transfer addresses, the preferred first. That one may be a Logger's.</param>
@@ -41,56 +35,24 @@ internal sealed class ArchiveMirror(
     /// <returns>Whether another round should follow at once.</returns>
     public bool Work(IReadOnlyList<string> replicas, IReadOnlyList<string> loggers)
     {
-        bool hasMore = false;
-        if (TakeCatalog(replicas) is { } source)
+        if (TakeCatalog(replicas) is not { } source)
+            return false;
+        try
         {
             archive.SaveTopics();
             string[] near = [source, .. replicas.Where(other => other != source)];
             string[] all = [.. near, .. loggers];
+            bool hasMore = false;
             // With a limit, a new archive would copy the history of another one only to delete it.
             foreach (ArchivedPartition partition in archive.Partitions.Where(partition => partition.Lag > 0))
-                hasMore |= Advance(partition, partition.Next == 0 && keepBytes is not null ? near : all);
+                hasMore |= Advance(partition, partition is { Next: 0, OwedFrom: > 0 } && archive.HasLimit ? near : all);
+            return hasMore;
         }
-        Lag = archive.Partitions.Sum(partition => (long)partition.Lag);
-        Trim();
-        return hasMore;
-    }
-
-    /// <summary>Fetches the files again in which readers have found damage.</summary>
-    public void Repair(IReadOnlyList<string> sources)
-    {
-        ArchivedExtent[] damaged;
-        lock (archive.Lock)
-            damaged = [.. archive.Damaged];
-        foreach (ExtentKey gone in _repairAtMicros.Keys.Except(damaged.Select(extent => extent.Key)).ToArray())
-            _repairAtMicros.Remove(gone);
-        foreach (ArchivedExtent extent in damaged.Where(
-            extent => !_repairAtMicros.TryGetValue(extent.Key, out long at) || at <= clock.MonotonicMicros))
+        finally
         {
-            string path = Path.Combine(archive.Storage.Location, extent.Key.FileName);
-            ExtentPrefix valid = ExtentReader.Verify(archive.Storage, extent.Key, extent.Bytes);
-            if (_copier.Copy(valid, extent.Bytes, sources).Bytes < extent.Bytes)
-            {
-                if (!_repairAtMicros.ContainsKey(extent.Key))
-                    logger.ArchiveDamaged(name, path, valid.End);
-                _repairAtMicros[extent.Key] = clock.MonotonicMicros + RepairPauseMicros;
-                continue;
-            }
-            ExtentCopier.Sync(archive.Storage, extent.Key);
-            archive.Storage.SyncDirectory();
-            lock (archive.Lock)
-                archive.Damaged.Remove(extent);
-            _repairAtMicros.Remove(extent.Key);
-            logger.ArchiveRepaired(name, path);
+            Lag = archive.Partitions.Sum(partition => (long)partition.Lag);
         }
     }
-
-    /// <summary>Deletes what exceeds the size limit.</summary>
-    public void Trim() => archive.TrimTo(keepBytes ?? long.MaxValue);
-
-    private T? Ask<T>(string source, TopicTransferRequest request, MessageParser<T> parser)
-        where T : class, IMessage<T> =>
-        call(source, request) is { } response ? ShardCommand.Parse(parser, response) : null;
 
     // Returns the source that has responded.
     private string? TakeCatalog(IReadOnlyList<string> sources)
@@ -98,7 +60,7 @@ internal sealed class ArchiveMirror(
         foreach (string source in sources)
         {
             var asked = new TopicCatalogRequest { KnownVersion = _known.Source == source ? _known.Version : 0 };
-            if (Ask(source, new TopicTransferRequest { Catalog = asked }, TopicCatalog.Parser) is not { } catalog)
+            if (copier.AskForCatalog(source, asked) is not { } catalog)
                 continue;
             if (!catalog.Unchanged)
                 archive.Take(catalog);
@@ -114,11 +76,11 @@ internal sealed class ArchiveMirror(
         if (List(partition, sources) is not var (source, extents))
             return false;
         GiveUp(partition, extents.FirstOrDefault());
-        (ulong next, long before) = (partition.Next, _copier.Bytes);
+        (ulong next, long before) = (partition.Next, copier.Bytes);
         // A replica writes its newest batches a moment after it lists them, which is no reason to ask the others.
         string[] from = partition.StalledSinceMicros is null ? [source] : [source, .. sources.Where(o => o != source)];
         int done = 0;
-        while (done < extents.Count && _copier.Bytes - before < RoundBytesMax
+        while (done < extents.Count && copier.Bytes - before < RoundBytesMax
             && TryCopy(partition, extents[done], from))
             done++;
         if (partition.Next > next || done == extents.Count)
@@ -136,14 +98,10 @@ internal sealed class ArchiveMirror(
     // whose catalog says what is trimmed, does not respond.
     private (string Source, List<ExtentInfo> Extents)? List(ArchivedPartition partition, string[] sources)
     {
-        var request = new TopicTransferRequest
-        {
-            Extents = new() { Files = partition.Files, Partition = (uint)partition.Number, Offset = partition.Next },
-        };
         (string Source, List<ExtentInfo> Extents) best = (sources[0], []);
         foreach (string source in sources)
         {
-            ExtentList? list = Ask(source, request, ExtentList.Parser);
+            ExtentList? list = copier.AskForExtents(source, new(partition.Files, partition.Number, partition.Next));
             if (list is null && source == sources[0])
                 return null;
             List<ExtentInfo> news = [.. list?.Extents.Where(extent => IsNew(partition, extent)) ?? []];
@@ -166,10 +124,8 @@ internal sealed class ArchiveMirror(
         if (extent.First > partition.Next)
             return false;
         if (partition.Tail?.Key.First != extent.First)
-            archive.Begin(partition);
-        ExtentPrefix tail = _copier.Copy(partition.Tail!.Value, (int)extent.Bytes, sources);
-        archive.Extend(partition, tail);
-        return tail.Bytes >= extent.Bytes;
+            archive.FlushLast(partition);
+        return archive.Copy(partition, extent, copier, sources)?.Bytes >= extent.Bytes;
     }
 
     // Skips what the cluster has trimmed before the next extent that is available.
@@ -181,12 +137,13 @@ internal sealed class ArchiveMirror(
             return;
         archive.SkipTo(partition, until);
         string topic = archive.Topics.FirstOrDefault(one => one.Files == partition.Files)?.Name ?? "(deleted)";
-        if (from == 0)
+        ulong owed = from > 0 ? from : partition.OwedFrom ?? until;
+        if (owed < until)
         {
-            logger.ArchiveBegins(name, partition.Number, topic, until);
-            return;
+            LostTotal += (long)(until - owed);
+            logger.ArchiveGap(name, owed, until - 1, partition.Number, topic);
         }
-        LostTotal += (long)(until - from);
-        logger.ArchiveGap(name, from, until - 1, partition.Number, topic);
+        else if (!partition.IsDeleted)
+            logger.ArchiveBegins(name, partition.Number, topic, until);
     }
 }

@@ -109,7 +109,7 @@ internal sealed class ArchiveReads(TopicArchive archive)
         if (archive.Find(asked.Files, (int)asked.Partition) is { } partition)
         {
             list.Extents.Add(partition.Extents.Skip(partition.IndexOf(asked.Offset)).Take(TopicLimits.ListedExtentsMax)
-                .Where(extent => extent.Bytes > 0).Select(extent => extent.Describe()));
+                .Select(extent => extent.Describe()));
         }
         return list;
     }

@@ -16,8 +16,8 @@ internal sealed class ArchivedPartition(ulong files, int number)
     /// <summary>In the order of their offsets; there may be gaps. All but the last are durable.</summary>
     public List<ArchivedExtent> Extents { get; } = [];
 
-    /// <summary>The valid part of the last file; null if there is none, or messages after it were given up.</summary>
-    public ExtentPrefix? Tail { get; set; }
+    /// <summary>The last file; null if there is none, or messages after it were given up.</summary>
+    public ArchivedExtent? Tail => Extents is [.., { } last] && last.Content.End == Next ? last : null;
 
     /// <summary>The offset at which copying continues.</summary>
     public ulong Next { get; set; }
@@ -27,6 +27,9 @@ internal sealed class ArchivedPartition(ulong files, int number)
 
     /// <summary>The highest end that a source has reported.</summary>
     public ulong SourceEnd { get; set; }
+
+    /// <summary>The first message that counts as lost if it is not copied; null: no source has listed it yet.</summary>
+    public ulong? OwedFrom { get; set; }
 
     /// <summary>Whether the cluster has deleted its topic.</summary>
     public bool IsDeleted { get; set; }
@@ -43,6 +46,14 @@ internal sealed class ArchivedPartition(ulong files, int number)
     /// <summary>The position of the last extent that begins at or before an offset; otherwise 0.</summary>
     public int IndexOf(ulong offset) => Math.Max(0, CountWhile(extent => extent.Key.First <= offset) - 1);
 
+    /// <summary>The extent that begins at an offset; null if none does.</summary>
+    public ArchivedExtent? Find(ulong first) =>
+        Extents.ElementAtOrDefault(IndexOf(first)) is { } extent && extent.Key.First == first ? extent : null;
+
+    /// <summary>Where the first extent after an offset begins, or will begin.</summary>
+    public ulong FirstAfter(ulong offset) =>
+        Extents.ElementAtOrDefault(CountWhile(extent => extent.Key.First <= offset))?.Key.First ?? Next;
+
     /// <summary>The number of extents that meet a condition which, once false, stays false for later ones.</summary>
     public int CountWhile(Func<ArchivedExtent, bool> condition)
     {
@@ -57,15 +68,21 @@ internal sealed class ArchivedPartition(ulong files, int number)
 }
 
 /// <summary>One file of a Logger's archive.</summary>
-internal sealed class ArchivedExtent(ExtentKey key)
+internal sealed class ArchivedExtent(ExtentPrefix content)
 {
     private long? _firstMicros;
 
+    /// <summary>What the file must hold.</summary>
+    public ExtentPrefix Content { get; set; } = content;
+
     /// <summary>Names the file.</summary>
-    public ExtentKey Key => key;
+    public ExtentKey Key => Content.Key;
 
     /// <summary>How much of the file holds batches.</summary>
-    public int Bytes { get; set; }
+    public int Bytes => Content.Bytes;
+
+    /// <summary>Whether only its length is known, because no index has listed it and no scrub has read it.</summary>
+    public bool IsUnread => Content.End == Key.First;
 
     /// <summary>The time of its first batch, which is read once; null if that is missing or damaged.</summary>
     public long? FirstMicros(IStorage storage)
@@ -77,10 +94,10 @@ internal sealed class ArchivedExtent(ExtentKey key)
             return null;
         read.BytesMax = (uint)new BatchFrame(header.Span).Length;
         var batch = new BatchFrame(ExtentReader.ReadPiece(storage, read).Data.Span);
-        return _firstMicros = batch.IsValid(key, key.First) ? batch.TimeMicros : null;
+        return _firstMicros = batch.IsValid(Key, Key.First) ? batch.TimeMicros : null;
     }
 
     /// <summary>Its key and length.</summary>
     public ExtentInfo Describe() =>
-        new() { Files = key.Files, Partition = (uint)key.Partition, First = key.First, Bytes = (uint)Bytes };
+        new() { Files = Key.Files, Partition = (uint)Key.Partition, First = Key.First, Bytes = (uint)Bytes };
 }

@@ -2,11 +2,11 @@ using Chorus.Common.Feed;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
-using Chorus.Raft;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 
@@ -16,13 +16,6 @@ namespace Chorus.Common.Hosting;
 internal sealed class RecordedTopics : ITopicSource, IDisposable
 {
     private const int TickMs = 200;
-    private const long SyncMicros = 5_000_000;
-
-    // Sources are asked at every tick for this long after the record has grown, or at this interval without topics.
-    private const long ActiveMicros = 1_000_000;
-
-    // Otherwise they are asked rarely: a record that stands still may have a gap.
-    private const long IdleMicros = 5_000_000;
 
     private readonly string _name;
     private readonly TopicArchive _archive;
@@ -32,11 +25,9 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private readonly CancellationTokenSource _stop = new();
     private readonly Thread _thread;
     private volatile Sources _sources = new([], []);
-    private volatile ArchiveMirror? _mirror;
+    private volatile ArchiveWorker? _worker;
+    private volatile ChorusException? _failure;
     private volatile string _trouble = "";
-    private (LogIndex Index, long AtMicros) _recorded;
-    private long _askedAtMicros = long.MinValue / 2;
-    private long _syncedAtMicros;
 
     /// <summary>Starts the thread, which opens the archive, and copies once the record is open.</summary>
     public RecordedTopics(
@@ -44,14 +35,17 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         ILogger logger)
     {
         (_name, _view, _clock, _logger) = (name, view, clock, logger);
-        _archive = new TopicArchive(new TopicFolder(directory));
+        _archive = new TopicArchive(directory, new TopicFolder(directory), keepBytes);
         Reads = new ArchiveReads(_archive);
-        _thread = new Thread(() => Run(context, keepBytes)) { Name = $"archive {name}", IsBackground = true };
+        _thread = new Thread(() => Run(context)) { Name = $"archive {name}", IsBackground = true };
         _thread.Start();
     }
 
     /// <summary>Serves the archive.</summary>
     public ArchiveReads Reads { get; }
+
+    /// <summary>How the disk has failed; null while it has not. Nothing is written after that.</summary>
+    public ChorusException? Failure => _failure;
 
     /// <summary>Says whom to copy from.</summary>
     /// <param name="members">The other members; none while the Logger does not belong to the cluster.</param>
@@ -73,12 +67,16 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         description.HasTopics = _archive.LastId != 0;
         if (description.Following is not { } following)
             return;
+        ArchiveWorker? worker = _worker;
+        string trouble = _trouble.Length > 0 ? _trouble : worker?.Trouble ?? "";
         following.Counters["chorus_archive_bytes"] = (ulong)_archive.Bytes;
-        following.Counters["chorus_archive_lag_messages"] = (ulong)(_mirror?.Lag ?? 0);
-        following.Counters["chorus_archive_lost_messages_total"] = (ulong)(_mirror?.LostTotal ?? 0);
-        following.Counters["chorus_archive_damaged_files"] = (ulong)(_mirror?.DamagedCount ?? 0);
-        if (_trouble is { Length: > 0 } trouble)
-            following.Notice = following.Notice.Length > 0 ? $"{following.Notice}; it {trouble}" : $"it {trouble}";
+        following.Counters["chorus_archive_lag_messages"] = (ulong)(worker?.Mirror.Lag ?? 0);
+        following.Counters["chorus_archive_lost_messages_total"] = (ulong)(worker?.Mirror.LostTotal ?? 0);
+        following.Counters["chorus_archive_missed_topics_total"] = (ulong)(worker?.Mirror.MissedTopicsTotal ?? 0);
+        following.Counters[LoggerStatus.DamagedFiles] = (ulong)(worker?.Repair.DamagedCount ?? 0);
+        following.Counters[LoggerStatus.ArchiveStopped] = trouble.Length > 0 || _failure is not null ? 1ul : 0;
+        string[] notices = [following.Notice, trouble.Length > 0 ? $"it {trouble}" : "", .. worker?.Notices() ?? []];
+        following.Notice = string.Join("; ", notices.Where(notice => notice.Length > 0));
     }
 
     /// <summary>Ends the thread.</summary>
@@ -89,42 +87,54 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         _stop.Dispose();
     }
 
-    private void Run(ZmqContext context, long? keepBytes)
+    private void Run(ZmqContext context)
     {
+        using TopicArchive archive = _archive;
         try
         {
             new IoRetry(() => !_stop.IsCancellationRequested).Enter();
-            if (!_archive.Load(_stop.Token))
-                _logger.CatalogDamaged(_name, Path.Combine(_archive.Storage.Location, CatalogFile.Name));
+            foreach (string path in archive.Load(_clock.UnixMicros, _stop.Token))
+                _logger.ArchiveFileDamaged(_name, path);
             while (_view.Extent is null)
                 Pause();
             using var pump = new Pump(context, _clock, _stop.Token);
             var peers = new TopicPeers(pump, _clock, _view.Extent.ClusterId);
-            Loop(_mirror = new ArchiveMirror(_name, _archive, peers.Call, keepBytes, _clock, _logger));
+            Loop(_worker = new ArchiveWorker(_name, archive, peers.Call, new ArchivePace(), _clock, _logger));
         }
         catch (OperationCanceledException)
         {
         }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            _logger.ArchiveStops(_name, $"no longer archives messages: {error.Message}");
+            _failure = ChorusException.Failed(
+                "disk_failed", $"the disk failed while messages were archived: {error.Message}",
+                "Check the disk, and start the logger again: it fetches what it lacks while its sources still have it",
+                error);
+        }
         catch (Exception error)
         {
             // The record goes on, and what is archived is still served.
-            Complain($"no longer archives messages: {error.Message}. Check the disk, and restart the Logger");
+            _trouble = $"no longer archives messages: {error.Message}. Restart the Logger";
+            _logger.ArchiveStops(_name, _trouble);
         }
     }
 
-    private void Loop(ArchiveMirror mirror)
+    private void Loop(ArchiveWorker worker)
     {
         try
         {
             while (true)
             {
-                if (!TryWork(mirror))
+                Sources sources = _sources;
+                _stop.Token.ThrowIfCancellationRequested();
+                if (!worker.Work(sources.Near, sources.Loggers, _view.Extent!.Limit.Index))
                     Pause();
             }
         }
         catch (OperationCanceledException)
         {
-            _archive.Sync();
+            worker.Finish();
         }
     }
 
@@ -132,50 +142,6 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     {
         _stop.Token.WaitHandle.WaitOne(TickMs);
         _stop.Token.ThrowIfCancellationRequested();
-    }
-
-    // True if there is more to do at once.
-    private bool TryWork(ArchiveMirror mirror)
-    {
-        (Sources sources, long now) = (_sources, _clock.MonotonicMicros);
-        try
-        {
-            if (now - _syncedAtMicros >= SyncMicros)
-            {
-                _archive.Sync();
-                _syncedAtMicros = now;
-            }
-            mirror.Repair([.. sources.Near, .. sources.Loggers]);
-            if (sources.Near.Length == 0 || !IsDue(mirror, now))
-                return false;
-            _askedAtMicros = now;
-            bool hasMore = mirror.Work(sources.Near, sources.Loggers);
-            if (_trouble.Length > 0)
-                _logger.ArchiveResumes(_name);
-            _trouble = "";
-            return hasMore;
-        }
-        catch (DiskFullException)
-        {
-            Complain("cannot archive messages, because the disk is full. Make room or lower -keep, and it resumes");
-            mirror.Trim();
-            return false;
-        }
-    }
-
-    private bool IsDue(ArchiveMirror mirror, long now)
-    {
-        if (_view.Extent!.Limit.Index is var index && index != _recorded.Index)
-            _recorded = (index, now);
-        bool isActive = _askedAtMicros - _recorded.AtMicros < ActiveMicros || mirror.Lag > 0 || _trouble.Length > 0;
-        return now - _askedAtMicros >= (!isActive ? IdleMicros : _archive.LastId == 0 ? ActiveMicros : 0);
-    }
-
-    private void Complain(string trouble)
-    {
-        if (trouble != _trouble)
-            _logger.ArchiveStops(_name, trouble);
-        _trouble = trouble;
     }
 
     private sealed record Sources(string[] Near, string[] Loggers);

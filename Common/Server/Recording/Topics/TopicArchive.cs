@@ -10,21 +10,43 @@ namespace Chorus.Common.Hosting;
 /// <see cref="Lock"/> for that; other threads need the lock to read it.
 /// </summary>
 /// <remarks>
-/// A file is durable before the next one of its partition is created. So a crash can tear only the last, and the valid
-/// part of that one says where copying continues.
+/// The index lists what is durable, and so tells a lost file from a gap. It is a few seconds behind. A file is durable
+/// before the next one of its partition is created, so a crash can tear only the last.
 /// </remarks>
-internal sealed class TopicArchive(IStorage storage)
+/// <param name="directory">The Logger's folder, which holds the index.</param>
+/// <param name="storage">The folder of message files.</param>
+/// <param name="keepBytes">The size limit; null: none.</param>
+internal sealed class TopicArchive(IStorage directory, IStorage storage, long? keepBytes) : IDisposable
 {
     private readonly Dictionary<ulong, TopicInfo> _topics = [];
     private readonly Dictionary<(ulong Files, int Number), ArchivedPartition> _partitions = [];
-    private readonly HashSet<ExtentKey> _unsynced = [];
+
+    // Files that may end in a torn write; true: an earlier process has written them, and its sync may have failed.
+    private readonly Dictionary<ExtentKey, bool> _unsettled = [];
+
+    // Trimmed files that the stored index still lists, and their length.
+    private readonly Dictionary<ExtentKey, int> _garbage = [];
     private bool _hasUnsavedTopics;
+    private bool _hasUnsavedIndex;
+    private bool _hasUnflushed;
 
     /// <summary>Guards everything here.</summary>
     public Lock Lock { get; } = new();
 
     /// <summary>The folder.</summary>
     public IStorage Storage => storage;
+
+    /// <summary>Writes the message files.</summary>
+    public ExtentWriter Writer { get; } = new(storage);
+
+    /// <summary>Where the index is, for people.</summary>
+    public string IndexPath => Path.Combine(directory.Location, ArchiveFile.Index);
+
+    /// <summary>The length of the index when it was last stored.</summary>
+    public int IndexBytes { get; private set; }
+
+    /// <summary>Whether old files are removed.</summary>
+    public bool HasLimit => keepBytes is not null;
 
     /// <summary>Whether <see cref="Load"/> has ended.</summary>
     public bool IsLoaded { get; private set; }
@@ -41,13 +63,19 @@ internal sealed class TopicArchive(IStorage storage)
     /// <summary>The same as far as a source has said it since the start.</summary>
     public ulong SourceLastId { get; private set; }
 
+    /// <summary>Topics with a higher id are younger than the archive, so all their messages belong into it.</summary>
+    public ulong SinceId { get; private set; }
+
+    /// <summary>The index of the last deletion of a topic that a source has described.</summary>
+    public ulong DeletedAfter { get; private set; }
+
     /// <summary>Changes whenever topics or files do.</summary>
     public ulong Version { get; private set; } = (ulong)Random.Shared.NextInt64(1, long.MaxValue);
 
     /// <summary>The length of all files. May be read without the lock.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>The extents in which readers have found damage.</summary>
+    /// <summary>The extents whose files are damaged or missing. Readers add to it, too.</summary>
     public HashSet<ArchivedExtent> Damaged { get; } = [];
 
     /// <summary>Finds a partition.</summary>
@@ -57,36 +85,39 @@ internal sealed class TopicArchive(IStorage storage)
     public TopicInfo? Find(string name, ulong id) =>
         Topics.Where(topic => topic.Name == name && (id == 0 || topic.Id == id)).MaxBy(topic => topic.Id);
 
-    /// <summary>Finds the files, and verifies the last one of each partition.</summary>
-    /// <returns>False if the names of the topics are lost.</returns>
-    public bool Load(CancellationToken stop)
+    /// <summary>Where a message file is, for people.</summary>
+    public string PathOf(ExtentKey key) => Path.Combine(storage.Location, key.FileName);
+
+    /// <summary>Reads the index, and compares it with the names and lengths of the files.</summary>
+    /// <param name="unixMicros">The time, with which a new archive begins.</param>
+    /// <param name="stop">Ends it early.</param>
+    /// <returns>The paths of the index and of the catalog, if they are damaged.</returns>
+    public List<string> Load(long unixMicros, CancellationToken stop)
     {
-        IReadOnlyList<TopicInfo>? topics = CatalogFile.Load(storage);
-        foreach (string name in storage.List())
-        {
-            stop.ThrowIfCancellationRequested();
-            if (!ExtentKey.TryParse(name, out ExtentKey key))
-                continue;
-            using IStorageFile file = storage.Open(name, writable: false);
-            // No extent is longer, whatever has happened to its file.
-            var extent = new ArchivedExtent(key) { Bytes = (int)Math.Min(file.Length, 16 << 20) };
-            lock (Lock)
-                Add(key.Files, key.Partition).Extents.Add(extent);
-        }
-        foreach (ArchivedPartition partition in Partitions)
-        {
-            stop.ThrowIfCancellationRequested();
-            Bytes += partition.Extents.Sum(extent => (long)extent.Bytes);
-            Extend(partition, ExtentReader.Verify(storage, partition.Extents[^1].Key, partition.Extents[^1].Bytes));
-        }
+        ArchiveIndex? index = ArchiveFile.LoadIndex(directory);
+        TopicList? catalog = ArchiveFile.LoadCatalog(storage);
+        var loader = new ArchiveLoader(storage, TopicMutants.ArchiveIndexIgnored ? null : index, stop);
         lock (Lock)
         {
-            foreach (TopicInfo topic in topics ?? [])
+            foreach (ArchivedPartition partition in loader.Partitions)
+                _partitions[(partition.Files, partition.Number)] = partition;
+            foreach (TopicInfo topic in (index?.Topics ?? []).Concat(catalog?.Topics ?? []))
                 Add(topic);
-            LastId = Partitions.Select(one => one.Files).Concat(Topics.Select(one => one.Id)).DefaultIfEmpty().Max();
-            (IsLoaded, _hasUnsavedTopics) = (true, false);
+            Damaged.UnionWith(loader.Damaged);
+            loader.Unsettled.ForEach(key => _unsettled[key] = true);
+            Bytes = Partitions.SelectMany(partition => partition.Extents).Sum(extent => (long)extent.Bytes);
+            LastId = Partitions.Select(one => one.Files).Concat(Topics.Select(one => one.Id))
+                .Append(index?.LastId ?? 0).Max();
+            // The id of a topic is the time of its creation.
+            SinceId = index is { Version: > 0 } ? index.SinceId : (ulong)Math.Max(unixMicros, 0);
+            DeletedAfter = index?.DeletedAfter ?? 0;
+            _hasUnsavedTopics = catalog?.Topics.Count != Topics.Count;
+            IsLoaded = _hasUnsavedIndex = true;
         }
-        return topics is not null;
+        List<string> damaged = index is null ? [IndexPath] : [];
+        if (catalog is null)
+            damaged.Add(Path.Combine(storage.Location, ArchiveFile.Catalog));
+        return damaged;
     }
 
     /// <summary>Notes what a source has. A catalog that is older than an earlier one changes nothing.</summary>
@@ -94,14 +125,15 @@ internal sealed class TopicArchive(IStorage storage)
     {
         lock (Lock)
         {
-            foreach (TopicInfo topic in catalog.Topics.Where(
-                topic => topic.Partitions.Count == topic.Settings?.Partitions))
+            foreach (TopicInfo topic in catalog.Topics
+                .Where(topic => topic.Partitions.Count == topic.Settings?.Partitions))
             {
                 Add(topic);
                 foreach ((int number, PartitionInfo info) in topic.Partitions.Index())
                     Note(Add(topic.Files, number), info.First, info.End);
             }
-            foreach (ExtentInfo last in catalog.Deleted.Where(last => last.Partition < TopicLimits.PartitionsMax))
+            foreach (ExtentInfo last in catalog.Deleted.Where(
+                last => last.Partition < TopicLimits.PartitionsMax))
                 Note(Add(last.Files, (int)last.Partition), last.End, last.End);
             HashSet<ulong> present = [.. catalog.Topics.Select(topic => topic.Files)];
             foreach (ArchivedPartition partition in Partitions)
@@ -111,7 +143,7 @@ internal sealed class TopicArchive(IStorage storage)
                     partition.TrimmedUntil = Math.Max(partition.Next, partition.SourceEnd);
             }
             (LastId, SourceLastId) = (Math.Max(LastId, catalog.LastId), Math.Max(SourceLastId, catalog.LastId));
-            Version++;
+            NoteChange();
         }
     }
 
@@ -129,99 +161,198 @@ internal sealed class TopicArchive(IStorage storage)
             }
         }
         if (_hasUnsavedTopics)
-            CatalogFile.Save(storage, Topics);
+            ArchiveFile.Save(storage, ArchiveFile.Catalog, new TopicList { Topics = { Topics } });
         _hasUnsavedTopics = false;
     }
 
-    /// <summary>
-    /// Closes the last file of a partition, and begins the one at <see cref="ArchivedPartition.Next"/>.
-    /// </summary>
-    public void Begin(ArchivedPartition partition)
+    /// <summary>Begins or continues a file, as far as the sources can.</summary>
+    /// <returns>Null if there still is no such file.</returns>
+    public ArchivedExtent? Copy(
+        ArchivedPartition partition, ExtentInfo wanted, ExtentCopier copier, IReadOnlyList<string> sources)
     {
-        SkipTo(partition, partition.Next);
-        var key = new ExtentKey(partition.Files, partition.Number, partition.Next);
+        var key = new ExtentKey(partition.Files, partition.Number, wanted.First);
+        ArchivedExtent? extent = partition.Find(key.First);
+        ExtentPrefix before = extent?.Content ?? ExtentPrefix.Empty(key);
+        ExtentPrefix after;
+        try
+        {
+            after = copier.Copy(before, (int)wanted.Bytes, sources);
+        }
+        catch (DiskFullException)
+        {
+            _unsettled.TryAdd(key, false);
+            throw;
+        }
+        if (after == before)
+            return extent;
+        _garbage.Remove(key);
+        _hasUnflushed = true;
         lock (Lock)
         {
-            partition.Extents.Add(new ArchivedExtent(key));
-            partition.Tail = ExtentPrefix.Empty(key);
+            if (extent is null)
+            {
+                partition.Extents.Insert(
+                    partition.CountWhile(other => other.Key.First < key.First), extent = new ArchivedExtent(before));
+            }
+            Describe(extent, after);
+            partition.Next = Math.Max(partition.Next, after.End);
+            if (copier.WasCut)
+                Damaged.Add(extent);
+        }
+        return extent;
+    }
+
+    /// <summary>A file holds this now.</summary>
+    public void Describe(ArchivedExtent extent, ExtentPrefix content)
+    {
+        lock (Lock)
+        {
+            Bytes += content.Bytes - extent.Bytes;
+            extent.Content = content;
+            NoteChange();
         }
     }
 
-    /// <summary>The last file of a partition holds this now.</summary>
-    public void Extend(ArchivedPartition partition, ExtentPrefix tail)
-    {
-        _unsynced.Add(tail.Key);
-        lock (Lock)
-        {
-            Bytes += tail.Bytes - partition.Extents[^1].Bytes;
-            (partition.Extents[^1].Bytes, partition.Tail, partition.Next) = (tail.Bytes, tail, tail.End);
-            Version++;
-        }
-    }
-
-    /// <summary>Cuts the last file of a partition to its valid part, flushes it, and continues at an offset.</summary>
+    /// <summary>Gives up the messages before an offset.</summary>
     public void SkipTo(ArchivedPartition partition, ulong offset)
     {
-        if (partition.Tail is { Bytes: 0 })
-            Remove(partition, partition.Extents.Count - 1);
-        else if (partition.Tail is { } tail && storage.Exists(tail.Key.FileName))
-        {
-            using IStorageFile file = storage.Open(tail.Key.FileName, writable: true);
-            if (file.Length > tail.Bytes)
-                file.SetLength(tail.Bytes);
-            file.Sync();
-            _unsynced.Remove(tail.Key);
-        }
-        if (partition.Tail is not null)
-            storage.SyncDirectory();
         lock (Lock)
         {
-            (partition.Tail, partition.Next) = (null, offset);
-            Version++;
+            partition.Next = offset;
+            NoteChange();
         }
     }
 
-    /// <summary>Makes the last files durable, too.</summary>
-    public void Sync()
+    /// <summary>Makes the last file of a partition durable, before the next one is begun.</summary>
+    public void FlushLast(ArchivedPartition partition)
     {
-        if (_unsynced.Count == 0)
-            return;
-        foreach (ExtentKey key in _unsynced)
-            ExtentCopier.Sync(storage, key);
-        _unsynced.Clear();
-        storage.SyncDirectory();
+        Settle();
+        if (partition.Extents is [.., { } last])
+            Writer.SyncFile(last.Key);
+    }
+
+    /// <summary>Makes all message files durable, and closes them.</summary>
+    public void Flush()
+    {
+        Settle();
+        if (_hasUnflushed)
+            Writer.Sync();
+        _hasUnflushed = false;
+    }
+
+    /// <summary>Makes the next <see cref="Save"/> write the index and the catalog, which may be damaged.</summary>
+    /// <param name="onlyIfMissing">Whether to leave them alone if both are there.</param>
+    public void Refresh(bool onlyIfMissing)
+    {
+        _hasUnsavedIndex |= !onlyIfMissing || !directory.Exists(ArchiveFile.Index);
+        _hasUnsavedTopics |= Topics.Count > 0 && (!onlyIfMissing || !storage.Exists(ArchiveFile.Catalog));
+    }
+
+    /// <summary>Makes everything durable and lists it in the index. Then deletes the trimmed files.</summary>
+    public void Save()
+    {
+        try
+        {
+            SaveIndex();
+        }
+        catch (DiskFullException) when (_garbage.Count > 0)
+        {
+            DeleteGarbage();
+            SaveIndex();
+        }
+        DeleteGarbage();
+        SaveTopics();
     }
 
     /// <summary>
-    /// Deletes the oldest files of all topics while they exceed a size. The last file of a partition stays until its
-    /// topic is deleted, because it says where copying continues.
+    /// Removes the oldest files of all topics while they exceed the limit. The last file of a partition stays until its
+    /// topic is deleted, because without an index it says where copying continues.
     /// </summary>
-    public void TrimTo(long bytesMax)
+    /// <returns>The length of the files that the next <see cref="Save"/> deletes.</returns>
+    public long Trim()
     {
-        while (Bytes > bytesMax
+        while (Bytes > keepBytes
             && Partitions.Where(one => one.Extents.Count > (one is { IsDeleted: true, Lag: 0 } ? 0 : 1))
-                .MinBy(one => one.Extents[0].FirstMicros(storage) ?? 0) is { } oldest)
-            Remove(oldest, 0);
+                .MinBy(one => one.Extents[0].FirstMicros(storage) ?? 0) is { Extents: [{ } oldest, ..] } partition)
+        {
+            _garbage[oldest.Key] = oldest.Bytes;
+            _unsettled.Remove(oldest.Key);
+            lock (Lock)
+            {
+                partition.Extents.RemoveAt(0);
+                Damaged.Remove(oldest);
+                Bytes -= oldest.Bytes;
+                NoteChange();
+            }
+        }
+        return _garbage.Values.Sum(bytes => (long)bytes);
     }
 
-    private static void Note(ArchivedPartition partition, ulong trimmedUntil, ulong end)
+    /// <summary>The index is out of date.</summary>
+    public void NoteChange() => (Version, _hasUnsavedIndex) = (Version + 1, true);
+
+    /// <summary>The file of an extent is not what it should be.</summary>
+    public void NoteDamaged(ArchivedExtent extent)
     {
+        lock (Lock)
+            Damaged.Add(extent);
+    }
+
+    /// <summary>Whether an extent has not been trimmed.</summary>
+    public bool Has(ArchivedExtent extent) => Find(extent.Key) == extent;
+
+    /// <summary>Closes the files, without a flush.</summary>
+    public void Dispose() => Writer.Dispose();
+
+    private ArchivedExtent? Find(ExtentKey key) => Find(key.Files, key.Partition)?.Find(key.First);
+
+    private void Note(ArchivedPartition partition, ulong trimmedUntil, ulong end)
+    {
+        partition.OwedFrom ??= partition.Files > SinceId ? 0 : trimmedUntil;
         partition.TrimmedUntil = Math.Max(partition.TrimmedUntil, trimmedUntil);
         partition.SourceEnd = Math.Max(partition.SourceEnd, end);
     }
 
-    private void Remove(ArchivedPartition partition, int at)
+    private void Settle()
     {
-        ArchivedExtent extent = partition.Extents[at];
-        lock (Lock)
+        foreach ((ExtentKey key, bool isInDoubt) in _unsettled)
         {
-            partition.Extents.RemoveAt(at);
-            partition.Tail = partition.Tail?.Key == extent.Key ? null : partition.Tail;
-            Damaged.Remove(extent);
-            Bytes -= extent.Bytes;
+            _hasUnflushed = true;
+            if (Find(key) is not { } extent)
+                Writer.Delete(key);
+            else if (!isInDoubt || TopicMutants.ArchiveTrustsPageCache)
+                ExtentCopier.Cut(storage, Writer, key, extent.Bytes);
+            else if (ExtentCopier.Rewrite(storage, Writer, key, extent.Bytes) != extent.Content)
+                NoteDamaged(extent);
+            _unsettled.Remove(key);
         }
-        if (storage.Exists(extent.Key.FileName))
-            storage.Delete(extent.Key.FileName);
+    }
+
+    private void SaveIndex()
+    {
+        if (!TopicMutants.ArchiveIndexBeforeFlush)
+            Flush();
+        if (!_hasUnsavedIndex)
+            return;
+        var index = new ArchiveIndex
+        {
+            Version = ArchiveFile.IndexVersion,
+            Topics = { Topics },
+            LastId = LastId,
+            SinceId = SinceId,
+            DeletedAfter = DeletedAfter,
+        };
+        lock (Lock)
+            index.Partitions.Add(Partitions.Select(partition => ArchiveLoader.EntryOf(partition, Damaged)));
+        IndexBytes = ArchiveFile.Save(directory, ArchiveFile.Index, index);
+        _hasUnsavedIndex = false;
+    }
+
+    private void DeleteGarbage()
+    {
+        foreach (ExtentKey key in _garbage.Keys)
+            Writer.Delete(key);
+        _garbage.Clear();
     }
 
     private void Add(TopicInfo topic)

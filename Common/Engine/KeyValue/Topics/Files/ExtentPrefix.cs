@@ -12,6 +12,9 @@ internal readonly record struct ExtentPrefix(ExtentKey Key, int Bytes, ulong End
     /// <summary>Nothing of an extent.</summary>
     public static ExtentPrefix Empty(ExtentKey key) => new(key, 0, key.First, 0);
 
+    /// <summary>All of an extent.</summary>
+    public static ExtentPrefix Of(ExtentInfo all) => new(ExtentKey.Of(all), (int)all.Bytes, all.End, all.Hash);
+
     /// <summary>The same after the valid batches at the beginning of the bytes that follow it.</summary>
     public ExtentPrefix Extend(ReadOnlySpan<byte> bytes)
     {

@@ -57,6 +57,14 @@ internal sealed class ExtentWriter(IStorage storage, int openMax = 0) : IDisposa
         }
     }
 
+    /// <summary>Makes one file durable, with its name.</summary>
+    public void SyncFile(ExtentKey key)
+    {
+        if (_open.ContainsKey(key))
+            SyncAndClose(key);
+        SyncOnce(storage.SyncDirectory);
+    }
+
     /// <summary>Begins a <see cref="Sync"/> in steps, between which files may be written.</summary>
     public void BeginSync() => _due = new(_byLastWrite.Select(open => open.Key));
 

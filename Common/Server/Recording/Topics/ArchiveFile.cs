@@ -1,0 +1,63 @@
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+using static System.Buffers.Binary.BinaryPrimitives;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>
+/// The two files that describe a Logger's archive. Each is a CRC-32C of the rest (u32, little-endian), then a message.
+/// </summary>
+internal static class ArchiveFile
+{
+    /// <summary>
+    /// A <see cref="TopicList"/> among the message files, so that topics are served while no replica runs, and after
+    /// they were deleted.
+    /// </summary>
+    public const string Catalog = "catalog";
+
+    /// <summary>
+    /// An <see cref="ArchiveIndex"/>. It is outside the folder of message files, so that the loss of that is noticed.
+    /// </summary>
+    public const string Index = "archive";
+
+    /// <summary>The <see cref="ArchiveIndex.Version"/> that is written and read.</summary>
+    public const uint IndexVersion = 1;
+
+    /// <summary>Replaces a file, durably.</summary>
+    /// <returns>Its length.</returns>
+    public static int Save(IStorage storage, string name, IMessage content)
+    {
+        byte[] bytes = [0, 0, 0, 0, .. content.ToByteArray()];
+        WriteUInt32LittleEndian(bytes, Crc32C.Compute(bytes.AsSpan(4)));
+        string temporary = $"{name}.tmp";
+        if (storage.Exists(temporary))
+            storage.Delete(temporary);
+        using (IStorageFile file = storage.Create(temporary))
+        {
+            file.Write(0, bytes);
+            file.SyncDraft();
+        }
+        storage.Rename(temporary, name);
+        storage.SyncDirectory();
+        return bytes.Length;
+    }
+
+    /// <summary>Reads the catalog; an empty one if there is none, and null if it is damaged.</summary>
+    public static TopicList? LoadCatalog(IStorage folder) =>
+        folder.Exists(Catalog) ? Load(folder, Catalog, TopicList.Parser) : new TopicList();
+
+    /// <summary>Reads the index; an empty one if there is none, and null if it is damaged.</summary>
+    public static ArchiveIndex? LoadIndex(IStorage directory) => !directory.Exists(Index) ? new ArchiveIndex()
+        : Load(directory, Index, ArchiveIndex.Parser) is { Version: IndexVersion } index ? index : null;
+
+    private static T? Load<T>(IStorage storage, string name, MessageParser<T> parser)
+        where T : class, IMessage<T>
+    {
+        using IStorageFile file = storage.Open(name, writable: false);
+        byte[] bytes = new byte[Math.Min(file.Length, 1 << 30)];
+        return file.Read(0, bytes) >= 4 && ReadUInt32LittleEndian(bytes) == Crc32C.Compute(bytes.AsSpan(4))
+            ? ShardCommand.Parse(parser, bytes.AsSpan(4))
+            : null;
+    }
+}

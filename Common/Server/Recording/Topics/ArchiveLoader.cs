@@ -1,0 +1,142 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Entry = Chorus.Common.Protocol.ArchiveIndex.Types;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>
+/// Finds out at a start what an archive holds, from its index and from the names and lengths of its files. It reads
+/// only the files that a crash may have torn, and changes nothing.
+/// </summary>
+internal sealed class ArchiveLoader
+{
+    /// <summary>No extent is longer, whatever has happened to its file.</summary>
+    public const int FileBytesMax = 16 << 20;
+
+    private readonly IStorage _storage;
+    private readonly Dictionary<(ulong Files, int Number), ArchivedPartition> _partitions = [];
+
+    /// <summary>Reads the folder.</summary>
+    /// <param name="storage">The message files.</param>
+    /// <param name="index">Null or empty if it is lost, or the archive is of 0.3.0.</param>
+    /// <param name="stop">Ends it early.</param>
+    public ArchiveLoader(IStorage storage, ArchiveIndex? index, CancellationToken stop)
+    {
+        _storage = storage;
+        foreach (Entry.Partition entry in index?.Partitions ?? [])
+            Add(entry);
+        List<ExtentKey> keys = [];
+        foreach (string name in storage.List())
+        {
+            if (ExtentKey.TryParse(name, out ExtentKey key))
+                keys.Add(key);
+        }
+        HashSet<ExtentKey> present = [.. keys];
+        Damaged.UnionWith(Partitions.SelectMany(one => one.Extents).Where(extent => !present.Contains(extent.Key)));
+        foreach (var files in keys.GroupBy(key => (key.Files, key.Partition)))
+        {
+            if (!_partitions.TryGetValue(files.Key, out ArchivedPartition? partition))
+                partition = _partitions[files.Key] = new ArchivedPartition(files.Key.Files, files.Key.Partition);
+            // The files from here on were appended after the index was stored.
+            (ulong appended, ExtentKey last) = (partition.Tail?.Key.First ?? partition.Next, files.Last());
+            foreach (ExtentKey key in files)
+            {
+                stop.ThrowIfCancellationRequested();
+                Compare(partition, key, isDurable: key.First >= appended && key != last);
+            }
+        }
+    }
+
+    /// <summary>The partitions with their files.</summary>
+    public IReadOnlyCollection<ArchivedPartition> Partitions => _partitions.Values;
+
+    /// <summary>The extents that were damaged before, or whose files are missing or too short.</summary>
+    public HashSet<ArchivedExtent> Damaged { get; } = [];
+
+    /// <summary>The files whose ends are not known to be on the disk.</summary>
+    public List<ExtentKey> Unsettled { get; } = [];
+
+    /// <summary>What the index stores about a partition.</summary>
+    public static Entry.Partition EntryOf(ArchivedPartition partition, HashSet<ArchivedExtent> damaged)
+    {
+        var entry = new Entry.Partition
+        {
+            Files = partition.Files,
+            Number = (uint)partition.Number,
+            Next = partition.Next,
+            SourceEnd = partition.SourceEnd,
+            Deleted = partition.IsDeleted,
+        };
+        if (partition.OwedFrom is { } owed)
+            entry.OwedFrom = owed;
+        entry.Extents.Add(partition.Extents.Select(extent => new Entry.Extent
+        {
+            First = extent.Key.First,
+            Count = extent.Content.End - extent.Key.First,
+            Bytes = (uint)extent.Bytes,
+            Hash = extent.Content.Hash,
+            Damaged = damaged.Contains(extent),
+        }));
+        return entry;
+    }
+
+    /// <summary>What the index says that a file holds.</summary>
+    public static ExtentPrefix ContentOf(Entry.Partition partition, Entry.Extent extent) => new(
+        new ExtentKey(partition.Files, (int)partition.Number, extent.First), (int)extent.Bytes,
+        extent.First + extent.Count, extent.Hash);
+
+    private void Add(Entry.Partition entry)
+    {
+        var partition = _partitions[(entry.Files, (int)entry.Number)] = new(entry.Files, (int)entry.Number)
+        {
+            Next = entry.Next,
+            SourceEnd = entry.SourceEnd,
+            OwedFrom = entry.HasOwedFrom ? entry.OwedFrom : null,
+            IsDeleted = entry.Deleted,
+        };
+        foreach (Entry.Extent listed in entry.Extents)
+        {
+            partition.Extents.Add(new ArchivedExtent(ContentOf(entry, listed)));
+            if (listed.Damaged)
+                Damaged.Add(partition.Extents[^1]);
+        }
+    }
+
+    private void Compare(ArchivedPartition partition, ExtentKey key, bool isDurable)
+    {
+        ArchivedExtent? extent = partition.Find(key.First);
+        int length = (int)Math.Min(ExtentReader.LengthOf(_storage, key), FileBytesMax);
+        if (extent is null || length > extent.Bytes)
+        {
+            // An emptied file has held at least a header.
+            ExtentPrefix content = isDurable || extent is { IsUnread: true }
+                ? ExtentPrefix.Empty(key) with { Bytes = Math.Max(length, BatchFrame.HeaderBytes) }
+                : ReadEnd(extent?.Content ?? ExtentPrefix.Empty(key), length);
+            partition.Next = Math.Max(partition.Next, content.End);
+            if (extent is not null)
+                extent.Content = content;
+            else if (content.Bytes > 0)
+                partition.Extents.Insert(partition.CountWhile(one => one.Key.First < key.First), extent = new(content));
+        }
+        if (length < extent?.Bytes)
+            Damaged.Add(extent);
+    }
+
+    private ExtentPrefix ReadEnd(ExtentPrefix listed, int length)
+    {
+        Unsettled.Add(listed.Key);
+        if (length == 0)
+            return listed;
+        byte[] bytes = new byte[length - listed.Bytes];
+        try
+        {
+            using IStorageFile file = _storage.Open(listed.Key.FileName, writable: false);
+            return listed.Extend(bytes.AsSpan(0, file.Read(listed.Bytes, bytes)));
+        }
+        catch (IOException)
+        {
+            return listed;
+        }
+    }
+}

@@ -1,0 +1,152 @@
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Recovery;
+using Chorus.Common.Replica;
+using Chorus.Raft;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>The intervals of an archive's work.</summary>
+internal sealed record ArchivePace
+{
+    /// <summary>Between flushes, and between checks of the lengths of files.</summary>
+    public long CheckMicros { get; init; } = 5_000_000;
+
+    /// <summary>The pause after the scrub has read all files.</summary>
+    public long ScrubPauseMicros { get; init; } = 3_600_000_000;
+}
+
+/// <summary>
+/// Decides when an archive is filled, checked, repaired and flushed. Used by one thread; blocks. A full disk only
+/// delays it. After any other <see cref="IOException"/> it must not be called again: that may have been a failed sync.
+/// </summary>
+internal sealed class ArchiveWorker
+{
+    // Sources are asked in every round for this long after the record has grown, or at this interval without topics.
+    private const long ActiveMicros = 1_000_000;
+
+    // Otherwise they are asked rarely: a record that stands still may have a gap.
+    private const long IdleMicros = 5_000_000;
+
+    // A large index is stored less often: it takes 100 kB a second, or a sixteenth of what is trimmed.
+    private const long MicrosPerIndexByte = 10;
+    private const long GarbagePerIndexByte = 16;
+
+    private readonly string _name;
+    private readonly TopicArchive _archive;
+    private readonly ArchivePace _pace;
+    private readonly IClock _clock;
+    private readonly ILogger _logger;
+    private readonly ArchiveScrub _scrub;
+    private (LogIndex Index, long AtMicros) _recorded;
+    private long _askedAtMicros = long.MinValue / 2;
+    private long _flushAtMicros;
+    private long _saveAtMicros;
+    private volatile bool _isDiskFull;
+
+    /// <summary>Does nothing yet.</summary>
+    /// <param name="name">The name of the Logger.</param>
+    /// <param name="archive">Loaded.</param>
+    /// <param name="call">Reaches the sources.</param>
+    /// <param name="pace">Intervals.</param>
+    /// <param name="clock">Time.</param>
+    /// <param name="logger">Where lines go.</param>
+    public ArchiveWorker(
+        string name, TopicArchive archive, TopicCall call, ArchivePace pace, IClock clock, ILogger logger)
+    {
+        (_name, _archive, _pace, _clock, _logger) = (name, archive, pace, clock, logger);
+        var copier = new ExtentCopier(archive.Storage, archive.Writer, call);
+        Mirror = new ArchiveMirror(name, archive, copier, clock, logger);
+        Repair = new ArchiveRepair(name, archive, copier, clock, logger);
+        _scrub = new ArchiveScrub(name, archive, copier, pace, clock, logger);
+    }
+
+    /// <summary>Copies new messages.</summary>
+    public ArchiveMirror Mirror { get; }
+
+    /// <summary>Fetches damaged files.</summary>
+    public ArchiveRepair Repair { get; }
+
+    /// <summary>Why nothing is archived, with the cure; empty if there is no reason. Any thread.</summary>
+    public string Trouble => _isDiskFull
+        ? "cannot archive messages, because the disk is full. Make room or lower -keep, and it resumes"
+        : "";
+
+    /// <summary>What the archive lacks, for operators. Any thread.</summary>
+    public IEnumerable<string> Notices()
+    {
+        if (Repair.Files is { Length: > 0 } files)
+            yield return $"it is trying to fetch the damaged or missing {files}";
+        if (Mirror.LostTotal is > 0 and var lost)
+            yield return $"it has missed {Plural.Grouped(lost, "message")} since its start, which its log names";
+        if (Mirror.MissedTopicsTotal > 0)
+            yield return "it may have missed messages of deleted topics since its start, as its log says";
+    }
+
+    /// <summary>One round.</summary>
+    /// <param name="near">Transfer addresses of the replicas, the preferred first. That one may be a Logger's.</param>
+    /// <param name="loggers">Those of the other Loggers.</param>
+    /// <param name="recorded">The last index of the Logger's record.</param>
+    /// <returns>Whether another round should follow at once.</returns>
+    public bool Work(IReadOnlyList<string> near, IReadOnlyList<string> loggers, LogIndex recorded)
+    {
+        string[] all = [.. near, .. loggers];
+        bool hasMore = false;
+        // The limit comes first, since it may cover files that are missing.
+        _archive.Trim();
+        bool hasRoom = HasRoomFor(() => _scrub.Work(all)) & HasRoomFor(() => hasMore = Repair.Work(all))
+            & HasRoomFor(() => hasMore |= near.Count > 0 && IsDue(recorded) && Mirror.Work(near, loggers))
+            & HasRoomFor(Store);
+        bool wasFull = _isDiskFull;
+        _isDiskFull = !hasRoom;
+        if (!hasRoom && !wasFull)
+            _logger.ArchiveStops(_name, Trouble);
+        else if (hasRoom && wasFull)
+            _logger.ArchiveResumes(_name);
+        return hasMore && hasRoom;
+    }
+
+    /// <summary>Makes everything durable, before the process ends.</summary>
+    public void Finish() => HasRoomFor(_archive.Save);
+
+    private static bool HasRoomFor(Action work)
+    {
+        try
+        {
+            work();
+            return true;
+        }
+        catch (DiskFullException)
+        {
+            return false;
+        }
+    }
+
+    private void Store()
+    {
+        long now = _clock.MonotonicMicros;
+        if (_archive.Trim() > (_isDiskFull ? 0 : GarbagePerIndexByte * _archive.IndexBytes) || now >= _saveAtMicros)
+        {
+            _archive.Save();
+            _saveAtMicros = now + Math.Max(_pace.CheckMicros, MicrosPerIndexByte * _archive.IndexBytes);
+        }
+        else if (now >= _flushAtMicros)
+            _archive.Flush();
+        else
+            return;
+        _flushAtMicros = now + _pace.CheckMicros;
+    }
+
+    private bool IsDue(LogIndex recorded)
+    {
+        long now = _clock.MonotonicMicros;
+        if (recorded != _recorded.Index)
+            _recorded = (recorded, now);
+        bool isActive = _askedAtMicros - _recorded.AtMicros < ActiveMicros || Mirror.Lag > 0 || _isDiskFull;
+        if (now - _askedAtMicros < (!isActive ? IdleMicros : _archive.LastId == 0 ? ActiveMicros : 0))
+            return false;
+        _askedAtMicros = now;
+        return true;
+    }
+}
