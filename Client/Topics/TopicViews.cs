@@ -44,7 +44,7 @@ internal static class TopicViews
             {
                 table.Add(
                     topic.Name, consumer.Name, $"{number}", $"{consumer.Offsets[number]}", $"{partition.End}",
-                    Units.Count(partition.End - consumer.Offsets[number]), consumer.Owners[number] ?? "-");
+                    Units.Count(partition.LagAt(consumer.Offsets[number])), consumer.Owners[number] ?? "-");
             }
         }
         return table.ToString();
@@ -80,7 +80,7 @@ internal static class TopicViews
             ["partition"] = number,
             ["offset"] = consumer.Offsets[number],
             ["end"] = partition.End,
-            ["lag"] = partition.End - consumer.Offsets[number],
+            ["lag"] = partition.LagAt(consumer.Offsets[number]),
             ["owner"] = consumer.Owners[number],
         })]),
     };

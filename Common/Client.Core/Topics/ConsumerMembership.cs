@@ -50,6 +50,8 @@ internal sealed class ConsumerMembership(TopicClient client, string consumer, Co
                 if (await poll.NextAsync(changed).ConfigureAwait(false) is not var (reader, page))
                     continue;
                 (uint number, OwnedPartition owned) = _readers[reader];
+                if (reader.Gap is var (from, until))
+                    await owned.SkipAsync(from, until, cancellation).ConfigureAwait(false);
                 waitedMs += page.Count == 0 ? (double)reader.WaitMs / (poll.Count + 1) : 0;
                 if (!options.StopAtEnd || reader.Next < _topic.Partitions[(int)number].End)
                     poll.Add(reader);

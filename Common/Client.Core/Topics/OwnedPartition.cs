@@ -16,6 +16,9 @@ internal sealed class OwnedPartition(TopicClient topic, TopicStep commit, Action
     private readonly SemaphoreSlim _turn = new(1);
     private volatile bool _isLost;
 
+    // The last gap that was skipped. It is committed with the message before it, never earlier.
+    private (ulong From, ulong Until) _gap;
+
     /// <summary>The generation in which it is owned.</summary>
     public ulong Generation => commit.Generation;
 
@@ -36,10 +39,32 @@ internal sealed class OwnedPartition(TopicClient topic, TopicStep commit, Action
         {
             if (IsLost)
                 return CommitOutcome.Fenced;
+            if (offset == _gap.From && offset > commit.From)
+                offset = _gap.Until;
             if (offset > commit.From)
                 return await SendAsync(offset, edits, publishes, cancellation).ConfigureAwait(false);
             return edits.Length + publishes.Length == 0 ? CommitOutcome.Committed : throw new InvalidOperationException(
                 "the message is committed already, so its effects cannot be applied with it; commit in order");
+        }
+        finally
+        {
+            _turn.Release();
+        }
+    }
+
+    /// <summary>Moves the stored offset past a gap, once all messages before the gap are committed.</summary>
+    public async ValueTask SkipAsync(ulong from, ulong until, CancellationToken cancellation)
+    {
+        await _turn.WaitAsync(cancellation).ConfigureAwait(false);
+        try
+        {
+            _gap = (from == _gap.Until ? _gap.From : from, until);
+            if (!IsLost && commit.From >= _gap.From)
+                await SendAsync(until, [], [], cancellation).ConfigureAwait(false);
+        }
+        catch (ChorusClientException error) when (error is not TopicException)
+        {
+            // The partition is given up, so the member meets the gap again if the commit has not taken place.
         }
         finally
         {

@@ -29,10 +29,14 @@ internal sealed class PartitionReader(
     /// <summary>How long a fetch waits at the end of the partition.</summary>
     public uint WaitMs => fetch.WaitMs;
 
+    /// <summary>The offsets that the last read has skipped with the consent of the caller; null if none.</summary>
+    public (ulong From, ulong Until)? Gap { get; private set; }
+
     /// <summary>The next messages; none if there were none for a while, or an attempt has failed.</summary>
     /// <exception cref="ChorusClientException">Reading cannot continue.</exception>
     public async Task<List<StoredMessage>> ReadAsync(CancellationToken cancellation)
     {
+        Gap = null;
         FetchedPage? page = await FetchAsync(cancellation).ConfigureAwait(false);
         if (page is { State: PageState.Trimmed })
             page = await FetchTrimmedAsync(page.First, cancellation).ConfigureAwait(false);
@@ -119,6 +123,7 @@ internal sealed class PartitionReader(
         {
             var gap = new TopicGapException(topic, (int)fetch.Partition, (long)fetch.Offset, (long)until, remark);
             (options.OnGap ?? throw gap)(gap);
+            Gap = (fetch.Offset, until);
         }
         return SkipTo(until);
     }

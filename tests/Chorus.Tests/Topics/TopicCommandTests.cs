@@ -67,14 +67,21 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
     }
 
     [Fact]
-    public void The_lag_of_a_consumer_includes_what_was_trimmed_before_it_was_committed()
+    public void Trimmed_messages_are_no_lag_and_a_skipped_gap_stays_behind_the_consumer()
     {
         Assert.Equal(0, WithInput(Lines(0, 3), "publish", "outrun"));
         Store.Run("consumer", "reset", "outrun", "c", "-to", "1");
 
+        Store.Run("topic", "trim", "outrun", "-before", "2");
+        JsonNode consumer = Json("consumer", "list", "outrun")[0];
+        Assert.Equal((1, 1), ((int)consumer["lag"]!, (int)consumer["partitions"]![0]!["lag"]!));
         Store.Run("topic", "trim", "outrun", "-before", "end");
+        Assert.Equal(1, Store.TryRun("subscribe", "outrun", "-consumer", "c", "-stop-at-end"));
 
-        Assert.Equal(2, (int)Json("consumer", "list", "outrun")[0]["lag"]!);
+        Store.Run("subscribe", "outrun", "-consumer", "c", "-stop-at-end", "-skip-gaps");
+
+        Assert.Equal("", Store.Run("subscribe", "outrun", "-consumer", "c", "-stop-at-end"));
+        Assert.Equal(0, (int)Json("consumer", "list", "outrun")[0]["lag"]!);
     }
 
     [Fact]

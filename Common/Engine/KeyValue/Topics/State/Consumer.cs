@@ -8,14 +8,14 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicPart
     /// <summary>All of it. The members stand in the order in which they joined.</summary>
     public ConsumerInfo Info => info;
 
-    /// <summary>Messages that are not committed, also those that are trimmed.</summary>
+    /// <summary>Messages that are kept and not committed.</summary>
     public ulong Lag
     {
         get
         {
             ulong lag = 0;
             foreach (Partition partition in topic.Partitions)
-                lag += partition.End - info.Positions[partition.Number].Offset;
+                lag += partition.End - Math.Max(partition.First, info.Positions[partition.Number].Offset);
             return lag;
         }
     }
