@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
+using Chorus.Client.Topics;
 using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
@@ -136,6 +137,7 @@ internal sealed class RestoreCommands
         messages.Check();
         // Before the state becomes unbound, which changes it.
         ulong digest = state.Store.Digest;
+        (string Topic, TimeSpan Age)[] lifted = AgeLimits.Pressing(state.Store.Topics, state.RestoredAtMicros);
         Guid? clusterId = parsed.GetValue(_dryRun) ? null : RestoredDirectory.Create(data, founder, state);
         if (state.Warning is { } warning)
             _context.Terminal.Error.WriteLine($"warning: {warning}");
@@ -144,9 +146,15 @@ internal sealed class RestoreCommands
             _context.Terminal.Error.WriteLine(
                 $"warning: {lack}. Readers stop there, and no node can join, until Client topic trim gives them up");
         }
+        foreach ((string topic, TimeSpan age) in lifted)
+        {
+            _context.Terminal.Error.WriteLine(
+                $"warning: topic {topic} is restored without its age limit, which would remove messages now or soon. "
+                    + $"When you no longer need them, run Client topic set {topic} -age {TopicWords.AgeText(age)}");
+        }
         answer.Tell(
             Text(state, digest, part, founder, data, clusterId),
-            () => ShardPart.AddTo(part, Node(state, digest, founder, clusterId)));
+            () => ShardPart.AddTo(part, Node(state, digest, founder, clusterId, lifted)));
         return ExitCodes.Ok;
     }
 
@@ -241,7 +249,9 @@ internal sealed class RestoreCommands
                 + $"digest {digest:x16}\n{made}");
     }
 
-    private static JsonObject Node(ReplayedState state, ulong digest, Member founder, Guid? clusterId) => new()
+    private static JsonObject Node(
+        ReplayedState state, ulong digest, Member founder, Guid? clusterId,
+        (string Topic, TimeSpan Age)[] lifted) => new()
     {
         ["from_cluster"] = state.ClusterId.ToString(),
         ["index"] = state.Last.Index.Value,
@@ -252,6 +262,8 @@ internal sealed class RestoreCommands
         ["keys"] = state.Store.Count,
         ["topics"] = state.Store.Topics.Topics.Count,
         ["messages"] = state.Messages?.Count,
+        ["lifted_age_limits"] = new JsonArray([.. lifted.Select(
+            one => new JsonObject { ["topic"] = one.Topic, ["age_ms"] = (long)one.Age.TotalMilliseconds })]),
         ["digest"] = digest.ToString("x16", CultureInfo.InvariantCulture),
         ["cluster"] = clusterId?.ToString(),
         ["member"] = founder.Id.Value,

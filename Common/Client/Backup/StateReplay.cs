@@ -224,6 +224,9 @@ public sealed record ReplayedState
     /// <summary>Sentences about what was passed over.</summary>
     public required IReadOnlyList<string> Notes { get; init; }
 
+    /// <summary>The wall clock when the replay ended.</summary>
+    internal long RestoredAtMicros { get; } = new SystemClock().UnixMicros;
+
     /// <summary>Says that the last run of a backup did not finish; null if it did.</summary>
     internal string? Warning { get; init; }
 

@@ -1,4 +1,6 @@
 using System.Text.Json.Nodes;
+using Chorus.Common.Backup;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Tests.Backup;
@@ -25,6 +27,30 @@ public sealed class RestoreCommandTests : IDisposable
             _program.Run("force-recovery", "old", "-data", "new", "-id", "n0", "-i-accept-data-loss", "-o", "json"));
         Assert.Equal("n0", (string?)JsonNode.Parse(_program.Out)!["member"]);
         Assert.Equal("n0", NodeNameIn("new"));
+    }
+
+    [Fact]
+    public async Task An_age_limit_that_would_remove_the_restored_messages_is_lifted_with_a_warning()
+    {
+        using (var replica = new RunningReplica("a", Path.Combine(_program.Folder, "old")))
+        {
+            BackupTests.WaitForLeader(replica);
+            await using var store = new KeyValueStore($"{replica.Client}");
+            await store.Topic("brief").CreateAsync(new() { Age = TimeSpan.FromMinutes(10) });
+            await store.Topic("brief").PublishAsync("soon too old");
+            await store.Topic("lasting").PublishAsync("good for a week");
+        }
+
+        Assert.Equal(
+            ExitCodes.Ok,
+            _program.Run("force-recovery", "old", "-data", "new", "-id", "n0", "-i-accept-data-loss", "-o", "json"));
+
+        Assert.Contains("Client topic set brief -age 10m", _program.Error, StringComparison.Ordinal);
+        Assert.Equal(
+            """[{"topic":"brief","age_ms":600000}]""",
+            JsonNode.Parse(_program.Out)!["lifted_age_limits"]!.ToJsonString());
+        ReplayedState state = StateReplay.Run(Path.Combine(_program.Folder, "new"), null, true, default);
+        Assert.Equal([0ul, 7 * 86_400_000], state.Store.Topics.Topics.Select(topic => topic.Settings.AgeMs));
     }
 
     [Fact]

@@ -20,8 +20,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 Publish(topic.Partitions[result.Partition], step, result);
                 break;
             case Kind.Set:
-                topic.Settings = TopicState.Merge(topic.Settings, step.Settings);
-                state.Digest.Change(topic);
+                state.Configure(topic, step.Settings);
                 break;
             case Kind.Delete:
                 state.Delete(topic, index);

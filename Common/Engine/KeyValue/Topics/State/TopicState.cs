@@ -94,6 +94,13 @@ internal sealed class TopicState
         UntilConsumed = some is { HasUntilConsumed: true } ? some.UntilConsumed : all.UntilConsumed,
     };
 
+    /// <summary>Replaces some settings of a topic.</summary>
+    public void Configure(Topic topic, TopicSettings? some)
+    {
+        topic.Settings = Merge(topic.Settings, some);
+        Digest.Change(topic);
+    }
+
     /// <summary>Removes a topic with its messages and consumers.</summary>
     public void Delete(Topic topic, LogIndex index)
     {
