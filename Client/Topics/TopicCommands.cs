@@ -109,6 +109,7 @@ internal sealed class TopicCommands(CommandContext context)
                 (string name, TopicOptions options) = (parsed.GetRequiredValue(_topic), OptionsOf(parsed));
                 if (options == new TopicOptions())
                     throw ChorusException.Usage("there is nothing to set", "Pass -age, -size or -until-consumed");
+                await OldLeaderCheck.RequireAsync(topics, name, options).ConfigureAwait(false);
                 await topics.Topic(name).ConfigureAsync(options, topics.Stop).ConfigureAwait(false);
                 await DiskSpaceCheck.WarnAsync(topics, name).ConfigureAwait(false);
                 return await topics.ShowAsync(name).ConfigureAwait(false);

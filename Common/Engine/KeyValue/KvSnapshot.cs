@@ -31,11 +31,15 @@ internal sealed class KvSnapshot(
     /// <summary>The state of the topics; empty if there never was one.</summary>
     public IReadOnlyList<byte[]> TopicRecords { get; init; } = [];
 
+    /// <summary>See <see cref="TopicState.KeepsOldestExtents"/>.</summary>
+    public bool KeepsOldestExtents { get; init; }
+
     /// <inheritdoc/>
     public ulong Digest => digest;
 
     /// <inheritdoc/>
-    public SnapshotSection Section => TopicRecords.Count > 0 ? SnapshotSection.Topics
+    public SnapshotSection Section => KeepsOldestExtents ? SnapshotSection.Retention
+        : TopicRecords.Count > 0 ? SnapshotSection.Topics
         : Shards is not null ? SnapshotSection.Shards
         : versions.From > 0 ? SnapshotSection.Versions : SnapshotSection.State;
 

@@ -83,20 +83,23 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     /// <inheritdoc/>
     public LogIndex RestoredIndex => _restored;
 
-    /// <summary>1: the edits. 2: sharding. 3: topics.</summary>
+    /// <summary>1: the edits. 2: sharding. 3: topics. 4: newer rules of their retention.</summary>
     public byte CommandVersion => CommandVersionMax;
 
     /// <summary>The <see cref="CommandVersion"/>; readers of changes refuse newer commands.</summary>
-    internal const byte CommandVersionMax = TopicsVersion;
+    internal const byte CommandVersionMax = RetentionVersion;
 
     /// <summary>The version of the commands that change topics.</summary>
     internal const byte TopicsVersion = 3;
+
+    /// <summary>The version of <see cref="TopicCommand.NewRules"/>.</summary>
+    internal const byte RetentionVersion = 4;
 
     /// <inheritdoc/>
     public byte VersionOf(ReadOnlySpan<byte> command) => KvCommandView.OperationOf(command) switch
     {
         Operation.Edit => new TopicCommand(command).Body.IsEmpty ? (byte)1 : TopicsVersion,
-        Operation.TopicWrite => TopicsVersion,
+        Operation.TopicWrite => command.SequenceEqual(TopicCommand.NewRules) ? RetentionVersion : TopicsVersion,
         Operation.ShardChange or Operation.ShardStep => 2,
         _ => 0,
     };

@@ -175,6 +175,7 @@ internal sealed class KvStore(KvStateMachineOptions options)
         {
             Shards = _shards,
             TopicRecords = Topics.Encode(),
+            KeepsOldestExtents = Topics.KeepsOldestExtents,
         };
     }
 

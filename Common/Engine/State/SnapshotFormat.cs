@@ -216,6 +216,9 @@ public enum SnapshotSection : byte
     /// <summary>As <see cref="Shards"/>, of a cluster that has had topics, sharded or not.</summary>
     Topics = 5,
 
+    /// <summary>As <see cref="Topics"/>, with the retention of 0.4.0. Earlier versions refuse it.</summary>
+    Retention = 6,
+
     /// <summary>The footer, always the last piece.</summary>
     End = 255,
 }

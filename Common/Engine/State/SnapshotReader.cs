@@ -179,8 +179,8 @@ public sealed class SnapshotReader : ISnapshotPieces, IDisposable
     // Here, so that nothing is done with a snapshot of which a part is not understood.
     private void RefuseNewer(SnapshotSection section, ReadOnlySpan<byte> piece)
     {
-        if (section is < SnapshotSection.State or > SnapshotSection.Topics)
-            throw NewerVersion.Part(_storage, _name, "a section", (ulong)section, (ulong)SnapshotSection.Topics);
+        if (section is < SnapshotSection.State or > SnapshotSection.Retention)
+            throw NewerVersion.Part(_storage, _name, "a section", (ulong)section, (ulong)SnapshotSection.Retention);
         if (section != SnapshotSection.Sessions || _hasSessions || piece.Length < sizeof(uint))
             return;
         _hasSessions = true;

@@ -9,18 +9,26 @@ internal readonly ref struct TopicCommand(ReadOnlySpan<byte> bytes)
 {
     private readonly ReadOnlySpan<byte> _bytes = bytes;
 
+    /// <summary>The one command with a NEW_RULES step.</summary>
+    public static byte[] NewRules { get; } = Write(new TopicStep { Kind = TopicStep.Types.Kind.NewRules });
+
     /// <summary>The operation.</summary>
     public Operation Operation => KvCommandView.OperationOf(_bytes);
 
     /// <summary>The topic by which the command is routed; of an EDIT, its first key.</summary>
-    public ReadOnlySpan<byte> Key => Field(KvCommand.KeyFieldNumber);
+    public ReadOnlySpan<byte> Key => FieldOf(_bytes, KvCommand.KeyFieldNumber);
 
     /// <summary>The content of <see cref="KvCommand.Topic"/>.</summary>
-    public ReadOnlySpan<byte> Body => Field(KvCommand.TopicFieldNumber);
+    public ReadOnlySpan<byte> Body => FieldOf(_bytes, KvCommand.TopicFieldNumber);
 
     /// <summary>Whether it lists topics, so that it belongs to no slot.</summary>
     public bool IsListing =>
         Operation == Operation.TopicQuery && ShardCommand.Parse(TopicQuery.Parser, Body) is { Prefix: true };
+
+    /// <summary>Whether it is a TOPIC_WRITE whose step has settings. Allocates nothing.</summary>
+    public bool HasSettings =>
+        Operation == Operation.TopicWrite
+        && !FieldOf(FieldOf(Body, TopicSteps.StepsFieldNumber), TopicStep.SettingsFieldNumber).IsEmpty;
 
     /// <summary>Whether a command has one of the operations of topics. An EDIT with steps has not.</summary>
     public static bool IsTopicOperation(ReadOnlySpan<byte> command) =>
@@ -59,11 +67,11 @@ internal readonly ref struct TopicCommand(ReadOnlySpan<byte> bytes)
         new KvCommand { Operation = operation, Key = ByteString.CopyFromUtf8(topic), Topic = body.ToByteString() }
             .ToByteArray();
 
-    // Empty if the command is malformed.
-    private ReadOnlySpan<byte> Field(int number)
+    // Empty if the message is malformed.
+    private static ReadOnlySpan<byte> FieldOf(ReadOnlySpan<byte> message, int number)
     {
         ReadOnlySpan<byte> found = default;
-        var fields = new WireReader(_bytes);
+        var fields = new WireReader(message);
         while (fields.Read())
         {
             if (fields.Field == number && fields.IsDelimited)

@@ -26,6 +26,9 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
     /// <summary>Null except in runs with topics.</summary>
     public TopicState? Topics { get; init; }
 
+    /// <summary>Whether older rules stay until they would do harm, as in a cluster that was upgraded.</summary>
+    public bool AdoptsRulesLate { get; init; }
+
     public IStateSize? Size => Quota is null ? null : (inner as IMeasuredState)?.Size;
 
     public ulong Digest => inner.Digest;
@@ -51,6 +54,11 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
     public byte CommandVersion => inner.CommandVersion;
 
     public byte VersionOf(ReadOnlySpan<byte> command) => inner.VersionOf(command);
+
+    public RulesNeed NeedOf(ReadOnlySpan<byte> command, bool isSettled) =>
+        ((ITopicState)inner).NeedOf(command, isSettled) is var need && need == RulesNeed.Useful && AdoptsRulesLate
+            ? RulesNeed.None
+            : need;
 
     public IReadOnlyList<byte[]> Due(long timeMicros) => inner.Due(timeMicros);
 

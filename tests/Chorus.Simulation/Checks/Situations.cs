@@ -53,6 +53,7 @@ internal enum Situation : byte
     ConditionOfKeyFailed,
     TrimmedBySize,
     TrimmedByAge,
+    TrimmedByLeader,
     TrimmedWhenConsumed,
     TopicCreatedAgain,
     ReaderToldOfGap,

@@ -51,6 +51,7 @@ internal sealed class Plan
     public Plan(SeededRandom random, ulong seed)
     {
         Topics = seed > LastSeedWithoutTopics ? new TopicPlan(random) : null;
+        AdoptsRulesLate = seed % 2 == 0;
         Voters = random.Pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]);
         if (seed > LastOldSeed)
             Voters = new SeededRandom(seed).Pick([Voters, 5, 5, 7]);
@@ -200,6 +201,9 @@ internal sealed class Plan
 
     /// <summary>How replicas store messages; null: they have no topics.</summary>
     public TopicPlan? Topics { get; }
+
+    /// <summary>See <see cref="Checks.CheckedStateMachine.AdoptsRulesLate"/>.</summary>
+    public bool AdoptsRulesLate { get; }
 
     /// <summary>How much a clock may run too fast or too slow, as a fraction.</summary>
     public double DriftMax { get; } = 0.02;

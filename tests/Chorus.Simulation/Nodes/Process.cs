@@ -262,6 +262,7 @@ internal sealed class Process : IMachineProcess
         {
             Shards = plan.IsSharded ? ((IShardedState)state).Shards : null,
             Topics = _topics is null ? null : ((ITopicState)state).Topics,
+            AdoptsRulesLate = plan.AdoptsRulesLate,
             Quota = plan.ManagesResources ? new QuotaWatch(plan.MemoryQuotaBytes, plan.Workload.Keys) : null,
         };
         _context.Invariants.Restored += StateRestoring.Run(StateMachine, store, log) ? 1 : 0;

@@ -14,10 +14,25 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
     public ModelPartition[] Partitions { get; } =
         [.. Enumerable.Range(0, (int)settings.Partitions).Select(_ => new ModelPartition())];
 
-    /// <summary>The size that the state had after the last command.</summary>
-    public long Bytes { get; set; }
+    /// <summary>The settings before the last change: a leader may have decided on a trim by them.</summary>
+    public TopicSettings Former { get; set; } = settings.Clone();
+
+    /// <summary>All batches, oldest first.</summary>
+    public List<(int Partition, ulong End, int Bytes, long TimeMicros)> Batches { get; } = [];
+
+    /// <summary>The time of the newest message that the size limit has removed.</summary>
+    public long DroppedMicros { get; set; }
 
     public bool IsDeleted { get; set; }
+
+    /// <summary>Whether it keeps much more than its size limit allows.</summary>
+    public bool IsTooLarge => settings is { UntilConsumed: false, Bytes: > 0 } && Batches.Count > 0
+        && Batches.Where(batch => batch.End > Partitions[batch.Partition].First).Sum(batch => batch.Bytes)
+            > (settings.Bytes * 1.125) + Batches.Max(batch => batch.Bytes);
+
+    /// <summary>Whether messages of a time are among the oldest, which a size limit may remove.</summary>
+    public bool MayDrop(long timeMicros, ulong limit) => timeMicros <= DroppedMicros
+        || (limit > 0 && Batches.Where(one => one.TimeMicros >= timeMicros).Sum(one => one.Bytes) >= limit * 0.7);
 }
 
 /// <summary>A partition of a <see cref="ModelTopic"/>.</summary>

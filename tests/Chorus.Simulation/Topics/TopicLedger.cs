@@ -112,7 +112,7 @@ internal sealed class TopicLedger
     private void Applied(ulong index, long timeMicros, AppliedLog.Applied applied)
     {
         Files.EndCommand(index);
-        if (TopicCommand.StepsOf(applied.Command) is not { } steps)
+        if (TopicCommand.StepsOf(applied.Command) is not { Steps: [{ Kind: not Kind.NewRules }, ..] } steps)
             return;
         TopicReply reply = TopicReply.Parser.ParseFrom(applied.Answer);
         _seen.NoteIf(reply.Failure == Failure.Full, Situation.FullTopicRefused);
@@ -124,7 +124,7 @@ internal sealed class TopicLedger
         if (KvCommandView.IsEdit(applied.Command))
             CheckKey(KvCommand.Parser.ParseFrom(applied.Command), applied.Code, index);
         foreach (ModelTopic topic in Topics)
-            CheckState(topic, index, timeMicros, applied.Command.Length + BatchFrame.HeaderBytes);
+            CheckState(topic, index, timeMicros, isTrim: steps.Steps[0].Kind == Kind.Trim);
     }
 
     private void Apply(TopicStep step, TopicResult result, long timeMicros)
@@ -135,13 +135,17 @@ internal sealed class TopicLedger
         switch (step.Kind)
         {
             case Kind.Publish:
-                Publish(topic.Partitions[result.Partition], step, result, timeMicros);
+                Publish(topic, step, result, timeMicros);
                 break;
             case Kind.Commit:
                 Commit(topic.Partitions[step.Partition].Positions[step.Consumer], step);
                 break;
             case Kind.Set:
+                topic.Former = topic.Settings.Clone();
                 topic.Settings.MergeFrom(step.Settings);
+                break;
+            case Kind.Trim when step.Member != TopicOperator.Signature:
+                _seen.Note(Situation.TrimmedByLeader);
                 break;
             case Kind.Trim:
                 ModelPartition trimmed = topic.Partitions[step.Partition];
@@ -169,8 +173,9 @@ internal sealed class TopicLedger
         return _byId.TryAdd(id, topic) ? topic : throw new Violation("an id names one topic", $"{id} is used again");
     }
 
-    private void Publish(ModelPartition partition, TopicStep step, TopicResult result, long timeMicros)
+    private void Publish(ModelTopic topic, TopicStep step, TopicResult result, long timeMicros)
     {
+        ModelPartition partition = topic.Partitions[result.Partition];
         _seen.NoteIf(result.Skipped > 0, Situation.DuplicateSkipped);
         foreach (TopicMessage message in TopicMessages.Parser.ParseFrom(step.Messages).Messages
             .Skip((int)result.Skipped))
@@ -182,6 +187,8 @@ internal sealed class TopicLedger
                 throw new Violation("a producer keeps its order", $"message {number} of {stream} has overtaken");
             partition.Messages.Add((message, timeMicros));
         }
+        if (MessageBatch.Skip(step.Messages.Span, (int)result.Skipped).Length is > 0 and int bytes)
+            topic.Batches.Add(((int)result.Partition, partition.End, BatchFrame.HeaderBytes + bytes, timeMicros));
     }
 
     private static void Commit(ModelPosition position, TopicStep step)
@@ -212,7 +219,7 @@ internal sealed class TopicLedger
             throw new Violation("a transaction is atomic", $"its key is wrong after {code} at {index}");
     }
 
-    private void CheckState(ModelTopic topic, ulong index, long timeMicros, int addedBytesMax)
+    private void CheckState(ModelTopic topic, ulong index, long timeMicros, bool isTrim)
     {
         Topic actual = _log.Store.Topics.Find(topic.Name)
             ?? throw new Violation("only DELETE removes a topic", $"{topic.Name} is gone at {index}");
@@ -228,27 +235,32 @@ internal sealed class TopicLedger
             }
             if (kept.First > first)
             {
-                _seen.Note(WhyTrimmed(topic, partition, kept.First, timeMicros, addedBytesMax) ?? throw new Violation(
+                Situation? reason = WhyTrimmed(topic, topic.Settings, partition, kept.First, timeMicros)
+                    ?? (isTrim ? WhyTrimmed(topic, topic.Former, partition, kept.First, timeMicros) : null);
+                _seen.Note(reason ?? throw new Violation(
                     "only retention removes messages", $"{topic.Name} drops {first}..{kept.First} at {index}"));
             }
             partition.First = kept.First;
         }
-        topic.Bytes = actual.Bytes;
     }
 
     private static Situation? WhyTrimmed(
-        ModelTopic topic, ModelPartition partition, ulong first, long timeMicros, int addedBytesMax)
+        ModelTopic topic, TopicSettings limits, ModelPartition partition, ulong first, long timeMicros)
     {
-        TopicSettings limits = topic.Settings;
         if (limits.UntilConsumed)
         {
             return partition.Positions.Count > 0 && partition.Positions.Values.All(one => one.Offset >= first)
                 ? Situation.TrimmedWhenConsumed
                 : null;
         }
-        long ageMicros = timeMicros - partition.Messages[(int)first - 1].TimeMicros;
-        return limits.AgeMs > 0 && ageMicros > (long)limits.AgeMs * 1_000 ? Situation.TrimmedByAge
-            : limits.Bytes > 0 && topic.Bytes + addedBytesMax >= (long)limits.Bytes ? Situation.TrimmedBySize
+        long newestMicros = partition.Messages[(int)first - 1].TimeMicros;
+        if (topic.MayDrop(newestMicros, limits.Bytes))
+        {
+            topic.DroppedMicros = Math.Max(topic.DroppedMicros, newestMicros);
+            return Situation.TrimmedBySize;
+        }
+        return limits.AgeMs > 0 && timeMicros - newestMicros > (long)limits.AgeMs * 1_000
+            ? Situation.TrimmedByAge
             : null;
     }
 }

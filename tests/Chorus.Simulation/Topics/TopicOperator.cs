@@ -15,6 +15,9 @@ internal sealed class TopicOperator(TopicCaller caller)
     /// <summary>Has many extents, which mostly outlast the run.</summary>
     public const string Archive = "archive";
 
+    /// <summary>In a field that its steps do not use; it tells its trims from those of a leader.</summary>
+    public const string Signature = "operator";
+
     private static readonly string[] Names = [Feed, Jobs, Archive];
 
     private readonly double _thinkMicros = caller.Random.Pick([200_000.0, 700_000, 5_000_000]);
@@ -36,12 +39,14 @@ internal sealed class TopicOperator(TopicCaller caller)
         Topic = name,
         Settings = new TopicSettings
         {
-            Partitions = caller.Random.Pick<uint>([1, 2, 3]),
-            AgeMs = name == Archive ? 0 : caller.Random.Pick<ulong>([0, 500, 3_000]),
+            Partitions = caller.Random.Pick<uint>([1, 2, name == Feed ? 4u : 3]),
+            AgeMs = AgeOf(name),
             Bytes = SizeOf(name),
             UntilConsumed = name == Jobs,
         },
     };
+
+    private ulong AgeOf(string name) => name == Archive ? 0 : caller.Random.Pick<ulong>([0, 500, 3_000]);
 
     private ulong SizeOf(string name) =>
         caller.Random.Pick<ulong>(name == Archive ? [24_000, 64_000] : [2_000, 6_000, 16_000]);
@@ -54,9 +59,10 @@ internal sealed class TopicOperator(TopicCaller caller)
             Kind = caller.Random.Pick([Kind.Trim, Kind.Trim, Kind.Set, Kind.Delete]),
             Topic = topic.Name,
             TopicId = topic.Id,
+            Member = Signature,
         };
         if (step.Kind == Kind.Set)
-            step.Settings = new TopicSettings { Bytes = SizeOf(topic.Name) };
+            step.Settings = new TopicSettings { Bytes = SizeOf(topic.Name), AgeMs = AgeOf(topic.Name) };
         if (step.Kind == Kind.Trim)
         {
             step.Partition = (uint)caller.Random.Next(topic.Partitions.Length);

@@ -65,6 +65,9 @@ internal sealed class TopicWorkload
     /// <summary>Every replica must hold the files of all messages that are kept, no others, and serve them.</summary>
     public void CheckReplicas()
     {
+        Await(() => _ledger.Topics.FirstOrDefault(one => one.IsTooLarge) is { } large
+            ? $"{large.Name} keeps more than its size allows"
+            : null);
         Await(() => Replicas.Select(_ledger.Files.DifferenceOf).FirstOrDefault(found => found is not null));
         List<string> unread = [];
         foreach (SimulatedNode node in Replicas)

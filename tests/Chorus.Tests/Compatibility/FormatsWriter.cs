@@ -53,6 +53,11 @@ internal static class FormatsWriter
         string groups = set < 3 ? "" : WriteGroup(folder, ShardFormats.Source, ShardFormats.OfSource())
             + WriteGroup(folder, ShardFormats.Target, ShardFormats.OfTarget())
             + WriteGroup(folder, TopicFormats.Directory, TopicFormats.Commands());
+        if (set >= 4)
+        {
+            groups += WriteGroup(
+                folder, TopicFormats.RetentionDirectory, [TopicCommand.NewRules, .. TopicFormats.Commands()]);
+        }
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
             $"last {last.Index}\nchain {last.Chain:x16}\nstate {state.Machine.Digest:x16}\n"
@@ -73,7 +78,7 @@ internal static class FormatsWriter
         Entries history = [.. History.Take(2), .. commands.Select(command => (1ul, RecordKind.Command, command))];
         int count = history.Count;
         WriteDirectory(history, Path.Combine(folder, name), Founder, isObserver: false, count - 2, from: 1, count);
-        if (name == TopicFormats.Directory)
+        if (name is TopicFormats.Directory or TopicFormats.RetentionDirectory)
         {
             TopicFormats.WriteFiles(
                 new PosixStorage(Path.Combine(folder, name)), LogTestOptions.Cluster,

@@ -34,8 +34,8 @@ internal static class NewerData
                 "snapshot-", "format 2", "up to 1"),
             ["configuration in a snapshot"] = (folder => ChangeSnapshot(folder, header => header[88] = 4, null),
                 "snapshot-", "configuration of format 4", "up to 3"),
-            ["section of a snapshot"] = (folder => ChangeSnapshot(folder, null, (_, _) => (SnapshotSection)6),
-                "snapshot-", "section of format 6", "up to 5"),
+            ["section of a snapshot"] = (folder => ChangeSnapshot(folder, null, (_, _) => (SnapshotSection)7),
+                "snapshot-", "section of format 7", "up to 6"),
             ["sessions in a snapshot"] = (folder => ChangeSnapshot(folder, null, RaiseSessions),
                 "snapshot-", "sessions of format 2", "up to 1"),
         };

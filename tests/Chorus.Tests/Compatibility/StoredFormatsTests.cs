@@ -52,13 +52,15 @@ public sealed class StoredFormatsTests : IDisposable
             file => Assert.Equal(file.Value, now[file.Key]));
     }
 
-    [Fact]
-    public void A_history_without_sharding_is_still_written_as_the_second_release_reads_it()
+    [Theory]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void A_history_without_newer_features_is_still_written_as_its_release_reads_it(int set)
     {
-        FormatsWriter.Write(_folder.Path, set: 2);
+        FormatsWriter.Write(_folder.Path, set);
         SortedDictionary<string, byte[]> now = StoredFormats.Files(_folder.Path);
         Assert.All(
-            StoredFormats.Files(StoredFormats.Folder(2)).Where(file => file.Key != StoredFormats.MessagesName),
+            StoredFormats.Files(StoredFormats.Folder(set)).Where(file => file.Key != StoredFormats.MessagesName),
             file => Assert.Equal(file.Value, now[file.Key]));
     }
 
@@ -75,12 +77,14 @@ public sealed class StoredFormatsTests : IDisposable
         Assert.Equal((held, keys, 4ul), (store.Count, part.Keys, part.Table.Move!.Number));
     }
 
-    [Fact]
-    public async Task A_replica_serves_the_stored_messages_and_offsets()
+    [Theory]
+    [InlineData(3, TopicFormats.Directory)]
+    [InlineData(4, TopicFormats.RetentionDirectory)]
+    public async Task A_replica_serves_the_stored_messages_and_offsets(int set, string directory)
     {
-        string data = StoredFormats.Copy(3, TopicFormats.Directory, _folder.Path);
+        string data = StoredFormats.Copy(set, directory, _folder.Path);
         Assert.Equal(
-            StoredFormats.Expected(3, TopicFormats.Directory),
+            StoredFormats.Expected(set, directory),
             $"{StateReplay.Run(data, null, withUncommitted: false, default).Store.Digest:x16}");
         using var replica = new RunningReplica(FormatsWriter.Founder, data);
         await using var client = new ChorusClient(

@@ -12,6 +12,9 @@ internal static class TopicFormats
 {
     public const string Directory = "with-topics";
 
+    /// <summary>The same, with the rules of version 4 adopted before the snapshot.</summary>
+    public const string RetentionDirectory = "with-retention";
+
     /// <summary>From index 3 on. The last two follow the snapshot.</summary>
     public static byte[][] Commands() =>
     [

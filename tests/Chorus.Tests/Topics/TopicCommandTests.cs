@@ -67,6 +67,19 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
     }
 
     [Fact]
+    public void A_lower_size_keeps_the_newest_messages_of_files_that_are_larger_than_it()
+    {
+        string lines = string.Concat(Enumerable.Range(0, 30).Select(i => $"{i}\n".PadLeft(100_001)));
+        foreach (string line in lines.TrimEnd().Split('\n'))
+            Store.Run("publish", "lowered", line);
+
+        Store.Run("topic", "set", "lowered", "-size", "2M");
+
+        Waiting.Until(() => (int)Json("topic", "show", "lowered")[0]["messages"]! < 30, "the leader has trimmed");
+        Assert.Equal(lines[(9 * 100_001)..], Store.Run("subscribe", "lowered", "-stop-at-end"));
+    }
+
+    [Fact]
     public void Trimmed_messages_are_no_lag_and_a_skipped_gap_stays_behind_the_consumer()
     {
         Assert.Equal(0, WithInput(Lines(0, 3), "publish", "outrun"));

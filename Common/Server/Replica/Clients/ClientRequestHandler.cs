@@ -1,4 +1,5 @@
 using System.Buffers;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
@@ -276,12 +277,38 @@ internal sealed class ClientRequestHandler(
                     "too many writes are waiting for the next leader", Responder.TryLater);
             return;
         }
+        if (version == KvStateMachine.TopicsVersion && !TryAdoptRules(target, command))
+            return;
         if (target.Text is not null && proposals.Gate is { } gate)
             command = gate.WithRoute(command);
         if (envelope != default)
             filter.Write(target, envelope, command, version);
         else if (proposals.TryAdmit(target, command.Length + RecordHeader.SizeBytes, command, version))
             proposals.Await(proposals.Append(RecordKind.Command, time.NowMicros, command, version), target);
+    }
+
+    // False if the command is refused. Until all members know the rules, a harmless command does without them.
+    private bool TryAdoptRules(in ReplyTarget target, ReadOnlySpan<byte> command)
+    {
+        RulesNeed need = (stateMachine as ITopicState)?.NeedOf(command, applier.AppliedIndex == node.LastIndex)
+            ?? RulesNeed.None;
+        if (need == RulesNeed.None)
+            return true;
+        Code code = survey.Check(KvStateMachine.RetentionVersion, out string message, out string cure);
+        if (code == Code.Refused && need == RulesNeed.Useful)
+            return true;
+        if (code == Code.Refused)
+        {
+            message = $"with the retention of 0.3.0 this size could empty the topic, and {message}";
+            cure += "; until then, Client topic trim removes old messages";
+        }
+        if (code != Code.Ok)
+            responder.Fail(target, code, message, cure);
+        byte[] rules = TopicCommand.NewRules;
+        if (code != Code.Ok || !proposals.HasRoom(target, RecordHeader.SizeBytes + rules.Length))
+            return false;
+        proposals.Append(RecordKind.Command, time.NowMicros, rules, KvStateMachine.RetentionVersion);
+        return true;
     }
 
     private bool IsGateShut => proposals.Gate is { IsOpen: false };

@@ -30,6 +30,7 @@ internal sealed class TopicService : ITopicSource
     private readonly MessageStore _store;
     private readonly ExtentRepair _repair;
     private readonly TopicReads _reads;
+    private readonly OutlineReads _outlines;
     private LogIndex _applied;
     private LogIndex _flushing;
     private LogIndex _flushed;
@@ -49,6 +50,7 @@ internal sealed class TopicService : ITopicSource
             options, port, state, _store, new ExtentFetch(port, _store, _disk, client, clock),
             () => SourcesIn(node.Configuration), clock, logger);
         _reads = new TopicReads(port, state, _store, _disk, responder, IsLagging, clock);
+        _outlines = new OutlineReads(port, state, _store, _disk);
         _store.Appended = _reads.Wake;
     }
 
@@ -134,6 +136,7 @@ internal sealed class TopicService : ITopicSource
             bool worked = _disk.Work() | _reads.Work();
             if (!_store.IsUnused || _repair.IsPreparing)
                 _repair.Work();
+            _outlines.Work();
             _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex));
             HasWork = _reads.HasWork || _disk.HasResult;
             return worked;

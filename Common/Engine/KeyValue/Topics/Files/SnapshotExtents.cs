@@ -15,9 +15,9 @@ internal static class SnapshotExtents
         List<ExtentInfo> extents = [];
         using SnapshotReader reader = SnapshotReader.Open(storage, name);
         while (reader.TryRead(out SnapshotSection section, out ReadOnlySpan<byte> piece)
-            && section is SnapshotSection.Sessions or SnapshotSection.Topics)
+            && section is SnapshotSection.Sessions or SnapshotSection.Topics or SnapshotSection.Retention)
         {
-            while (section == SnapshotSection.Topics && KvPieces.TryRead(
+            while (section != SnapshotSection.Sessions && KvPieces.TryRead(
                 ref piece, out ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, out KvAttributes attributes))
             {
                 if (!key.IsEmpty)

@@ -23,6 +23,9 @@ internal sealed class Extent(ExtentKey key) : TopicPart
     /// <summary>The time of its last batch.</summary>
     public long LastMicros { get; set; }
 
+    /// <summary>What this node has read of its file. Not replicated, and unknown to <c>Apply</c>.</summary>
+    public Outline? Outline { get; set; }
+
     /// <summary>The extent of a description.</summary>
     public static Extent Of(ExtentInfo info) => new(ExtentKey.Of(info))
     {

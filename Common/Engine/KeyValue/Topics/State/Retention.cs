@@ -1,11 +1,28 @@
 using Chorus.Common.Protocol;
 using Chorus.Raft;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Common.KeyValue;
 
-/// <summary>Decides which extents a topic no longer keeps.</summary>
+/// <summary>Whether the settings of a topic need the rules of command version 4.</summary>
+internal enum RulesNeed
+{
+    /// <summary>The present rules keep about what the size limit allows.</summary>
+    None,
+
+    /// <summary>The older rules may keep much less when the topic is full.</summary>
+    Useful,
+
+    /// <summary>The older rules may remove most of the messages that the topic has now.</summary>
+    Required,
+}
+
+/// <summary>Decides which extents a topic no longer keeps. <see cref="TrimPlanner"/> trims within them.</summary>
 internal static class Retention
 {
+    // The rules of version 3 do as long as they remove at most this fraction of the size limit too much.
+    private const int Tolerance = 4;
+
     /// <summary>Removes what is too old, or consumed.</summary>
     public static void TrimExpired(TopicState state, Partition partition, LogIndex index, long timeMicros)
     {
@@ -32,18 +49,57 @@ internal static class Retention
     /// <param name="timeMicros">Its time. What it has published stays, even if that alone exceeds the limit.</param>
     public static void TrimToSize(TopicState state, Topic topic, LogIndex index, long timeMicros)
     {
-        while (IsAtLimit(topic))
+        while (IsAtLimit(topic) && !IsInDoubt(topic))
         {
             Partition? oldest = topic.Partitions.Where(partition => MayGo(partition, timeMicros))
                 .MinBy(partition => partition.Extents[0].LastMicros);
             if (oldest is null)
                 return;
+            // With coarse extents, what is older than this one may be nearly all that is left.
+            if (!topic.Settings.UntilConsumed && (topic.KeepsOldestExtents || !IsCoarse(topic.Settings, 0)))
+                topic.DroppedMicros = oldest.Extents[0].LastMicros;
             state.Trim(oldest, oldest.Extents[0].End, index);
         }
     }
 
     /// <summary>Whether a topic refuses publishes until its consumers have caught up.</summary>
     public static bool IsFull(Topic topic) => topic.Settings.UntilConsumed && IsAtLimit(topic);
+
+    /// <summary>Whether the rules of version 3 would keep much less than new settings allow.</summary>
+    /// <param name="state">The state, which follows those rules.</param>
+    /// <param name="step">Any step.</param>
+    /// <param name="isSettled">False if more may be published before the step is applied.</param>
+    public static RulesNeed NeedOf(TopicState state, TopicStep step, bool isSettled)
+    {
+        Topic? topic = state.Find(step.Topic);
+        bool isChange = step.Kind == Kind.Create ? topic is null
+            : step is { Kind: Kind.Set, Settings: { HasBytes: true } or { HasUntilConsumed: true } }
+                && (topic is not null || !isSettled);
+        TopicSettings before = topic?.Settings ?? TopicState.Defaults;
+        if (!isChange || TopicState.Merge(before, step.Settings) is not { Bytes: > 0, UntilConsumed: false } after)
+            return RulesNeed.None;
+        long coming = isSettled ? 0 : Topic.ExtentBytesMax(before);
+        long largest = topic?.Partitions.Sum(
+            one => one.Extents.Select(extent => (long)extent.Bytes).Append(coming).Max()) ?? coming;
+        bool isLowered = before.UntilConsumed || before.Bytes == 0 || after.Bytes < before.Bytes;
+        return step.Kind == Kind.Set && isLowered && largest > (long)after.Bytes / Tolerance ? RulesNeed.Required
+            : IsCoarse(after, TopicLimits.BatchBytesMax) ? RulesNeed.Useful
+            : RulesNeed.None;
+    }
+
+    private static bool IsCoarse(TopicSettings settings, int batchBytes) =>
+        (settings.Partitions * Topic.ExtentBytesMax(settings)) + batchBytes > (long)settings.Bytes / Tolerance;
+
+    // Only the later extents of each partition are certain to be newer than the one that would go.
+    private static bool IsInDoubt(Topic topic)
+    {
+        if (!topic.KeepsOldestExtents || topic.Settings.UntilConsumed)
+            return false;
+        long newerBytes = topic.Bytes;
+        foreach (Partition partition in topic.Partitions)
+            newerBytes -= partition.Extents is [{ } oldest, ..] ? oldest.Bytes : 0;
+        return (ulong)newerBytes < topic.Settings.Bytes;
+    }
 
     private static bool IsAtLimit(Topic topic) =>
         topic.Settings.Bytes > 0 && (ulong)topic.Bytes >= topic.Settings.Bytes;

@@ -48,12 +48,29 @@ internal sealed class Topic : TopicPart
     /// <summary>The age limit; 0: none.</summary>
     public long AgeMicros => (long)Settings.AgeMs * 1_000;
 
+    /// <summary>A copy of <see cref="TopicState.KeepsOldestExtents"/>.</summary>
+    public bool KeepsOldestExtents { get; set; }
+
+    /// <summary>
+    /// The time of the newest message that this node has seen removed by size; 0: none. Not replicated: it only tells
+    /// <see cref="TrimPlanner"/> that older ones must go, too.
+    /// </summary>
+    public long DroppedMicros { get; set; }
+
+    /// <summary>The length from which an extent takes no more batches, by the rules of version 3.</summary>
+    public static long ExtentBytesMax(TopicSettings settings)
+    {
+        long share = settings.Bytes == 0 ? long.MaxValue : (long)settings.Bytes / Extents;
+        return Math.Min(Math.Max(share / settings.Partitions, Math.Min(share, ExtentBytesLeast)), ExtentBytesMost);
+    }
+
     /// <summary>Whether an extent takes no more batches at a time.</summary>
     public bool Closes(Extent extent, long timeMicros)
     {
-        long share = Settings.Bytes == 0 ? long.MaxValue : (long)Settings.Bytes / Extents;
-        long bytesMax = Math.Min(
-            Math.Max(share / Partitions.Length, Math.Min(share, ExtentBytesLeast)), ExtentBytesMost);
+        long bytesMax = ExtentBytesMax(Settings);
+        // The extents that do not count against the limit must not exceed it.
+        if (KeepsOldestExtents && Settings.Bytes > 0)
+            bytesMax = Math.Min(bytesMax, (long)Settings.Bytes / Partitions.Length);
         return extent.Bytes >= bytesMax || (AgeMicros > 0 && timeMicros - extent.FirstMicros > AgeMicros / Extents);
     }
 

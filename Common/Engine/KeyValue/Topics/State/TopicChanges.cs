@@ -40,6 +40,9 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 break;
         }
         Retention.TrimToSize(state, topic, index, timeMicros);
+        // A leader of 0.3.0 lets a lower size remove too much; the rest must not follow it.
+        if (step.Kind == Kind.Set && !topic.KeepsOldestExtents)
+            topic.DroppedMicros = 0;
         return result;
     }
 

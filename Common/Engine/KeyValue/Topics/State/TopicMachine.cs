@@ -12,6 +12,17 @@ internal interface ITopicState
 {
     /// <summary>Its topics; null if it cannot have any.</summary>
     TopicState? Topics { get; }
+
+    /// <summary>Whether <see cref="TopicCommand.NewRules"/> should come before a valid command.</summary>
+    /// <param name="command">The command.</param>
+    /// <param name="isSettled">Whether the whole log is applied, so that the command will meet this state.</param>
+    RulesNeed NeedOf(ReadOnlySpan<byte> command, bool isSettled)
+    {
+        if (Topics is not { KeepsOldestExtents: false } state || !new TopicCommand(command).HasSettings)
+            return RulesNeed.None;
+        lock (state.Lock)
+            return Retention.NeedOf(state, TopicCommand.StepsOf(command)!.Steps[0], isSettled);
+    }
 }
 
 /// <summary>What <see cref="KvStateMachine"/> does with the commands and queries of topics.</summary>
@@ -36,6 +47,12 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, ShardMachine 
     /// <summary>Applies a TOPIC_WRITE, or an EDIT with topic steps whose route was checked.</summary>
     public Code Apply(LogIndex index, ReadOnlySpan<byte> command, bool isEdit, IBufferWriter<byte> response)
     {
+        if (command.SequenceEqual(TopicCommand.NewRules))
+        {
+            lock (_state.Lock)
+                _state.KeepOldestExtents();
+            return Code.Ok;
+        }
         TopicSteps? steps = TopicCommand.StepsOf(command);
         if (TopicRules.Check(command, steps, out Code code) is not null)
             return code;
@@ -92,19 +109,23 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, ShardMachine 
         return Code.Ok;
     }
 
-    /// <summary>Adds an EXPIRE for the topics that have old messages, or members whose lease has ended.</summary>
+    /// <summary>Adds an EXPIRE for each topic with old extents or ended leases, and the TRIMs of the others.</summary>
     public void AddDue(long timeMicros, List<byte[]> commands)
     {
         if (_state.LastId == 0 || store.Shards is { State.Unbound: true })
             return;
         lock (_state.Lock)
         {
-            foreach (Topic topic in _state.Topics
-                .Where(topic => IsServed(topic) && TopicChanges.HasExpired(topic, timeMicros)).Take(DueCommandsMax))
+            _state.Unread.Clear();
+            foreach (Topic topic in _state.Topics.Where(IsServed).TakeWhile(_ => commands.Count < DueCommandsMax))
             {
-                byte[] command =
-                    TopicCommand.Write(new TopicStep { Kind = TopicStep.Types.Kind.Expire, Topic = topic.Name });
-                commands.Add(store.Shards?.StampOf(topic.Slot).AddTo(command) ?? command);
+                foreach (TopicStep step in TopicChanges.HasExpired(topic, timeMicros)
+                    ? [new TopicStep { Kind = TopicStep.Types.Kind.Expire, Topic = topic.Name }]
+                    : TrimPlanner.Plan(topic, timeMicros, _state.Unread))
+                {
+                    byte[] command = TopicCommand.Write(step);
+                    commands.Add(store.Shards?.StampOf(topic.Slot).AddTo(command) ?? command);
+                }
             }
         }
     }

@@ -14,9 +14,28 @@ internal sealed class TopicState
     private readonly SortedDictionary<string, Topic> _byName = new(StringComparer.Ordinal);
     private readonly Dictionary<ulong, Topic> _byFiles = [];
     private IdCounter _ids = new();
+    private Rules? _rules;
 
     /// <summary>Starts without topics.</summary>
     public TopicState() => Producers = new Producers(Digest);
+
+    /// <summary>The settings of a topic that names none.</summary>
+    public static TopicSettings Defaults => new()
+    {
+        Partitions = 1,
+        AgeMs = TopicLimits.DefaultAgeMs,
+        Bytes = TopicLimits.DefaultBytes,
+        UntilConsumed = false,
+    };
+
+    /// <summary>
+    /// Whether the rules of version 4 are adopted: the oldest extent of each partition does not count against the size
+    /// limit, so that <c>Apply</c> never removes too much. Leaders trim the excess.
+    /// </summary>
+    public bool KeepsOldestExtents => _rules is not null;
+
+    /// <summary>The extents whose outlines this node needs as leader, each with the topic's newest time.</summary>
+    public Queue<(Extent Extent, long UntilMicros)> Unread { get; } = new();
 
     /// <summary>Held by the thread that applies, and by those that read messages.</summary>
     public Lock Lock { get; } = new();
@@ -49,6 +68,14 @@ internal sealed class TopicState
     /// <summary>Members of all consumers.</summary>
     public int MemberCount { get; set; }
 
+    /// <summary>Adopts the rules of version 4, for good.</summary>
+    public void KeepOldestExtents()
+    {
+        Digest.Change(_rules ??= new Rules());
+        foreach (Topic topic in Topics)
+            topic.KeepsOldestExtents = true;
+    }
+
     /// <summary>Finds a topic.</summary>
     public Topic? Find(string name) => _byName.GetValueOrDefault(name);
 
@@ -72,15 +99,8 @@ internal sealed class TopicState
     /// <param name="timeMicros">The time of the command.</param>
     public Topic Create(string name, TopicSettings? settings, long timeMicros)
     {
-        var all = new TopicSettings
-        {
-            Partitions = 1,
-            AgeMs = TopicLimits.DefaultAgeMs,
-            Bytes = TopicLimits.DefaultBytes,
-            UntilConsumed = false,
-        };
         ulong id = NextId(timeMicros);
-        return Add(new TopicInfo { Name = name, Id = id, Files = id, Settings = Merge(all, settings) });
+        return Add(new TopicInfo { Name = name, Id = id, Files = id, Settings = Merge(Defaults, settings) });
     }
 
     /// <summary>
@@ -202,7 +222,7 @@ internal sealed class TopicState
             _ids, .. Topics, .. Topics.SelectMany(topic => topic.Partitions), .. Extents,
             .. Topics.SelectMany(topic => topic.Consumers.Values), .. Producers.All,
         ];
-        return [.. parts.Select(part => part.ToRecord().ToByteArray())];
+        return [.. (_rules is null ? parts : parts.Prepend(_rules)).Select(part => part.ToRecord().ToByteArray())];
     }
 
     /// <summary>Forgets everything, before a snapshot is loaded.</summary>
@@ -212,7 +232,8 @@ internal sealed class TopicState
         _byFiles.Clear();
         Producers.Clear();
         Digest.Clear();
-        (_ids, PartitionCount, PositionCount, MemberCount) = (new IdCounter(), 0, 0, 0);
+        Unread.Clear();
+        (_ids, _rules, PartitionCount, PositionCount, MemberCount) = (new IdCounter(), null, 0, 0, 0);
     }
 
     /// <summary>Takes an entry of a snapshot; false if it does not fit.</summary>
@@ -220,6 +241,9 @@ internal sealed class TopicState
     {
         switch (ShardCommand.Parse(TopicRecord.Parser, bytes))
         {
+            case { Rules: KvStateMachine.RetentionVersion }:
+                KeepOldestExtents();
+                return true;
             case { BodyCase: Body.LastId } record:
                 _ids.Last = record.LastId;
                 Digest.Change(_ids);
@@ -256,6 +280,7 @@ internal sealed class TopicState
     private Topic Add(TopicInfo info)
     {
         Topic topic = _byFiles[info.Files] = _byName[info.Name] = new Topic(info);
+        topic.KeepsOldestExtents = KeepsOldestExtents;
         PartitionCount += topic.Partitions.Length;
         Digest.Change(topic);
         foreach (Partition partition in topic.Partitions)
@@ -269,6 +294,11 @@ internal sealed class TopicState
         _ids.Last = Math.Max(_ids.Last + 1, (ulong)Math.Max(timeMicros, 0));
         Digest.Change(_ids);
         return _ids.Last;
+    }
+
+    private sealed class Rules : TopicPart
+    {
+        public override TopicRecord ToRecord() => new() { Rules = KvStateMachine.RetentionVersion };
     }
 
     private sealed class IdCounter : TopicPart
