@@ -51,18 +51,19 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         if (from is not null && (to is null || from is { Cursor: null, Offset: null }))
             throw JsonFields.Invalid("a commit needs to, and an offset or a cursor in from");
         TopicInfo topic = await TopicRoutes.FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
-        bool exists = topic.Consumers.Any(one => one.Name == consumer);
+        ConsumerInfo? stored = topic.Consumers.FirstOrDefault(one => one.Name == consumer);
         var template = new TopicStep { Kind = Kind.Reset, Topic = name, TopicId = topic.Id, Consumer = consumer };
         if (to is not null)
         {
             TopicCursor after = await FindAsync(to).ConfigureAwait(false);
             await (from is null
                 ? Task.WhenAll(StepsTo(after, template).Select(step => TopicRoutes.ApplyAsync(requests, step)))
-                : CommitAsync(await FindAsync(from).ConfigureAwait(false), after, template)).ConfigureAwait(false);
+                : CommitAsync(await FindAsync(from).ConfigureAwait(false), after, template, stored))
+                .ConfigureAwait(false);
         }
-        else if (!exists)
+        else if (stored is null)
             await TopicRoutes.ApplyAsync(requests, template).ConfigureAwait(false);
-        if (!exists)
+        if (stored is null)
             context.Response.StatusCode = StatusCodes.Status201Created;
         await GetAsync(context).ConfigureAwait(false);
 
@@ -78,7 +79,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
     });
 
     private static long LagOf(TopicInfo topic, ConsumerPosition position) =>
-        (long)(topic.Partitions[(int)position.Partition].End - position.Offset);
+        PartitionDescription.Of(topic.Partitions[(int)position.Partition]).LagAt((long)position.Offset);
 
     private static TopicPlace? PlaceOf(JsonFields fields, string name) => fields[name] switch
     {
@@ -93,13 +94,20 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
             (offset, i) => new TopicStep(template) { Partition = (uint)cursor.PartitionAt(i), Offset = offset }),
     ];
 
-    // Only the partitions that move are compared: a transaction has fewer steps than a topic may have partitions.
-    private async Task CommitAsync(TopicCursor from, TopicCursor to, TopicStep template)
+    // A transaction has fewer steps than a topic may have partitions. So only those that move are compared, and a
+    // cursor that has passed gaps in most of them takes two transactions.
+    private async Task CommitAsync(TopicCursor from, TopicCursor to, TopicStep template, ConsumerInfo? stored)
     {
         TopicStep[] steps = StepsTo(to, template);
         foreach ((TopicStep step, ulong offset) in steps.Zip(from.Offsets))
             (step.Kind, step.From) = (Kind.Commit, offset);
         TopicStep[] moving = [.. steps.Where(step => step.Offset != step.From)];
-        await TopicRoutes.ApplyAsync(requests, moving.Length > 0 ? moving : steps[..1]).ConfigureAwait(false);
+        if (moving.Length == 0)
+            moving = steps[..1];
+        // A step that is known to fail goes first, so that a refused commit changes nothing.
+        bool Fits(TopicStep step) =>
+            step.Offset > step.From && stored?.Positions[(int)step.Partition].Offset == step.From;
+        foreach (TopicStep[] part in moving.OrderBy(Fits).Chunk(TopicLimits.StepsMax))
+            await TopicRoutes.ApplyAsync(requests, part).ConfigureAwait(false);
     }
 }

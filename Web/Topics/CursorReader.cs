@@ -9,6 +9,7 @@ internal sealed class CursorReader
 {
     private readonly SharedFetches _fetches;
     private readonly string _name;
+    private readonly ulong[] _firsts;
     private readonly ulong[] _ends;
     private readonly Task<bool>?[] _waits;
     private int _turn;
@@ -17,6 +18,7 @@ internal sealed class CursorReader
     {
         (_fetches, _name, Cursor) = (fetches, name, cursor);
         PartitionInfo[] ranges = [.. cursor.Offsets.Select((_, i) => topic.Partitions[cursor.PartitionAt(i)])];
+        _firsts = [.. ranges.Select(range => range.First)];
         _ends = [.. ranges.Select(range => range.End)];
         _waits = new Task<bool>?[ranges.Length];
         // A gap comes first. Otherwise the start is random, so that short requests starve no partition.
@@ -29,6 +31,11 @@ internal sealed class CursorReader
 
     /// <summary>Whether messages are known to follow the cursor.</summary>
     public bool HasMore => _ends.Where((end, i) => Cursor.Offsets[i] < end).Any();
+
+    /// <summary>The cursor after a gap, or also after those that are known in the other partitions.</summary>
+    public TopicCursor AfterGap(int index, ulong until, bool inAllPartitions) => new(
+        Cursor.TopicId, Cursor.Only,
+        [.. Cursor.Offsets.Select((at, i) => i == index ? until : inAllPartitions ? Math.Max(at, _firsts[i]) : at)]);
 
     /// <summary>A page with messages, or a trimmed one, and its index in the cursor; null if none has come.</summary>
     /// <exception cref="ProblemException">The topic is gone, or this server cannot deliver.</exception>

@@ -122,7 +122,7 @@ internal sealed class MessageResponse(
         TopicCursor cursor = reader.Cursor;
         if (page.State == PageState.Trimmed)
         {
-            SkipGap(cursor, index, page.First);
+            SkipGap(reader, index, page.First);
             return true;
         }
         long heldBytes = page.Batches.Sum(batch => (long)batch.Messages.Length);
@@ -143,19 +143,18 @@ internal sealed class MessageResponse(
         return true;
     }
 
-    private void SkipGap(TopicCursor cursor, int index, ulong until)
+    private void SkipGap(CursorReader reader, int index, ulong until)
     {
-        ulong from = cursor.Offsets[index];
-        cursor.Offsets[index] = until;
-        if (From.IsOldest && _count == 0)
-            return;
-        Problem gap = TopicProblems.Gap(topic, cursor.PartitionAt(index), from, until, cursor);
-        if (!_isStream)
+        TopicCursor cursor = reader.Cursor;
+        if (!From.IsOldest || _count > 0)
         {
-            cursor.Offsets[index] = from;
-            throw new ProblemException(gap);
+            TopicCursor after = reader.AfterGap(index, until, inAllPartitions: !_isStream);
+            Problem gap = TopicProblems.Gap(topic, index, cursor, after);
+            if (!_isStream)
+                throw new ProblemException(gap);
+            _writer.Write($"event: gap\nid: {after}\ndata: {gap.ToJson()}\n\n");
         }
-        _writer.Write($"event: gap\nid: {cursor}\ndata: {gap.ToJson()}\n\n");
+        cursor.Offsets[index] = until;
     }
 
     // With data, because many libraries ignore an id without it.

@@ -43,15 +43,25 @@ internal static class TopicProblems
 
     /// <summary>Messages are no longer kept.</summary>
     /// <param name="topic">The topic.</param>
-    /// <param name="partition">The partition.</param>
-    /// <param name="from">The first offset that is missing.</param>
-    /// <param name="until">The next offset that can be read.</param>
-    /// <param name="after">The cursor after the gap.</param>
-    public static Problem Gap(string topic, int partition, ulong from, ulong until, TopicCursor after) => new(
-        410, "gap", "Messages are no longer kept",
-        $"this server no longer has the messages {from} to {until - 1} of partition {partition} of topic {topic}",
-        "Read them from a Logger, or continue after them at the cursor")
+    /// <param name="index">The gap that the problem describes, as an index into the cursors.</param>
+    /// <param name="before">The cursor before it.</param>
+    /// <param name="after">The cursor after it, and perhaps after gaps in other partitions.</param>
+    public static Problem Gap(string topic, int index, TopicCursor before, TopicCursor after)
     {
-        Fields = new() { ["partition"] = partition, ["from"] = from, ["until"] = until, ["cursor"] = $"{after}" },
-    };
+        JsonObject GapAt(int i) =>
+            new() { ["partition"] = before.PartitionAt(i), ["from"] = before.Offsets[i], ["until"] = after.Offsets[i] };
+        JsonNode[] gaps = [.. Enumerable.Range(0, after.Offsets.Length)
+            .Where(i => before.Offsets[i] < after.Offsets[i]).Select(GapAt)];
+        JsonObject fields = GapAt(index);
+        (fields["cursor"], fields["gaps"]) = ($"{after}", new JsonArray(gaps));
+        return new(
+            410, "gap", "Messages are no longer kept",
+            $"this server no longer has the messages {before.Offsets[index]} to {after.Offsets[index] - 1} of "
+                + $"partition {before.PartitionAt(index)} of topic {topic}"
+                + (gaps.Length > 1 ? $", and messages of {Plural.Grouped(gaps.Length - 1, "other partition")}" : ""),
+            "Read them from a Logger, or continue after them at the cursor")
+        {
+            Fields = fields,
+        };
+    }
 }

@@ -140,6 +140,31 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
     }
 
     [Fact]
+    public async Task One_problem_names_the_gaps_of_all_partitions_and_its_cursor_can_be_committed()
+    {
+        await AskAsync("PUT outrun", """{"partitions":256}""", 201);
+        JsonNode created = await AskAsync("PUT outrun/consumer/c", null, 201);
+        foreach (int[] some in Enumerable.Range(0, 256).Chunk(128))
+        {
+            await AskAsync(
+                "POST outrun/messages?batch", $"[{string.Join(',', some.Select(i => $$"""{"partition":{{i}}}"""))}]");
+        }
+        await using (var store = new KeyValueStore(servers.ClientAddress))
+            await store.Topic("outrun").TrimAsync(TopicPosition.End);
+        Assert.Equal(0, (int)(await AskAsync("GET outrun/consumer/c"))["lag"]!);
+
+        JsonNode gap = await RefusedAsync($"GET outrun/messages?from={created["cursor"]}", null, 410, "gap");
+
+        Assert.Equal(256, gap["gaps"]!.AsArray().Count);
+        Assert.Empty(ValuesOf(await AskAsync($"GET outrun/messages?from={gap["cursor"]}")));
+        string commit = $$"""{"from":"{{created["cursor"]}}","to":"{{gap["cursor"]}}"}""";
+        await AskAsync("PUT outrun/consumer/c", """{"partition":255,"to":1}""");
+        await RefusedAsync("PUT outrun/consumer/c", commit, 412, "wrong_offset");
+        await AskAsync("PUT outrun/consumer/c", """{"partition":255,"to":0}""");
+        Assert.Equal($"{gap["cursor"]}", $"{(await AskAsync("PUT outrun/consumer/c", commit))["cursor"]}");
+    }
+
+    [Fact]
     public async Task A_commit_counts_only_from_the_stored_offsets()
     {
         await AskAsync("PUT billed", """{"partitions":2}""", 201);
