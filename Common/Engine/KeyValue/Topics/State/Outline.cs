@@ -9,7 +9,8 @@ namespace Chorus.Common.KeyValue;
 /// <param name="FirstMicros">The time of the first.</param>
 /// <param name="LastMicros">The time of the last.</param>
 /// <param name="Unread">Their extent, if they are all of it that has no outline; null if they are from one.</param>
-internal readonly record struct BatchRun(ulong End, int Bytes, long FirstMicros, long LastMicros, Extent? Unread = null);
+internal readonly record struct BatchRun(
+    ulong End, int Bytes, long FirstMicros, long LastMicros, Extent? Unread = null);
 
 /// <summary>The sizes and times within an extent, which only its file knows.</summary>
 /// <param name="Runs">In order. A few hundred at most, since they get longer with their distance from the end.</param>
