@@ -44,6 +44,9 @@ public readonly record struct ClientResult(
     /// <summary>Whether CURVE keys kept the client from connecting; nothing was done.</summary>
     internal bool IsKeyFault { get; init; }
 
+    /// <summary>Whether only a server of another cluster than the client's answers.</summary>
+    internal bool IsOtherCluster { get; init; }
+
     /// <summary>Whether it was not sent to a group without a leader, because its key may be another group's.</summary>
     internal bool NeedsRoute { get; init; }
 

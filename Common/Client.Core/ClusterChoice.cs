@@ -62,11 +62,12 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
         IsForeign(connection) && !connection.IsGateway && !IsSibling(connection);
 
     /// <summary>The result of a request that only a server of another cluster could answer.</summary>
-    internal ClientResult Foreign(Connection connection, Code code) => new(
+    internal ClientResult Foreign(Connection connection, Code code) => new ClientResult(
         code, default, 0,
         $"{connection.Endpoint} belongs to cluster {connection.Cluster}, but this client to cluster {Id}; nothing was "
             + "done",
-        "Start the servers of that cluster, or correct the addresses and start the client again");
+        "Start the servers of that cluster, or correct the addresses and start the client again") with
+    { IsOtherCluster = true };
 
     /// <summary>A server has named its cluster.</summary>
     internal void Told(Connection connection, ByteString clusterId)

@@ -147,12 +147,14 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
     private static void CheckCluster(ShardGroup? group, ByteString answered)
     {
         if (group is { ClusterId.IsEmpty: false } && answered != group.ClusterId)
-        {
-            throw new ShardException(
-                $"another cluster answers at the addresses of {NameOf(group)}",
-                KeyValue.ShardRefusal.OtherCluster.Cure);
-        }
+            throw OtherCluster(group);
     }
+
+    private static ShardException OtherCluster(ShardGroup group, ClientResult? result = null) => new(
+        $"another cluster answers at the addresses of {NameOf(group)}", KeyValue.ShardRefusal.OtherCluster.Cure)
+    {
+        Result = result,
+    };
 
     private ShardLayout LayoutOf(ShardReport report)
     {
@@ -168,6 +170,8 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
         where T : class, IMessage<T>
     {
         cancellation.ThrowIfCancellationRequested();
+        if (result.IsOtherCluster && group is { ClusterId.IsEmpty: false })
+            throw OtherCluster(group, result);
         // The client's own advice is about a write of a key.
         if (result.IsOutcomeUnknown)
         {

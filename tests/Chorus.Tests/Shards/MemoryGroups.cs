@@ -129,7 +129,10 @@ internal sealed class MemoryGroups : IShardNetwork
         return new(found is { IsDown: false }
             && (group is not { ClusterId.IsEmpty: false } || group.ClusterId == found.ClusterId)
             ? ask(found)
-            : new ClientResult(Code.NotLeader, default, 0, "no server could be reached", ""));
+            : new ClientResult(Code.NotLeader, default, 0, "no server could be reached", "")
+            {
+                IsOtherCluster = found is { IsDown: false },
+            });
     }
 
     internal sealed class Group(string name, int number)

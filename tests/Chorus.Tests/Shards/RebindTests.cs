@@ -263,6 +263,17 @@ public sealed class RebindTests
     }
 
     [Fact]
+    public async Task The_status_advises_a_rebind_for_a_group_that_was_restored_at_its_address()
+    {
+        await BeginAsync();
+        Restore("b", BackUp("b"));
+
+        ShardOverview overview = await ShardOverview.AskAsync(new ShardCalls(_groups, default), _groups.Layout);
+
+        Assert.Contains("shards rebind", Assert.Single(ShardText.Problems(overview)));
+    }
+
+    [Fact]
     public async Task A_group_serves_after_a_check_that_no_other_answers()
     {
         await BeginAsync();

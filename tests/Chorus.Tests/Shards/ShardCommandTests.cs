@@ -21,6 +21,7 @@ public sealed class ShardCommandTests : IDisposable
         Refused("already sharded", "shards", "init", "a");
         Refused("last group", "shards", "leave", "a");
         Refused("already joined", "shards", "join", "b", _store.Home.ClientAddress);
+        Refused("-discard", "shards", "join", "b", _store.Start("discards", "-discard").ClientAddress);
         string other = _store.Start("b").ClientAddress;
         _store.Run("set", "stray", "1", "-servers", other);
         Refused("not empty", "shards", "join", "b", other);
