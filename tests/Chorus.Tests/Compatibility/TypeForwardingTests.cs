@@ -13,8 +13,7 @@ public sealed class TypeForwardingTests
     [InlineData("Engine")]
     public void Every_released_type_that_moved_is_found_in_the_old_assembly(string project)
     {
-        HashSet<string> released =
-            [.. Repository.Lines($"Common/{project}/PublicAPI.Shipped.txt").Select(line => line.Split('<')[0])];
+        HashSet<string> released = [.. Repository.Lines("tests/Chorus.Tests/Compatibility/moved-since-0.2.txt")];
         Type[] types =
         [
             .. Assembly.Load($"Chorus.{project}").GetExportedTypes()
