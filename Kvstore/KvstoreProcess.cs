@@ -21,6 +21,7 @@ internal static class KvstoreProcess
                 Host = options.Host with
                 {
                     OpenPorts = [.. options.OpenPorts()],
+                    Preload = state => options.Preload.Fill((KvStateMachine)state),
                     AddToStatus = status =>
                     {
                         status.Limits["-keymax"] = (ulong)options.Limits.KeyBytesMax;

@@ -22,9 +22,9 @@ internal static class TopicStatus
             $"lacks {ShardText.Size(bytes)} of messages, and is trying to fetch them",
             "Start the members and Loggers that have them. If none has, its log names the files, and Client topic "
                 + "trim gives the messages up"),
-        { AtReserve: true } => (
+        { AtReserve: true, Bytes: var bytes } => (
             "has no disk space left for messages, and refuses publishes while it leads",
-            "Trim or delete a topic, lower its size, or enlarge the disk"),
+            $"Free space on that disk or enlarge it. Trimming or deleting topics frees up to {ShardText.Size(bytes)}"),
         _ => null,
     };
 

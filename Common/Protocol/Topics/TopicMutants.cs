@@ -15,6 +15,12 @@ internal static class TopicMutants
     public static bool FilesGoBeforeTrimIsDurable;
     /// <summary>A start trusts every file that exists, without the list of what was flushed.</summary>
     public static bool FilesTrustedAtStart;
+    /// <summary>A failed sync of a message file is ignored, as if a repeated one had succeeded.</summary>
+    public static bool FailedSyncIgnored;
+    /// <summary>Files are verified in the page cache.</summary>
+    public static bool PageCacheVerified;
+    /// <summary>A member is removed without a verification of the remaining voters' files.</summary>
+    public static bool RemovedWithoutVerifying;
     /// <summary>A read skips a damaged batch.</summary>
     public static bool DamageSkipped;
     /// <summary>A batch is published although the one before it is not.</summary>
@@ -46,6 +52,9 @@ internal static class TopicMutants
     public const bool AdoptedWithoutMessages = false;
     public const bool FilesGoBeforeTrimIsDurable = false;
     public const bool FilesTrustedAtStart = false;
+    public const bool FailedSyncIgnored = false;
+    public const bool PageCacheVerified = false;
+    public const bool RemovedWithoutVerifying = false;
     public const bool DamageSkipped = false;
     public const bool BatchesInAnyOrder = false;
     public const bool ProducersOutsideSnapshot = false;

@@ -8,6 +8,9 @@ namespace Chorus.Common.Protocol;
 /// <summary>What makes a command of topics valid, whatever the state. Each check returns the error, or null.</summary>
 internal static class TopicRules
 {
+    /// <summary>The advice while a change of members waits for the voters to verify their messages.</summary>
+    public const string VerifyingCure = "Repeat the request; the verification goes on meanwhile";
+
     private static readonly SearchValues<char> NameCharacters =
         SearchValues.Create("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:/{}");
 

@@ -16,7 +16,10 @@ internal sealed class HostedTopics : IDisposable
     /// <param name="memory">Holds the messages in that case.</param>
     /// <param name="fetch">Fetches extents; closed here.</param>
     /// <param name="wakeup">Wakes the loop.</param>
-    public HostedTopics(IStorage? directory, MemoryStorage memory, ZmqTransferClient fetch, Wakeup wakeup)
+    /// <param name="makeState">See <see cref="TopicPort.MakeState"/>.</param>
+    public HostedTopics(
+        IStorage? directory, MemoryStorage memory, ZmqTransferClient fetch, Wakeup wakeup,
+        Func<bool, IStateMachine?>? makeState)
     {
         (_thread, _fetch) = (new DiskThread("topics", wakeup.Signal), fetch);
         var port = new TopicPort
@@ -24,6 +27,8 @@ internal sealed class HostedTopics : IDisposable
             Storage = directory is null ? memory : new TopicFolder(directory),
             Executor = _thread,
             Fetch = fetch,
+            MakeState = makeState,
+            SharesDisk = directory is not null,
         };
         Port = directory is null ? port with { ReserveBytes = port.CacheBytes } : port;
     }

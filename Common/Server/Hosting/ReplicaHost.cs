@@ -200,7 +200,9 @@ public sealed class ReplicaHost(
         source.Image = state.Image;
         var poller = new Poller { TrafficMicros = ListenerWatch.LookMicros };
         using HostedTopics? topics = state.Machine is ITopicState { Topics: not null }
-            ? new HostedTopics(directory?.Storage, _messagesInMemory, sockets.OpenFetch(poller), wakeup)
+            ? new HostedTopics(
+                directory?.Storage, _messagesInMemory, sockets.OpenFetch(poller), wakeup,
+                MakeState is null ? null : MakeForReplay)
             : null;
         IClientTransport clients = _faults is null ? sockets.Clients : new SilentClients(sockets.Clients, _faults);
         RequestGuard.WarmUp();
@@ -396,6 +398,14 @@ public sealed class ReplicaHost(
     {
         IStateMachine made = make();
         return ReferenceEquals(made, _inUse) ? null! : made;
+    }
+
+    private IStateMachine? MakeForReplay(bool isFirst)
+    {
+        IStateMachine? made = MakeAnother(MakeState!);
+        if (isFirst && made is not null)
+            options.Preload?.Invoke(made);
+        return made;
     }
 
     private TransferThread Serve(ZmqTransferServer socket, TransferSource source, SnapshotPort snapshots)

@@ -88,6 +88,9 @@ public sealed record ReplicaHostOptions
     /// <summary>Whether there are any.</summary>
     public bool UsesKeys => Keys is not null || Keyring.IsChosen;
 
+    /// <summary>Fills an empty state with what it holds before the first entry; null: nothing.</summary>
+    internal Action<IStateMachine>? Preload { get; init; }
+
     /// <summary>As <see cref="Protocol.Status.OpenPorts"/>.</summary>
     internal IReadOnlyList<string> OpenPorts { get; init; } = [];
 

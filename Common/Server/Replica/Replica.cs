@@ -115,9 +115,13 @@ public sealed class Replica
         {
             Groups = () => (stateMachine as KeyValue.IShardedState)?.Shards?.Table?.Layout.Groups,
         };
+        IStateSize? size = (stateMachine as IMeasuredState)?.Size;
         if (ports.Topics is { } topicPort && (stateMachine as ITopicState)?.Topics is { } topics)
         {
-            Topics = new TopicService(options, topicPort, topics, _node, _link, _responder, clock, logger)
+            ReplaySource? replay = ports.Snapshots is { } snapshots && topicPort.MakeState is { } make
+                ? new(log, snapshots, size, make)
+                : null;
+            Topics = new TopicService(options, topicPort, topics, _node, _link, _responder, replay, clock, logger)
             {
                 LogBytes = () => log.BytesBetween(log.FirstIndex, log.LastIndex.Next),
             };
@@ -131,13 +135,13 @@ public sealed class Replica
         _membership = new MembershipChangeHandler(options, _node, changes, _link.PeerAddressOf, logger);
         _forwarding = new Forwarding(_node, _link, clock);
         _leadershipTransfers = new LeadershipTransferHandler(options, _node, clock);
-        IStateSize? size = (stateMachine as IMeasuredState)?.Size;
         var voters = new VoterResources(options.Id, size is null ? 0 : options.MemoryQuotaBytes, _node, clock);
         _survey = new MemberSurvey(options, _node, state, _forwarding, clock, logger)
         {
             Resources = voters,
             Learners = size is null ? null : new LearnerQuotas(_node, _applier, size, voters, logger),
             Topics = Topics,
+            Removals = Topics is null ? null : new RemovalGuard(options, _node, Topics, clock, logger),
             LacksMessageStore = Topics is null && stateMachine is ITopicState { Topics: not null },
         };
         if (size is not null)

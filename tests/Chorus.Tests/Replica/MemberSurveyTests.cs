@@ -113,7 +113,7 @@ public sealed class MemberSurveyTests : IDisposable
         foreach (PeerMessage question in questions)
         {
             string id = question.Envelope.To.Value;
-            Status status = _survey.Describe();
+            Status status = _survey.Describe(new StatusRequest());
             (status.Id, status.Incarnation) = (id, _cluster[id].Incarnation);
             status.CommandVersion = version?.Invoke(id) ?? 0;
             foreach (Common.Protocol.StateMark mark in status.Marks)

@@ -21,8 +21,16 @@ internal sealed class ResourceWorld : IDisposable
 
     /// <param name="quotas">The memory quota of each voter; 0: none.</param>
     public ResourceWorld(params long[] quotas)
+        : this(_ => { }, quotas)
+    {
+    }
+
+    /// <param name="prepare">Sets a node up before its first start.</param>
+    /// <param name="quotas">The memory quota of each voter; 0: none.</param>
+    public ResourceWorld(Action<Node> prepare, params long[] quotas)
     {
         Nodes = [.. quotas.Select((quota, i) => new Node(this, $"n{i}") { QuotaBytes = quota })];
+        Nodes.ToList().ForEach(prepare);
         _members = new Configuration(Nodes.Select(node =>
             new Member(new NodeId(node.Name), 1, MemberKind.Voter, $"{node.Name}:1", $"{node.Name}:2")));
         foreach (Node node in Nodes)
@@ -65,6 +73,7 @@ internal sealed class ResourceWorld : IDisposable
             {
                 node.Replica.DoWork();
                 node.Disk.Run();
+                node.AfterRound?.Invoke();
             }
         }
     }
@@ -86,6 +95,13 @@ internal sealed class ResourceWorld : IDisposable
         public long QuotaBytes { get; set; }
 
         public bool YieldsToFullDisk { get; set; } = true;
+
+        public SnapshotOptions Snapshots { get; set; } = new();
+
+        /// <summary>Makes the port for the messages of topics; null: it stores none.</summary>
+        public Func<TopicPort>? Topics { get; set; }
+
+        public Action? AfterRound { get; set; }
 
         public bool IsUp { get; private set; }
 
@@ -120,9 +136,10 @@ internal sealed class ResourceWorld : IDisposable
                 Bootstrap = world._members,
                 Seed = name[^1],
                 MemoryQuotaBytes = QuotaBytes,
-                Snapshots = new SnapshotOptions { YieldsToFullDisk = YieldsToFullDisk },
+                Snapshots = Snapshots with { YieldsToFullDisk = YieldsToFullDisk },
             };
             var ports = new ReplicaPorts { Peers = this, Clients = this, Clock = world._clock, Snapshots = port };
+            ports = ports with { Topics = Topics?.Invoke() };
             (Replica, IsUp) = (new Common.Replica.Replica(options, Log, machine, ports, Heard), true);
         }
 

@@ -47,7 +47,8 @@ public static class StateRestoring
         return true;
     }
 
-    private static RestoredState Restore(IStateMachine stateMachine, SnapshotStore store, SnapshotInfo snapshot)
+    /// <summary>Restores one of the snapshots.</summary>
+    internal static RestoredState Restore(IStateMachine stateMachine, SnapshotStore store, SnapshotInfo snapshot)
     {
         using SnapshotReader reader = SnapshotReader.Open(store.Storage, snapshot.Name);
         var restore = new SnapshotRestore(reader);

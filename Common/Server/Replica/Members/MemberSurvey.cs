@@ -22,7 +22,7 @@ internal sealed class MemberSurvey(
     /// <summary>Pause between two rounds of questions.</summary>
     public const long AskMicros = 5_000_000;
 
-    // The same while a disk may be full, this node lacks messages, or a learner's quota is not known.
+    // The same while a disk may be full, voters verify their messages, or a learner's quota is not known.
     private const long UrgentAskMicros = 250_000;
 
     private readonly Dictionary<NodeId, Said> _said = [];
@@ -31,7 +31,7 @@ internal sealed class MemberSurvey(
     private long _nextMicros;
     private bool _saidNoDigest;
 
-    private readonly record struct Said(ulong Incarnation, uint CommandVersion, bool HasAllMessages);
+    private readonly record struct Said(ulong Incarnation, uint CommandVersion);
 
     /// <summary>Exchanges memory quotas and the states of disks in the same requests.</summary>
     public VoterResources? Resources { get; init; }
@@ -45,8 +45,11 @@ internal sealed class MemberSurvey(
     /// <summary>Stores the messages of topics; null if this node does not.</summary>
     public TopicService? Topics { get; init; }
 
+    /// <summary>Has voters verify their messages before a member leaves; null if this node stores none.</summary>
+    public RemovalGuard? Removals { get; init; }
+
     /// <summary>What this node answers when it is asked.</summary>
-    public Status Describe()
+    public Status Describe(StatusRequest request)
     {
         var status = new Status
         {
@@ -56,7 +59,10 @@ internal sealed class MemberSurvey(
         };
         status.Marks.AddRange(Marks());
         Resources?.Describe(status);
-        if (Topics?.MissingBytes is > 0 and ulong missing)
+        // A leader of 0.3.0 takes any summary for missing messages.
+        if (!request.VerifyFiles.IsEmpty && ShardCommand.Parse(VerifyFiles.Parser, request.VerifyFiles.Span) is { } one)
+            status.Topics = new TopicSummary { Verified = Topics?.Verify(one) }.ToByteString();
+        else if (Topics?.MissingBytes is > 0 and ulong missing)
             status.Topics = new TopicSummary { MissingBytes = missing }.ToByteString();
         return status;
     }
@@ -79,14 +85,19 @@ internal sealed class MemberSurvey(
             (_term, _nextMicros) = (node.Term, clock.MonotonicMicros);
             _said.Clear();
         }
-        bool isUrgent = Resources is { IsUrgent: true } || Topics is { MayLack: true } || Learners is { IsUrgent: true };
+        bool isUrgent = Resources is { IsUrgent: true } || Removals is { IsActive: true }
+            || Learners is { IsUrgent: true };
         if (clock.MonotonicMicros < _nextMicros - (isUrgent ? AskMicros - UrgentAskMicros : 0))
             return;
         _nextMicros = clock.MonotonicMicros + AskMicros;
-        byte[] question = new Request { Status = Resources?.Request() ?? new StatusRequest() }.ToByteArray();
         foreach (Member member in Others())
         {
-            forwarding.Ask(member.Id, PeerMessageType.ForwardedRequest, question, answer => Take(member, answer));
+            StatusRequest question = Resources?.Request() ?? new StatusRequest();
+            VerifyFiles? verify = Removals?.RequestFor(member.Id);
+            question.VerifyFiles = verify?.ToByteString() ?? ByteString.Empty;
+            forwarding.Ask(
+                member.Id, PeerMessageType.ForwardedRequest, new Request { Status = question }.ToByteArray(),
+                answer => Take(member, verify, answer));
         }
     }
 
@@ -127,49 +138,26 @@ internal sealed class MemberSurvey(
         return Code.Ok;
     }
 
-    /// <summary>
-    /// Refuses to remove or replace members unless a voter that stays has all messages: they may hold the last copy.
-    /// </summary>
-    /// <returns>Null if the changes may be made.</returns>
-    public OperatorAnswer? CheckRemovals(IEnumerable<MemberChange> changes)
-    {
-        HashSet<NodeId> leaving =
-        [
-            .. from change in changes
-               where change.Action is MemberChange.Types.Action.Remove or MemberChange.Types.Action.Replace
-               join member in node.Configuration.Target.Members on change.Id equals member.Id.Value
-               where member.Incarnation != 0
-               select member.Id,
-        ];
-        if (leaving.Count == 0 || Topics is not { MissingBytes: > 0 } || node.Peers.Any(peer =>
-            peer.RecentlyActive && !leaving.Contains(peer.Id) && node.Configuration.IsTargetVoter(peer.Id)
-            && _said.GetValueOrDefault(peer.Id).HasAllMessages))
-            return null;
-        return new OperatorAnswer(
-            Code.Refused,
-            $"{string.Join(", ", leaving)} may hold the last copy of messages that the remaining voters lack",
-            "Start all members that still have their data, and wait until Client status shows no missing messages. "
-                + "If the messages are lost, Client topic trim gives them up");
-    }
-
     private IEnumerable<Member> Others() =>
         node.Configuration.All.Where(member => member.Id != options.Id && member.Kind != MemberKind.Observer);
 
-    private void Take(Member member, ReadOnlySpan<byte> answer)
+    private void Take(Member member, VerifyFiles? verify, ReadOnlySpan<byte> answer)
     {
         if (answer.IsEmpty || !TryRead(answer, out Status? said))
             return;
         // A version that knows of none of this refuses the question.
         if (said is null)
         {
-            _said[member.Id] = new Said(member.Incarnation, 0, HasAllMessages: false);
+            _said[member.Id] = new Said(member.Incarnation, 0);
             Learners?.Take(member.Id, member.Incarnation, quotaBytes: 0);
             return;
         }
         if (said.Id != member.Id.Value)
             return;
-        _said[member.Id] = new Said(said.Incarnation, said.CommandVersion, HasAllMessages: said.Topics.IsEmpty);
+        _said[member.Id] = new Said(said.Incarnation, said.CommandVersion);
         Resources?.Take(member.Id, said);
+        if (verify is not null)
+            Removals!.Take(member.Id, verify, ShardCommand.Parse(TopicSummary.Parser, said.Topics.Span)?.Verified);
         Learners?.Take(member.Id, said.Incarnation, said.MemoryQuotaBytes);
         Compare(member.Id, said);
     }

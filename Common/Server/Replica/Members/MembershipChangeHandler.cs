@@ -122,6 +122,10 @@ internal sealed class MembershipChangeHandler(
         return true;
     }
 
+    /// <summary>The configuration that changes would make; null if they are not valid.</summary>
+    public Configuration? Plan(IReadOnlyCollection<MemberChange> asked) =>
+        _rules.Apply(asked, out Configuration next) is null ? next : null;
+
     /// <summary>Makes changes of the members, all of them at once or none.</summary>
     /// <param name="asked">What is wanted.</param>
     /// <param name="done">Called once, at once or when the change is carried through.</param>

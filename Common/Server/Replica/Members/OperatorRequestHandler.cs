@@ -42,6 +42,7 @@ internal sealed class OperatorRequestHandler(
     {
         leadership.Work();
         membership.Work();
+        survey.Removals?.Work();
     }
 
     /// <summary>Takes a request that came from a client.</summary>
@@ -69,7 +70,8 @@ internal sealed class OperatorRequestHandler(
         {
             if (question.Envelope.From == node.Leader)
                 survey.Resources?.Take(request.Status);
-            forwarding.Answer(question, new Response { Payload = survey.Describe().ToByteString() }.ToByteArray());
+            Status status = survey.Describe(request.Status);
+            forwarding.Answer(question, new Response { Payload = status.ToByteString() }.ToByteArray());
         }
         else
         {
@@ -99,7 +101,7 @@ internal sealed class OperatorRequestHandler(
         else if (membership.Postpones(() => Decide(request, done), answer))
             return;
         else if (!membership.NeedsOtherLeader(ChangesOf(request), out NodeId successor))
-            Change(ChangesOf(request), answer);
+            Change(ChangesOf(request), () => Decide(request, done), answer);
         else if (successor.IsNone)
             answer(NoSuccessor);
         else
@@ -108,11 +110,11 @@ internal sealed class OperatorRequestHandler(
                 successor, outcome => answer(outcome.Code == Code.Ok ? OperatorAnswer.NotLeader : outcome));
     }
 
-    private void Change(IReadOnlyCollection<MemberChange> changes, Action<OperatorAnswer> answer)
+    private void Change(IReadOnlyCollection<MemberChange> changes, Action again, Action<OperatorAnswer> answer)
     {
-        if ((survey.CheckRemovals(changes) ?? survey.Learners?.CheckPromotions(changes)) is { } refusal)
+        if (survey.Learners?.CheckPromotions(changes) is { } refusal)
             answer(refusal);
-        else
+        else if (membership.Plan(changes) is not { } next || survey.Removals?.Allows(next, again, answer) != false)
             membership.Change(changes, answer);
     }
 

@@ -21,6 +21,7 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
     private long _lookAtMicros;
     private long _freedUntilMicros;
     private bool _needsEntry;
+    private bool _isInReserve;
 
     /// <summary>Whether a snapshot should be taken now, and quickly.</summary>
     public bool WantsSnapshot { get; private set; }
@@ -29,7 +30,7 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
     public long? KeepBytes { get; private set; }
 
     /// <summary>Whether the log is cut even where members, observers or transfers still need it.</summary>
-    public bool IsCritical => log.RoomBytes < log.SegmentBytes / 2;
+    public bool IsCritical => log.RoomBytes < log.SegmentBytes / 2 || _isInReserve;
 
     /// <summary>Whether snapshots and cuts are about to free disk space, or have just done so.</summary>
     public bool IsReclaiming { get; private set; }
@@ -46,7 +47,8 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
     /// <param name="nowMicros">Monotonic time.</param>
     /// <param name="applied">Last index applied.</param>
     /// <param name="taker">Takes the snapshots.</param>
-    public bool Look(long nowMicros, LogIndex applied, SnapshotTaker taker)
+    /// <param name="reservedBytes">Free space below which other files of the replica cannot grow.</param>
+    public bool Look(long nowMicros, LogIndex applied, SnapshotTaker taker, long reservedBytes = 0)
     {
         if (nowMicros < _lookAtMicros)
             return false;
@@ -61,7 +63,10 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
         long freeBytes = store.Storage.FreeBytes;
         LogIndex newest = store.Newest?.Index ?? LogIndex.Zero;
         long snapshotBytes = store.Newest?.LengthBytes ?? 0;
-        long missingBytes = (ReservedSegments * log.SegmentBytes) + (2 * snapshotBytes) - freeBytes;
+        long missingBytes = (ReservedSegments * log.SegmentBytes) + (2 * snapshotBytes) + reservedBytes - freeBytes;
+        // With a margin, since those files count what waits to be written, too.
+        _isInReserve = reservedBytes > 0 && freeBytes < reservedBytes + (reservedBytes / 8);
+        bool isBlocked = log.IsDiskFull || _isInReserve;
         if (missingBytes > 0)
             KeepBytes = Math.Max(0, log.BytesBetween(log.FirstIndex, log.LastIndex.Next) - missingBytes);
 
@@ -70,9 +75,9 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
         LogIndex lastSegment = log.CutToKeep(0);
         long gainBytes = log.BytesBetween(store.SafeIndex.Next, lastSegment);
         bool helps = isShort && freeBytes > snapshotBytes && applied.Next >= lastSegment
-            && gainBytes > (log.IsDiskFull ? 0 : snapshotBytes / 2) && !taker.IsResting(nowMicros);
+            && gainBytes > (isBlocked ? 0 : snapshotBytes / 2) && !taker.IsResting(nowMicros);
         WantsSnapshot = helps && applied > newest;
-        _needsEntry = helps && log.IsDiskFull && newest == log.LastIndex && log.HasRoomForEmptyEntry;
+        _needsEntry = helps && isBlocked && newest == log.LastIndex && log.HasRoomForEmptyEntry;
         bool canCut = KeepBytes is { } keep
             && log.FirstIndex < LogIndex.Min(log.CutToKeep(keep), store.SafeIndex.Next) && gainBytes == 0;
         IsReclaiming = WantsSnapshot || _needsEntry || canCut || nowMicros < _freedUntilMicros;

@@ -79,13 +79,15 @@ internal sealed class SnapshotCoordinator
     {
         if (Pressure is { } pressure)
         {
-            if (pressure.Look(nowMicros, applied, Taker) && pressure.KeepBytes is not null)
+            if (pressure.Look(nowMicros, applied, Taker, Taker.Topics?.ReservedBytes ?? 0)
+                && pressure.KeepBytes is not null)
                 _lookAt = nowMicros;
+            Taker.Topics?.IsLogShrinking = pressure.IsReclaiming;
             Taker.IsUrgent = pressure.WantsSnapshot;
             (_retention.RoomBytes, _retention.OverridesNeeds) = (pressure.KeepBytes, pressure.IsCritical);
         }
         Taker.Work(nowMicros, applied, isCatchingUp);
-        if (!CutLog(nowMicros, logMicros, applied))
+        if (Taker.Topics is { NeedsLog: true } || !CutLog(nowMicros, logMicros, applied))
             return false;
         Pressure?.NoteCut(nowMicros);
         if (_retention.RoomBytes < _options.Snapshots.KeepBytes && _counters.LogCutsForRoom++ == 0)

@@ -1,31 +1,40 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Replica;
 
 /// <summary>
-/// Decides which extent is fetched or verified next: those of a snapshot that waits to be installed, then those that
-/// the state describes and this node lacks, and otherwise each one now and then.
+/// Decides which extent is fetched next: those of a snapshot that waits to be installed, then those that the state
+/// describes and this node lacks. What no source sends is rebuilt from the log, if that still has it.
 /// </summary>
 internal sealed class ExtentRepair(
-    ReplicaOptions options, TopicPort port, TopicState state, MessageStore store, ExtentFetch fetch,
-    Func<IEnumerable<string>> sources, IClock clock, ILogger logger)
+    ReplicaOptions options, TopicState state, MessageStore store, ExtentFetch fetch,
+    ExtentReplay? replay, Func<IEnumerable<string>> sources, IClock clock, ILogger logger)
 {
     private const long RetryMicros = 500_000;
     private const long ComplainMicros = 60_000_000;
     private const int SnapshotAttemptsMax = 8;
 
     private readonly Queue<ExtentKey> _missing = new();
-    private readonly Queue<ExtentKey> _unscrubbed = new();
+    private readonly List<Extent> _failed = [];
     private SnapshotNeeds? _needs;
     private long _retryAtMicros;
     private long _complainAtMicros;
-    private long _scrubAtMicros = clock.MonotonicMicros + (40 * port.ScrubStepMicros);
     private int _repaired;
+    private long _completed;
+    private long _flushing;
+    private long _flushed;
 
     /// <summary>Files that were completed from other nodes since the start.</summary>
     public long FetchedTotal { get; private set; }
+
+    /// <summary>Whether the last attempt has left files that neither a source nor the log could complete.</summary>
+    public bool IsStuck { get; private set; }
+
+    /// <summary>Whether all that was repaired is durable.</summary>
+    public bool IsFlushed => _flushed == _completed;
 
     /// <summary>Fetches the extents of a snapshot, in place of those of an earlier one.</summary>
     /// <param name="extents">What the snapshot describes.</param>
@@ -43,20 +52,22 @@ internal sealed class ExtentRepair(
     public bool IsPreparing => _needs is not null;
 
     /// <summary>Once a round of the loop.</summary>
-    public void Work()
+    /// <param name="applied">
+    /// The last index applied; null while a start replays the log, when a missing file may only await its trim.
+    /// </param>
+    public void Work(LogIndex? applied)
     {
         fetch.Work();
-        long now = clock.MonotonicMicros;
         if (_needs is { IsCancelled: true })
             _needs = null;
-        if (fetch.IsActive || now < _retryAtMicros)
+        if (fetch.IsActive || clock.MonotonicMicros < _retryAtMicros)
             return;
         if (_needs is { } needs)
             Continue(needs);
-        else if (store.MayLack || _missing.Count > 0)
-            Repair();
-        if (!fetch.IsActive && now >= _scrubAtMicros)
-            Scrub(now);
+        else if (_missing.Count > 0)
+            FetchNext();
+        else if (store.MayLack && replay is not { IsActive: true })
+            BeginRound(applied);
     }
 
     private void Continue(SnapshotNeeds needs)
@@ -84,18 +95,40 @@ internal sealed class ExtentRepair(
         });
     }
 
-    private void Repair()
+    private void BeginRound(LogIndex? applied)
     {
-        if (_missing.Count == 0)
+        if (_completed > _flushing)
         {
-            foreach (Extent lacked in state.Extents.Where(extent => store.HeldOf(extent.Key) < extent.Bytes))
-                _missing.Enqueue(lacked.Key);
-            store.MayLack = _missing.Count > 0;
-            // The list of held files names them already, so a start would trust a repair that a power loss has undone.
-            if (!store.MayLack && _repaired is > 0 and var count)
-                store.AfterFlush(() => logger.ExtentsRepaired(options.Id, count));
-            _repaired = store.MayLack ? _repaired : 0;
+            long completed = _flushing = _completed;
+            store.AfterFlush(() => _flushed = completed);
         }
+        _failed.RemoveAll(extent => extent.IsRemoved);
+        if (_failed.Count > 0)
+        {
+            GiveUp(applied);
+            return;
+        }
+        foreach (Extent lacked in state.Extents.Where(extent => store.HeldOf(extent.Key) < extent.Bytes))
+            _missing.Enqueue(lacked.Key);
+        store.MayLack = _missing.Count > 0;
+        if (store.MayLack)
+            return;
+        if (_repaired is > 0 and var count)
+            store.AfterFlush(() => logger.ExtentsRepaired(options.Id, count));
+        (_repaired, IsStuck) = (0, false);
+    }
+
+    private void GiveUp(LogIndex? applied)
+    {
+        IsStuck = applied is { } index && replay?.TryBegin(_failed, index) != true;
+        if (IsStuck)
+            Complain(_failed[0]);
+        _failed.Clear();
+        _retryAtMicros = clock.MonotonicMicros + RetryMicros;
+    }
+
+    private void FetchNext()
+    {
         while (_missing.TryDequeue(out ExtentKey key))
         {
             if (state.Find(key) is not { } extent || store.HeldOf(key) >= extent.Bytes)
@@ -105,48 +138,33 @@ internal sealed class ExtentRepair(
             fetch.Begin(wanted, sources(), outcome =>
             {
                 Note(wanted, outcome, extent.Bytes);
-                _repaired += outcome == FetchOutcome.Fetched ? 1 : 0;
                 if (outcome == FetchOutcome.Failed)
-                    Complain(extent);
-                if (outcome is FetchOutcome.Failed or FetchOutcome.Trimmed && _missing.Count == 0)
+                    _failed.Add(extent);
+                else if (outcome != FetchOutcome.Trimmed)
+                {
+                    _repaired += replay?.NoteWhole(key) == true || outcome == FetchOutcome.Fetched ? 1 : 0;
+                    _completed++;
+                }
+                else if (_missing.Count == 0)
                     _retryAtMicros = clock.MonotonicMicros + RetryMicros;
             });
             return;
         }
     }
 
-    private void Scrub(long now)
-    {
-        if (_unscrubbed.Count == 0)
-        {
-            foreach (Extent listed in state.Extents)
-                _unscrubbed.Enqueue(listed.Key);
-        }
-        Extent? extent = null;
-        while (extent is null && _unscrubbed.TryDequeue(out ExtentKey key))
-            extent = state.Find(key);
-        _scrubAtMicros = now + (_unscrubbed.Count > 0 || extent is null ? port.ScrubStepMicros : port.ScrubPauseMicros);
-        if (extent is null || store.HeldOf(extent.Key) < extent.Bytes)
-            return;
-        fetch.Begin(extent.Describe(), [], outcome =>
-        {
-            if (outcome == FetchOutcome.Failed)
-                store.NoteDamaged(extent.Key);
-        });
-    }
-
     private void Note(ExtentInfo extent, FetchOutcome outcome, int bytes)
     {
         FetchedTotal += outcome == FetchOutcome.Fetched ? 1 : 0;
         var key = ExtentKey.Of(extent);
-        // A file that was written while its extent was trimmed must go again.
-        if (outcome is FetchOutcome.Verified or FetchOutcome.Fetched || state.IsTrimmed(key))
+        if (outcome is FetchOutcome.Verified or FetchOutcome.Fetched)
             store.NoteHeld(key, bytes);
+        else
+            store.NoteWritten(key);
     }
 
     private void Complain(Extent extent)
     {
-        if (clock.MonotonicMicros < _complainAtMicros || extent.IsRemoved)
+        if (clock.MonotonicMicros < _complainAtMicros)
             return;
         _complainAtMicros = clock.MonotonicMicros + ComplainMicros;
         string topic = state.Topics.First(topic => topic.Files == extent.Key.Files).Name;

@@ -105,6 +105,9 @@ internal sealed class MessageStore : IMessageSink
     /// <summary>Whether publishes would take space that the log needs.</summary>
     public bool IsShortOfSpace => _isDiskFull || FreeBytes - Cache.UnwrittenBytes < _port.ReserveBytes;
 
+    /// <summary>Whether files are about to be deleted.</summary>
+    public bool IsFreeingSpace => _trimmed.Count + _garbage.Count > 0;
+
     /// <summary>Whether it has no files, and nothing to do.</summary>
     public bool IsUnused => _state.LastId == 0 && _held.Count == 0 && _garbage.Count == 0;
 
@@ -118,9 +121,16 @@ internal sealed class MessageStore : IMessageSink
     /// <summary>The file of an extent was verified up to a length.</summary>
     public void NoteHeld(ExtentKey key, int bytes)
     {
-        if (!_state.IsTrimmed(key))
+        if (_state.IsTrimmed(key))
+            NoteWritten(key);
+        else
             _held[key] = Math.Max(bytes, HeldOf(key));
-        else if (!Trimmed.Any(extent => extent.Key == key))
+    }
+
+    /// <summary>A repair has written to a file, which must go again if its extent was trimmed meanwhile.</summary>
+    public void NoteWritten(ExtentKey key)
+    {
+        if (_state.IsTrimmed(key) && !Trimmed.Any(extent => extent.Key == key))
             _garbage.Add(key);
     }
 

@@ -8,7 +8,7 @@ namespace Chorus.Common.Replica;
 internal static partial class TopicLog
 {
     [LoggerMessage(4400, LogLevel.Warning,
-        "the message file {Path} is damaged or missing; it is fetched from the other members")]
+        "the message file {Path} is damaged or missing; it is repaired from other nodes or from the log")]
     public static partial void ExtentDamaged(this ILogger logger, NodeId node, string path);
 
     [LoggerMessage(4401, LogLevel.Information, "holds all messages again, after repairing {Count} files")]
@@ -26,4 +26,18 @@ internal static partial class TopicLog
 
     [LoggerMessage(4404, LogLevel.Information, "fetches {Bytes} bytes of messages before it installs the snapshot")]
     public static partial void FetchesMessages(this ILogger logger, NodeId node, long bytes);
+
+    [LoggerMessage(4405, LogLevel.Information, "rebuilds {Count} message files from its log, from index {Index} on")]
+    public static partial void ReplaysLog(this ILogger logger, NodeId node, int count, LogIndex index);
+
+    [LoggerMessage(4406, LogLevel.Warning, "cannot rebuild message files from its log: {Cause}")]
+    public static partial void ReplayFailed(this ILogger logger, NodeId node, string cause);
+
+    [LoggerMessage(4407, LogLevel.Error,
+        "its log has the missing messages, but replaying it needs a second copy of the keys, beyond the memory quota "
+            + "of {Bytes} bytes. Restart this node with a higher -maxmemory before the log is cut")]
+    public static partial void ReplayNeedsMemory(this ILogger logger, NodeId node, long bytes);
+
+    [LoggerMessage(4408, LogLevel.Information, "asks the remaining voters to verify their messages before a removal")]
+    public static partial void VerifiesBeforeRemoval(this ILogger logger, NodeId node);
 }

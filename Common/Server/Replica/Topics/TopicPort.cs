@@ -16,6 +16,12 @@ internal sealed record TopicPort
     /// <summary>Fetches extents from other nodes; used by nothing else. Null: none can be asked.</summary>
     public ITransferClientTransport? Fetch { get; init; }
 
+    /// <summary>
+    /// Makes a second state to replay the log into: as before the first entry if the argument is true, else to be
+    /// restored. Called on the executor of snapshots. Null: files are not rebuilt from the log.
+    /// </summary>
+    public Func<bool, IStateMachine?>? MakeState { get; init; }
+
     /// <summary>Closed by the owner when <see cref="Executor"/> has ended.</summary>
     public OpenFiles Files { get; init; } = new();
 
@@ -34,10 +40,13 @@ internal sealed record TopicPort
     /// <summary>Free space that publishes leave for the log, so that keys can still be written.</summary>
     public long ReserveBytes { get; init; } = 256 << 20;
 
+    /// <summary>Whether the log is on the same disk, so that a shorter log makes room for messages.</summary>
+    public bool SharesDisk { get; init; }
+
     /// <summary>How long the file of a trimmed extent stays for Loggers and backups that are copying it.</summary>
     public long GraceMicros { get; init; } = 30_000_000;
 
-    /// <summary>The pause before each extent that the scrub verifies.</summary>
+    /// <summary>The pause before each extent that the scrub reads; it checks lengths every fourth time.</summary>
     public long ScrubStepMicros { get; init; } = 250_000;
 
     /// <summary>The pause after the scrub has verified all extents.</summary>

@@ -16,6 +16,9 @@ internal sealed class TopicService : ITopicSource
 {
     private const long SummaryMicros = 250_000;
 
+    // How long publishes are told to retry before the disk counts as full: the log must notice, and begin to shrink.
+    private const long ShortageMicros = 1_000_000;
+
     // A follower that is further behind the leader's commit index tells readers so.
     private const ulong LagEntriesMax = 10_000;
 
@@ -29,7 +32,13 @@ internal sealed class TopicService : ITopicSource
     private readonly TopicDisk _disk;
     private readonly MessageStore _store;
     private readonly ExtentRepair _repair;
+    private readonly ExtentScrub _scrub;
+    private readonly ExtentReplay? _replay;
     private readonly TopicReads _reads;
+    private readonly LogIndex _commitAtStart;
+    private VerifyFiles? _verifying;
+    private long _hadRoomAtMicros;
+    private bool _hasRefusedPublish;
     private readonly OutlineReads _outlines;
     private LogIndex _applied;
     private LogIndex _flushing;
@@ -39,16 +48,18 @@ internal sealed class TopicService : ITopicSource
     /// <summary>Takes over the messages of a state to which no record has been applied yet.</summary>
     public TopicService(
         ReplicaOptions options, TopicPort port, TopicState state, RaftNode node, PeerLink link, Responder responder,
-        IClock clock, ILogger logger)
+        ReplaySource? replay, IClock clock, ILogger logger)
     {
         (_options, _port, _state, _node, _link, _responder, _clock) =
             (options, port, state, node, link, responder, clock);
-        (_disk, StoredCommit) = (new TopicDisk(port.Executor), node.Commit);
+        (_disk, StoredCommit, _commitAtStart) = (new TopicDisk(port.Executor), node.Commit, node.Commit);
         state.Sink = _store = new MessageStore(options, port, state, _disk, clock, logger);
         TopicTransferClient? client = port.Fetch is { } fetch ? new(fetch, options.ClusterId, options.Seed) : null;
+        _replay = replay is null ? null : new ExtentReplay(options, replay, _store, _disk, logger);
         _repair = new ExtentRepair(
-            options, port, state, _store, new ExtentFetch(port, _store, _disk, client, clock),
+            options, state, _store, new ExtentFetch(port, _store, _disk, client, clock), _replay,
             () => SourcesIn(node.Configuration), clock, logger);
+        _scrub = new ExtentScrub(port, state, _store, _disk, clock);
         _reads = new TopicReads(port, state, _store, _disk, responder, IsLagging, clock);
         _outlines = new OutlineReads(port, state, _store, _disk);
         _store.Appended = _reads.Wake;
@@ -66,8 +77,25 @@ internal sealed class TopicService : ITopicSource
     /// <summary>Whether <see cref="Work"/> could go on at once.</summary>
     public bool HasWork { get; private set; }
 
-    /// <summary>False when all messages are known to be here. Quick, unlike <see cref="MissingBytes"/>.</summary>
-    public bool MayLack => _store.MayLack;
+    /// <summary>Whether the log is being cut, or has just been, to free disk space.</summary>
+    public bool IsLogShrinking { private get; set; }
+
+    /// <summary>Whether files are being rebuilt from the log, which must not be cut meanwhile.</summary>
+    public bool NeedsLog => _replay is { IsActive: true };
+
+    /// <summary>The free space that the log must leave, so that publishes are taken.</summary>
+    public long ReservedBytes =>
+        _port.SharesDisk && (_state.LastId != 0 || _hasRefusedPublish) ? _port.ReserveBytes : 0;
+
+    /// <summary>Whether any message is kept.</summary>
+    public bool HasMessages
+    {
+        get
+        {
+            lock (_state.Lock)
+                return _state.Topics.Any(topic => topic.Bytes > 0);
+        }
+    }
 
     /// <summary>How much of the messages is damaged or missing here.</summary>
     public ulong MissingBytes
@@ -76,6 +104,25 @@ internal sealed class TopicService : ITopicSource
         {
             lock (_state.Lock)
                 return _store.MissingBytes;
+        }
+    }
+
+    /// <summary>Verifies all files for a leader, once for each request, and says how far that is.</summary>
+    public FilesVerified Verify(VerifyFiles request)
+    {
+        lock (_state.Lock)
+        {
+            // The files of a voter that lags say nothing about the messages that it has yet to get.
+            if (_applied.Value < request.Index)
+                return new FilesVerified { BytesLeft = request.Index - _applied.Value };
+            if (!request.Equals(_verifying))
+                _scrub.Hurry();
+            _verifying = request;
+            return new FilesVerified
+            {
+                BytesLeft = (ulong)_scrub.HurriedBytesLeft + _store.MissingBytes + (_repair.IsFlushed ? 0UL : 1),
+                Stuck = _scrub.HurriedBytesLeft == 0 && _repair.IsStuck && _store.MissingBytes > 0,
+            };
         }
     }
 
@@ -91,15 +138,16 @@ internal sealed class TopicService : ITopicSource
     {
         lock (_state.Lock)
         {
-            if (!_store.IsShortOfSpace
+            bool isShort = _store.IsShortOfSpace;
+            if (!(isShort || _store.IsBehind)
                 || !TopicCommand.StepsOf(command)!.Steps.Any(step => step.Kind == TopicStep.Types.Kind.Publish))
                 return true;
+            if (isShort)
+                RefuseForSpace(target);
+            else
+                _responder.Fail(target, Code.Overloaded, "too many messages wait for the disk", Responder.TryLater);
+            return false;
         }
-        _responder.Refuse(
-            target, Code.DiskFull, RefusalReason.DiskFull,
-            $"the leader's disk has less than {_port.ReserveBytes >> 20} MiB free, which publishes leave for the log",
-            "Trim or delete a topic, lower its size, or enlarge the disk");
-        return false;
     }
 
     /// <summary>Whether the messages up to an applied index are durable; if not, they are flushed.</summary>
@@ -107,6 +155,9 @@ internal sealed class TopicService : ITopicSource
     {
         lock (_state.Lock)
         {
+            // The new snapshot would replace the one from which a replay begins.
+            if (NeedsLog)
+                return false;
             if (_store.IsUnused || index <= _flushed || TopicMutants.SnapshotBeforeFlush)
                 return true;
             if (index > _flushing)
@@ -133,9 +184,14 @@ internal sealed class TopicService : ITopicSource
         _applied = applied;
         lock (_state.Lock)
         {
-            bool worked = _disk.Work() | _reads.Work();
+            bool worked = _disk.Work() | (_replay?.Work() ?? false) | _reads.Work();
             if (!_store.IsUnused || _repair.IsPreparing)
-                _repair.Work();
+            {
+                _repair.Work(applied >= _commitAtStart ? applied : null);
+                _scrub.Work();
+                if (IsLogShrinking || _store.IsFreeingSpace || !_store.IsShortOfSpace)
+                    _hadRoomAtMicros = _clock.MonotonicMicros;
+            }
             _outlines.Work();
             _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex));
             HasWork = _reads.HasWork || _disk.HasResult;
@@ -172,6 +228,26 @@ internal sealed class TopicService : ITopicSource
 
     /// <inheritdoc/>
     public void Describe(LogDescription description) => description.HasTopics = _state.LastId != 0;
+
+    private void RefuseForSpace(in ReplyTarget target)
+    {
+        if (_state.LastId == 0 && (!_hasRefusedPublish || IsLogShrinking))
+            _hadRoomAtMicros = _clock.MonotonicMicros;
+        _hasRefusedPublish = true;
+        string cause = $"the leader's disk has less than {_port.ReserveBytes >> 20} MiB free, which publishes leave "
+            + "for the log";
+        if (_clock.MonotonicMicros - _hadRoomAtMicros < ShortageMicros)
+        {
+            _responder.Fail(target, Code.Overloaded, $"{cause}, and it is making room", Responder.TryLater);
+            return;
+        }
+        long messageBytes = _state.Topics.Sum(topic => topic.Bytes);
+        _responder.Refuse(
+            target, Code.DiskFull, RefusalReason.DiskFull, cause,
+            _store.FreeBytes + messageBytes > _port.ReserveBytes
+                ? "Trim or delete a topic, lower its size, or enlarge the disk"
+                : $"Enlarge the disk, or remove other files from it: all topics take only {messageBytes >> 20} MiB");
+    }
 
     private TopicSummary Summary() => TopicSummaries.Of(
         _state, _store, _repair.FetchedTotal,

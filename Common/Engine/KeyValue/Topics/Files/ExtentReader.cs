@@ -50,7 +50,7 @@ internal sealed class ExtentReader(IStorage storage)
     public static ExtentPrefix Verify(IStorage storage, ExtentKey key, int bytes)
     {
         byte[] buffer = ArrayPool<byte>.Shared.Rent(bytes);
-        int length = Read(storage, key, 0, buffer.AsSpan(0, bytes), isCold: true);
+        int length = Read(storage, key, 0, buffer.AsSpan(0, bytes), isCold: !TopicMutants.PageCacheVerified);
         ExtentPrefix prefix = ExtentPrefix.Empty(key).Extend(buffer.AsSpan(0, length));
         ArrayPool<byte>.Shared.Return(buffer);
         return prefix;

@@ -1,4 +1,5 @@
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Common.KeyValue;
 
@@ -123,8 +124,9 @@ internal sealed class ExtentWriter(IStorage storage, int openMax = 0) : IDisposa
         }
         catch (IOException error)
         {
-            _failure = error;
-            throw;
+            _failure = TopicMutants.FailedSyncIgnored ? null : error;
+            if (_failure is not null)
+                throw;
         }
     }
 

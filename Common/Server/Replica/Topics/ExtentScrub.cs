@@ -1,0 +1,100 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Replica;
+
+/// <summary>
+/// Looks for damage that no read has met. It compares the lengths of some files each second, and reads all files from
+/// the disk once an hour, or without a pause on request.
+/// </summary>
+internal sealed class ExtentScrub(TopicPort port, TopicState state, MessageStore store, TopicDisk disk, IClock clock)
+{
+    private const int LengthsPerCheck = 256;
+
+    private readonly Queue<Extent> _unmeasured = new();
+    private readonly Queue<(Extent Extent, int Bytes)> _unread = new();
+    private long _measureAtMicros = clock.MonotonicMicros + (4 * port.ScrubStepMicros);
+    private long _readAtMicros = clock.MonotonicMicros + (40 * port.ScrubStepMicros);
+    private long _unreadBytes;
+    private int _readingBytes;
+    private bool _isMeasuring;
+    private bool _isHurried;
+
+    /// <summary>What the pass that <see cref="Hurry"/> began has not read yet.</summary>
+    public long HurriedBytesLeft => _isHurried ? _unreadBytes + _readingBytes : 0;
+
+    /// <summary>Begins a new pass over all files, without pauses.</summary>
+    public void Hurry()
+    {
+        BeginPass();
+        (_isHurried, _readAtMicros) = (true, 0);
+    }
+
+    /// <summary>Once a round of the loop.</summary>
+    public void Work()
+    {
+        long now = clock.MonotonicMicros;
+        if (!_isMeasuring && now >= _measureAtMicros)
+            Measure(now);
+        _isHurried &= _unreadBytes + _readingBytes > 0;
+        if (_readingBytes == 0 && now >= _readAtMicros)
+            Read(now);
+    }
+
+    private void Measure(long now)
+    {
+        _measureAtMicros = now + (4 * port.ScrubStepMicros);
+        if (_unmeasured.Count == 0)
+        {
+            foreach (Extent extent in state.Extents)
+                _unmeasured.Enqueue(extent);
+        }
+        List<(ExtentKey Key, int Bytes)> files = [];
+        while (files.Count < LengthsPerCheck && _unmeasured.TryDequeue(out Extent? extent))
+            files.Add((extent.Key, store.WrittenOf(extent)));
+        if (files.Count == 0)
+            return;
+        _isMeasuring = true;
+        disk.Run(() => files.RemoveAll(file => ExtentReader.LengthOf(port.Storage, file.Key) >= file.Bytes), _ =>
+        {
+            _isMeasuring = false;
+            files.ForEach(file => store.NoteDamaged(file.Key));
+        });
+    }
+
+    private void BeginPass()
+    {
+        _unread.Clear();
+        foreach (Extent extent in state.Extents)
+            _unread.Enqueue((extent, extent.Bytes));
+        _unreadBytes = _unread.Sum(file => (long)file.Bytes);
+    }
+
+    private void Read(long now)
+    {
+        if (_unread.Count == 0)
+            BeginPass();
+        bool hasFiles = _unread.Count > 0;
+        // What is not written yet is in the log, and what is known to be damaged is being repaired.
+        while (_readingBytes == 0 && _unread.TryDequeue(out var next))
+        {
+            _unreadBytes -= next.Bytes;
+            if (store.WrittenOf(next.Extent) is > 0 and var bytes)
+                Verify(next.Extent.Describe(), bytes);
+        }
+        _readAtMicros = now
+            + (hasFiles && _unread.Count == 0 ? port.ScrubPauseMicros : _isHurried ? 0 : port.ScrubStepMicros);
+    }
+
+    private void Verify(ExtentInfo extent, int bytes)
+    {
+        ExtentPrefix found = default;
+        _readingBytes = bytes;
+        disk.Run(() => found = ExtentReader.Verify(port.Storage, ExtentKey.Of(extent), bytes), _ =>
+        {
+            _readingBytes = 0;
+            if (bytes == extent.Bytes ? !found.Is(extent) : found.Bytes < bytes)
+                store.NoteDamaged(found.Key);
+        });
+    }
+}

@@ -1,0 +1,141 @@
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Replica;
+
+/// <summary>
+/// A member that leaves may hold the last good copy of a message. So a leader lets it go only after the remaining
+/// voters have read all their files from their disks, and have fetched what was damaged.
+/// </summary>
+/// <remarks>
+/// A majority of them is enough. If the others are down or cannot go on, one is: refusing would also refuse the
+/// replacement that adds a copy.
+/// </remarks>
+internal sealed class RemovalGuard(
+    ReplicaOptions options, RaftNode node, TopicService topics, IClock clock, ILogger logger)
+{
+    // A voter whose report has not changed for so long is not waited for.
+    private const long StallMicros = 10_000_000;
+
+    // Requests wait here for so long after the verification has begun; later ones are told to try again.
+    private const long HoldMicros = 2_000_000;
+    private const int HeldMax = 64;
+    private const long LookMicros = 20_000;
+
+    private readonly Dictionary<NodeId, (FilesVerified? Report, long ChangedAtMicros)> _voters = [];
+    private readonly List<Action> _held = [];
+    private VerifyFiles? _request;
+    private Term _term;
+    private long _beganAtMicros;
+    private long _lookAtMicros;
+
+    /// <summary>Whether voters are verifying, so that their reports are needed often.</summary>
+    public bool IsActive => _request is not null;
+
+    /// <summary>What a member is asked to verify; null: nothing.</summary>
+    public VerifyFiles? RequestFor(NodeId member) => _voters.ContainsKey(member) ? _request : null;
+
+    /// <summary>Takes a voter's response to <see cref="RequestFor"/>.</summary>
+    /// <param name="member">The voter.</param>
+    /// <param name="asked">What it was asked.</param>
+    /// <param name="report">Null if it cannot verify, as 0.3.0 cannot.</param>
+    public void Take(NodeId member, VerifyFiles asked, FilesVerified? report)
+    {
+        report ??= new FilesVerified { BytesLeft = 1, Stuck = true };
+        if (asked.Equals(_request) && _voters.TryGetValue(member, out var known) && !report.Equals(known.Report))
+            _voters[member] = (report, clock.MonotonicMicros);
+    }
+
+    /// <summary>Decides on a valid change of members.</summary>
+    /// <param name="next">The configuration that it makes.</param>
+    /// <param name="again">Repeats the request later.</param>
+    /// <param name="refuse">Answers it.</param>
+    /// <returns>Whether it may be made now; if not, one of the two is called.</returns>
+    public bool Allows(Configuration next, Action again, Action<OperatorAnswer> refuse)
+    {
+        NodeId[] leaving =
+        [
+            .. node.Configuration.Target.Members
+                .Where(member => member.Incarnation != 0 && next.Find(member.Id)?.Incarnation != member.Incarnation)
+                .Select(member => member.Id),
+        ];
+        if (leaving.Length == 0 || !topics.HasMessages || TopicMutants.RemovedWithoutVerifying)
+            return true;
+        NodeId[] voters = [.. next.Voters];
+        Ask(voters);
+        int whole = voters.Count(voter => _voters[voter].Report is { BytesLeft: 0 });
+        NodeId[] busy = [.. voters.Where(IsBusy)];
+        string risk = $"{string.Join(", ", leaving)} may hold the last copy of messages";
+        if (whole > voters.Length / 2 || busy.Length == 0)
+        {
+            End();
+            if (whole > 0)
+                return true;
+            refuse(new OperatorAnswer(
+                Code.Refused, $"{risk} that the remaining voters lack",
+                "Start all members that still have their data, and wait until Client status shows no missing "
+                    + "messages. If the messages are lost, Client topic trim gives them up"));
+        }
+        else if (clock.MonotonicMicros - _beganAtMicros < HoldMicros && _held.Count < HeldMax)
+            _held.Add(again);
+        else
+        {
+            refuse(new OperatorAnswer(
+                Code.Overloaded,
+                $"{risk}, so the remaining voters verify their files first: "
+                    + string.Join(", ", busy.Select(ProgressOf)),
+                TopicRules.VerifyingCure));
+        }
+        return false;
+    }
+
+    /// <summary>Once a round of the loop.</summary>
+    public void Work()
+    {
+        if ((_request is null && _held.Count == 0) || clock.MonotonicMicros < _lookAtMicros)
+            return;
+        _lookAtMicros = clock.MonotonicMicros + LookMicros;
+        if (_request is { } request)
+        {
+            Take(options.Id, request, topics.Verify(request));
+            // A result that no request has used is as good as it took long to get.
+            long changedAt = _voters.Values.Max(voter => voter.ChangedAtMicros);
+            if (node.Role != Role.Leader || node.Term != _term
+                || clock.MonotonicMicros - changedAt > Math.Max(2 * StallMicros, changedAt - _beganAtMicros))
+                End();
+        }
+        Action[] held = [.. _held];
+        _held.Clear();
+        foreach (Action again in held)
+            again();
+    }
+
+    private void Ask(NodeId[] voters)
+    {
+        long now = clock.MonotonicMicros;
+        if (_request is null || node.Term != _term)
+        {
+            End();
+            (_term, _beganAtMicros) = (node.Term, now);
+            _request = new VerifyFiles { Term = node.Term.Value, BeganMicros = now, Index = node.Commit.Value };
+            logger.VerifiesBeforeRemoval(options.Id);
+        }
+        foreach (NodeId voter in voters)
+            _voters.TryAdd(voter, (null, now));
+    }
+
+    private void End()
+    {
+        _request = null;
+        _voters.Clear();
+    }
+
+    private bool IsBusy(NodeId voter) => _voters[voter] is { Report: null or { BytesLeft: > 0, Stuck: false } } known
+        && clock.MonotonicMicros - known.ChangedAtMicros < StallMicros
+        && (voter == options.Id || node.Peers.Any(peer => peer.Id == voter && peer.RecentlyActive));
+
+    private string ProgressOf(NodeId voter) => _voters[voter].Report is { } report
+        ? $"{voter} has {(report.BytesLeft >> 20) + 1} MiB left"
+        : $"{voter} has not reported yet";
+}

@@ -1,0 +1,295 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Tests.Replica;
+using Google.Protobuf;
+using static Chorus.Tests.Topics.MessageWorld;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+using Node = Chorus.Tests.Replica.ResourceWorld.Node;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>What a replica does when the files of messages are damaged, or their disk is slow, full or fails.</summary>
+public sealed class MessageFileTests
+{
+    private const int NoSpaceLeft = 28;
+
+    private static readonly SnapshotOptions Often = new() { EveryBytes = 8_000, KeepBytes = 0, KeepMicros = 0 };
+
+    [Fact]
+    public void A_sync_that_fails_for_lack_of_space_stops_the_replica_before_any_snapshot()
+    {
+        using var world = new MessageWorld(1, Often);
+        Node node = world.Cluster.Leader;
+        world[node].SyncError = new IOException("No space left on device", NoSpaceLeft);
+
+        var stopped = Assert.Throws<ReplicaStoppedException>(() => PublishAndCutLog(world));
+
+        Assert.StartsWith("Make room", stopped.Cure);
+        Assert.Equal(1, world[node].Syncs);
+        Assert.Equal(0, node.Replica.Counters.Snapshots);
+    }
+
+    [Fact]
+    public void A_writer_syncs_a_file_before_it_closes_it_and_never_repeats_a_failed_sync()
+    {
+        var disk = new MessageDisk(new MemoryStorage());
+        using var writer = new ExtentWriter(disk, openMax: 2);
+        for (int partition = 0; partition < 3; partition++)
+            writer.Write(new ExtentKey(1, partition, 0), 0, "bytes"u8);
+        Assert.Equal(1, disk.Syncs);
+        disk.SyncError = new IOException("No space left on device", NoSpaceLeft);
+
+        Assert.Throws<IOException>(writer.Sync);
+        Assert.Throws<IOException>(writer.Sync);
+
+        Assert.Equal(2, disk.Syncs);
+    }
+
+    [Theory]
+    [InlineData("removed", false)]
+    [InlineData("emptied", false)]
+    [InlineData("cut", false)]
+    [InlineData("removed", true)]
+    [InlineData("emptied", true)]
+    [InlineData("cut", true)]
+    public void A_file_that_is_too_short_is_reported_before_any_read_or_scrub(string how, bool isStopped)
+    {
+        using var world = new MessageWorld(1, Often);
+        Node node = world.Cluster.Leader;
+        string name = PublishAndCutLog(world);
+        world.Cluster.Run(5_000);
+
+        world[node].Damage(name, how);
+        if (isStopped)
+            world.Restart(node);
+        else
+            world.Cluster.Run(500);
+
+        Assert.NotEqual(0UL, SummaryOf(node).MissingBytes);
+    }
+
+    [Fact]
+    public void Damage_that_was_found_is_known_after_a_restart_also_at_a_full_disk()
+    {
+        using var world = new MessageWorld(1, Often, scrubsOften: true);
+        Node node = world.Cluster.Leader;
+        world[node].Damage(PublishAndCutLog(world), "changed");
+        node.FillDisk();
+        world.RunUntil(() => node.Replica.Topics!.MissingBytes > 0);
+        world.Cluster.Run(10);
+
+        world.Restart(node);
+        world.Cluster.Run(1_000);
+
+        Assert.NotEqual(0UL, SummaryOf(node).MissingBytes);
+    }
+
+    [Fact]
+    public void The_scrub_reads_the_disk_and_the_page_cache_repairs_it()
+    {
+        using var world = new MessageWorld(1, Often, scrubsOften: true);
+        Node node = world.Cluster.Leader;
+
+        world[node].LostOnDisk.Add(PublishAndCutLog(world));
+
+        world.RunUntil(() => node.Heard.Lines.Any(line => line.Contains("holds all messages again")));
+        Assert.Empty(world[node].LostOnDisk);
+    }
+
+    [Theory]
+    [InlineData("removed", false)]
+    [InlineData("changed", false)]
+    [InlineData("cut", true)]
+    public void A_single_replica_rebuilds_a_file_from_its_log_without_the_publishes_that_failed(string how, bool isCut)
+    {
+        using var world = new MessageWorld(1, Often with { KeepBytes = isCut ? 0 : 1 << 30 }, scrubsOften: true);
+        Node node = world.Cluster.Leader;
+        PublishAndCutLog(world);
+        long snapshots = node.Replica.Counters.Snapshots;
+        foreach (Code expected in (Code[])[Code.Ok, Code.ConditionFailed])
+            Assert.Equal(expected, world.Cluster.Ask(PublishUnlessKeyExists("new")).Code);
+        world.Do(Publish("new", 300));
+        while (!isCut && node.Replica.Counters.Snapshots < snapshots + 3)
+            world.Cluster.Ask(ResourceWorld.Set("filler", 1_000));
+        world.Cluster.Run(100);
+        string name = world[node].Files[^1];
+        byte[] whole = world[node].Read(name);
+
+        world[node].Damage(name, how);
+
+        world.RunUntil(() => node.Heard.Lines.Any(line => line.Contains("holds all messages again")));
+        Assert.Equal(whole, world[node].Read(name));
+        Assert.DoesNotContain(node.Heard.Lines, line => line.Contains("gives them up"));
+    }
+
+    [Fact]
+    public void A_replay_that_would_exceed_the_memory_quota_says_so()
+    {
+        using var world = new MessageWorld(1, quotaBytes: 300_000);
+        Node node = world.Cluster.Leader;
+        for (int i = 0; world.Cluster.Ask(ResourceWorld.Set($"key{i}", 7_000)).Code == Code.Ok; i++)
+            Assert.InRange(i, 0, 100);
+        world.Do(Publish("orders", 300));
+        world.Cluster.Run(100);
+
+        world[node].Damage(world[node].Files[0], "removed");
+
+        world.RunUntil(() => node.Heard.Warnings.Any(line => line.Contains("a higher -maxmemory")));
+        Assert.Equal(Code.Ok, world.Cluster.Ask(ResourceWorld.Delete("key0")).Code);
+    }
+
+    [Fact]
+    public void Members_with_the_only_good_copies_leave_after_the_last_voter_has_found_its_damage_and_repaired_it()
+    {
+        using var world = new MessageWorld(3, Often);
+        string name = PublishAndCutLog(world);
+        world.Cluster.Run(5_000);
+        Node staying = world.Cluster.Leader;
+        byte[] whole = world[staying].Read(name);
+        world[staying].Damage(name, "changed");
+
+        Assert.Equal(Code.Ok, staying.Ask(Remove(world.Cluster.Followers)).Code);
+
+        Assert.Equal(whole, world[staying].Read(name));
+    }
+
+    [Fact]
+    public void A_removal_shows_which_voter_it_waits_for_and_does_not_wait_for_a_stalled_one_for_ever()
+    {
+        using var world = new MessageWorld(3, Often);
+        PublishAndCutLog(world);
+        (Node leader, Node slow) = (world.Cluster.Leader, world.Cluster.Followers[0]);
+        Request remove = Remove(world.Cluster.Followers[1]);
+        world[slow].IsHung = true;
+
+        Response waiting = leader.Ask(remove);
+        world.Cluster.Run(9_000);
+
+        Assert.Equal((Code.Overloaded, TopicRules.VerifyingCure), (waiting.Code, waiting.Cure));
+        Assert.EndsWith($"first: {slow.Name} has 1 MiB left", waiting.Message);
+        Assert.Equal(Code.Ok, leader.Ask(remove).Code);
+    }
+
+    [Fact]
+    public void A_member_that_is_down_is_not_removed_while_no_other_has_a_good_copy()
+    {
+        using var world = new MessageWorld(3, Often);
+        string name = PublishAndCutLog(world);
+        world.Cluster.Run(5_000);
+        Node down = world.Cluster.Followers[0];
+        down.Stop();
+        foreach (Node node in world.Cluster.Nodes.Where(node => node.IsUp))
+            world[node].Damage(name, "changed");
+
+        Response refused = world.Cluster.Ask(Remove(down));
+
+        Assert.Equal(Code.Refused, refused.Code);
+        Assert.StartsWith($"{down.Name} may hold the last copy", refused.Message);
+    }
+
+    [Fact]
+    public void Keys_and_messages_are_written_while_hundreds_of_files_are_flushed()
+    {
+        using var world = new MessageWorld(1, new SnapshotOptions { EveryBytes = 60_000 });
+        Node node = world.Cluster.Leader;
+        world.Do(new TopicStep { Kind = Kind.Create, Topic = "wide", Settings = new() { Partitions = 256 } });
+        for (uint partition = 0; partition < 256; partition++)
+            world.Do(Publish("wide", 1, partition));
+        world[node].RoundsPerSync = 50;
+
+        for (int i = 0; i < 60; i++)
+        {
+            world.Do(Publish("large", 7_000));
+            Assert.Equal(Code.Ok, node.Ask(ResourceWorld.Set("key", 1)).Code);
+            world.Cluster.Run(20);
+        }
+
+        Assert.InRange(world[node].Syncs, 1, 255);
+        world.RunUntil(() => node.Replica.Counters.Snapshots > 0, 20_000);
+    }
+
+    [Fact]
+    public void A_disk_of_messages_that_hangs_delays_publishes_and_not_keys()
+    {
+        using var world = new MessageWorld(1);
+        Node node = world.Cluster.Leader;
+        world[node].IsHung = true;
+
+        Code[] codes = [.. Enumerable.Range(0, 20).Select(_ => node.Ask(Write(Publish("orders", 4_000))).Code)];
+
+        Assert.Equal([Code.Ok, Code.Overloaded], codes.Distinct());
+        Assert.Equal(Code.Ok, node.Ask(ResourceWorld.Set("key", 1)).Code);
+        world[node].IsHung = false;
+        world.Do(Publish("orders", 4_000));
+    }
+
+    [Fact]
+    public void The_log_is_cut_to_make_room_for_publishes_also_when_nothing_else_is_written()
+    {
+        using var world = new MessageWorld(1);
+        Node node = world.Cluster.Leader;
+        for (int i = 0; i < 100; i++)
+            world.Cluster.Ask(ResourceWorld.Set("key", 2_000));
+        node.Storage.CapacityBytes = 1 << 30;
+        node.Storage.CapacityBytes -= node.Storage.FreeBytes - (ReserveBytes - 4_000);
+
+        for (int i = 0; i < 20; i++)
+            world.Do(Publish("orders", 2_000));
+
+        Assert.NotEqual(0, node.Replica.Counters.LogCutsForRoom);
+    }
+
+    [Fact]
+    public void A_disk_that_other_files_fill_is_not_blamed_on_the_topics()
+    {
+        using var world = new MessageWorld(1);
+        Node node = world.Cluster.Leader;
+        world.Do(Publish("orders", 100));
+        world.Cluster.Run(100);
+        node.FillDisk();
+        world.Cluster.Run(300);
+
+        Response refused = world.Cluster.Ask(Write(Publish("orders", 100)));
+
+        Assert.Equal(Code.DiskFull, refused.Code);
+        Assert.StartsWith("Enlarge the disk, or remove other files", refused.Cure);
+    }
+
+    // Returns the file of the first messages, which the log no longer has if snapshots are frequent.
+    private static string PublishAndCutLog(MessageWorld world)
+    {
+        for (int i = 0; i < 4; i++)
+            world.Do(Publish("orders", 500));
+        for (int i = 0; i < 40; i++)
+        {
+            world.Cluster.Ask(ResourceWorld.Set("filler", 2_000));
+            world.Cluster.Run(50);
+        }
+        world.Cluster.Run(1_000);
+        return world[world.Cluster.Leader].Files[0];
+    }
+
+    private static Request PublishUnlessKeyExists(string topic)
+    {
+        var edit = new KvCommand
+        {
+            Operation = KvCommand.Types.Operation.Edit,
+            Key = ByteString.CopyFromUtf8("once"),
+            Presence = KvPresence.Absent,
+        };
+        return new Request { Write = ByteString.CopyFrom(TopicCommand.Write(edit, [Publish(topic, 200)])) };
+    }
+
+    private static Request Remove(params Node[] nodes) => new()
+    {
+        ChangeMembers = new ChangeMembers
+        {
+            Changes =
+            {
+                nodes.Select(node => new MemberChange { Action = MemberChange.Types.Action.Remove, Id = node.Name }),
+            },
+        },
+    };
+}

@@ -1,0 +1,219 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Common.Transfer;
+using Chorus.Tests.Replica;
+using Google.Protobuf;
+using Node = Chorus.Tests.Replica.ResourceWorld.Node;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>A <see cref="ResourceWorld"/> whose replicas store messages, on disks that can be slow or fail.</summary>
+internal sealed class MessageWorld : IDisposable
+{
+    public const int ReserveBytes = 64 << 10;
+
+    private readonly Dictionary<Node, MessageDisk> _disks = [];
+
+    /// <param name="voters">How many.</param>
+    /// <param name="snapshots">When they take snapshots; null: never.</param>
+    /// <param name="quotaBytes">Their memory quota; 0: none.</param>
+    /// <param name="scrubsOften">Whether all files are read every second, or only once, after four seconds.</param>
+    public MessageWorld(int voters, SnapshotOptions? snapshots = null, long quotaBytes = 0, bool scrubsOften = false) =>
+        Cluster = new ResourceWorld(
+            node =>
+            {
+                MessageDisk disk = _disks[node] = new MessageDisk(node.Storage);
+                node.Snapshots = snapshots ?? new SnapshotOptions();
+                node.Topics = () => new TopicPort
+                {
+                    Storage = disk,
+                    Executor = disk,
+                    Fetch = new Sources(this),
+                    MakeState = _ => new KvStateMachine(),
+                    SharesDisk = true,
+                    ReserveBytes = ReserveBytes,
+                    CacheBytes = 64 << 10,
+                    ScrubStepMicros = 100_000,
+                    ScrubPauseMicros = scrubsOften ? 1_000_000 : 3_600_000_000,
+                    FetchTimeoutMicros = 100_000,
+                };
+                node.AfterRound = disk.Step;
+            },
+            [.. Enumerable.Repeat(quotaBytes, voters)]);
+
+    public ResourceWorld Cluster { get; }
+
+    public MessageDisk this[Node node] => _disks[node];
+
+    public static TopicStep Publish(string topic, int bytes, uint partition = 0) => new()
+    {
+        Kind = TopicStep.Types.Kind.Publish,
+        Topic = topic,
+        Partition = partition,
+        Messages = new TopicMessages
+        {
+            Messages = { new TopicMessage { Value = ByteString.CopyFrom(new byte[bytes]) } },
+        }.ToByteString(),
+    };
+
+    public static Request Write(TopicStep step) => new() { Write = ByteString.CopyFrom(TopicCommand.Write(step)) };
+
+    public static TopicSummary SummaryOf(Node node) => TopicSummary.Parser.ParseFrom(node.Status().Topics);
+
+    public void Do(TopicStep step) => Assert.Equal(Code.Ok, Cluster.Ask(Write(step)).Code);
+
+    public void RunUntil(Func<bool> holds, int millisecondsMax = 10_000)
+    {
+        for (int i = 0; !holds(); i += 10)
+        {
+            Assert.True(i < millisecondsMax, "the condition does not hold in time");
+            Cluster.Run(10);
+        }
+    }
+
+    public void Restart(Node node)
+    {
+        node.Stop();
+        this[node].Jobs.Clear();
+        node.Start();
+    }
+
+    public void Dispose() => Cluster.Dispose();
+
+    private sealed class Sources(MessageWorld world) : ITransferClientTransport
+    {
+        private readonly Queue<(string Address, byte[] Header, byte[] Body)> _replies = new();
+
+        public bool TrySend(string address, ReadOnlySpan<byte> header, ReadOnlySpan<byte> body)
+        {
+            if (world.Cluster.Nodes.Single(node => address.StartsWith(node.Name)) is not { IsUp: true } source)
+                return false;
+            Assert.True(TransferHeader.TryDecode(header, out TransferHeader asked));
+            byte[] reply = new byte[TransferHeader.SizeBytes];
+            (asked with { Type = TransferMessageType.TopicReply }).Encode(reply);
+            IMessage piece = source.Replica.Topics!.Answer(TopicTransferRequest.Parser.ParseFrom(body))!;
+            _replies.Enqueue((address, reply, piece.ToByteArray()));
+            return true;
+        }
+
+        public bool TryReceive(out string address, out ReadOnlySpan<byte> header, out ReadOnlySpan<byte> body)
+        {
+            bool any = _replies.TryDequeue(out var reply);
+            address = reply.Address;
+            header = reply.Header;
+            body = reply.Body;
+            return any;
+        }
+
+        public void Disconnect(string address) => _replies.Clear();
+    }
+}
+
+/// <summary>The message files of a node, beside its log. Each sync keeps the disk busy for some rounds.</summary>
+internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecutor
+{
+    private int _busyRounds;
+
+    public Queue<IDiskJob> Jobs { get; } = new();
+
+    public int RoundsPerSync { get; set; }
+
+    public bool IsHung { get; set; }
+
+    /// <summary>The next sync of a message file throws it.</summary>
+    public IOException? SyncError { get; set; }
+
+    /// <summary>Syncs of message files so far.</summary>
+    public int Syncs { get; private set; }
+
+    /// <summary>Files that are empty on the disk until they are written again, while the page cache has them.</summary>
+    public HashSet<string> LostOnDisk { get; } = [];
+
+    public string[] Files => [.. List().Where(name => ExtentKey.TryParse(name, out _))];
+
+    public long FreeBytes => storage.FreeBytes;
+
+    public string Location => storage.Location;
+
+    public byte[] Read(string name)
+    {
+        if (!Exists(name))
+            return [];
+        using IStorageFile file = Open(name, writable: false);
+        byte[] bytes = new byte[file.Length];
+        file.Read(0, bytes);
+        return bytes;
+    }
+
+    public void Damage(string name, string how)
+    {
+        using IStorageFile file = storage.Open(name, writable: true);
+        if (how == "removed")
+            Delete(name);
+        else if (how == "changed")
+            file.Write(file.Length / 2, "damage"u8);
+        else
+            file.SetLength(how == "cut" ? file.Length / 2 : 0);
+    }
+
+    public void Post(IDiskJob job) => Jobs.Enqueue(job);
+
+    public void Step()
+    {
+        _busyRounds = Math.Max(0, _busyRounds - 1);
+        while (!IsHung && _busyRounds == 0 && Jobs.TryDequeue(out IDiskJob? job))
+            DiskWork.Run(job);
+    }
+
+    public IReadOnlyList<string> List() => storage.List();
+
+    public IStorageFile Create(string name) => new MessageFile(this, storage.Create(name));
+
+    public IStorageFile Open(string name, bool writable) => new MessageFile(this, storage.Open(name, writable));
+
+    public IStorageFile OpenCold(string name) =>
+        LostOnDisk.Contains(name) ? new MemoryStorage().Create(name) : Open(name, writable: false);
+
+    public bool Exists(string name) => storage.Exists(name);
+
+    public void Rename(string from, string to) => storage.Rename(from, to);
+
+    public void Delete(string name) => storage.Delete(name);
+
+    public void SyncDirectory()
+    {
+    }
+
+    private sealed class MessageFile(MessageDisk disk, IStorageFile file) : IStorageFile
+    {
+        public string Name => file.Name;
+
+        public long Length => file.Length;
+
+        public void Write(long offset, ReadOnlySpan<byte> bytes)
+        {
+            file.Write(offset, bytes);
+            if (offset == 0)
+                disk.LostOnDisk.Remove(Name);
+        }
+
+        public int Read(long offset, Span<byte> into) => file.Read(offset, into);
+
+        public void SetLength(long length) => file.SetLength(length);
+
+        public void Sync()
+        {
+            if (!ExtentKey.TryParse(Name, out _))
+                return;
+            disk.Syncs++;
+            disk._busyRounds += disk.RoundsPerSync;
+            (IOException? error, disk.SyncError) = (disk.SyncError, null);
+            if (error is not null)
+                throw error;
+        }
+
+        public void Dispose() => file.Dispose();
+    }
+}
