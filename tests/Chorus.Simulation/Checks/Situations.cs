@@ -61,6 +61,8 @@ internal enum Situation : byte
     ReaderSentElsewhere,
     SnapshotInstalledWithMessages,
     AllMembersReplaced,
+    LastCopyWasToLeave,
+    AllCopiesDamaged,
 
     // In sharded runs with topics.
     TopicRefusedInMovingSlot,

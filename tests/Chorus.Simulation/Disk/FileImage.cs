@@ -29,6 +29,22 @@ internal sealed class FileImage
     /// <summary>The contents that any loss of power leaves.</summary>
     public ReadOnlySpan<byte> Durable => _durable.AsSpan(0, (int)Math.Min(_durableLength, _durable.Length));
 
+    /// <summary>The contents as a read past the page cache finds them, which first writes the dirty sectors.</summary>
+    public byte[] Cold()
+    {
+        byte[] cold = new byte[Length];
+        Durable[..(int)Math.Min(Durable.Length, Length)].CopyTo(cold);
+        foreach (int from in _dirtySectors.Select(sector => sector * SectorBytes).Where(from => from < Length))
+            Cached[from..(int)Math.Min(from + SectorBytes, Length)].CopyTo(cold.AsSpan(from));
+        return cold;
+    }
+
+    /// <summary>A write-back fails: as on Linux, the cache keeps the sectors and takes them for written.</summary>
+    public void DropDirtySectors() => _dirtySectors.Clear();
+
+    /// <summary>Changes a byte on the disk, and not in the cache.</summary>
+    public void DamageDisk(int position) => _durable[position] = (byte)(_cached[position] ^ 0x10);
+
     public int Read(long offset, Span<byte> into)
     {
         int count = (int)Math.Clamp(Length - offset, 0, into.Length);

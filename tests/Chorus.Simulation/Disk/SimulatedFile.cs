@@ -10,6 +10,9 @@ internal sealed class SimulatedFile(SimulatedStorage storage, FileImage image, s
 {
     private bool _disposed;
 
+    /// <summary>Whether it reads past the page cache.</summary>
+    public bool IsCold { get; init; }
+
     public string Name => name;
 
     public long Length
@@ -34,7 +37,11 @@ internal sealed class SimulatedFile(SimulatedStorage storage, FileImage image, s
     {
         ObjectDisposedException.ThrowIf(_disposed, this);
         storage.BeforeRead();
-        return image.Read(offset, into);
+        if (!IsCold)
+            return image.Read(offset, into);
+        ReadOnlySpan<byte> rest = image.Cold().AsSpan((int)Math.Min(offset, image.Length));
+        rest[..Math.Min(rest.Length, into.Length)].CopyTo(into);
+        return Math.Min(rest.Length, into.Length);
     }
 
     public void SetLength(long length)
@@ -51,6 +58,7 @@ internal sealed class SimulatedFile(SimulatedStorage storage, FileImage image, s
         ObjectDisposedException.ThrowIf(_disposed, this);
         storage.DieIf(storage.CountOperation());
         storage.BeforeSync();
+        storage.DropPerhaps(image);
         image.Sync();
     }
 

@@ -12,6 +12,8 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     /// <summary>Size of a device that is large enough.</summary>
     public const long UsualCapacityBytes = 1L << 30;
 
+    private const int NoSpaceLeft = 28;
+
     private readonly List<Action<SortedDictionary<string, FileImage>>> _unsyncedNames = [];
     private SortedDictionary<string, FileImage> _names = new(StringComparer.Ordinal);
     private SortedDictionary<string, FileImage> _durableNames = new(StringComparer.Ordinal);
@@ -23,6 +25,15 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
 
     /// <summary>The next sync throws, as after a failed write of the device.</summary>
     public bool FailsNextSync { get; set; }
+
+    /// <summary>The next sync of a file fails for lack of space and drops its data; later ones succeed.</summary>
+    public bool DropsNextSync { get; set; }
+
+    /// <summary>Whether that has happened since the last start.</summary>
+    public bool HasDroppedSync { get; set; }
+
+    /// <summary>Whether <see cref="OpenCold"/> reads past the page cache.</summary>
+    public bool ReadsPastCache { get; init; }
 
     /// <summary>Whether a sync has failed since the last start: what was not durable then is in doubt.</summary>
     public bool HasFailedSync { get; private set; }
@@ -92,6 +103,10 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
             ? new SimulatedFile(this, image, name, writable)
             : throw new FileNotFoundException($"{name} does not exist", name);
     }
+
+    public IStorageFile OpenCold(string name) => ReadsPastCache && Exists(name)
+        ? new SimulatedFile(this, _names[name], name, writable: false) { IsCold = true }
+        : Open(name, writable: false);
 
     public void Rename(string from, string to)
     {
@@ -163,7 +178,7 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     /// <summary>The process starts again; the page cache is as it was left.</summary>
     public void Revive()
     {
-        HasDied = HasFailedSync = FailsNextSync = false;
+        HasDied = HasFailedSync = HasDroppedSync = FailsNextSync = false;
         HasBeenFull = CapacityBytes < UsualCapacityBytes;
         _operationsLeft = long.MaxValue;
     }
@@ -190,6 +205,11 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
             _images = null;
             return "removed";
         }
+        if (ReadsPastCache && Math.Min(image.Durable.Length, image.Length) is > 0 and var durable && random.Chance(0.3))
+        {
+            image.DamageDisk(random.Next((int)durable));
+            return "changed behind the page cache";
+        }
         (int position, bool truncates) = (random.Next((int)image.Length), random.Chance(0.4));
         image.Damage(position, truncates);
         return $"{(truncates ? "truncated" : "changed")} at {position}";
@@ -207,7 +227,7 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     /// <summary>A copy for a machine to go on with, as from a snapshot of its disk.</summary>
     public SimulatedStorage Copy(SeededRandom chance)
     {
-        SimulatedStorage copy = new(location, chance);
+        SimulatedStorage copy = new(location, chance) { ReadsPastCache = ReadsPastCache };
         foreach ((string name, FileImage image) in _names)
         {
             copy._names[name] = image.Clone();
@@ -245,6 +265,15 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
         SyncsAfterFailure += HasFailedSync ? 1 : 0;
         HasFailedSync = true;
         throw new IOException("Input/output error");
+    }
+
+    internal void DropPerhaps(FileImage image)
+    {
+        if (!DropsNextSync)
+            return;
+        (DropsNextSync, HasDroppedSync) = (false, true);
+        image.DropDirtySectors();
+        throw new IOException("No space left on device", NoSpaceLeft);
     }
 
     internal void BeforeGrowth(FileImage image, long length)

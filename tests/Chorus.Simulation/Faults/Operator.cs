@@ -127,6 +127,9 @@ internal sealed class Operator
         return true;
     }
 
+    /// <summary>Removes a member, whatever the others lack; nothing else may be under way.</summary>
+    public void RemoveAnyway(SimulatedNode node) => Begin(() => Remove(node, () => Retire(node)));
+
     /// <summary>In the end: whoever runs is to be a member, and whoever found its data damaged is replaced.</summary>
     /// <returns>Whether there was nothing to do.</returns>
     public bool Tidy()

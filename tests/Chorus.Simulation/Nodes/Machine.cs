@@ -169,7 +169,7 @@ internal abstract class Machine
         _directories++;
         Storage = new SimulatedStorage($"{Name}/data{_directories}", _random.Fork());
         if (Context.Plan.Topics is not null)
-            Messages = new SimulatedStorage($"{Storage.Location}/topics", _random.Fork());
+            Messages = new SimulatedStorage($"{Storage.Location}/topics", _random.Fork()) { ReadsPastCache = true };
         DamagedMessages.Clear();
         Incarnation = _random.NextBits() | 1;
         HasFlippedBits = IsDamaged = IsCorrupt = IsOldCopy = IsRestored = false;
@@ -273,7 +273,8 @@ internal abstract class Machine
         Context.Trace.Add(Name, "dies", detail: error.Message);
         bool wanted = error is CrashException
             || (error is ReplicaStoppedException or IOException or SlotFileException
-                && (Storage.HasFailedSync || Storage.HasBeenFull || Messages is { HasFailedSync: true }));
+                && (Storage.HasFailedSync || Storage.HasBeenFull
+                    || Messages is { HasFailedSync: true } or { HasDroppedSync: true }));
         // One bit may make a format out of another.
         if (error is LogCorruptionException or NodeDirectoryException && HasFlippedBits)
             IsCorrupt = wanted = true;
@@ -282,7 +283,12 @@ internal abstract class Machine
             IsCorrupt = wanted = true;
         if (!wanted)
             throw new Violation("nothing stops a sound node", $"{Name}: {error}");
-        LosePower();
+        // The next process then finds data in the page cache that never reached the disk.
+        if (Messages is { HasDroppedSync: true })
+            Kill();
+        else
+            LosePower();
+        Messages?.HasDroppedSync = false;
         Context.Events.After(20_000 + _random.Exponential(200_000), Start);
     }
 

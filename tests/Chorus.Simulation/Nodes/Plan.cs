@@ -103,7 +103,8 @@ internal sealed class Plan
         // Loggers can begin with a snapshot, subscribers cannot. The seed decides, so that no other draw changes.
         bool isFollowed = Following.Subscribers > 0 || (Following.Loggers > 0 && seed % 3 == 0);
         Snapshots = new SnapshotPlan(
-            random, isFollowed, everyBytesMin: Topics is null ? 1 : 2_000, Topics is { CutsLogEarly: true });
+            random, isFollowed || Topics is { KeepsWholeLog: true }, everyBytesMin: Topics is null ? 1 : 2_000,
+            Topics is { CutsLogEarly: true });
         LosesFounder = StartsFixed && Voters >= 3 && random.Chance(0.2);
         Log = Log with { RemovedBytesPerSecond = random.Pick([16L << 10, 1L << 30]) };
         FoundersMeet = StartsFixed && random.Chance(0.5);

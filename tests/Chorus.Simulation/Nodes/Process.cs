@@ -104,7 +104,10 @@ internal sealed class Process : IMachineProcess
         {
             Tap = (_, _) => { },
         };
-        _topics = context.Plan.Topics!.PortOf(node.Messages!, messages, _extents);
+        _topics = context.Plan.Topics!.PortOf(node.Messages!, messages, _extents) with
+        {
+            MakeState = _ => MakeState(),
+        };
         context.Topics?.Files.Watch(node);
     }
 
@@ -253,6 +256,14 @@ internal sealed class Process : IMachineProcess
             _context.Invariants.Started(_watch, log.Recovered);
     }
 
+    private IStateMachine MakeState()
+    {
+        Plan plan = _context.Plan;
+        IStateMachine state = plan.State.Open(_node, _log!, _checkpoints, plan.Snapshots.DisplacedBytesMax);
+        _context.Backup?.Invoke((KvStateMachine)state);
+        return state;
+    }
+
     private SnapshotPort Restore(Plan plan, RecordLog log, SnapshotStore store)
     {
         IStateMachine state = plan.State.Open(_node, log, _checkpoints, plan.Snapshots.DisplacedBytesMax);
@@ -318,7 +329,8 @@ internal sealed class Process : IMachineProcess
         // Observers must get the whole log, so it is not cut for them.
         Snapshots = plan.Snapshots.Options with
         {
-            YieldsToFullDisk = plan.ManagesResources && plan.Following.Loggers + plan.Following.Subscribers == 0,
+            YieldsToFullDisk = plan.ManagesResources && plan.Following.Loggers + plan.Following.Subscribers == 0
+                && plan.Topics is not { KeepsWholeLog: true },
         },
         MemoryQuotaBytes = plan.MemoryQuotaBytes,
         HasFullDiskPolicy = plan.ManagesResources,

@@ -52,7 +52,7 @@ internal sealed class FileLedger : IMessageSink
             FileImage? image = node.Messages!.Find(name, isDurable: false);
             if (file.TrimmedAt > 0 && image is not null)
                 return $"{node.Name} keeps {name}, which is trimmed";
-            if (file.TrimmedAt == 0 && (image is null || !image.Cached.SequenceEqual(file.Bytes.WrittenSpan)))
+            if (file.TrimmedAt == 0 && (image is null || !file.Bytes.WrittenSpan.SequenceEqual(image.Cold())))
                 return $"{node.Name} lacks {name}: it has {image?.Length} of {file.Bytes.WrittenCount} bytes";
         }
         return null;

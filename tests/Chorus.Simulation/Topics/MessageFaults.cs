@@ -26,6 +26,8 @@ internal sealed class MessageFaults
             DamageHeld, Fill, SlowDown,
             node => node.Messages!.DieAtOperation(_random.Between(1, 12)),
             node => node.Messages!.FailsNextSync = true,
+            node => node.Messages!.DropsNextSync = true,
+            RemoveLastCopy, _ => DamageAllCopies(),
         ];
         foreach (Action<SimulatedNode> fault in faults.Where(_ => _random.Chance(0.4)))
             Repeat(_random.Pick([700_000.0, 2_000_000]), () => fault(cluster.SomeNode(_random)));
@@ -46,7 +48,7 @@ internal sealed class MessageFaults
         foreach (SimulatedNode node in _cluster.Nodes)
         {
             node.Messages!.CapacityBytes = SimulatedStorage.UsualCapacityBytes;
-            node.Messages.FailsNextSync = false;
+            node.Messages.FailsNextSync = node.Messages.DropsNextSync = false;
             node.Messages.DieAtOperation(long.MaxValue);
         }
     }
@@ -65,14 +67,54 @@ internal sealed class MessageFaults
     // On one node at a time, and only while the others are a majority that has lost nothing.
     private void DamageMessages(SimulatedNode node)
     {
-        if (_cluster.Nodes.Any(other => other.IsCorrupt || other.HasFlippedBits || (other != node && other.IsImpaired))
-            || !_operator.IsIdle || _cluster.Leader?.Process!.Replica.Node is not { } core
-            || core.ConfigurationIndex > core.Commit || core.Configuration is not { IsJoint: false, Voters.Count: >= 3 }
-            || _context.Invariants.Members.Voters.Count < 3 || !StopPerhaps(node))
+        if (IsCalm(except: node, votersMin: 3) && StopPerhaps(node))
+            Damage(node, SomeFilesOf(node));
+    }
+
+    // No other node knows that it needs this one.
+    private void RemoveLastCopy(SimulatedNode leaving)
+    {
+        if (!IsCalm(except: null, votersMin: 3) || !_context.Invariants.Members.IsTargetVoter(new(leaving.Name)))
             return;
-        string[] names = [.. node.Messages!.List().Where(name => ExtentKey.TryParse(name, out _))];
+        foreach (string name in SomeFilesOf(leaving))
+        {
+            int length = _cluster.Nodes.Max(node => (int)(node.Messages!.Find(name, isDurable: false)?.Length ?? 0));
+            if (!_context.Topics!.Files.IsSafe(leaving.Messages!, name, length))
+                continue;
+            foreach (SimulatedNode node in _cluster.Nodes.Where(node => node != leaving))
+                Damage(node, [name]);
+            _context.Invariants.Situations.Note(Situation.LastCopyWasToLeave);
+        }
+        _operator.RemoveAnyway(leaving);
+    }
+
+    // Only the logs have these messages then.
+    private void DamageAllCopies()
+    {
+        if (!_context.Plan.Topics!.KeepsWholeLog || !IsCalm(except: null, votersMin: 1))
+            return;
+        string[] names = SomeFilesOf(_cluster.Leader!);
+        foreach (SimulatedNode node in _cluster.Nodes)
+            Damage(node, names);
+        _context.Invariants.Situations.NoteIf(names.Length > 0, Situation.AllCopiesDamaged);
+    }
+
+    private bool IsCalm(SimulatedNode? except, int votersMin) =>
+        !_cluster.Nodes.Any(node => node.IsCorrupt || node.HasFlippedBits || node.Messages!.HasDied
+            || (node != except && node.IsImpaired))
+        && _operator.IsIdle && _cluster.Leader?.Process!.Replica.Node is { Configuration.IsJoint: false } core
+        && core.ConfigurationIndex <= core.Commit && core.Configuration.Voters.Count >= votersMin
+        && _context.Invariants.Members.Voters.Count >= votersMin;
+
+    private string[] SomeFilesOf(SimulatedNode node)
+    {
         double share = _random.Pick([0.05, 0.3, 1.0]);
-        foreach (string name in names.Where(_ => _random.Chance(share)))
+        return [.. node.Messages!.List().Where(name => ExtentKey.TryParse(name, out _) && _random.Chance(share))];
+    }
+
+    private void Damage(SimulatedNode node, string[] names)
+    {
+        foreach (string name in names.Where(node.Messages!.Exists))
         {
             int length = (int)node.Messages.Find(name, isDurable: false)!.Length;
             node.DamagedMessages[name] = Math.Max(length, node.DamagedMessages.GetValueOrDefault(name));

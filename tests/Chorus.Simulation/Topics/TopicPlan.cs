@@ -15,6 +15,7 @@ internal sealed class TopicPlan(SeededRandom random)
     private readonly long _graceMicros = random.Pick([0L, 0, 300_000]);
     private readonly long _scrubStepMicros = random.Pick([20_000L, 60_000]);
     private readonly long _fetchTimeoutMicros = random.Pick([50_000L, 300_000]);
+    private readonly int _openFilesMax = random.Pick([2, 100]);
 
     /// <summary>Whether every member loses its data, one after the other.</summary>
     public bool ReplacesAllMembers { get; } = random.Chance(0.25);
@@ -22,12 +23,16 @@ internal sealed class TopicPlan(SeededRandom random)
     /// <summary>Whether the log is cut early, so that the files are the only copy of most messages.</summary>
     public bool CutsLogEarly { get; } = random.Chance(0.7);
 
+    /// <summary>Whether the log is never cut, so that every node can rebuild all its files.</summary>
+    public bool KeepsWholeLog => !CutsLogEarly && _openFilesMax == 2;
+
     /// <summary>The port of one process.</summary>
     public TopicPort PortOf(IStorage storage, IDiskExecutor executor, ITransferClientTransport fetch) => new()
     {
         Storage = storage,
         Executor = executor,
         Fetch = fetch,
+        OpenFilesMax = _openFilesMax,
         BlockBytes = _blockBytes,
         CacheBytes = _cacheBytes,
         WriteMicros = _writeMicros,
