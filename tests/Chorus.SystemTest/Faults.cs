@@ -178,7 +178,7 @@ internal sealed class Faults(Run run, World world)
         await world.Kv.ClientAsync("delete", "ballast/disk");
     }
 
-    private static void Fill(string path, byte[] block)
+    public static void Fill(string path, byte[] block)
     {
         using var file = new FileStream(path, FileMode.Append, FileAccess.Write, FileShare.None, bufferSize: 0);
         try

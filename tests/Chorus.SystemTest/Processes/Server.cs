@@ -17,6 +17,8 @@ internal sealed class Server(Run run, Programs programs, string name, string pro
 
     public bool IsRunning => !_ended.IsCompleted;
 
+    public int Id => _process!.Id;
+
     public int ExitCode => _process!.ExitCode;
 
     /// <summary>What the last process has written to standard error.</summary>

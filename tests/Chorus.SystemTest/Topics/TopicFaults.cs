@@ -1,10 +1,11 @@
 using Chorus.Common.Client;
 using Chorus.Examples.Orders;
+using static Chorus.SystemTest.MessageFileFaults;
 
 namespace Chorus.SystemTest;
 
 /// <summary>What goes wrong while the order pipeline runs.</summary>
-internal sealed class TopicFaults(Run run, Cluster cluster, Pipeline pipeline, LateLogger logger)
+internal sealed class TopicFaults(Run run, Programs programs, Cluster cluster, Pipeline pipeline, LateLogger logger)
 {
     private readonly Random _random = run.RandomFor("faults");
 
@@ -16,7 +17,7 @@ internal sealed class TopicFaults(Run run, Cluster cluster, Pipeline pipeline, L
             ("kill the producer", KillProducerAsync), ("kill a consumer", KillConsumerAsync),
             ("freeze a consumer", FreezeConsumerAsync), ("kill the leader", KillLeaderAsync),
             ("kill all servers", KillAllAsync), ("partition", PartitionAsync), ("replace all members", ReplaceAllAsync),
-            ("damage a message file", DamageAsync), ("damage the Logger's archive", DamageArchiveAsync),
+            ("damage the Logger's archive", DamageArchiveAsync), .. new MessageFileFaults(run, programs, cluster).All,
         ];
         for (int i = 0; i < faults.Length || run.Now < run.Time; i++)
         {
@@ -84,29 +85,6 @@ internal sealed class TopicFaults(Run run, Cluster cluster, Pipeline pipeline, L
         }
     }
 
-    // The node is down meanwhile, so that it has the messages in no cache. Reading them must find and repair the
-    // damage.
-    private async Task DamageAsync()
-    {
-        await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
-        ulong id = (await store.Topic(Shop.Orders).DescribeAsync())!.Id;
-        Node node = cluster.Nodes[_random.Next(3)];
-        await node.Server.StopAsync();
-        string[] files = Directory.GetFiles(Path.Combine(node.Data, "topics"), $"{id:x16}-*-{0:x16}.messages");
-        string file = files.Order().ElementAt(_random.Next(files.Length));
-        byte[] whole = await File.ReadAllBytesAsync(file);
-        byte[] damaged = _random.Next(2) == 0 ? [.. whole] : whole[..((whole.Length + 1) / 2)];
-        damaged[_random.Next(damaged.Length)] ^= 0x10;
-        await File.WriteAllBytesAsync(file, damaged);
-        node.Start();
-        await cluster.HealthyAsync();
-        await using var there = new KeyValueStore(cluster.Options with { ReadFrom = node.Port });
-        await Pipeline.ReadAsync(there, Shop.Orders);
-        await run.UntilAsync($"{node.Name} has repaired {file}", () => Read(file).AsSpan().StartsWith(whole));
-        if (node.Server.Output.Contains("damaged or missing"))
-            run.Count("files repaired from other members");
-    }
-
     // Nobody reads the file, so the Logger must notice by itself that it is missing or cut.
     private async Task DamageArchiveAsync()
     {
@@ -134,13 +112,5 @@ internal sealed class TopicFaults(Run run, Cluster cluster, Pipeline pipeline, L
             logger.Start();
         await run.UntilAsync(
             $"the Logger has repaired {file}", () => File.Exists(file) && Read(file).AsSpan().StartsWith(whole));
-    }
-
-    private static byte[] Read(string path)
-    {
-        using var file = new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
-        using var bytes = new MemoryStream();
-        file.CopyTo(bytes);
-        return bytes.ToArray();
     }
 }

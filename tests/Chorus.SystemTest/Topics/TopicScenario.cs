@@ -29,7 +29,8 @@ internal sealed class TopicScenario(Run run, World world)
         await CutLogAsync();
         run.Say("the log is cut");
 
-        foreach ((string name, Func<Task> play) in new TopicFaults(run, _cluster, pipeline, logger).Schedule())
+        var faults = new TopicFaults(run, world.Programs, _cluster, pipeline, logger);
+        foreach ((string name, Func<Task> play) in faults.Schedule())
         {
             run.Say(name);
             await play();
