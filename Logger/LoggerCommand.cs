@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Globalization;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;

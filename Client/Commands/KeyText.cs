@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
