@@ -15,7 +15,7 @@ internal static class ShardWait
 
     public static Command Create(CommandContext context)
     {
-        FlagOption<double> time = Flag.Number("time", "SECONDS", "give up after this time", TimeSecDefault, 0, 1e6);
+        FlagOption<double> time = Flag.Seconds("time", "give up after this time", TimeSecDefault, 0, 1e6);
         return ShardCommands.Does(
             new Command(
                 "wait", "Waits until all slots have moved and all leaving groups have left, and prints the progress. "

@@ -59,13 +59,13 @@ public sealed class ReplicaFlags
     private readonly FlagOption<int> _priority = Flag.Integer(
         "priority", "0-100", "of two equally up-to-date replicas, the one with the higher priority becomes leader", 50,
         0, ReplicaHostOptions.PriorityMax);
-    private readonly FlagOption<int> _election = Flag.Integer(
-        "election", "MS", "election timeout: a follower campaigns after one to two times this long without a leader; "
+    private readonly FlagOption<int> _election = Flag.Milliseconds(
+        "election", "election timeout: a follower campaigns after one to two times this long without a leader; "
             + "must be the same on every replica", 300, ElectionMsMin, 60_000);
-    private readonly FlagOption<int> _heartbeat = Flag.Integer(
-        "heartbeat", "MS", "heartbeat interval; at most a third of -election", 50, TickMs, 20_000);
-    private readonly FlagOption<int> _batchWait = Flag.Integer(
-        "batch-wait", "MS", "maximum time that a write waits to be batched with others; 0: no wait", 4, 0, TickMs);
+    private readonly FlagOption<int> _heartbeat = Flag.Milliseconds(
+        "heartbeat", "heartbeat interval; at most a third of -election", 50, TickMs, 20_000);
+    private readonly FlagOption<int> _batchWait = Flag.Milliseconds(
+        "batch-wait", "maximum time that a write waits to be batched with others; 0: no wait", 4, 0, TickMs);
     private readonly FlagOption<string?> _advertise = Flag.Text(
         "advertise", "HOST", "host name under which other machines reach this one, if -port and -raft do not name it");
     private readonly FlagOption<bool> _insecure = Flag.Switch(
@@ -186,7 +186,7 @@ public sealed class ReplicaFlags
             MemoryProfile = parsed.GetValue(_memoryProfile),
             LogForm = parsed.GetValue(_logFormat),
             Verbose = parsed.GetValue(_verbose),
-            Quiet = parsed.GetValue(_quiet),
+            Quiet = parsed.IsOnUnless(_quiet, _verbose),
         };
     }
 }
