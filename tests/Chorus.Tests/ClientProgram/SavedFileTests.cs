@@ -1,3 +1,4 @@
+using System.Text;
 using Chorus.Client.Cluster;
 using Chorus.Client.Commands;
 using Chorus.Client.Import;
@@ -21,6 +22,8 @@ public sealed class SavedFileTests
         }
         string key = KeyFile.Make("a").PublicKey;
         Assert.Equal(key, KeyFile.Read(Save("a.key", $"public-key = \"{key}\"\n")).PublicKey);
+        string appended = Encoding.UTF8.GetString(SavedText.As("utf-16 crlf", "role = \"reader\"\n"));
+        Assert.Equal(KeyRole.Reader, KeyFile.Parse($"public-key = \"{key}\"\n{appended}", "a")?.Role);
         Save("a.token", "name = \"é\"\n");
         Assert.Equal("name = \"é\"\n", TrustedFiles.Read(folder.Path, ".token", [])["a.token"]);
         Assert.Equal("one\ntwo\n", SettingsFile.Read(Save("hosts", "one\ntwo\n")));
