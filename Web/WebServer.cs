@@ -80,6 +80,7 @@ public sealed class WebServer : IDisposable
         application.UseRouting();
         if (tokens is not null)
             application.Use(next => context => TokenGate.RunAsync(context, next, tokens));
+        application.Use(next => context => NoRoute.RunAsync(context, next));
         foreach (Action<IEndpointRouteBuilder> door in doors)
             door(application);
         try

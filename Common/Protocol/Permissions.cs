@@ -93,13 +93,11 @@ internal static class Permissions
         ("GET" or "HEAD", "/livez" or "/readyz") => Rights.None,
         ("GET" or "HEAD", "/" or "/events" or "/status" or "/metrics" or "/openapi.json") => Rights.Status,
         ("GET" or "HEAD", "/key/{**key}" or "/keys" or "/watch") or ("POST", "/keys") => Rights.Read,
-        ("PUT" or "DELETE" or "POST" or "PATCH", "/key/{**key}") or ("POST", "/key") => Rights.Write,
+        ("PUT" or "DELETE", "/key/{**key}") or ("POST", "/key") => Rights.Write,
         ("GET" or "HEAD", "/topics" or "/topic/{topic}" or "/topic/{topic}/messages"
             or "/topic/{topic}/consumer/{consumer}") => Rights.Read,
         ("PUT" or "DELETE", "/topic/{topic}" or "/topic/{topic}/consumer/{consumer}")
             or ("POST", "/topic/{topic}/messages") => Rights.Write,
-        // It only says how names are written.
-        (_, "/topic/{**unknown}") => Rights.Status,
         ("POST", "/join") => Rights.Administer,
         _ => Rights.Unlisted,
     };

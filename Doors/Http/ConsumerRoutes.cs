@@ -21,22 +21,9 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
 
     public async Task GetAsync(HttpContext context)
     {
-        (string name, string consumer) = (TopicRequest.TopicOf(context), TopicRequest.NameOf(context, "consumer"));
-        TopicInfo topic = await TopicRoutes.FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
-        ConsumerInfo found = topic.Consumers.FirstOrDefault(one => one.Name == consumer)
-            ?? throw new ProblemException(
-                TopicProblems.Of(TopicReply.Types.Failure.NoConsumer, $"topic {name} has no consumer {consumer}"));
-        JsonObject json = Summarize(topic, found);
-        json["cursor"] = new TopicCursor(topic.Id, null, [.. found.Positions.Select(one => one.Offset)]).ToString();
-        json["partitions"] = new JsonArray([.. found.Positions.Select(position => new JsonObject
-        {
-            ["partition"] = position.Partition,
-            ["offset"] = position.Offset,
-            ["end"] = topic.Partitions[(int)position.Partition].End,
-            ["lag"] = LagOf(topic, position),
-            ["owner"] = position.Owner.Length > 0 ? position.Owner : null,
-        })]);
-        await TopicRoutes.RespondAsync(context, budget, json).ConfigureAwait(false);
+        JsonObject json = await DescribeAsync(context).ConfigureAwait(false);
+        if (!TopicConditions.Of(context).IsNotModified(context))
+            await TopicRoutes.RespondAsync(context, budget, json).ConfigureAwait(false);
     }
 
     /// <summary>Commits with <c>from</c> and <c>to</c>, resets with <c>to</c>, and creates with neither.</summary>
@@ -52,6 +39,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
             throw JsonFields.Invalid("a commit needs to, and an offset or a cursor in from");
         TopicInfo topic = await TopicRoutes.FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
         ConsumerInfo? stored = topic.Consumers.FirstOrDefault(one => one.Name == consumer);
+        TopicConditions.Of(context).Check(stored is not null);
         var template = new TopicStep { Kind = Kind.Reset, Topic = name, TopicId = topic.Id, Consumer = consumer };
         if (to is not null)
         {
@@ -65,13 +53,14 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
             await TopicRoutes.ApplyAsync(requests, template).ConfigureAwait(false);
         if (stored is null)
             context.Response.StatusCode = StatusCodes.Status201Created;
-        await GetAsync(context).ConfigureAwait(false);
+        await TopicRoutes.RespondAsync(context, budget, await DescribeAsync(context).ConfigureAwait(false))
+            .ConfigureAwait(false);
 
         ValueTask<TopicCursor> FindAsync(TopicPlace place) =>
             place.FindAsync(pages, name, topic, partition, context.RequestAborted);
     }
 
-    public Task DeleteAsync(HttpContext context) => TopicRoutes.RemoveAsync(requests, new TopicStep
+    public Task DeleteAsync(HttpContext context) => TopicRoutes.RemoveAsync(context, requests, new TopicStep
     {
         Kind = Kind.DeleteConsumer,
         Topic = TopicRequest.TopicOf(context),
@@ -93,6 +82,26 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         .. cursor.Offsets.Select(
             (offset, i) => new TopicStep(template) { Partition = (uint)cursor.PartitionAt(i), Offset = offset }),
     ];
+
+    private async Task<JsonObject> DescribeAsync(HttpContext context)
+    {
+        (string name, string consumer) = (TopicRequest.TopicOf(context), TopicRequest.NameOf(context, "consumer"));
+        TopicInfo topic = await TopicRoutes.FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
+        ConsumerInfo found = topic.Consumers.FirstOrDefault(one => one.Name == consumer)
+            ?? throw new ProblemException(
+                TopicProblems.Of(TopicReply.Types.Failure.NoConsumer, $"topic {name} has no consumer {consumer}"));
+        JsonObject json = Summarize(topic, found);
+        json["cursor"] = new TopicCursor(topic.Id, null, [.. found.Positions.Select(one => one.Offset)]).ToString();
+        json["partitions"] = new JsonArray([.. found.Positions.Select(position => new JsonObject
+        {
+            ["partition"] = position.Partition,
+            ["offset"] = position.Offset,
+            ["end"] = topic.Partitions[(int)position.Partition].End,
+            ["lag"] = LagOf(topic, position),
+            ["owner"] = position.Owner.Length > 0 ? position.Owner : null,
+        })]);
+        return json;
+    }
 
     // A transaction has fewer steps than a topic may have partitions. So only those that move are compared, and a
     // cursor that has passed gaps in most of them takes two transactions.

@@ -25,7 +25,10 @@ internal readonly struct JsonFields
         _json.TryGetProperty(name, out JsonElement value) && value.ValueKind != JsonValueKind.Null ? value : null;
 
     /// <summary>Parses a body; an empty one counts as an empty object.</summary>
-    public static JsonElement Parse(ReadOnlySpan<byte> body)
+    public static JsonElement Parse(byte[] body) => TryParse(body) ?? throw Invalid("the body must be JSON in UTF-8");
+
+    /// <summary>The same; null if it is not JSON.</summary>
+    public static JsonElement? TryParse(ReadOnlySpan<byte> body)
     {
         try
         {
@@ -42,7 +45,7 @@ internal readonly struct JsonFields
         catch (Exception error) when (error is JsonException or InvalidOperationException or DecoderFallbackException)
         {
         }
-        throw Invalid("the body must be JSON in UTF-8");
+        return null;
     }
 
     public static ProblemException Invalid(string detail) =>

@@ -50,22 +50,12 @@ public sealed class KeyRoutes
         routes.MapPut("/key/{**key}", guard.Wrap(own.PutAsync));
         routes.MapDelete("/key/{**key}", guard.Wrap(own.DeleteAsync));
         routes.MapPost("/key", guard.Wrap(own.PostAsync));
-        routes.MapMethods("/key/{**key}", [HttpMethods.Post, HttpMethods.Patch], guard.Wrap(RefuseMethod));
         routes.MapMethods(
             "/keys", [HttpMethods.Get, HttpMethods.Head, HttpMethods.Post], guard.Wrap(own._lists.ReadManyAsync));
         routes.MapPost("/join", guard.Wrap(own.JoinAsync));
         routes.MapGetAndHead("/watch", guard.Wrap(own._watch.AnswerAsync));
         TopicRoutes.Map(routes, door, guard, replica.Stop);
         routes.MapGetAndHead("/openapi.json", OpenApi.AnswerAsync);
-    }
-
-    private static Task RefuseMethod(HttpContext context)
-    {
-        context.Response.Headers.Allow = "GET, HEAD, PUT, DELETE";
-        throw new ProblemException(new Problem(
-            StatusCodes.Status405MethodNotAllowed, "method_not_allowed", "Method not allowed",
-            $"{context.Request.Method} is not supported for a "
-                + "key", "Write with PUT /key/KEY, or with POST /key and JSON"));
     }
 
     private static ProblemException ConditionFailed() =>
@@ -189,26 +179,11 @@ public sealed class KeyRoutes
             ? value.GetString()
             : null;
 
-    private static JsonElement Parse(byte[] body)
-    {
-        try
-        {
-            // A document finds out that a string is no Unicode only when somebody reads it.
-            for (var reader = new Utf8JsonReader(body); reader.Read();)
-            {
-                if (reader.TokenType is JsonTokenType.String or JsonTokenType.PropertyName)
-                    _ = reader.GetString();
-            }
-            using JsonDocument document = JsonDocument.Parse(body);
-            if (document.RootElement.ValueKind == JsonValueKind.Object)
-                return document.RootElement.Clone();
-        }
-        catch (Exception error) when (error is JsonException or InvalidOperationException)
-        {
-        }
-        throw new ProblemException(Problem.BadRequest(
-            "the body must be a JSON object in UTF-8", """Send one such as {"foo": "bar"}"""));
-    }
+    private static JsonElement Parse(byte[] body) =>
+        body.Length > 0 && JsonFields.TryParse(body) is { ValueKind: JsonValueKind.Object } json
+            ? json
+            : throw new ProblemException(Problem.BadRequest(
+                "the body must be a JSON object in UTF-8", """Send one such as {"foo": "bar"}"""));
 
     private async Task<ClientResult> WriteAsync(HttpContext context, KeyEdit edit)
     {

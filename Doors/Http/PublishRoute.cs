@@ -32,9 +32,9 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
                 "Publish less at once, or store the data elsewhere and publish its address"));
         }
         string producer = ProducerOf(context, messages);
-        // The cluster creates the topic and chooses the partition of a single message itself.
-        TopicResult? opened = messages.Length > 1 ? await requests.OpenAsync(topic).ConfigureAwait(false) : null;
-        IGrouping<int?, int>[] parts = [.. Divide(messages, (int?)opened?.Partitions, producer)];
+        TopicResult? opened = await OpenAsync(context, topic, messages.Length).ConfigureAwait(false);
+        IGrouping<int?, int>[] parts =
+            [.. Divide(messages, messages.Length > 1 ? (int)opened!.Partitions : null, producer)];
         if (offset is not null && parts.Length > 1)
             throw new ProblemException(Problem.BadRequest("offset needs one partition", "Add ?partition=N"));
         TopicResult[] results = await PublishAsync([.. parts.Select(StepOf)]).ConfigureAwait(false);
@@ -113,6 +113,20 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         int? PartitionOf(PostedMessage one) =>
             one.Partition ?? (one.Message.HasKey ? TopicCommand.PartitionOf(one.Message.Key.Span, count) : keyless);
         return Enumerable.Range(0, messages.Length).GroupBy(index => PartitionOf(messages[index]));
+    }
+
+    // The cluster creates the topic and chooses the partition of a single message itself.
+    private async ValueTask<TopicResult?> OpenAsync(HttpContext context, string topic, int messages)
+    {
+        var conditions = TopicConditions.Of(context);
+        if (conditions.MustBeMissing)
+            throw new ProblemException(Problem.BadRequest("a publish cannot have If-None-Match: *", "Use ?offset"));
+        if (!conditions.MustExist)
+            return messages > 1 ? await requests.OpenAsync(topic).ConfigureAwait(false) : null;
+        // A step with the id of its topic does not create one.
+        TopicInfo? found = await requests.FindAsync(topic, false, context.RequestAborted).ConfigureAwait(false);
+        conditions.Check(found is not null);
+        return new TopicResult { TopicId = found!.Id, Partitions = (uint)found.Partitions.Count };
     }
 
     // A transaction cannot name a producer, so with one each partition gets its own command.

@@ -33,9 +33,6 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         routes.MapMethods(Consumer, reads, guard.Wrap(consumers.GetAsync));
         routes.MapPut(Consumer, guard.Wrap(consumers.PutAsync));
         routes.MapDelete(Consumer, guard.Wrap(consumers.DeleteAsync));
-        routes.MapMethods(
-            "/topic/{**unknown}", [.. reads, HttpMethods.Put, HttpMethods.Post, HttpMethods.Delete],
-            guard.Wrap(RefuseUnknown));
     }
 
     /// <summary>Applies steps, all or none.</summary>
@@ -47,11 +44,20 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
     }
 
     /// <summary>Deletes a topic or a consumer. As for keys, that succeeds if it does not exist.</summary>
-    public static async Task RemoveAsync(TopicRequests requests, TopicStep step)
+    public static async Task RemoveAsync(HttpContext context, TopicRequests requests, TopicStep step)
     {
+        var conditions = TopicConditions.Of(context);
+        if (conditions.MustBeMissing)
+        {
+            TopicInfo? topic = await requests.FindAsync(step.Topic, true, context.RequestAborted).ConfigureAwait(false);
+            conditions.Check(topic is not null
+                && (step.Kind == Kind.Delete || topic.Consumers.Any(one => one.Name == step.Consumer)));
+            return;
+        }
         TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
         if (reply.Failure is not (Failure.None or Failure.NoTopic or Failure.NoConsumer))
             throw new ProblemException(TopicProblems.Of(reply));
+        conditions.Check(reply.Failure == Failure.None);
     }
 
     /// <summary>Describes a topic with its consumers.</summary>
@@ -70,10 +76,6 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         context.Response.ContentLength = body.Length;
         return context.Response.Body.WriteAsync(body, context.RequestAborted).AsTask();
     }
-
-    private static Task RefuseUnknown(HttpContext context) => throw new ProblemException(new Problem(
-        StatusCodes.Status404NotFound, "no_route", "Route not found", "topics have no such route and method",
-        "Write a slash in a name as %2F, as in POST /topic/shop%2Forders/messages"));
 
     private static JsonObject Summarize(TopicInfo topic) => new()
     {
@@ -118,6 +120,8 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
     private async Task ListAsync(HttpContext context)
     {
         string prefix = Encoding.UTF8.GetString(KeyRequest.PrefixOf(context));
+        if (TopicConditions.Of(context).IsNotModified(context))
+            return;
         IReadOnlyList<TopicInfo> topics =
             await requests.ListAsync(prefix, context.RequestAborted).ConfigureAwait(false);
         await RespondAsync(context, budget, new JsonArray([.. topics.Select(Summarize)])).ConfigureAwait(false);
@@ -127,7 +131,8 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
     {
         string name = TopicRequest.TopicOf(context);
         TopicInfo topic = await FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
-        await RespondAsync(context, budget, Describe(topic)).ConfigureAwait(false);
+        if (!TopicConditions.Of(context).IsNotModified(context))
+            await RespondAsync(context, budget, Describe(topic)).ConfigureAwait(false);
     }
 
     // Creates the topic, or changes the settings that the body names.
@@ -135,27 +140,41 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
     {
         string name = TopicRequest.TopicOf(context);
         TopicSettings settings = SettingsOf(await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false));
+        var conditions = TopicConditions.Of(context);
         var step = new TopicStep { Kind = Kind.Create, Topic = name, Settings = settings };
-        TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
-        if (reply.Failure == Failure.None)
-            context.Response.StatusCode = StatusCodes.Status201Created;
-        else if (reply.Failure != Failure.Exists || context.Request.Headers.IfNoneMatch == "*")
-            throw new ProblemException(TopicProblems.Of(reply));
-        else if (settings.HasPartitions && settings.Partitions != reply.Results[0].Partitions)
+        if (conditions.MustExist)
         {
-            throw new ProblemException(new Problem(
-                StatusCodes.Status409Conflict, "partitions_fixed", "The number of partitions cannot be changed",
-                $"topic {name} has {reply.Results[0].Partitions}", "Leave partitions out, or create another topic"));
+            TopicInfo? found = await requests.FindAsync(name, false, context.RequestAborted).ConfigureAwait(false);
+            conditions.Check(found is not null);
+            await ChangeAsync(step, found!.Id, (uint)found.Partitions.Count).ConfigureAwait(false);
         }
         else
         {
-            settings.ClearPartitions();
-            (step.Kind, step.TopicId) = (Kind.Set, reply.Results[0].TopicId);
-            await ApplyAsync(requests, step).ConfigureAwait(false);
+            TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
+            if (reply.Failure == Failure.None)
+                context.Response.StatusCode = StatusCodes.Status201Created;
+            else if (reply.Failure != Failure.Exists || conditions.MustBeMissing)
+                throw new ProblemException(TopicProblems.Of(reply));
+            else
+                await ChangeAsync(step, reply.Results[0].TopicId, reply.Results[0].Partitions).ConfigureAwait(false);
         }
-        await GetAsync(context).ConfigureAwait(false);
+        TopicInfo topic = await FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
+        await RespondAsync(context, budget, Describe(topic)).ConfigureAwait(false);
+    }
+
+    private Task<TopicResult[]> ChangeAsync(TopicStep step, ulong topicId, uint partitions)
+    {
+        if (step.Settings.HasPartitions && step.Settings.Partitions != partitions)
+        {
+            throw new ProblemException(new Problem(
+                StatusCodes.Status409Conflict, "partitions_fixed", "The number of partitions cannot be changed",
+                $"topic {step.Topic} has {partitions}", "Leave partitions out, or create another topic"));
+        }
+        step.Settings.ClearPartitions();
+        (step.Kind, step.TopicId) = (Kind.Set, topicId);
+        return ApplyAsync(requests, step);
     }
 
     private Task DeleteAsync(HttpContext context) =>
-        RemoveAsync(requests, new TopicStep { Kind = Kind.Delete, Topic = TopicRequest.TopicOf(context) });
+        RemoveAsync(context, requests, new TopicStep { Kind = Kind.Delete, Topic = TopicRequest.TopicOf(context) });
 }

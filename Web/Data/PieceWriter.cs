@@ -42,7 +42,8 @@ internal sealed class PieceWriter
 
     /// <summary>Whether the client has asked for server-sent events, as libraries do.</summary>
     public static bool AcceptsEvents(HttpRequest request) =>
-        request.Headers.Accept.ToString().Contains(EventStream, StringComparison.OrdinalIgnoreCase);
+        request.GetTypedHeaders().Accept.Any(
+            type => type.Quality is not 0 && type.MediaType.Equals(EventStream, StringComparison.OrdinalIgnoreCase));
 
     /// <summary>Sets the headers of server-sent events.</summary>
     public static void BeginEvents(HttpResponse response)

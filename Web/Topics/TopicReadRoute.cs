@@ -1,4 +1,4 @@
-using System.Globalization;
+using Chorus.Common.Protocol;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
@@ -30,8 +30,7 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
 
     private static TimeSpan WaitOf(HttpContext context) =>
         context.Request.Query["wait"].FirstOrDefault() is not { } text ? TimeSpan.Zero
-        : double.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double seconds)
-            && seconds is >= 0 and <= WaitSecondsMax ? TimeSpan.FromSeconds(seconds)
+        : TimeText.Seconds(text) is { } seconds and >= 0 and <= WaitSecondsMax ? TimeSpan.FromSeconds(seconds)
         : throw new ProblemException(
             Problem.BadRequest($"wait must be a number of seconds up to {WaitSecondsMax}", "Write ?wait=30"));
 
@@ -55,6 +54,9 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
         };
         try
         {
+            if (TopicConditions.Of(context) is { Any: true } conditions && conditions.IsNotModified(
+                context, await pages.FindAsync(topic, stop.Token).ConfigureAwait(false) is not null))
+                return;
             await (isStream ? guard.StreamAsync(() => response.StreamAsync(limit ?? long.MaxValue))
                 : wait > TimeSpan.Zero ? guard.StreamAsync(() => response.PageAsync(limit ?? LimitDefault, wait))
                 : response.PageAsync(limit ?? LimitDefault, wait)).ConfigureAwait(false);

@@ -119,7 +119,7 @@ public sealed class AccessTableTests(GuardedServer server)
         .. Http("GET HEAD", "/watch?prefix=KEY", Readers, Limit.OwnKeys),
         .. Http("GET", "/watch", Readers, Limit.Excludes),
         .. Http("PUT DELETE", "/key/KEY", Writers, Limit.OwnKeys, "1"),
-        .. Http("POST PATCH", "/key/KEY", Writers, Limit.Irrelevant, "405"),
+        .. Http("POST PATCH", "/key/KEY", Trusted, Limit.Irrelevant, "405"),
         .. Http("POST", "/key", Writers, Limit.OwnKeys, """{"own/k": "1", "KEY": "1"}"""),
         .. Http("GET HEAD", "/topics?prefix=KEY", Readers, Limit.OwnKeys),
         .. Http("GET", "/topics", Readers, Limit.Excludes),
@@ -129,7 +129,7 @@ public sealed class AccessTableTests(GuardedServer server)
         .. Http("POST", "/topic/{topic}/messages", Writers, Limit.OwnKeys, "1"),
         .. Http("PUT DELETE", "/topic/{topic}/consumer/{consumer}", Writers, Limit.OwnKeys),
         .. Http("PUT DELETE", "/topic/{topic}", Writers, Limit.OwnKeys),
-        .. Http("GET HEAD PUT POST DELETE", "/topic/{**unknown}", Trusted, Limit.Irrelevant),
+        .. Http("GET POST", "/topic/no/such/route", Trusted, Limit.Irrelevant),
         .. Http("POST", "/join", Administrators, Limit.Excludes, "{}"),
 
         .. Memcached(Anyone, Limit.Irrelevant, "quit"),
@@ -217,8 +217,7 @@ public sealed class AccessTableTests(GuardedServer server)
         methods.Split(' ').Select(method => new Row(
             $"http {method} {path.Split('?')[0]}", roles, limit, async (user, key) =>
             {
-                string url = path.Replace("KEY", key).Replace("{topic}", Uri.EscapeDataString(key))
-                    .Replace("{**unknown}", "a/b");
+                string url = path.Replace("KEY", key).Replace("{topic}", Uri.EscapeDataString(key));
                 using HttpResponseMessage response = await user.SendAsync(method, url, body?.Replace("KEY", key));
                 return response.StatusCode is not (HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden);
             }, path));

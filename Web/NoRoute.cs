@@ -1,0 +1,32 @@
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
+
+namespace Chorus.Web;
+
+/// <summary>Explains the 404 and 405 responses of routing, which have no body.</summary>
+internal static class NoRoute
+{
+    /// <summary>The middleware; it must follow routing.</summary>
+    public static Task RunAsync(HttpContext context, RequestDelegate next) =>
+        context.GetEndpoint() is RouteEndpoint ? next(context) : ExplainAsync(context, next);
+
+    private static async Task ExplainAsync(HttpContext context, RequestDelegate next)
+    {
+        await next(context).ConfigureAwait(false);
+        if (context.Response.HasStarted)
+            return;
+        bool isTopic = context.Request.Path.StartsWithSegments("/topic");
+        Problem problem = context.Response.StatusCode == StatusCodes.Status405MethodNotAllowed
+            ? new(
+                StatusCodes.Status405MethodNotAllowed, "method_not_allowed", "Method not allowed",
+                $"this path takes only {context.Response.Headers.Allow}",
+                isTopic ? "Use one of them. To publish, POST to /topic/NAME/messages at a replica" : "Use one of them")
+            : new(
+                StatusCodes.Status404NotFound, "no_route", "Route not found", "this server has no such path",
+                isTopic
+                    ? "Write a slash in a name as %2F, as in /topic/shop%2Forders/messages. Of the routes of topics, a "
+                        + "Logger has only that one"
+                    : "Kvstore lists its routes at /openapi.json");
+        await problem.AnswerAsync(context).ConfigureAwait(false);
+    }
+}

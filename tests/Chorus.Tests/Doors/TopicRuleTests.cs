@@ -1,0 +1,84 @@
+using System.Text.Json.Nodes;
+
+namespace Chorus.Tests.Doors;
+
+/// <summary>The routes of topics follow the conventions of HTTP.</summary>
+[Collection(DoorServers.Collection)]
+public sealed class TopicRuleTests(DoorServers servers)
+{
+    [Theory]
+    [InlineData("POST topic/a", "DELETE GET HEAD PUT")]
+    [InlineData("PUT topic/a/messages", "GET HEAD POST")]
+    [InlineData("PATCH topic/a/consumer/b", "DELETE GET HEAD PUT")]
+    [InlineData("OPTIONS key/a", "DELETE GET HEAD PUT")]
+    [InlineData("POST status", "GET HEAD")]
+    public async Task Another_method_gets_405_with_those_that_are_served(string request, string allowed)
+    {
+        using HttpResponseMessage response = await SendAsync(request);
+        Assert.Equal(allowed.Split(' '), response.Content.Headers.Allow.Order(StringComparer.Ordinal));
+        JsonNode problem = JsonNode.Parse(await response.Content.ReadAsStringAsync())!;
+        Assert.Equal((405, "method_not_allowed"), ((int)response.StatusCode, (string?)problem["code"]));
+    }
+
+    [Fact]
+    public async Task A_condition_that_does_not_hold_changes_nothing()
+    {
+        const string Exists = "If-Match:*", Missing = "If-None-Match:*", Tag = "If-Match:\"1\"";
+        (string Request, string? Condition, int Status)[] steps =
+        [
+            ("PUT topic/if", Exists, 412), ("POST topic/if/messages", Exists, 412), ("DELETE topic/if", Exists, 412),
+            ("POST topic/if/messages", Missing, 400), ("DELETE topic/if", Missing, 200), ("GET topic/if", null, 404),
+            ("PUT topic/if", Missing, 201), ("PUT topic/if", Missing, 412), ("PUT topic/if", Exists, 200),
+            ("POST topic/if/messages", Tag, 412), ("POST topic/if/messages?offset=0", Exists, 200),
+            ("GET topic/if", Tag, 412), ("GET topic/if", Missing, 304), ("GET topic/if", "If-None-Match:\"1\"", 200),
+            ("GET topic/if/messages", Tag, 412), ("GET topic/if/messages", Missing, 304), ("GET topics", Tag, 412),
+            ("PUT topic/if/consumer/c", Exists, 412), ("PUT topic/if/consumer/c", Missing, 201),
+            ("PUT topic/if/consumer/c", Missing, 412), ("DELETE topic/if/consumer/c", Missing, 412),
+            ("GET topic/if/consumer/c", Missing, 304), ("DELETE topic/if/consumer/c", Exists, 200),
+            ("DELETE topic/if/consumer/c", Exists, 412), ("DELETE topic/if", Tag, 412),
+            ("DELETE topic/if", Missing, 412), ("DELETE topic/if", Exists, 200),
+        ];
+        foreach ((string request, string? condition, int status) in steps)
+        {
+            using HttpResponseMessage response = await SendAsync(request, condition);
+            Assert.Equal((request, condition, status), (request, condition, (int)response.StatusCode));
+        }
+    }
+
+    [Theory]
+    [InlineData("from=2001-01-31T12:00:00.123456789Z", 1)]
+    [InlineData("from=2001-01-31%2012:00:00+01:00&wait=500ms", 1)]
+    [InlineData("from=1h30m", 1)]
+    [InlineData("from=@32000000000", 0)]
+    public async Task A_time_is_a_position_and_a_refused_stream_is_a_page(string query, int count)
+    {
+        (await SendAsync("POST topic/times/messages?offset=0")).Dispose();
+        using HttpResponseMessage response =
+            await SendAsync($"GET topic/times/messages?{query}", "Accept:text/event-stream;q=0, */*");
+        Assert.Equal("application/json", response.Content.Headers.ContentType?.MediaType);
+        Assert.Equal(count, JsonNode.Parse(await response.Content.ReadAsStringAsync())!["messages"]!.AsArray().Count);
+    }
+
+    [Theory]
+    [MemberData(nameof(SavedText.Forms), MemberType = typeof(SavedText))]
+    public async Task A_body_of_JSON_is_read_however_an_editor_has_saved_it(string form)
+    {
+        async Task<string> PostAsync(string path, string json)
+        {
+            using var body = new ByteArrayContent(SavedText.As(form, json + "\n"));
+            using HttpResponseMessage response = await servers.Http.PostAsync(path, body);
+            return await response.EnsureSuccessStatusCode().Content.ReadAsStringAsync();
+        }
+        await PostAsync("topic/saved/messages?batch", """[{"value":"é"}]""");
+        await PostAsync("key", $$"""{"saved":"é {{form}}"}""");
+        Assert.Equal($"é {form}", (string?)JsonNode.Parse(await PostAsync("keys", """["saved"]"""))!["saved"]);
+    }
+
+    private async Task<HttpResponseMessage> SendAsync(string line, string? header = null)
+    {
+        using var request = new HttpRequestMessage(new HttpMethod(line.Split(' ')[0]), line.Split(' ')[1]);
+        if (header?.Split(':') is [var name, var value])
+            request.Headers.Add(name, value);
+        return await servers.Http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
+    }
+}
