@@ -9,5 +9,6 @@ var run = new Run(
 {
     IsSharded = args[6] == "sharded",
     HasTopics = args[6] == "topics",
+    IsIsolationOnly = args[6] == "isolation",
 };
 return await Scenario.RunAsync(run) ? 0 : 4;

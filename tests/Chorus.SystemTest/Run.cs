@@ -38,6 +38,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether the order pipeline runs instead of the load on keys.</summary>
     public bool HasTopics { get; init; }
 
+    /// <summary>Whether <see cref="IsolationScenario"/> runs alone.</summary>
+    public bool IsIsolationOnly { get; init; }
+
     public TimeSpan Now => _clock.Elapsed;
 
     /// <summary>Cancelled at the first violation and at the end.</summary>

@@ -1,9 +1,13 @@
 using System.Text;
 using Chorus.Common.Client;
+using Chorus.Examples.Orders;
 
 namespace Chorus.SystemTest;
 
-/// <summary>The course of a run: start, a late Logger, rounds of faults under load, then backup and restore.</summary>
+/// <summary>
+/// The course of a run: start, a late Logger, rounds of faults under load, then backup and restore. Unless faults are
+/// named, the order pipeline meets a fault of message files first, and a store of two groups runs beside it all.
+/// </summary>
 internal sealed class Scenario(Run run, World world)
 {
     // A run in which one of these never happened has proved nothing about it.
@@ -15,6 +19,9 @@ internal sealed class Scenario(Run run, World world)
         "a listing in pages", "writes by a relayed client", "reads by a relayed client",
     ];
 
+    private readonly Pipeline? _pipeline =
+        run.OnlyFaults is [] or ["all"] ? new(run, world.Programs, world.Kv) { LagMax = 50 } : null;
+
     public static async Task<bool> RunAsync(Run run)
     {
         using (var world = new World(run))
@@ -23,6 +30,7 @@ internal sealed class Scenario(Run run, World world)
                 "the scenario",
                 run.IsSharded ? new ShardedScenario(run, world).PlayAsync
                 : run.HasTopics ? new TopicScenario(run, world).PlayAsync
+                : run.IsIsolationOnly ? new IsolationScenario(run, world.Programs).PlayAsync
                 : new Scenario(run, world).PlayAsync);
             run.End();
         }
@@ -31,16 +39,18 @@ internal sealed class Scenario(Run run, World world)
         return run.Violation is null;
     }
 
-    private async Task PlayAsync()
+    private Task PlayAsync() => _pipeline is null
+        ? PlayKeysAsync()
+        : run.AllAsync(PlayKeysAsync(), new IsolationScenario(run, world.Programs).PlayAsync());
+
+    private async Task PlayKeysAsync()
     {
         await run.AllAsync(world.Clusters.Select(cluster => cluster.StartAsync()));
         run.Say(world.Programs.Keys is null ? "started, without encryption" : "started, with encryption");
         var watchers = new Watchers(run, world);
         await using (StartCallers())
         {
-            await run.AllAsync(CutLogAsync(world.Kv, "ballast/log"), CutLogAsync(world.Slots, $"{Store.ModelSlots}"));
-            run.Say("both logs are cut; the Logger starts");
-            world.Logger.Start();
+            await (_pipeline is null ? StartLoggerAsync() : PlayOrdersAsync(_pipeline));
             var faults = new Faults(run, world);
             foreach (string fault in faults.Schedule())
             {
@@ -63,6 +73,42 @@ internal sealed class Scenario(Run run, World world)
         await run.AllAsync(world.Clusters.SelectMany(cluster => cluster.Nodes).Select(node => node.Server.StopAsync()));
         foreach (string what in Required)
             Run.Expect(run.Counts.ContainsKey(what), $"the run has no {what}");
+    }
+
+    private async Task StartLoggerAsync()
+    {
+        await run.AllAsync(CutLogAsync(world.Kv, "ballast/log"), CutLogAsync(world.Slots, $"{Store.ModelSlots}"));
+        run.Say("both logs are cut; the Logger starts");
+        world.Logger.Start();
+    }
+
+    // The orders then stay through the other faults and the restore, and are verified with the keys.
+    private async Task PlayOrdersAsync(Pipeline pipeline)
+    {
+        await using var store = new KeyValueStore(world.Kv.Options);
+        await world.Kv.ClientAsync("topic", "create", Shop.Orders, "-partitions", "4", "-size", "64M");
+        Array.ForEach(pipeline.Billers, pipeline.Start);
+        Task placing = run.Spawn("the producer", () => pipeline.PlaceAsync(store));
+        await run.UntilAsync("each partition has orders", async () =>
+            (await store.Topic(Shop.Orders).DescribeAsync())!.Partitions.All(partition => partition.End > 0));
+        await StartLoggerAsync();
+        (string name, Func<Task> play) = new TopicFaults(run, world.Kv, pipeline, world.Logger).Schedule()
+            .First(fault => fault.Name.Contains("message file"));
+        run.Say(name);
+        await play();
+        await world.Kv.HealthyAsync();
+        pipeline.EndPlacing();
+        await run.AllAsync(placing);
+        await pipeline.VerifyAsync(store);
+        await Task.WhenAll(pipeline.Billers.Select(biller => biller.KillAsync()));
+    }
+
+    private async Task VerifyOrdersAsync()
+    {
+        if (_pipeline is null)
+            return;
+        await using var store = new KeyValueStore(world.Kv.Options with { Timeout = Run.Deadline });
+        await _pipeline.VerifyAsync(store);
     }
 
     private Callers StartCallers()
@@ -99,7 +145,7 @@ internal sealed class Scenario(Run run, World world)
         await run.UntilAsync("all values have expired", () => !world.KvModel.Registers.Any(one => one.MayExpire));
         await run.AllAsync(
             ReadAllAsync(world.Kv, world.KvModel), ReadAllAsync(world.Slots, world.SlotModel),
-            watchers.CaughtUpAsync(), world.KvModel.CheckListingAsync(
+            VerifyOrdersAsync(), watchers.CaughtUpAsync(), world.KvModel.CheckListingAsync(
                 "Client export", isAtomic: true, async () => (await Export.TakeAsync(world)).Entries));
     }
 

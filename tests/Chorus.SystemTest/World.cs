@@ -14,7 +14,8 @@ internal sealed class World : IDisposable
             ? [Kv, new Cluster(run, Programs, "ga", "Kvstore"), new Cluster(run, Programs, "gb", "Kvstore")]
             : [Kv];
         Slots = new Cluster(
-            run, Programs, "slots", "DiskStorage", "-slots", $"{Store.ModelSlots + 16}", "-slotsize", $"{SlotBytes}");
+            run, Programs, "slots", "DiskStorage", replicas: 3,
+            "-slots", $"{Store.ModelSlots + 16}", "-slotsize", $"{SlotBytes}");
         Logger = new LateLogger(run, Programs, Clusters);
         KvModel = new Store(run, hasSlots: false);
         SlotModel = new Store(run, hasSlots: true);

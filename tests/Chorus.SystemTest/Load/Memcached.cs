@@ -64,7 +64,7 @@ internal sealed class Memcached(Cluster cluster, Random random) : IProtocol
             {
                 _connection = new TcpClient { NoDelay = true };
                 await _connection.ConnectAsync(
-                    IPEndPoint.Parse(cluster.Nodes[random.Next(3)].Memcached), timeout.Token);
+                    IPEndPoint.Parse(cluster.Nodes[random.Next(cluster.Nodes.Length)].Memcached), timeout.Token);
                 var stream = new SslStream(_connection.GetStream());
                 await stream.AuthenticateAsClientAsync(PortAccess.Tls, timeout.Token);
                 _reader = new StreamReader(stream);

@@ -3,17 +3,19 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.SystemTest;
 
-/// <summary>Three replicas of one program, and what an operator does to them.</summary>
+/// <summary>The replicas of one program, and what an operator does to them.</summary>
 internal sealed class Cluster : IDisposable
 {
     private readonly Run _run;
     private readonly Programs _programs;
     private readonly ChorusClient _probe;
 
-    public Cluster(Run run, Programs programs, string name, string program, params string[] flags)
+    public Cluster(
+        Run run, Programs programs, string name, string program, int replicas = 3, params string[] flags)
     {
         (_run, _programs, Name) = (run, programs, name);
-        Nodes = [.. Enumerable.Range(0, 3).Select(i => new Node(run, programs, $"{name}{i}", program, flags))];
+        Nodes =
+            [.. Enumerable.Range(0, replicas).Select(i => new Node(run, programs, $"{name}{i}", program, flags))];
         _probe = new ChorusClient(Options with { Timeout = TimeSpan.FromSeconds(1) });
     }
 
@@ -64,7 +66,7 @@ internal sealed class Cluster : IDisposable
         return Nodes.Where(node => node != leader).ElementAt(random.Next(2));
     }
 
-    /// <summary>Waits until all three are voters and have applied what the leader had at first.</summary>
+    /// <summary>Waits until all are voters and have applied what the leader had at first.</summary>
     public Task HealthyAsync()
     {
         ulong? target = null;

@@ -31,8 +31,9 @@ internal sealed class Programs(Run run) : IDisposable
             using var probe = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
             try
             {
-                probe.Bind(new IPEndPoint(IPAddress.Loopback, ++_port));
-                return $"127.0.0.1:{_port}";
+                int port = Interlocked.Increment(ref _port);
+                probe.Bind(new IPEndPoint(IPAddress.Loopback, port));
+                return $"127.0.0.1:{port}";
             }
             catch (SocketException)
             {

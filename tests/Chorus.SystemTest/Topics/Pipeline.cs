@@ -10,13 +10,15 @@ namespace Chorus.SystemTest;
 internal sealed class Pipeline(Run run, Programs programs, Cluster cluster)
 {
     private const int BatchOrders = 300;
-    private const long LagMax = 2_000;
 
     private static readonly ReadOptions ToEnd = new() { StopAtEnd = true };
 
     private readonly HashSet<Order> _acknowledged = [];
     private volatile Process? _placing;
     private volatile bool _isEnding;
+
+    /// <summary>The producer waits while more orders than this are not billed.</summary>
+    public long LagMax { get; init; } = 2_000;
 
     public Server[] Billers { get; } =
         [.. Enumerable.Range(0, 2).Select(i => new Server(run, programs, $"biller{i}", Environment.ProcessPath!, 0))];
@@ -38,7 +40,7 @@ internal sealed class Pipeline(Run run, Programs programs, Cluster cluster)
         {
             while (!await TryPlaceAsync($"batch{number}"))
                 run.Count("batches that were placed again");
-            while (!_isEnding && await LagAsync(store) is not <= LagMax)
+            while (!_isEnding && !(await LagAsync(store) <= LagMax))
                 await run.PauseAsync(300);
         }
     }
