@@ -1,4 +1,6 @@
 using System.Collections.Concurrent;
+using System.Net;
+using System.Net.Sockets;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
@@ -83,6 +85,23 @@ public sealed class RelayTests : IDisposable
         Assert.Equal(Code.BadRequest, peer.Ask(nested).Code);
         Response ofLeader = peer.Ask(Wrap("", status));
         Assert.Equal((0UL, "leader"), (ofLeader.Id, Status.Parser.ParseFrom(ofLeader.Payload).Role));
+    }
+
+    [Fact]
+    public async Task Requests_for_a_silent_member_do_not_shut_out_those_for_another()
+    {
+        await StartAsync();
+        await _nodes[2].Stop.CancelAsync();
+        await _nodes[2].Run;
+        using var silent = new TcpListener(IPAddress.Loopback, _nodes[2].Ports[0]);
+        silent.Start();
+        using var client = new RawClient(Address(1));
+        Requests many = Wrap(Address(2), new Request { Id = 1, Write = Set });
+        many.Relay.Requests.Requests_.AddRange(Enumerable.Repeat(many.Relay.Requests.Requests_[0], 8_191).ToArray());
+        for (int i = 0; i < 8; i++)
+            client.Send(many);
+        client.Send(Wrap(Address(0), new Request { Id = 2, Write = Set }));
+        Assert.Equal(Code.Ok, client.Receive().First(response => response.Id == 2).Code);
     }
 
     [Fact]
@@ -285,6 +304,18 @@ public sealed class RelayTests : IDisposable
             _socket = new DealerSocket(_context);
             _socket.Options.ReceiveTimeoutMs = 60_000;
             _socket.Connect(Endpoint.Parse(address));
+        }
+
+        public void Send(Requests requests) => Assert.True(_socket.SendFrame(requests.ToByteArray()));
+
+        public IEnumerable<Response> Receive()
+        {
+            using var message = new ZmqMessage();
+            while (_socket.ReceiveFrame(message))
+            {
+                foreach (Response response in Responses.Parser.ParseFrom(message.ToArray()).Responses_)
+                    yield return response;
+            }
         }
 
         public Response Ask(Requests requests)
