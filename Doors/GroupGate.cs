@@ -23,10 +23,10 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
 
     private volatile Shares _shares = new(1, []);
 
-    // Stale reads and fetches need no leader, and a fetch may wait for the disk: none delays another kind.
-    private enum ReadKind
+    // A group without a leader still answers stale reads and fetches, and a fetch may wait for the disk.
+    private enum Lane
     {
-        Linearizable,
+        Leader,
         Stale,
         Fetch,
     }
@@ -34,14 +34,14 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
     public long NowMs => groups.NowMs;
 
     public ValueTask<ClientResult> WriteAsync(ShardGroup? group, ReadOnlyMemory<byte> command, ShardCall call) =>
-        group is null ? groups.WriteAsync(null, command, call) : SendAsync(group, command, null, call);
+        group is null ? groups.WriteAsync(null, command, call) : SendAsync(group, Lane.Leader, command, call, true);
 
     public ValueTask<ClientResult> ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call)
     {
         // This one continues a read that still has its turn, and would wait for itself.
         bool isRedirected = call is { IsUnrouted: true, Router: null };
-        return !isRedirected && KindOf(query.Span, call) is { } kind
-            ? SendAsync(group, query, kind, call)
+        return !isRedirected && LaneOf(query.Span, call) is { } lane
+            ? SendAsync(group, lane, query, call, false)
             : groups.ReadAsync(group, query, call);
     }
 
@@ -57,15 +57,15 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
     }
 
     // Null for what needs no turn: the shard map, and a fetch that waits for the first byte of news.
-    private static ReadKind? KindOf(ReadOnlySpan<byte> query, in ShardCall call)
+    private static Lane? LaneOf(ReadOnlySpan<byte> query, in ShardCall call)
     {
         if (KvCommandView.OperationOf(query) == Operation.TopicFetch)
         {
             bool waits = ShardCommand.Parse(TopicFetch.Parser, new TopicCommand(query).Body) is { WaitMs: > 0 };
-            return waits ? null : ReadKind.Fetch;
+            return waits ? null : Lane.Fetch;
         }
         return ShardCommand.IsShardOperation(query) ? null
-            : call.Reads == ReadMode.Stale ? ReadKind.Stale : ReadKind.Linearizable;
+            : call.Reads == ReadMode.Stale ? Lane.Stale : Lane.Leader;
     }
 
     private static ClientResult Overloaded(ShardGroup? group, string why) => group is null
@@ -75,22 +75,23 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
             "Try again later; Client shards status shows the groups");
 
     private async ValueTask<ClientResult> SendAsync(
-        ShardGroup? group, ReadOnlyMemory<byte> body, ReadKind? kind, ShardCall call)
+        ShardGroup? group, Lane lane, ReadOnlyMemory<byte> body, ShardCall call, bool isWrite)
     {
         Shares shares = _shares;
-        Share share = shares.OfGroup.GetOrAdd(
-            group?.ClusterId ?? ByteString.Empty, static (_, all) => new Share(all.Limits, all.GroupCount),
+        Share share = shares.OfLane.GetOrAdd(
+            (group?.ClusterId, lane),
+            static (key, all) => new Share(all.Limits, all.GroupCount * (key.Lane == Lane.Leader ? 1 : 2)),
             (Limits: limits, shares.GroupCount));
         long bytes = ((long)BodyBudget.Copies * body.Length)
             + (KvCommandView.OperationOf(body.Span) is Operation.List or Operation.ReadMany ? ListingBytes : 0);
-        if (!share.TryEnter(bytes, NowMs))
+        if (!share.TryEnter(bytes, NowMs, mayRefuse: shares.GroupCount > 1))
             return Overloaded(group, "it does not answer, and too many requests wait for it; nothing was done");
         bool isAnswered = false;
         try
         {
-            ClientResult result = kind is { } read
-                ? await ReadInTurnAsync(share.Turns[(int)read], group, body, call).ConfigureAwait(false)
-                : await groups.WriteAsync(group, body, call).ConfigureAwait(false);
+            ClientResult result = isWrite
+                ? await groups.WriteAsync(group, body, call).ConfigureAwait(false)
+                : await ReadInTurnAsync(share.Turns, group, body, call).ConfigureAwait(false);
             isAnswered = result.IsAnswer;
             return result;
         }
@@ -117,29 +118,25 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
         }
     }
 
-    private sealed record Shares(int GroupCount, ConcurrentDictionary<ByteString, Share> OfGroup);
+    private sealed record Shares(int GroupCount, ConcurrentDictionary<(ByteString? Group, Lane Lane), Share> OfLane);
 
-    private sealed class Share(GroupLimits limits, int groupCount)
+    private sealed class Share(GroupLimits limits, int divisor)
     {
         private readonly Lock _lock = new();
         private int _requests;
         private long _bytes;
         private long? _silentSinceMs;
 
-        /// <summary>By <see cref="ReadKind"/>.</summary>
-        public SemaphoreSlim[] Turns { get; } =
-            [.. ((int[])[1, 2, 2]).Select(part => new SemaphoreSlim(
-                Math.Max(TurnsMin, limits.Reads / part / groupCount)))];
+        public SemaphoreSlim Turns { get; } = new(Math.Max(TurnsMin, limits.Reads / divisor));
 
-        public bool TryEnter(long bytes, long nowMs)
+        public bool TryEnter(long bytes, long nowMs, bool mayRefuse)
         {
             lock (_lock)
             {
                 _silentSinceMs ??= nowMs;
                 // One request always passes: it finds out that the group is back.
-                if (groupCount > 1 && _requests > 0 && nowMs - _silentSinceMs >= limits.SilenceMs
-                    && (_requests >= limits.SilentRequests / groupCount
-                        || _bytes + bytes > limits.SilentBytes / groupCount))
+                if (mayRefuse && _requests > 0 && nowMs - _silentSinceMs >= limits.SilenceMs
+                    && (_requests >= limits.SilentRequests / divisor || _bytes + bytes > limits.SilentBytes / divisor))
                     return false;
                 (_requests, _bytes) = (_requests + 1, _bytes + bytes);
                 return true;
@@ -158,12 +155,14 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
     }
 }
 
-/// <summary>What a <see cref="GroupGate"/> divides equally among the groups.</summary>
+/// <summary>
+/// What a <see cref="GroupGate"/> divides equally among the groups, for requests that need a leader. Stale reads and
+/// fetches get half as much each.
+/// </summary>
 internal sealed record GroupLimits
 {
     /// <summary>
-    /// Linearizable reads at a time; stale reads and fetches get half as many each. The size of a value is known only
-    /// when it has arrived, too late for the memory budget to refuse it.
+    /// Reads at a time. The size of a value is known only when it has arrived, too late for the budget to refuse it.
     /// </summary>
     public int Reads { get; init; } = (int)Math.Clamp(MemoryBudget.LimitBytes >> 25, 4, 1 << 16);
 

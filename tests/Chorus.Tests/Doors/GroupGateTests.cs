@@ -17,6 +17,7 @@ public sealed class GroupGateTests : IShardNetwork, IAsyncLifetime
     private ShardGroup _a = null!;
     private ShardGroup _b = null!;
     private int _sentToB;
+    private bool _answersStaleReads;
 
     public long NowMs { get; private set; }
 
@@ -83,6 +84,16 @@ public sealed class GroupGateTests : IShardNetwork, IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_group_that_answers_only_stale_reads_is_silent_for_writes()
+    {
+        Many(10, () => _gate.WriteAsync(_b, Get, default));
+        (NowMs, _answersStaleReads) = (NowMs + 1_000, true);
+        Assert.True((await _gate.ReadAsync(_b, Get, new ShardCall(ReadMode.Stale))).IsOk);
+        Many(10, () => _gate.WriteAsync(_b, Get, default));
+        Assert.Equal(10, _sentToB);
+    }
+
+    [Fact]
     public void A_burst_for_a_group_that_has_just_answered_is_not_limited()
     {
         Many(100, () => _gate.WriteAsync(_b, Get, default));
@@ -93,7 +104,7 @@ public sealed class GroupGateTests : IShardNetwork, IAsyncLifetime
         Ask(group);
 
     ValueTask<ClientResult> IShardNetwork.ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call) =>
-        Ask(group);
+        _answersStaleReads && call.Reads == ReadMode.Stale ? default : Ask(group);
 
     ValueTask<ClientResult> IShardNetwork.StatusAsync(ShardGroup? group, ShardCall call) => Ask(group);
 
