@@ -92,8 +92,8 @@ internal sealed class Scenario(Run run, World world)
         await run.UntilAsync("each partition has orders", async () =>
             (await store.Topic(Shop.Orders).DescribeAsync())!.Partitions.All(partition => partition.End > 0));
         await StartLoggerAsync();
-        (string name, Func<Task> play) = new TopicFaults(run, world.Kv, pipeline, world.Logger).Schedule()
-            .First(fault => fault.Name.Contains("message file"));
+        (string name, Func<Task> play) = new TopicFaults(run, world.Programs, world.Kv, pipeline, world.Logger)
+            .Schedule().First(fault => fault.Name.Contains("message file"));
         run.Say(name);
         await play();
         await world.Kv.HealthyAsync();
