@@ -128,7 +128,11 @@ internal sealed class Operator
     }
 
     /// <summary>Removes a member, whatever the others lack; nothing else may be under way.</summary>
-    public void RemoveAnyway(SimulatedNode node) => Begin(() => Remove(node, () => Retire(node)));
+    public void RemoveAnyway(SimulatedNode node, System.Action removed) => Begin(() => Remove(node, () =>
+    {
+        removed();
+        Retire(node);
+    }));
 
     /// <summary>In the end: whoever runs is to be a member, and whoever found its data damaged is replaced.</summary>
     /// <returns>Whether there was nothing to do.</returns>

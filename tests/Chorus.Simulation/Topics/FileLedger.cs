@@ -44,6 +44,11 @@ internal sealed class FileLedger : IMessageSink
     public bool IsSafe(SimulatedStorage storage, string name, int bytes) =>
         _files[name] is var file && (file.TrimmedAt > 0 || file.IsDurable(storage, name, bytes));
 
+    /// <summary>Whether the beginning of a file is right, durable or not, or is no longer needed.</summary>
+    public bool IsWritten(SimulatedStorage storage, string name, int bytes) => _files[name] is var file
+        && (file.TrimmedAt > 0 || (storage.Find(name, isDurable: false) is { } image
+            && image.Cold().AsSpan().StartsWith(file.Bytes.WrittenSpan[..bytes])));
+
     /// <summary>How the files of a node differ from the extents that are kept; null if they do not.</summary>
     public string? DifferenceOf(SimulatedNode node)
     {

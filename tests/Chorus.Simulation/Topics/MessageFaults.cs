@@ -85,8 +85,15 @@ internal sealed class MessageFaults
                 Damage(node, [name]);
             _context.Invariants.Situations.Note(Situation.LastCopyWasToLeave);
         }
-        _operator.RemoveAnyway(leaving);
+        _operator.RemoveAnyway(leaving, () =>
+        {
+            if (!_cluster.Nodes.Any(node => node != leaving && IsWholeVoter(node)))
+                throw new Violation("the last good copy stays", $"{leaving.Name} has left, and all voters are damaged");
+        });
     }
+
+    private bool IsWholeVoter(SimulatedNode node) => _context.Invariants.Members.IsTargetVoter(new(node.Name))
+        && node.DamagedMessages.All(file => _context.Topics!.Files.IsWritten(node.Messages!, file.Key, file.Value));
 
     // Only the logs have these messages then.
     private void DamageAllCopies()

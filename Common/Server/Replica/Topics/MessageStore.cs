@@ -1,5 +1,4 @@
 using Chorus.Common.KeyValue;
-using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
