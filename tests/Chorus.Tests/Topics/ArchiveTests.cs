@@ -19,7 +19,8 @@ public sealed class ArchiveTests : IMessageSink, IClock
     private readonly Dictionary<MemoryStorage, MemoryStorage> _directories = [];
     private readonly List<Extent> _trimmed = [];
     private readonly Dictionary<string, Archive> _loggers = [];
-    private readonly Topic _orders;
+    private Topic _orders;
+    private bool _isReplicaOld;
 
     public ArchiveTests()
     {
@@ -246,6 +247,47 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Assert.Equal(Numbers(0, 12), Read(logger));
     }
 
+    [Theory]
+    [InlineData(false, false, 0, 0)]
+    [InlineData(true, false, 4, 0)]
+    [InlineData(false, true, 0, 1)]
+    [InlineData(true, true, 0, 1)]
+    public void A_topic_that_lives_between_two_rounds_is_archived_or_counted(
+        bool areFilesGone, bool isReplicaOld, int lost, int missedTopics)
+    {
+        _isReplicaOld = isReplicaOld;
+        Archive logger = Open("a");
+        logger.CatchUp();
+        _orders = _state.Create("job", null, MonotonicMicros);
+        Publish(4);
+        _state.Delete(_orders, new LogIndex(1));
+        if (areFilesGone)
+            EndGrace();
+
+        logger.CatchUp();
+        Assert.Equal((lost, missedTopics), (logger.Mirror.LostTotal, logger.Mirror.MissedTopicsTotal));
+        logger = Open("a", logger.Storage);
+        logger.CatchUp();
+
+        Assert.Equal(lost + missedTopics == 0 ? Numbers(0, 4) : ["NoTopic"], Read(logger));
+        Assert.Empty(logger.Worker.Notices());
+    }
+
+    [Fact]
+    public void A_deletion_that_the_replica_knows_only_from_its_snapshot_is_reported()
+    {
+        Archive logger = Open("a");
+        logger.CatchUp();
+        var ahead = new TopicState();
+        ahead.Delete(ahead.Create("job", null, MonotonicMicros), new LogIndex(1));
+        _state.Clear();
+        Assert.All(ahead.Encode(), entry => Assert.True(_state.TryLoad(entry)));
+
+        logger.CatchUp();
+
+        Assert.Equal(2, logger.Mirror.MissedTopicsTotal);
+    }
+
     [Fact]
     public void A_fetch_can_begin_at_a_time()
     {
@@ -362,6 +404,8 @@ public sealed class ArchiveTests : IMessageSink, IClock
         IMessage? response = _loggers.TryGetValue(address, out Archive? logger) ? logger.Reads.Answer(request)
             : request.Read is { } read ? ExtentReader.ReadPiece(_replica, read)
             : TopicCatalogs.Answer(request, _state, _trimmed);
+        if (_isReplicaOld && response is TopicCatalog catalog)
+            catalog.Deletions = null;
         return response?.ToByteArray();
     }
 

@@ -59,15 +59,44 @@ internal sealed class ArchiveMirror(
     {
         foreach (string source in sources)
         {
-            var asked = new TopicCatalogRequest { KnownVersion = _known.Source == source ? _known.Version : 0 };
+            var asked = new TopicCatalogRequest
+            {
+                KnownVersion = _known.Source == source ? _known.Version : 0,
+                DeletedAfter = archive.DeletedAfter,
+            };
             if (copier.AskForCatalog(source, asked) is not { } catalog)
                 continue;
             if (!catalog.Unchanged)
+            {
+                // Another Logger lists deleted topics until its limit removes them, and counts its own losses.
+                foreach (string what in catalog.IsArchive ? [] : Unexplained(catalog))
+                {
+                    MissedTopicsTotal++;
+                    logger.ArchiveMissesTopic(name, what);
+                }
                 archive.Take(catalog);
+            }
             _known = (source, catalog.Version);
             return source;
         }
         return null;
+    }
+
+    // The deletions that have happened, or may have, and that a new catalog does not describe.
+    private IEnumerable<string> Unexplained(TopicCatalog catalog)
+    {
+        TopicInfo[] listed = [.. catalog.Topics, .. catalog.Deletions?.Topics ?? []];
+        HashSet<ulong> named = [.. listed.SelectMany(topic => (ulong[])[topic.Files, topic.Id])];
+        HashSet<ulong> nameless = [.. catalog.Deleted.Select(last => last.Files).Where(id => !named.Contains(id))];
+        foreach (TopicInfo topic in archive.Topics.Where(topic => topic.Files <= catalog.LastId
+            && !named.Contains(topic.Files) && (catalog.Deletions is not null || !nameless.Contains(topic.Files))
+            && archive.Find(topic.Files, 0) is { IsDeleted: false } first
+            && (first.OwedFrom is not null || topic.Files > archive.SinceId)))
+            yield return $"the last messages of the deleted topic {topic.Name}";
+        ulong newest = catalog.Deletions?.ForgottenId
+            ?? nameless.Append(named.Contains(catalog.LastId) ? 0 : catalog.LastId).Max();
+        if (newest > Math.Max(archive.LastId, archive.SinceId))
+            yield return "a topic that was created and deleted since it last asked";
     }
 
     // True if it has stopped only to give other partitions their turn.

@@ -100,6 +100,7 @@ internal sealed class ArchiveReads(TopicArchive archive)
         {
             Version = archive.Version,
             LastId = archive.SourceLastId,
+            IsArchive = true,
             Topics = { archive.Topics.Select(topic => Describe(topic, one => Math.Min(one.TrimmedUntil, one.Next))) },
         };
 

@@ -125,7 +125,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     {
         lock (Lock)
         {
-            foreach (TopicInfo topic in catalog.Topics
+            foreach (TopicInfo topic in catalog.Topics.Concat(catalog.Deletions?.Topics ?? [])
                 .Where(topic => topic.Partitions.Count == topic.Settings?.Partitions))
             {
                 Add(topic);
@@ -133,7 +133,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
                     Note(Add(topic.Files, number), info.First, info.End);
             }
             foreach (ExtentInfo last in catalog.Deleted.Where(
-                last => last.Partition < TopicLimits.PartitionsMax))
+                last => catalog.Deletions is null && last.Partition < TopicLimits.PartitionsMax))
                 Note(Add(last.Files, (int)last.Partition), last.End, last.End);
             HashSet<ulong> present = [.. catalog.Topics.Select(topic => topic.Files)];
             foreach (ArchivedPartition partition in Partitions)
@@ -143,6 +143,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
                     partition.TrimmedUntil = Math.Max(partition.Next, partition.SourceEnd);
             }
             (LastId, SourceLastId) = (Math.Max(LastId, catalog.LastId), Math.Max(SourceLastId, catalog.LastId));
+            DeletedAfter = Math.Max(DeletedAfter, catalog.Deletions?.LastIndex ?? 0);
             NoteChange();
         }
     }

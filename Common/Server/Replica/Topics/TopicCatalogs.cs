@@ -24,7 +24,12 @@ internal static class TopicCatalogs
         ulong version = state.Digest.Value;
         if (version == asked.KnownVersion)
             return new TopicCatalog { Version = version, Unchanged = true };
-        var catalog = new TopicCatalog { Version = version, LastId = state.LastId };
+        var catalog = new TopicCatalog
+        {
+            Version = version,
+            LastId = state.LastId,
+            Deletions = state.Deleted.After(asked.DeletedAfter),
+        };
         foreach (Topic topic in state.Topics)
         {
             TopicInfo info = topic.Describe(withConsumers: false);

@@ -49,6 +49,9 @@ internal sealed class TopicState
     /// <summary>The producers of all partitions.</summary>
     public Producers Producers { get; }
 
+    /// <summary>What this node remembers of deleted topics.</summary>
+    public DeletedTopics Deleted { get; } = new();
+
     /// <summary>The highest id that a topic has had; 0 if there never was one. May be read without the lock.</summary>
     public ulong LastId => _ids.Last;
 
@@ -131,6 +134,7 @@ internal sealed class TopicState
             Trim(partition, partition.End, index);
             Digest.Remove(partition);
         }
+        Deleted.Add(topic, index);
         _byName.Remove(topic.Name);
         _byFiles.Remove(topic.Files);
         PartitionCount -= topic.Partitions.Length;
@@ -246,6 +250,7 @@ internal sealed class TopicState
                 return true;
             case { BodyCase: Body.LastId } record:
                 _ids.Last = record.LastId;
+                Deleted.Forget(record.LastId);
                 Digest.Change(_ids);
                 return true;
             case { Topic: { Settings.Partitions: > 0 and <= TopicLimits.PartitionsMax } info }:
