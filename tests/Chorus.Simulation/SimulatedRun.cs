@@ -30,6 +30,7 @@ internal sealed class SimulatedRun
     private readonly LinkFaults? _links;
     private readonly LateVoter? _lateVoter;
     private readonly TopicWorkload? _topics;
+    private readonly ArchiveWorkload? _archives;
 
     private SimulatedRun(ulong seed, SimulationOptions options)
     {
@@ -47,6 +48,8 @@ internal sealed class SimulatedRun
             _lateVoter = new LateVoter(_cluster, _operator, seed);
         if (_context.Topics is not null)
             _topics = new TopicWorkload(_cluster, _operator, TidyAndPass);
+        if (_context.Topics is not null && seed % 2 == 1)
+            _archives = new ArchiveWorkload(_cluster);
     }
 
     /// <summary>Runs a seed.</summary>
@@ -82,12 +85,14 @@ internal sealed class SimulatedRun
         _links?.Stop();
         _lateVoter?.Stop();
         _topics?.StopFaults();
+        _archives?.StopFaults();
         _nemesis.Stop();
         RunUntil(_context.Events.Now + _context.Plan.ElectionMicros * 5);
         _context.Plan.Workload.IsRunning = false;
         _topics?.Drain();
         Await("everybody converges", ConvergenceMicros, HasConverged);
         _topics?.CheckReplicas();
+        _archives?.Finish(_topics!.Await);
         // Now the last message of all may be lost: nothing comes behind it that would show the gap.
         _context.Network.Feed.LosesBatches = _context.Plan.Following.LosesLastBatches;
         foreach (SimulatedNode node in _cluster.Nodes)

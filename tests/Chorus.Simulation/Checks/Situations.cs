@@ -61,6 +61,8 @@ internal enum Situation : byte
     ReaderSentElsewhere,
     SnapshotInstalledWithMessages,
     AllMembersReplaced,
+    ArchiveCountedLoss,
+    ArchiveLacksLastCopy,
     LastCopyWasToLeave,
     AllCopiesDamaged,
 

@@ -35,6 +35,9 @@ internal sealed class TopicLedger
     /// <summary>The topics that exist, by name.</summary>
     public IReadOnlyCollection<ModelTopic> Topics => _byName.Values;
 
+    /// <summary>Also the deleted ones, in the order of their creation.</summary>
+    public IReadOnlyCollection<ModelTopic> AllTopics => _byId.Values;
+
     /// <summary>A message of a stream.</summary>
     public static TopicMessage MessageOf(string stream, long number, int bytes) => new()
     {

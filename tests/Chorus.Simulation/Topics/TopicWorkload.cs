@@ -90,7 +90,8 @@ internal sealed class TopicWorkload
         _ledger.Topics.SelectMany(topic => topic.Partitions.SelectMany((partition, number) => partition.Positions
             .Select(one => (TopicMember.EffectsOf(topic.Id, one.Key, number), partition, one.Value))));
 
-    private void Await(Func<string?> obstacle)
+    /// <summary>Runs the world until there is no obstacle any more.</summary>
+    public void Await(Func<string?> obstacle)
     {
         for (long deadline = _cluster.Context.Events.Now + PatienceMicros; obstacle() is { } what; _pass())
         {
