@@ -37,6 +37,8 @@ internal static class TopicMutants
     public static bool TopicIdsIgnored;
     /// <summary>A topic that keeps messages until they are consumed trims them by size.</summary>
     public static bool UnconsumedTrimmed;
+    /// <summary>A lowered size limit removes whole extents, however large they are.</summary>
+    public static bool LargeExtentsTrimmed;
     /// <summary>A Logger lists files in its index before they are flushed.</summary>
     public static bool ArchiveIndexBeforeFlush;
     /// <summary>A Logger that starts knows only the files that are there.</summary>
@@ -63,6 +65,7 @@ internal static class TopicMutants
     public const bool EmptyTopicsForgetOffsets = false;
     public const bool TopicIdsIgnored = false;
     public const bool UnconsumedTrimmed = false;
+    public const bool LargeExtentsTrimmed = false;
     public const bool ArchiveIndexBeforeFlush = false;
     public const bool ArchiveIndexIgnored = false;
     public const bool ArchiveTrustsPageCache = false;

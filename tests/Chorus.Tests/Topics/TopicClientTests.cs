@@ -22,6 +22,27 @@ public sealed class TopicClientTests : IAsyncLifetime
 
     public async Task DisposeAsync() => await _cluster.DisposeAsync();
 
+    [Theory]
+    [InlineData(false, 0)]
+    [InlineData(true, 6)]
+    public async Task A_skipped_gap_is_committed_only_after_the_messages_before_it(bool commits, long stored)
+    {
+        // A page holds one of them, so the reader is at most two ahead when the rest is trimmed.
+        for (int i = 0; i < 6; i++)
+            await Orders.PublishAsync(new byte[600_000]);
+        int gaps = 0;
+
+        await foreach (ConsumedMessage<byte[]> message in Orders.ConsumeAsync<byte[]>(
+            "c", new ConsumeOptions { StopAtEnd = true, OnGap = _ => gaps++ }))
+        {
+            await Orders.TrimAsync(TopicPosition.End);
+            if (commits)
+                await message.CommitAsync();
+        }
+
+        Assert.Equal((1, stored), (gaps, (await Orders.DescribeAsync())!.Consumers[0].Offsets[0]));
+    }
+
     [Fact]
     public async Task The_first_publish_creates_the_topic_and_a_message_keeps_its_parts()
     {

@@ -93,7 +93,7 @@ internal static class Retention
     // Only the later extents of each partition are certain to be newer than the one that would go.
     private static bool IsInDoubt(Topic topic)
     {
-        if (!topic.KeepsOldestExtents || topic.Settings.UntilConsumed)
+        if (!topic.KeepsOldestExtents || topic.Settings.UntilConsumed || TopicMutants.LargeExtentsTrimmed)
             return false;
         long newerBytes = topic.Bytes;
         foreach (Partition partition in topic.Partitions)
