@@ -133,13 +133,16 @@ internal sealed class SimulatedArchive(
         if (events.Now < _avoidedUntil.GetValueOrDefault(address))
             return null;
         client.Send(address, request);
+        // Only batches have checksums by which a liar's changes can be told from the truth.
+        bool mayBeLie = false;
         for (long deadline = events.Now + TimeoutMicros; events.Now < deadline;)
         {
+            mayBeLie |= request.Read is null && _context.Network.Feed.Distort is not null;
             events.RunNext(deadline);
             if (caller != Archive)
                 throw new OperationCanceledException();
             if (client.TryReceive(out ReadOnlySpan<byte> body, out bool isRefused))
-                return isRefused ? null : body.ToArray();
+                return isRefused || mayBeLie ? null : body.ToArray();
         }
         client.Close();
         _avoidedUntil[address] = events.Now + AvoidMicros;
