@@ -250,23 +250,23 @@ internal sealed class RestoreCommands
     }
 
     private static JsonObject Node(
-        ReplayedState state, ulong digest, Member founder, Guid? clusterId,
-        (string Topic, TimeSpan Age)[] lifted) => new()
-    {
-        ["from_cluster"] = state.ClusterId.ToString(),
-        ["index"] = state.Last.Index.Value,
-        ["snapshot"] = state.Snapshot.Value,
-        ["records"] = state.Records,
-        ["left_out"] = state.LeftOut,
-        ["complete"] = state.Warning is null && state.Messages?.Lack is null,
-        ["keys"] = state.Store.Count,
-        ["topics"] = state.Store.Topics.Topics.Count,
-        ["messages"] = state.Messages?.Count,
-        ["lifted_age_limits"] = new JsonArray([.. lifted.Select(
-            one => new JsonObject { ["topic"] = one.Topic, ["age_ms"] = (long)one.Age.TotalMilliseconds })]),
-        ["digest"] = digest.ToString("x16", CultureInfo.InvariantCulture),
-        ["cluster"] = clusterId?.ToString(),
-        ["member"] = founder.Id.Value,
-        ["notes"] = new JsonArray([.. state.Notes.Select(note => JsonValue.Create(note))]),
-    };
+        ReplayedState state, ulong digest, Member founder, Guid? clusterId, (string Topic, TimeSpan Age)[] lifted) =>
+        new()
+        {
+            ["from_cluster"] = state.ClusterId.ToString(),
+            ["index"] = state.Last.Index.Value,
+            ["snapshot"] = state.Snapshot.Value,
+            ["records"] = state.Records,
+            ["left_out"] = state.LeftOut,
+            ["complete"] = state.Warning is null && state.Messages?.Lack is null,
+            ["keys"] = state.Store.Count,
+            ["topics"] = state.Store.Topics.Topics.Count,
+            ["messages"] = state.Messages?.Count,
+            ["lifted_age_limits"] = new JsonArray([.. lifted.Select(
+                one => new JsonObject { ["topic"] = one.Topic, ["age_ms"] = (long)one.Age.TotalMilliseconds })]),
+            ["digest"] = digest.ToString("x16", CultureInfo.InvariantCulture),
+            ["cluster"] = clusterId?.ToString(),
+            ["member"] = founder.Id.Value,
+            ["notes"] = new JsonArray([.. state.Notes.Select(note => JsonValue.Create(note))]),
+        };
 }
