@@ -65,30 +65,39 @@ internal sealed class MessagePrinter(TopicOperations topics)
             json.WriteString(isHex ? name : name + "_hex", Convert.ToHexStringLower(bytes));
     }
 
-    // Parsers keep only one value of a name, so a header that repeats becomes an array.
+    // Parsers keep only one value of a name, so those of a header that repeats are also listed.
     private static void AddHeaders(Utf8JsonWriter json, IEnumerable<TopicHeader> headers)
     {
+        ILookup<string, TopicHeader> byName =
+            headers.ToLookup(header => header.Name.ToStringUtf8() + (Utf8.IsValid(header.Value.Span) ? "" : "_hex"));
         json.WriteStartObject("headers");
-        foreach (IGrouping<string, TopicHeader> same in headers.GroupBy(
-            header => header.Name.ToStringUtf8() + (Utf8.IsValid(header.Value.Span) ? "" : "_hex")))
+        foreach (IGrouping<string, TopicHeader> same in byName)
         {
-            bool repeats = same.Count() > 1;
             json.WritePropertyName(same.Key);
-            if (repeats)
-                json.WriteStartArray();
-            foreach (TopicHeader header in same)
-            {
-                if (!header.HasValue)
-                    json.WriteNullValue();
-                else if (Utf8.IsValid(header.Value.Span))
-                    json.WriteStringValue(header.Value.Span);
-                else
-                    json.WriteStringValue(Convert.ToHexStringLower(header.Value.Span));
-            }
-            if (repeats)
-                json.WriteEndArray();
+            AddHeaderValue(json, same.Last());
         }
         json.WriteEndObject();
+        if (byName.All(same => same.Count() == 1))
+            return;
+        json.WriteStartObject("repeated_headers");
+        foreach (IGrouping<string, TopicHeader> same in byName.Where(same => same.Count() > 1))
+        {
+            json.WriteStartArray(same.Key);
+            foreach (TopicHeader header in same)
+                AddHeaderValue(json, header);
+            json.WriteEndArray();
+        }
+        json.WriteEndObject();
+    }
+
+    private static void AddHeaderValue(Utf8JsonWriter json, TopicHeader header)
+    {
+        if (!header.HasValue)
+            json.WriteNullValue();
+        else if (Utf8.IsValid(header.Value.Span))
+            json.WriteStringValue(header.Value.Span);
+        else
+            json.WriteStringValue(Convert.ToHexStringLower(header.Value.Span));
     }
 
     private bool Write()

@@ -22,9 +22,9 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
         Assert.Equal("published to partition 0 at offset 0\n", Store.Run("publish", "parts", "a\tb °"));
         Store.Run("publish", "parts", "x\n\u001b[2J\u009b", "-key", "k", "-header", "a=b=c", "-header", "d=");
         Store.Run("publish", "twice", "x", "-header", "a=1", "-header", "b=2", "-header", "a=3");
-        Assert.Equal(
-            """{"a":["1","3"],"b":"2"}""",
-            Json("subscribe", "twice", "-from", "1h30m", "-count", "1")[0]["headers"]!.ToJsonString());
+        JsonNode twice = Json("subscribe", "twice", "-from", "1h30m", "-count", "1")[0];
+        Assert.Equal("""{"a":"3","b":"2"}""", twice["headers"]!.ToJsonString());
+        Assert.Equal("""{"a":["1","3"]}""", twice["repeated_headers"]!.ToJsonString());
         Store.Run("publish", "parts", "ff00", "-hex");
 
         Assert.Equal("a\tb °\nx\ufffd\ufffd[2J\ufffd\n\\xff\ufffd\n", Store.Run("subscribe", "parts", "-stop-at-end"));
