@@ -92,7 +92,7 @@ internal sealed class MessageFileFaults(Run run, Programs programs, Cluster clus
         await using var store = new KeyValueStore(cluster.Options);
         await Task.WhenAll(Enumerable.Range(0, 256).Select(
             partition => store.Topic("wide").PublishAsync("m", new() { Partition = partition }, run.Stop)));
-        using Process? tracer = await InjectAsync(leader, "delay_exit=40000");
+        Process? tracer = await InjectAsync(leader, "delay_exit=40000");
         for (int i = 0; i < 100 && tracer is not null; i++)
         {
             await store.Topic("wide").PublishAsync(new byte[200_000], new() { Partition = 0 }, run.Stop);
