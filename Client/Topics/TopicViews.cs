@@ -44,7 +44,7 @@ internal static class TopicViews
             {
                 table.Add(
                     topic.Name, consumer.Name, $"{number}", $"{consumer.Offsets[number]}", $"{partition.End}",
-                    Units.Count(partition.LagAt(consumer.Offsets[number])), consumer.Owners[number] ?? "-");
+                    Units.Count(consumer.Lags[number]), consumer.Owners[number] ?? "-");
             }
         }
         return table.ToString();
@@ -80,7 +80,7 @@ internal static class TopicViews
             ["partition"] = number,
             ["offset"] = consumer.Offsets[number],
             ["end"] = partition.End,
-            ["lag"] = partition.LagAt(consumer.Offsets[number]),
+            ["lag"] = consumer.Lags[number],
             ["owner"] = consumer.Owners[number],
         })]),
     };

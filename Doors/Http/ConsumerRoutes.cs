@@ -15,7 +15,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
     public static JsonObject Summarize(TopicInfo topic, ConsumerInfo consumer) => new()
     {
         ["consumer"] = consumer.Name,
-        ["lag"] = consumer.Positions.Sum(position => LagOf(topic, position)),
+        ["lag"] = consumer.Positions.Sum(position => TopicDescription.LagOf(topic, position)),
         ["members"] = consumer.Members.Count,
     };
 
@@ -67,9 +67,6 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         Consumer = TopicRequest.NameOf(context, "consumer"),
     });
 
-    private static long LagOf(TopicInfo topic, ConsumerPosition position) =>
-        PartitionDescription.Of(topic.Partitions[(int)position.Partition]).LagAt((long)position.Offset);
-
     private static TopicPlace? PlaceOf(JsonFields fields, string name) => fields[name] switch
     {
         null => null,
@@ -97,7 +94,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
             ["partition"] = position.Partition,
             ["offset"] = position.Offset,
             ["end"] = topic.Partitions[(int)position.Partition].End,
-            ["lag"] = LagOf(topic, position),
+            ["lag"] = TopicDescription.LagOf(topic, position),
             ["owner"] = position.Owner.Length > 0 ? position.Owner : null,
         })]);
         return json;

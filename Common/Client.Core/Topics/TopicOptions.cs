@@ -54,35 +54,41 @@ public sealed record TopicDescription(
     IReadOnlyList<ConsumerDescription> Consumers)
 {
     internal static TopicDescription Of(TopicInfo info) => new(
-        info.Name, info.Id, TopicOptions.Of(info.Settings), [.. info.Partitions.Select(PartitionDescription.Of)],
+        info.Name, info.Id, TopicOptions.Of(info.Settings),
+        [.. info.Partitions.Select(one => new PartitionDescription((long)one.First, (long)one.End, (long)one.Bytes))],
         [.. info.Consumers.Select(consumer => Of(consumer, info))]);
+
+    /// <summary>The messages that a consumer can still read in a partition.</summary>
+    internal static long LagOf(TopicInfo topic, ConsumerPosition position)
+    {
+        PartitionInfo range = topic.Partitions[(int)position.Partition];
+        return (long)(range.End - Math.Max(topic.Archived ? 0 : range.First, position.Offset));
+    }
 
     private static ConsumerDescription Of(ConsumerInfo consumer, TopicInfo topic) => new(
         consumer.Name, [.. consumer.Positions.Select(position => (long)position.Offset)],
         [.. consumer.Positions.Select(position => position.Owner.Length > 0 ? position.Owner : null)],
-        consumer.Members.Count,
-        consumer.Positions.Zip(topic.Partitions, (at, range) => PartitionDescription.Of(range).LagAt((long)at.Offset))
-            .Sum());
+        consumer.Members.Count, consumer.Positions.Sum(position => LagOf(topic, position)))
+    {
+        Lags = [.. consumer.Positions.Select(position => LagOf(topic, position))],
+    };
 }
 
 /// <summary>The messages that the replicas keep of a partition.</summary>
 /// <param name="First">The offset of the oldest.</param>
 /// <param name="End">The offset that the next message will get.</param>
 /// <param name="Bytes">The space that they take on each replica.</param>
-public sealed record PartitionDescription(long First, long End, long Bytes)
-{
-    internal static PartitionDescription Of(PartitionInfo info) =>
-        new((long)info.First, (long)info.End, (long)info.Bytes);
-
-    /// <summary>The messages that are kept from an offset on.</summary>
-    internal long LagAt(long offset) => End - Math.Max(First, offset);
-}
+public sealed record PartitionDescription(long First, long End, long Bytes);
 
 /// <summary>How far a consumer is.</summary>
 /// <param name="Name">Its name.</param>
 /// <param name="Offsets">For each partition, the next message to consume.</param>
 /// <param name="Owners">For each partition, the member that consumes it; null while there is none.</param>
 /// <param name="Members">The number of its processes.</param>
-/// <param name="Lag">Messages that the replicas keep and that are not committed.</param>
+/// <param name="Lag">Messages that are not committed; trimmed ones count only if the cluster has a Logger.</param>
 public sealed record ConsumerDescription(
-    string Name, IReadOnlyList<long> Offsets, IReadOnlyList<string?> Owners, int Members, long Lag);
+    string Name, IReadOnlyList<long> Offsets, IReadOnlyList<string?> Owners, int Members, long Lag)
+{
+    /// <summary>The lag in each partition.</summary>
+    internal IReadOnlyList<long> Lags { get; init; } = [];
+}

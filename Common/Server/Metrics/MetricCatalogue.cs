@@ -76,7 +76,7 @@ public static class MetricCatalogue
         new("chorus_topic_messages", MetricKind.Gauge, "topic", "Messages that a topic retains."),
         new("chorus_topic_published_total", MetricKind.Counter, "topic",
             "Messages published since the topic was created."),
-        new("chorus_consumer_lag_messages", MetricKind.Gauge, "topic,consumer", "Kept messages not yet committed."),
+        new("chorus_consumer_lag_messages", MetricKind.Gauge, "topic,consumer", "Readable messages not yet committed."),
         new("chorus_consumer_members", MetricKind.Gauge, "topic,consumer", "Running processes of a consumer."),
         new("chorus_shard_slots", MetricKind.Gauge, "group", "Slots that the node's group of a sharded store serves."),
         new("chorus_shard_slots_wanted", MetricKind.Gauge, "group", "Slots that the group will serve after all moves."),

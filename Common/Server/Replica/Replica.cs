@@ -730,6 +730,7 @@ public sealed class Replica
     {
         _link.Use(_node.Configuration);
         _view?.Show(_node.Configuration);
+        Topics?.Use(_node.Configuration);
         // Who sends reports under many names could fill the table; those who are members must find room in it.
         _ports.Reports?.Retain(_node.Configuration);
         _telemetry.Trips.Retain(_node.Configuration);

@@ -257,6 +257,24 @@ public sealed class MessageFileTests
         Assert.StartsWith("Enlarge the disk, or remove other files", refused.Cure);
     }
 
+    [Fact]
+    public void Trimmed_messages_count_as_lag_only_while_a_logger_can_serve_them()
+    {
+        using var world = new MessageWorld(1);
+        Node node = world.Cluster.Leader;
+        for (int i = 0; i < 3; i++)
+            world.Do(Publish("orders", 1));
+        world.Do(new TopicStep { Kind = Kind.Reset, Topic = "orders", Consumer = "slow" });
+        world.Do(new TopicStep { Kind = Kind.Trim, Topic = "orders", Offset = 2 });
+        Assert.Equal(1UL, SummaryOf(node).Lags[0].Lag);
+
+        var logger = new Chorus.Raft.Member(new("log"), 1, Chorus.Raft.MemberKind.Observer, "log:1", "");
+        node.Replica.Topics!.Use(node.Replica.Node.Configuration.With(logger));
+        world.Cluster.Run(300);
+
+        Assert.Equal(3UL, SummaryOf(node).Lags[0].Lag);
+    }
+
     // Returns the file of the first messages, which the log no longer has if snapshots are frequent.
     private static string PublishAndCutLog(MessageWorld world)
     {

@@ -63,6 +63,7 @@ internal sealed class TopicService : ITopicSource
         _reads = new TopicReads(port, state, _store, _disk, responder, IsLagging, clock);
         _outlines = new OutlineReads(port, state, _store, _disk);
         _store.Appended = _reads.Wake;
+        Use(node.Configuration);
     }
 
     /// <summary>The present size of the log.</summary>
@@ -124,6 +125,13 @@ internal sealed class TopicService : ITopicSource
                 Stuck = _scrub.HurriedBytesLeft == 0 && _repair.IsStuck && _store.MissingBytes > 0,
             };
         }
+    }
+
+    /// <summary>The members have changed.</summary>
+    public void Use(Configuration members)
+    {
+        lock (_state.Lock)
+            _state.IsArchived = members.All.Any(member => member.Kind == MemberKind.Observer);
     }
 
     /// <summary>Takes a TOPIC_FETCH.</summary>

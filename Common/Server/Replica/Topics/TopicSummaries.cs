@@ -25,7 +25,7 @@ internal static class TopicSummaries
         LimitBytes = (ulong)Math.Min(state.Topics.Sum(topic => (decimal)topic.Settings.Bytes), long.MaxValue),
         FreeBytes = (ulong)Math.Max(0, store.FreeBytes),
         Largest = { state.Topics.OrderByDescending(topic => topic.Bytes).Take(ListedMax).Select(UsageOf) },
-        Lags = { state.Topics.SelectMany(LagsOf).OrderByDescending(lag => lag.Lag).Take(ListedMax) },
+        Lags = { LagsOf(state).OrderByDescending(lag => lag.Lag).Take(ListedMax) },
     };
 
     private static TopicUsage UsageOf(Topic topic) => new()
@@ -36,11 +36,14 @@ internal static class TopicSummaries
         Published = (ulong)topic.Partitions.Sum(partition => (long)partition.End),
     };
 
-    private static IEnumerable<ConsumerLag> LagsOf(Topic topic) => topic.Consumers.Values.Select(one => new ConsumerLag
-    {
-        Topic = topic.Name,
-        Consumer = one.Info.Name,
-        Lag = one.Lag,
-        Members = (uint)one.Info.Members.Count,
-    });
+    private static IEnumerable<ConsumerLag> LagsOf(TopicState state) =>
+        from topic in state.Topics
+        from consumer in topic.Consumers.Values
+        select new ConsumerLag
+        {
+            Topic = topic.Name,
+            Consumer = consumer.Info.Name,
+            Lag = consumer.LagOf(state.IsArchived),
+            Members = (uint)consumer.Info.Members.Count,
+        };
 }

@@ -8,16 +8,14 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicPart
     /// <summary>All of it. The members stand in the order in which they joined.</summary>
     public ConsumerInfo Info => info;
 
-    /// <summary>Messages that are kept and not committed.</summary>
-    public ulong Lag
+    /// <summary>Messages that are not committed, and can still be read.</summary>
+    /// <param name="isArchived">See <see cref="TopicState.IsArchived"/>.</param>
+    public ulong LagOf(bool isArchived)
     {
-        get
-        {
-            ulong lag = 0;
-            foreach (Partition partition in topic.Partitions)
-                lag += partition.End - Math.Max(partition.First, info.Positions[partition.Number].Offset);
-            return lag;
-        }
+        ulong lag = 0;
+        foreach (Partition partition in topic.Partitions)
+            lag += partition.End - Math.Max(isArchived ? 0 : partition.First, info.Positions[partition.Number].Offset);
+        return lag;
     }
 
     /// <summary>Divides the partitions evenly among the members, and moves as few as possible.</summary>

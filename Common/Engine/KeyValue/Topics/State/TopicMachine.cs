@@ -104,6 +104,8 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, ShardMachine 
                 ? _state.Topics.Where(topic => topic.Name.StartsWith(name, StringComparison.Ordinal))
                 : _state.Find(name) is { } found ? [found] : [];
             list.Topics.Add(topics.Where(IsServed).Select(topic => topic.Describe(query.Consumers)));
+            foreach (TopicInfo info in list.Topics)
+                info.Archived = _state.IsArchived;
         }
         list.WriteTo(response);
         return Code.Ok;

@@ -37,6 +37,9 @@ internal sealed class TopicState
     /// <summary>The extents whose outlines this node needs as leader, each with the topic's newest time.</summary>
     public Queue<(Extent Extent, long UntilMicros)> Unread { get; } = new();
 
+    /// <summary>Whether the cluster has a Logger, which serves trimmed messages. Unknown to <c>Apply</c>.</summary>
+    public bool IsArchived { get; set; }
+
     /// <summary>Held by the thread that applies, and by those that read messages.</summary>
     public Lock Lock { get; } = new();
 
