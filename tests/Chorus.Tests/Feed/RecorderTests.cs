@@ -123,7 +123,7 @@ public sealed class RecorderTests
     {
         var storage = new MemoryStorage(150_000);
         using var world = new RecorderWorld(Records(3000, (1, Named)), storage);
-        world.Add("a", commit: 3000);
+        world.Add("a", FeedRole.Leader, commit: 3000);
         world.Start(RecorderWorld.Cluster(true, "a"));
         world.Pass(5 * Second);
         Assert.True(world.Record.IsDiskFull);
