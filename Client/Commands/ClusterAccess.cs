@@ -39,7 +39,7 @@ internal sealed record ClusterAccess : IAsyncDisposable
     public required Func<IReadOnlyList<string>, Task<IReadOnlyList<SurveyedSource>>> Describe { get; init; }
 
     /// <summary>Changes the members, all that is named or nothing.</summary>
-    public required Func<IReadOnlyList<MemberChange>, ValueTask<ClientResult>> ChangeMembers { get; init; }
+    public required Func<MemberChange[], Action<string>, ValueTask<ClientResult>> ChangeMembers { get; init; }
 
     /// <summary>Has another voter lead; empty: whoever has most of the log.</summary>
     public required Func<string, ValueTask<ClientResult>> TransferLeadership { get; init; }
@@ -91,7 +91,7 @@ internal sealed record ClusterAccess : IAsyncDisposable
             IsSharded = () => routed.IsSharded,
             Status = address => ClusterProbe.AskStatusAsync(client, address, stop),
             Describe = addresses => Task.Run(() => AskSources(addresses, timeout, stop), stop),
-            ChangeMembers = changes => client.ChangeMembersAsync(changes, stop),
+            ChangeMembers = (changes, waiting) => client.ChangeMembersAsync(changes, waiting, stop),
             TransferLeadership = target => client.TransferLeadershipAsync(target, stop),
             ChangeFaults = (address, faults) => client.ChangeFaultsAsync(address, faults, stop),
             Close = client.DisposeAsync,
@@ -108,7 +108,7 @@ internal sealed record ClusterAccess : IAsyncDisposable
         {
             Servers = ShardLayout.AddressesOf(group),
             Status = address => ClusterProbe.AskStatusAsync(client, address, stop),
-            ChangeMembers = changes => client.ChangeMembersAsync(changes, stop),
+            ChangeMembers = (changes, waiting) => client.ChangeMembersAsync(changes, waiting, stop),
             TransferLeadership = target => client.TransferLeadershipAsync(target, stop),
             Close = () => new ValueTask(Task.WhenAll(client.DisposeAsync().AsTask(), Close().AsTask())),
         };

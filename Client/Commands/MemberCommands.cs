@@ -87,11 +87,8 @@ internal static class MemberCommands
     {
         Answer answer = context.AnswerFor(parsed);
         await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
-        ClientResult result;
-        // The leader ends this by itself when the voters are done, or make no progress.
-        while ((result = await cluster.ChangeMembers([.. changes]).ConfigureAwait(false)) is
-            { Code: Code.Overloaded, Cure: TopicRules.VerifyingCure })
-            context.Terminal.Error.WriteLine($"waiting: {result.Message}");
+        ClientResult result = await cluster.ChangeMembers(
+            [.. changes], progress => context.Terminal.Error.WriteLine($"waiting: {progress}")).ConfigureAwait(false);
         if (result.Code != Code.Ok)
             return answer.FailUnlessOk(result);
         string members = Encoding.UTF8.GetString(result.Payload.Span);

@@ -114,17 +114,42 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
         _loop.Submit(OperationKind.Status, default, Endpoint.Parse(address), cancellation);
 
     /// <summary>Removes a member from the cluster. Retried like a write.</summary>
+    /// <remarks>The timeout begins again while the remaining voters verify their message files.</remarks>
     /// <param name="id">The member's name in the configuration.</param>
     /// <param name="cancellation">Cancels the wait, as for a write.</param>
     public ValueTask<ClientResult> RemoveMemberAsync(string id, CancellationToken cancellation = default) =>
-        Submit(OperationKind.RemoveMember, new RemoveMember { Id = id }.ToByteArray(), cancellation);
+        ChangeAsync(OperationKind.RemoveMember, new RemoveMember { Id = id }.ToByteArray(), null, cancellation);
 
     /// <summary>Applies membership changes atomically. The result's payload lists the new members as text.</summary>
+    /// <remarks>The timeout begins again while the remaining voters verify their message files.</remarks>
     /// <param name="changes">The changes; at least one.</param>
     /// <param name="cancellation">Cancels the wait, as for a write.</param>
     public ValueTask<ClientResult> ChangeMembersAsync(
         IEnumerable<MemberChange> changes, CancellationToken cancellation = default) =>
-        Submit(OperationKind.ChangeMembers, new ChangeMembers { Changes = { changes } }.ToByteArray(), cancellation);
+        ChangeMembersAsync(changes, null, cancellation);
+
+    /// <summary>The same, and tells once for each timeout how far the voters are.</summary>
+    internal ValueTask<ClientResult> ChangeMembersAsync(
+        IEnumerable<MemberChange> changes, Action<string>? waiting, CancellationToken cancellation) => ChangeAsync(
+        OperationKind.ChangeMembers, new ChangeMembers { Changes = { changes } }.ToByteArray(), waiting, cancellation);
+
+    // The leader ends the wait when the voters are done, or make no progress.
+    private ValueTask<ClientResult> ChangeAsync(
+        OperationKind kind, byte[] body, Action<string>? waiting, CancellationToken cancellation)
+    {
+        return RepeatAsync(Submit(kind, body, cancellation));
+
+        async ValueTask<ClientResult> RepeatAsync(ValueTask<ClientResult> first)
+        {
+            ClientResult result = await first.ConfigureAwait(false);
+            while (result is { Code: Code.Overloaded, Cure: TopicRules.VerifyingCure })
+            {
+                waiting?.Invoke(result.Message);
+                result = await Submit(kind, body, cancellation).ConfigureAwait(false);
+            }
+            return result;
+        }
+    }
 
     /// <summary>Transfers leadership to another voter. The result's payload is the name of the new leader.</summary>
     /// <param name="target">The new leader; null chooses the responsive voter with the longest log.</param>

@@ -81,7 +81,7 @@ internal sealed class FakeCluster
                 {
                     HasRefused = Empty.Contains(at),
                 })]),
-            ChangeMembers = changes =>
+            ChangeMembers = (changes, _) =>
             {
                 Changes.AddRange(changes);
                 return new(ChangeRefusal ?? new ClientResult(Code.Ok, "a (voter)"u8.ToArray(), 0, "", ""));

@@ -99,10 +99,10 @@ internal sealed class RemovalGuard(
         if (_request is { } request)
         {
             Take(options.Id, request, topics.Verify(request));
-            // A result that no request has used is as good as it took long to get.
+            // The longer a result took, the longer it waits for a client that has timed out to ask again.
             long changedAt = _voters.Values.Max(voter => voter.ChangedAtMicros);
-            if (node.Role != Role.Leader || node.Term != _term
-                || clock.MonotonicMicros - changedAt > Math.Max(2 * StallMicros, changedAt - _beganAtMicros))
+            long validMicros = Math.Max(2 * StallMicros, 10 * (changedAt - _beganAtMicros));
+            if (node.Role != Role.Leader || node.Term != _term || clock.MonotonicMicros - changedAt > validMicros)
                 End();
         }
         Action[] held = [.. _held];
