@@ -25,17 +25,19 @@ internal static partial class LibC
     private const int EmptyPath = 0x1000;
     private const uint WantsInode = 0x100;
     private const int StatusBytes = 256;
-    private const int LimitOfOpenFiles = 7;
+    private const int OpenFilesLimitLinux = 7;
+    private const int OpenFilesLimitMac = 8;
 
-    /// <summary>How many files this process may have open; a cautious guess except on Linux.</summary>
+    /// <summary>How many files this process may have open.</summary>
     public static ulong OpenFilesMax
     {
         get
         {
+            if (OperatingSystem.IsWindows())
+                return ulong.MaxValue;
             Span<ulong> limits = stackalloc ulong[2];
-            return OperatingSystem.IsLinux() && Environment.Is64BitProcess && GetLimit(LimitOfOpenFiles, limits) == 0
-                ? limits[0]
-                : 1_024;
+            int resource = OperatingSystem.IsLinux() ? OpenFilesLimitLinux : OpenFilesLimitMac;
+            return Environment.Is64BitProcess && GetLimit(resource, limits) == 0 ? limits[0] : 1_024;
         }
     }
 

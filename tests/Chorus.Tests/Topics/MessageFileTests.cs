@@ -125,9 +125,9 @@ public sealed class MessageFileTests
     }
 
     [Fact]
-    public void A_replay_that_would_exceed_the_memory_quota_says_so()
+    public void A_replay_that_would_exceed_the_memory_quota_says_so_and_the_log_stays_until_it_fits()
     {
-        using var world = new MessageWorld(1, quotaBytes: 300_000);
+        using var world = new MessageWorld(1, Often, quotaBytes: 300_000);
         Node node = world.Cluster.Leader;
         for (int i = 0; world.Cluster.Ask(ResourceWorld.Set($"key{i}", 7_000)).Code == Code.Ok; i++)
             Assert.InRange(i, 0, 100);
@@ -137,7 +137,38 @@ public sealed class MessageFileTests
         world[node].Damage(world[node].Files[0], "removed");
 
         world.RunUntil(() => node.Heard.Warnings.Any(line => line.Contains("a higher -maxmemory")));
-        Assert.Equal(Code.Ok, world.Cluster.Ask(ResourceWorld.Delete("key0")).Code);
+        for (int i = 0; i < 100; i++)
+            world.Cluster.Ask(ResourceWorld.Delete($"key{i}"));
+        for (int i = 0; i < 150; i++)
+            Assert.Equal(Code.Ok, world.Cluster.Ask(ResourceWorld.Set("filler", 7_000)).Code);
+        world.Cluster.Run(2_000);
+
+        node.QuotaBytes = 0;
+        world.Restart(node);
+
+        world.RunUntil(() => node.Heard.Lines.Any(line => line.Contains("holds all messages again")));
+    }
+
+    [Fact]
+    public void A_file_that_is_removed_while_batches_wait_for_a_slow_disk_is_repaired_without_a_hole()
+    {
+        using var world = new MessageWorld(3);
+        (Node leader, Node node) = (world.Cluster.Leader, world.Cluster.Followers[0]);
+        world.Do(Publish("orders", 100));
+        world.Cluster.Run(100);
+        string name = world[node].Files[0];
+        world[node].RoundsPerJob = 60;
+
+        world[node].Damage(name, "removed");
+        for (int i = 0; i < 100; i++)
+        {
+            world.Do(Publish("orders", 100));
+            world.Cluster.Run(10);
+        }
+        world[node].RoundsPerJob = 0;
+        world.Cluster.Run(300);
+
+        Assert.Equal(world[leader].Read(name), world[node].Read(name));
     }
 
     [Fact]

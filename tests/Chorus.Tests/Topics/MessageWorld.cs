@@ -120,6 +120,8 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
 
     public int RoundsPerSync { get; set; }
 
+    public int RoundsPerJob { get; set; }
+
     public bool IsHung { get; set; }
 
     /// <summary>The next sync of a message file throws it.</summary>
@@ -164,7 +166,10 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
     {
         _busyRounds = Math.Max(0, _busyRounds - 1);
         while (!IsHung && _busyRounds == 0 && Jobs.TryDequeue(out IDiskJob? job))
+        {
             DiskWork.Run(job);
+            _busyRounds += RoundsPerJob;
+        }
     }
 
     public IReadOnlyList<string> List() => storage.List();

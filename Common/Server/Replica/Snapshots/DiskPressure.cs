@@ -21,7 +21,6 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
     private long _lookAtMicros;
     private long _freedUntilMicros;
     private bool _needsEntry;
-    private bool _isInReserve;
 
     /// <summary>Whether a snapshot should be taken now, and quickly.</summary>
     public bool WantsSnapshot { get; private set; }
@@ -30,7 +29,7 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
     public long? KeepBytes { get; private set; }
 
     /// <summary>Whether the log is cut even where members, observers or transfers still need it.</summary>
-    public bool IsCritical => log.RoomBytes < log.SegmentBytes / 2 || _isInReserve;
+    public bool IsCritical => log.RoomBytes < log.SegmentBytes / 2;
 
     /// <summary>Whether snapshots and cuts are about to free disk space, or have just done so.</summary>
     public bool IsReclaiming { get; private set; }
@@ -65,8 +64,7 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
         long snapshotBytes = store.Newest?.LengthBytes ?? 0;
         long missingBytes = (ReservedSegments * log.SegmentBytes) + (2 * snapshotBytes) + reservedBytes - freeBytes;
         // With a margin, since those files count what waits to be written, too.
-        _isInReserve = reservedBytes > 0 && freeBytes < reservedBytes + (reservedBytes / 8);
-        bool isBlocked = log.IsDiskFull || _isInReserve;
+        bool isBlocked = log.IsDiskFull || freeBytes < reservedBytes + (reservedBytes / 8);
         if (missingBytes > 0)
             KeepBytes = Math.Max(0, log.BytesBetween(log.FirstIndex, log.LastIndex.Next) - missingBytes);
 

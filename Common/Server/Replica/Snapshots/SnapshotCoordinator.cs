@@ -86,8 +86,9 @@ internal sealed class SnapshotCoordinator
             Taker.IsUrgent = pressure.WantsSnapshot;
             (_retention.RoomBytes, _retention.OverridesNeeds) = (pressure.KeepBytes, pressure.IsCritical);
         }
+        Taker.Topics?.IsLogFull = _log.IsDiskFull;
         Taker.Work(nowMicros, applied, isCatchingUp);
-        if (Taker.Topics is { NeedsLog: true } || !CutLog(nowMicros, logMicros, applied))
+        if (!CutLog(nowMicros, logMicros, applied))
             return false;
         Pressure?.NoteCut(nowMicros);
         if (_retention.RoomBytes < _options.Snapshots.KeepBytes && _counters.LogCutsForRoom++ == 0)
@@ -107,7 +108,7 @@ internal sealed class SnapshotCoordinator
             return false;
         _lookAt = nowMicros + LookMicros;
         LogIndex safe = _store.SafeIndex;
-        if (safe < _log.FirstIndex)
+        if (safe < _log.FirstIndex || Taker.Topics is { NeedsLog: true })
             return false;
         LogIndex settled = LogIndex.Min(applied, LogIndex.Min(_node.Commit, _node.DurableIndex));
         return _retention.Work(

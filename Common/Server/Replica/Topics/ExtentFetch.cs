@@ -15,8 +15,11 @@ internal enum FetchOutcome
     /// <summary>A committed command has removed the extent.</summary>
     Trimmed,
 
-    /// <summary>No source has sent it, or the disk is full.</summary>
+    /// <summary>No source has sent it.</summary>
     Failed,
+
+    /// <summary>The disk is full.</summary>
+    NoRoom,
 }
 
 /// <summary>
@@ -28,6 +31,7 @@ internal sealed class ExtentFetch(
 {
     private const int PatienceMax = 16;
 
+    private readonly HashSet<string> _silent = [];
     private ExtentInfo _extent = new();
     private Action<FetchOutcome>? _done;
     private Queue<string> _sources = new();
@@ -41,6 +45,9 @@ internal sealed class ExtentFetch(
     /// <summary>Whether an extent is being fetched.</summary>
     public bool IsActive => _done is not null;
 
+    /// <summary>Asks the sources again that have timed out. Until then, no other extent waits for them.</summary>
+    public void RetrySilentSources() => _silent.Clear();
+
     /// <summary>Begins.</summary>
     /// <param name="extent">What the file must hold.</param>
     /// <param name="sources">Transfer addresses. The one that has sent the last extent is asked first.</param>
@@ -48,7 +55,7 @@ internal sealed class ExtentFetch(
     public void Begin(ExtentInfo extent, IEnumerable<string> sources, Action<FetchOutcome> done)
     {
         (_extent, _done, _hasWritten, _hasTimedOut) = (extent, done, false, false);
-        _sources = new(client is null ? [] : sources.Distinct().OrderBy(source => source != _source));
+        _sources = new(client is null ? [] : sources.Except(_silent).OrderBy(source => source != _source));
         _source = "";
         store.AfterWrite(Verify);
     }
@@ -72,6 +79,7 @@ internal sealed class ExtentFetch(
         else if (clock.MonotonicMicros >= _deadlineMicros)
         {
             (_deadlineMicros, _hasTimedOut) = (long.MaxValue, true);
+            _silent.Add(_source);
             client.Close();
             AskNext();
         }
@@ -135,7 +143,7 @@ internal sealed class ExtentFetch(
         _hasWritten |= isProgress;
         if (!hasRoom || prefix.Is(_extent))
         {
-            End(!hasRoom ? FetchOutcome.Failed : _hasWritten ? FetchOutcome.Fetched : FetchOutcome.Verified);
+            End(!hasRoom ? FetchOutcome.NoRoom : _hasWritten ? FetchOutcome.Fetched : FetchOutcome.Verified);
             return;
         }
         // Valid batches that do not add up to the extent are of another history, as after a forced recovery.

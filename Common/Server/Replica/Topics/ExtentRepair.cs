@@ -33,6 +33,9 @@ internal sealed class ExtentRepair(
     /// <summary>Whether the last attempt has left files that neither a source nor the log could complete.</summary>
     public bool IsStuck { get; private set; }
 
+    /// <summary>The extents that are not whole here.</summary>
+    public IEnumerable<Extent> Lacked => state.Extents.Where(extent => store.HeldOf(extent.Key) < extent.Bytes);
+
     /// <summary>Whether all that was repaired is durable.</summary>
     public bool IsFlushed => _flushed == _completed;
 
@@ -80,10 +83,11 @@ internal sealed class ExtentRepair(
             store.AfterFlush(() => needs.IsReady = true);
             return;
         }
+        fetch.RetrySilentSources();
         fetch.Begin(extent, needs.Sources, outcome =>
         {
             Note(extent, outcome, (int)extent.Bytes);
-            if (outcome != FetchOutcome.Failed)
+            if (outcome is not (FetchOutcome.Failed or FetchOutcome.NoRoom))
             {
                 needs.Extents.Dequeue();
                 needs.Attempts = 0;
@@ -108,7 +112,8 @@ internal sealed class ExtentRepair(
             GiveUp(applied);
             return;
         }
-        foreach (Extent lacked in state.Extents.Where(extent => store.HeldOf(extent.Key) < extent.Bytes))
+        fetch.RetrySilentSources();
+        foreach (Extent lacked in Lacked)
             _missing.Enqueue(lacked.Key);
         store.MayLack = _missing.Count > 0;
         if (store.MayLack)
@@ -121,7 +126,7 @@ internal sealed class ExtentRepair(
     private void GiveUp(LogIndex? applied)
     {
         IsStuck = applied is { } index && replay?.TryBegin(_failed, index) != true;
-        if (IsStuck)
+        if (IsStuck && replay?.Replayable(_failed).Any() != true)
             Complain(_failed[0]);
         _failed.Clear();
         _retryAtMicros = clock.MonotonicMicros + RetryMicros;
@@ -140,12 +145,12 @@ internal sealed class ExtentRepair(
                 Note(wanted, outcome, extent.Bytes);
                 if (outcome == FetchOutcome.Failed)
                     _failed.Add(extent);
-                else if (outcome != FetchOutcome.Trimmed)
+                else if (outcome is FetchOutcome.Verified or FetchOutcome.Fetched)
                 {
                     _repaired += replay?.NoteWhole(key) == true || outcome == FetchOutcome.Fetched ? 1 : 0;
                     _completed++;
                 }
-                else if (_missing.Count == 0)
+                else if (outcome == FetchOutcome.NoRoom || _missing.Count == 0)
                     _retryAtMicros = clock.MonotonicMicros + RetryMicros;
             });
             return;

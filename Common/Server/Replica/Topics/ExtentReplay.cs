@@ -14,9 +14,13 @@ namespace Chorus.Common.Replica;
 /// from a snapshot before those messages, while the replica goes on serving.
 /// </remarks>
 internal sealed class ExtentReplay(
-    ReplicaOptions options, ReplaySource source, MessageStore store, TopicDisk disk, ILogger logger) : IMessageSink
+    ReplicaOptions options, ReplaySource source, MessageStore store, TopicDisk disk, IClock clock, ILogger logger)
+    : IMessageSink
 {
     private const long StepBytes = 256 << 10;
+
+    // After a replay that lacked memory or disk space.
+    private const long PauseMicros = 30_000_000;
 
     // Restoring a snapshot takes long, and must not hold up the messages.
     private readonly TopicDisk _restoring = new(source.Snapshots.Executor);
@@ -27,6 +31,7 @@ internal sealed class ExtentReplay(
     private LogIndex _next;
     private LogIndex _last;
     private long _lastMicros;
+    private long _notBeforeMicros;
 
     /// <summary>Whether a replay is under way. It needs the snapshots and the log to stay.</summary>
     public bool IsActive => _wanted.Count > 0;
@@ -38,23 +43,21 @@ internal sealed class ExtentReplay(
     /// <returns>Whether a replay has written it.</returns>
     public bool NoteWhole(ExtentKey key) => _tried.Remove(key);
 
-    /// <summary>Begins a replay for those extents that the log may have, and that none has tried.</summary>
+    /// <summary>Those extents that the log may have, and for which no replay has run to its end.</summary>
+    public IEnumerable<Extent> Replayable(IEnumerable<Extent> lacked) => Starts() is [.., var oldest]
+        ? lacked.Where(extent => !_tried.Contains(extent.Key) && extent.LastMicros >= TimeOf(oldest))
+        : [];
+
+    /// <summary>Begins a replay for the extents that are <see cref="Replayable"/>.</summary>
     /// <param name="lacked">All extents that no source has sent.</param>
     /// <param name="applied">The last index applied.</param>
     public bool TryBegin(List<Extent> lacked, LogIndex applied)
     {
         _tried.IntersectWith(lacked.Select(extent => extent.Key));
-        // The newest first; null is the state before the first entry.
-        List<SnapshotInfo?> starts = [.. source.Snapshots.Store.Kept.Where(one => one.Index >= source.Log.Base.Index)];
-        if (source.Log.Base.Index == LogIndex.Zero)
-            starts.Add(null);
-        Extent[] wanted =
-        [
-            .. lacked.Where(extent => !_tried.Contains(extent.Key))
-                .Where(extent => starts is [.., var oldest] && extent.LastMicros >= TimeOf(oldest)),
-        ];
-        if (wanted.Length == 0)
+        Extent[] wanted = [.. Replayable(lacked)];
+        if (wanted.Length == 0 || clock.MonotonicMicros < _notBeforeMicros)
             return false;
+        List<SnapshotInfo?> starts = Starts();
         long firstMicros = wanted.Min(extent => extent.FirstMicros);
         SnapshotInfo? start = starts.FirstOrDefault(one => TimeOf(one) < firstMicros, starts[^1]);
         (_wanted, _lastMicros) = ([.. wanted.Select(extent => extent.Key)], wanted.Max(extent => extent.LastMicros));
@@ -80,6 +83,15 @@ internal sealed class ExtentReplay(
     /// <inheritdoc/>
     public void Remove(Extent extent, LogIndex index)
     {
+    }
+
+    // The newest first; null is the state before the first entry.
+    private List<SnapshotInfo?> Starts()
+    {
+        List<SnapshotInfo?> starts = [.. source.Snapshots.Store.Kept.Where(one => one.Index >= source.Log.Base.Index)];
+        if (source.Log.Base.Index == LogIndex.Zero)
+            starts.Add(null);
+        return starts;
     }
 
     private static long TimeOf(SnapshotInfo? start) => start?.Header.Last.TimeMicros ?? long.MinValue;
@@ -111,18 +123,14 @@ internal sealed class ExtentReplay(
         {
             LogIndex from = _next;
             byte[] records = log.Read(from, log.Fit(from, _last.Next, StepBytes, out _), out _next).ToArray();
-            disk.Run(() => Apply(copy, records, from), TakeStep);
+            disk.Run(() => Apply(copy, records, from), hasRoom => (hasRoom ? Continue : (Action)Postpone)());
         }
     }
 
-    private void TakeStep(bool hasRoom)
+    private void Postpone()
     {
-        if (hasRoom)
-        {
-            Continue();
-            return;
-        }
         _tried.ExceptWith(_wanted);
+        _notBeforeMicros = clock.MonotonicMicros + PauseMicros;
         End();
     }
 
@@ -133,14 +141,14 @@ internal sealed class ExtentReplay(
             copy.Apply(reader.Header, reader.Payload, answers);
     }
 
-    // Ends the replay if the memory quota has no room for the second state.
+    // Postpones the replay if the memory quota has no room for the second state.
     private bool Fits(long copyBytes)
     {
         long neededBytes = copyBytes + (source.Size?.UsedBytes ?? 0);
         if (options.MemoryQuotaBytes == 0 || neededBytes <= options.MemoryQuotaBytes)
             return true;
         logger.ReplayNeedsMemory(options.Id, options.MemoryQuotaBytes);
-        End();
+        Postpone();
         return false;
     }
 

@@ -139,6 +139,8 @@ internal sealed class MessageStore : IMessageSink
         if (!_held.Remove(key))
             return;
         _flush.Forget(key);
+        // At once: a repair covers what was appended so far, and later batches must not go into a removed file.
+        _disk.Run(() => Writer.Adopt(key), _ => { });
         MayLack = true;
         _logger.ExtentDamaged(_options.Id, PathOf(key));
     }

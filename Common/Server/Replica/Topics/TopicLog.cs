@@ -35,7 +35,7 @@ internal static partial class TopicLog
 
     [LoggerMessage(4407, LogLevel.Error,
         "its log has the missing messages, but replaying it needs a second copy of the keys, beyond the memory quota "
-            + "of {Bytes} bytes. Restart this node with a higher -maxmemory before the log is cut")]
+            + "of {Bytes} bytes. Restart this node with a higher -maxmemory. Until then it keeps the log")]
     public static partial void ReplayNeedsMemory(this ILogger logger, NodeId node, long bytes);
 
     [LoggerMessage(4408, LogLevel.Information, "asks the remaining voters to verify their messages before a removal")]

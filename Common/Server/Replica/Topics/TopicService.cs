@@ -38,7 +38,8 @@ internal sealed class TopicService : ITopicSource
     private readonly LogIndex _commitAtStart;
     private VerifyFiles? _verifying;
     private long _hadRoomAtMicros;
-    private bool _hasRefusedPublish;
+    private long _publishWaitsUntilMicros;
+    private long _needsLogUntilMicros;
     private readonly OutlineReads _outlines;
     private LogIndex _applied;
     private LogIndex _flushing;
@@ -55,7 +56,7 @@ internal sealed class TopicService : ITopicSource
         (_disk, StoredCommit, _commitAtStart) = (new TopicDisk(port.Executor), node.Commit, node.Commit);
         state.Sink = _store = new MessageStore(options, port, state, _disk, clock, logger);
         TopicTransferClient? client = port.Fetch is { } fetch ? new(fetch, options.ClusterId, options.Seed) : null;
-        _replay = replay is null ? null : new ExtentReplay(options, replay, _store, _disk, logger);
+        _replay = replay is null ? null : new ExtentReplay(options, replay, _store, _disk, clock, logger);
         _repair = new ExtentRepair(
             options, state, _store, new ExtentFetch(port, _store, _disk, client, clock), _replay,
             () => SourcesIn(node.Configuration), clock, logger);
@@ -81,12 +82,30 @@ internal sealed class TopicService : ITopicSource
     /// <summary>Whether the log is being cut, or has just been, to free disk space.</summary>
     public bool IsLogShrinking { private get; set; }
 
-    /// <summary>Whether files are being rebuilt from the log, which must not be cut meanwhile.</summary>
-    public bool NeedsLog => _replay is { IsActive: true };
+    /// <summary>Whether the log has no room left, so that it cannot stay for a replay that has not begun.</summary>
+    public bool IsLogFull { private get; set; }
+
+    /// <summary>Whether the log and the snapshots may have the only copy of messages, and so must stay.</summary>
+    public bool NeedsLog
+    {
+        get
+        {
+            if (_replay is null || !_store.MayLack)
+                return false;
+            lock (_state.Lock)
+            {
+                if (_clock.MonotonicMicros >= _needsLogUntilMicros && _replay.Replayable(_repair.Lacked).Any())
+                    _needsLogUntilMicros = _clock.MonotonicMicros + SummaryMicros;
+                return _replay.IsActive || (!IsLogFull && _clock.MonotonicMicros < _needsLogUntilMicros);
+            }
+        }
+    }
 
     /// <summary>The free space that the log must leave, so that publishes are taken.</summary>
     public long ReservedBytes =>
-        _port.SharesDisk && (_state.LastId != 0 || _hasRefusedPublish) ? _port.ReserveBytes : 0;
+        _port.SharesDisk && (_state.PartitionCount > 0 || IsPublishWaiting) ? _port.ReserveBytes : 0;
+
+    private bool IsPublishWaiting => _clock.MonotonicMicros < _publishWaitsUntilMicros;
 
     /// <summary>Whether any message is kept.</summary>
     public bool HasMessages
@@ -239,9 +258,9 @@ internal sealed class TopicService : ITopicSource
 
     private void RefuseForSpace(in ReplyTarget target)
     {
-        if (_state.LastId == 0 && (!_hasRefusedPublish || IsLogShrinking))
+        if (_state.PartitionCount == 0 && (!IsPublishWaiting || IsLogShrinking))
             _hadRoomAtMicros = _clock.MonotonicMicros;
-        _hasRefusedPublish = true;
+        _publishWaitsUntilMicros = _clock.MonotonicMicros + (60 * ShortageMicros);
         string cause = $"the leader's disk has less than {_port.ReserveBytes >> 20} MiB free, which publishes leave "
             + "for the log";
         if (_clock.MonotonicMicros - _hadRoomAtMicros < ShortageMicros)
