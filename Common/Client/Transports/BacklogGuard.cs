@@ -9,8 +9,9 @@ namespace Chorus.Common.Messaging;
 /// socket's thread.
 /// </summary>
 /// <param name="gauge">Knows how much a connection has received.</param>
+/// <param name="messagesMin">No message of a backlog of at most this many is dropped without a response.</param>
 /// <param name="frameOverheadBytes">What a frame has on the wire beside its content.</param>
-internal sealed class BacklogGuard(IConnectionGauge gauge, int frameOverheadBytes)
+internal sealed class BacklogGuard(IConnectionGauge gauge, int messagesMin, int frameOverheadBytes)
 {
     // A measurement costs two system calls.
     private const int MessagesBetweenChecks = 64;
@@ -35,8 +36,8 @@ internal sealed class BacklogGuard(IConnectionGauge gauge, int frameOverheadByte
     internal void NoteEmpty() => (_timesEmpty, _memoryBytes, _connections) = (_timesEmpty + 1, 0, 0);
 
     /// <summary>Counts a message that was taken.</summary>
-    /// <returns>Whether it must be dropped to reduce the backlog.</returns>
-    internal bool Drops(ConnectionTraffic traffic, int descriptor, long bytes, long nowMs)
+    /// <returns>Whether it should be refused or dropped to reduce the backlog.</returns>
+    internal bool Sheds(ConnectionTraffic traffic, int descriptor, long bytes, long nowMs)
     {
         // Its connection has ended, so nobody waits for a response.
         if (!traffic.IsKnown)
@@ -50,6 +51,10 @@ internal sealed class BacklogGuard(IConnectionGauge gauge, int frameOverheadByte
             && backlog.MemoryBytes > BytesMax / Math.Max(SharesMin, _connections);
     }
 
+    /// <summary>Whether a message that is shed may go without a response.</summary>
+    internal bool MayDrop(ConnectionTraffic traffic) =>
+        !traffic.IsKnown || traffic.Backlog.Messages - traffic.Backlog.MessagesTaken > messagesMin;
+
     private void Measure(ConnectionBacklog backlog, int descriptor, long nowMs)
     {
         long read = gauge.TryMeasure(descriptor, out long received, out _)
@@ -60,9 +65,9 @@ internal sealed class BacklogGuard(IConnectionGauge gauge, int frameOverheadByte
             (backlog.Bytes, backlog.MemoryBytes, _connections) = (0, 0, _connections + 1);
         long pingBytes = (nowMs - backlog.MeasuredAtMs) * ConnectionMeter.PingBytesPerSecond / 1_000;
         backlog.Bytes = Math.Max(0, backlog.Bytes + (read - backlog.BytesRead) - backlog.BytesTaken - pingBytes);
-        long messages = backlog.Bytes * backlog.MessagesTaken / backlog.BytesTaken;
+        backlog.Messages = backlog.Bytes * backlog.MessagesTaken / backlog.BytesTaken;
         _memoryBytes -= backlog.MemoryBytes;
-        _memoryBytes += backlog.MemoryBytes = backlog.Bytes + (messages * MessageOverheadBytes);
+        _memoryBytes += backlog.MemoryBytes = backlog.Bytes + (backlog.Messages * MessageOverheadBytes);
         (backlog.BytesRead, backlog.TimesEmpty, backlog.MeasuredAtMs) = (read, _timesEmpty, nowMs);
         (backlog.MessagesTaken, backlog.BytesTaken) = (0, 0);
     }

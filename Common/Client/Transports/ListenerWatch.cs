@@ -103,7 +103,8 @@ internal sealed class ListenerWatch : IDisposable
             if (guardsBacklog)
             {
                 watch._backlog = new BacklogGuard(
-                    new SystemGauge(local.Port), FrameHeaderBytes + (context.Gate is null ? 0 : CurveBytes));
+                    new SystemGauge(local.Port), options.ReceiveQueueFrames,
+                    FrameHeaderBytes + (context.Gate is null ? 0 : CurveBytes));
             }
             return socket;
         }
@@ -129,16 +130,18 @@ internal sealed class ListenerWatch : IDisposable
         return traffic;
     }
 
-    /// <summary>Whether a message must be dropped, because too many more of its connection wait.</summary>
+    /// <summary>Whether a message must be shed, because too many more of its connection wait.</summary>
     /// <param name="traffic">What <see cref="Taken"/> returned for it.</param>
     /// <param name="frame">Its first frame after the routing id and the envelope.</param>
     /// <param name="moreBytes">The length of its other frames.</param>
-    internal bool Sheds(ConnectionTraffic traffic, ZmqMessage frame, int moreBytes = 0)
+    /// <param name="canRefuse">Whether the caller sends a response unless it <see cref="MayDrop"/>.</param>
+    internal bool Sheds(ConnectionTraffic traffic, ZmqMessage frame, int moreBytes = 0, bool canRefuse = false)
     {
         if (_backlog is null)
             return false;
         long nowMs = Environment.TickCount64;
-        if (!_backlog.Drops(traffic, frame.Descriptor, frame.Length + moreBytes, nowMs))
+        if (!_backlog.Sheds(traffic, frame.Descriptor, frame.Length + moreBytes, nowMs)
+            || !(canRefuse || MayDrop(traffic)))
             return false;
         // Once for each measurement, so that dropping stays cheap.
         if (traffic is { IsKnown: true, Backlog.MessagesTaken: 0 } && _told.Tell(
@@ -150,6 +153,9 @@ internal sealed class ListenerWatch : IDisposable
         }
         return true;
     }
+
+    /// <inheritdoc cref="BacklogGuard.MayDrop"/>
+    internal bool MayDrop(ConnectionTraffic traffic) => _backlog?.MayDrop(traffic) ?? false;
 
     /// <summary>
     /// Whether a message is left over from a connection that was cut. libzmq frees the unread responses of that

@@ -24,8 +24,11 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
     // A backlog shrinks only if its messages are dropped faster than they arrive.
     private const int DropsPerCallMax = 16_384;
 
-    // Shorter frames of a backlog get no response, which would cost more than it cost to send them.
+    // Refusing a shorter frame would cost more than it cost to send it.
     private const int RefusedBytesMin = 512;
+
+    // Enough for a frame with the most requests that a server takes.
+    private const int RefusalBytesMax = 1 << 20;
 
     private readonly RouterSocket _socket;
     private readonly ListenerWatch _watch;
@@ -169,26 +172,43 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
         _frame.Dispose();
     }
 
-    // Large requests are refused rather than dropped, so that a client with a burst of them tries again.
-    private bool Sheds(ConnectionTraffic traffic)
+    /// <summary>The response that refuses a frame as overloaded; null if it is malformed or not worth one.</summary>
+    /// <param name="frame">Unchecked.</param>
+    /// <param name="mayDrop">Whether it can go without a response, so that only a short one is worth it.</param>
+    internal static byte[]? RefusalOf(ReadOnlySpan<byte> frame, bool mayDrop)
     {
-        if (!_watch.Sheds(traffic, _frame))
-            return false;
-        if (!RelayFormat.TryUnwrap(_frame.Span, out _, out ReadOnlySpan<byte> requests))
-            requests = _frame.Span;
-        if (_takesJoins || requests.Length < RefusedBytesMin || TextCommand.IsText(requests))
-            return true;
+        if (!RelayFormat.TryUnwrap(frame, out _, out ReadOnlySpan<byte> requests))
+            requests = frame;
+        if (requests.Length < RefusedBytesMin)
+            return null;
+        const string Cause = "too many requests are waiting", Cure = "Try again later";
         var responses = new ArrayBufferWriter<byte>();
+        if (TextCommand.IsText(requests))
+        {
+            TextCommand.Render(responses, TextCommandKind.Write, Code.Overloaded, default, cure: Cure);
+            return responses.WrittenSpan.ToArray();
+        }
+        int bytesMax = mayDrop ? requests.Length / 8 : RefusalBytesMax;
         for (var reader = new WireReader(requests); reader.Read();)
         {
-            if (!reader.IsDelimited || responses.WrittenCount > requests.Length / 8)
-                return true;
+            if (!reader.IsDelimited || responses.WrittenCount > bytesMax)
+                return null;
             WireWriter.AppendResponse(
-                responses, RelayFormat.IdOf(reader.Bytes), Code.Overloaded, default, "too many requests are waiting",
-                "Try again later", "", 0);
+                responses, RelayFormat.IdOf(reader.Bytes), Code.Overloaded, default, Cause, Cure, "", 0);
         }
-        _socket.TryAnswer(_identity.Span, [responses.WrittenSpan.ToArray()], _envelope.ToArray());
-        _watch.Sent(traffic, responses.WrittenCount);
+        return responses.WrittenCount > 0 ? responses.WrittenSpan.ToArray() : null;
+    }
+
+    // A refusal makes the client try again. A frame that gets none is served, unless it may be dropped.
+    private bool Sheds(ConnectionTraffic traffic)
+    {
+        if (!_watch.Sheds(traffic, _frame, canRefuse: !_takesJoins))
+            return false;
+        bool mayDrop = _watch.MayDrop(traffic);
+        if (_takesJoins || RefusalOf(_frame.Span, mayDrop) is not { } refusal)
+            return mayDrop;
+        _socket.TryAnswer(_identity.Span, [refusal], _envelope.ToArray());
+        _watch.Sent(traffic, refusal.Length);
         return true;
     }
 

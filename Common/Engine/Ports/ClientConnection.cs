@@ -74,6 +74,9 @@ internal sealed class ConnectionBacklog
     /// <summary>The backlog at the last measurement, in bytes on the wire.</summary>
     public long Bytes { get; set; }
 
+    /// <summary>Its messages, if they are as long as those that were taken before.</summary>
+    public long Messages { get; set; }
+
     /// <summary>The memory that it took.</summary>
     public long MemoryBytes { get; set; }
 

@@ -1,5 +1,8 @@
+using System.Text;
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Google.Protobuf;
 
 namespace Chorus.Tests.Messaging;
 
@@ -13,28 +16,28 @@ public sealed class BacklogGuardTests : IConnectionGauge
     private readonly BacklogGuard _guard;
     private long _nowMs = Environment.TickCount64;
 
-    public BacklogGuardTests() => _guard = new BacklogGuard(this, 0) { BytesMax = 32 * MiB };
+    public BacklogGuardTests() => _guard = new BacklogGuard(this, 256, 0) { BytesMax = 32 * MiB };
 
     [Fact]
     public void The_limit_is_for_all_connections_together_and_spares_one_without_a_backlog()
     {
         Array.Fill(_received, 11 * MiB, 0, 4);
-        Assert.Equal([false, false, false, true], Enumerable.Range(0, 4).Select(Drops));
+        Assert.Equal([false, false, false, true], Enumerable.Range(0, 4).Select(Sheds));
         _received[4] = MiB;
-        Assert.False(Drops(4));
-        Assert.True(_guard.Drops(new ConnectionTraffic(), -1, MiB, _nowMs));
-        Assert.InRange(Enumerable.Range(0, 40).TakeWhile(i => Drops(i % 4)).Count(), 7, 8);
+        Assert.False(Sheds(4));
+        Assert.True(_guard.Sheds(new ConnectionTraffic(), -1, MiB, _nowMs));
+        Assert.InRange(Enumerable.Range(0, 40).TakeWhile(i => Sheds(i % 4)).Count(), 7, 8);
     }
 
     [Fact]
     public void The_backlog_of_a_connection_that_has_ended_counts_until_the_socket_is_empty()
     {
         (_received[0], _received[1]) = (30 * MiB, 10 * MiB);
-        Assert.False(Drops(0));
-        Assert.True(Drops(1));
+        Assert.False(Sheds(0));
+        Assert.True(Sheds(1));
         _guard.NoteEmpty();
         _received[1] += 10 * MiB;
-        Assert.False(Drops(1));
+        Assert.False(Sheds(1));
     }
 
     [Fact]
@@ -42,7 +45,32 @@ public sealed class BacklogGuardTests : IConnectionGauge
     {
         const long Seconds = 30 * 24 * 3_600;
         (_nowMs, _received[0]) = (_nowMs + (Seconds * 1_000), MiB + (Seconds * 50));
-        Assert.False(Drops(0));
+        Assert.False(Sheds(0));
+    }
+
+    [Fact]
+    public void Only_a_connection_with_more_than_256_waiting_messages_may_lose_one()
+    {
+        _received[0] = 258 * MiB;
+        Assert.Equal((true, true), (Sheds(0), _guard.MayDrop(_traffic[0])));
+        Assert.Equal((true, false), (Sheds(0), _guard.MayDrop(_traffic[0])));
+    }
+
+    [Fact]
+    public void A_text_command_is_refused_in_the_text_form() => Assert.Equal(
+        "error: too many requests are waiting; nothing was written. Try again later."u8.ToArray(),
+        ZmqClientTransport.RefusalOf(Encoding.UTF8.GetBytes($"set-k-{new string('v', 600)}"), mayDrop: true));
+
+    [Fact]
+    public void Each_request_of_a_full_batch_is_refused_unless_the_frame_may_be_dropped()
+    {
+        Request[] batch = [.. Enumerable.Range(1, 8_192).Select(i => new Request { Id = ulong.MaxValue - (ulong)i })];
+        byte[] frame = new Requests { Requests_ = { batch } }.ToByteArray();
+        Assert.Null(ZmqClientTransport.RefusalOf(frame, mayDrop: true));
+        Assert.Equal(
+            batch.Select(request => (request.Id, Code.Overloaded)),
+            Responses.Parser.ParseFrom(ZmqClientTransport.RefusalOf(frame, mayDrop: false)).Responses_
+                .Select(response => (response.Id, response.Code)));
     }
 
     ulong IConnectionGauge.Identify(int descriptor) => 1;
@@ -57,5 +85,5 @@ public sealed class BacklogGuardTests : IConnectionGauge
 
     void IConnectionGauge.End(int descriptor) => throw new NotSupportedException();
 
-    private bool Drops(int connection) => _guard.Drops(_traffic[connection], connection, MiB, _nowMs);
+    private bool Sheds(int connection) => _guard.Sheds(_traffic[connection], connection, MiB, _nowMs);
 }
