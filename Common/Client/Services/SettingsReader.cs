@@ -59,12 +59,8 @@ internal static class SettingsReader
         int SourceOf(IConfigurationSection one) =>
             Array.FindLastIndex(sources, source => source.TryGet(one.Path, out _));
         int last = SourceOf(setting);
-        if (items.Any(item => SourceOf(item) == last))
-        {
-            throw new FormatException(
-                $"{setting.Path}: it is given as a string and as an array, and neither is later. Use one of the forms");
-        }
-        string[] later = [.. items.Where(item => SourceOf(item) > last).Select(item => item.Value!)];
+        // If neither form is known to be later, the array wins.
+        string[] later = [.. items.Where(item => SourceOf(item) >= last).Select(item => item.Value!)];
         return later.Length > 0 ? later : [setting.Value];
     }
 

@@ -89,8 +89,8 @@ public sealed class ChorusClientServicesTests
     [InlineData("Servers=c:1|Servers:0=a:1 Servers:1=b:1", "a:1 b:1")]
     [InlineData("Servers:0=a:1 Servers:1=b:1|Servers=c:1|Servers:0=d:1", "d:1")]
     [InlineData("Servers:0=a:1|Servers=", "a:1")]
-    [InlineData("Servers:0=a:1 Servers=c:1", null)]
-    public void The_later_source_wins_whichever_form_a_list_has(string sources, string? servers)
+    [InlineData("Servers:0=a:1 Servers=c:1", "a:1")]
+    public void The_later_source_wins_whichever_form_a_list_has(string sources, string servers)
     {
         using var configuration = new ConfigurationManager();
         foreach (string source in $"Timeout=1m30s|{sources}".Split('|'))
@@ -98,12 +98,9 @@ public sealed class ChorusClientServicesTests
             configuration.AddInMemoryCollection(source.Split(' ').Select(setting => setting.Split('='))
                 .ToDictionary(pair => $"Chorus:{pair[0]}", pair => (string?)pair[1]));
         }
-        ChorusClientOptions Read() =>
+        ChorusClientOptions read =
             SettingsReader.Read(configuration.GetSection("Chorus"), new ChorusClientOptions { Servers = [] });
-        if (servers is null)
-            Assert.Throws<FormatException>(Read);
-        else
-            Assert.Equal((servers, 90), (string.Join(' ', Read().Servers), Read().Timeout.TotalSeconds));
+        Assert.Equal((servers, 90), (string.Join(' ', read.Servers), read.Timeout.TotalSeconds));
     }
 
     private static ServiceProvider Provide(params (string Name, string Value)[] settings)
