@@ -47,6 +47,7 @@ internal static class Https
         if (tls?.Validity is not { } validity)
             return;
         set.Add("chorus_tls_certificate_start_time_seconds", validity.Start.ToUnixTimeSeconds());
+        set.Add("chorus_tls_certificate_renewal_time_seconds", validity.Renewal.ToUnixTimeSeconds());
         set.Add("chorus_tls_certificate_expiry_time_seconds", validity.Expiry.ToUnixTimeSeconds());
     }
 

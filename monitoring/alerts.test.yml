@@ -222,12 +222,28 @@ tests:
     promql_expr_test:
       - {expr: *firing, eval_time: 8m, exp_samples: [
           {labels: '{alertname="ChorusMemoryQuotaNear",severity="warning"}', value: 1}]}
+  - name: a certificate that lives for an hour is not renewed
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x60'}
+      - {series: 'chorus_tls_certificate_start_time_seconds{job="chorus",instance="a"}', values: '0x60'}
+      - {series: 'chorus_tls_certificate_renewal_time_seconds{job="chorus",instance="a"}', values: '2700x60'}
+      - {series: 'chorus_tls_certificate_expiry_time_seconds{job="chorus",instance="a"}', values: '3600x60'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 44m, exp_samples: []}
+      - {expr: *firing, eval_time: 50m, exp_samples: [
+          {labels: '{alertname="ChorusCertificateExpires",severity="warning"}', value: 1}]}
+      - {expr: *firing, eval_time: 56m, exp_samples: [
+          {labels: '{alertname="ChorusCertificateExpires",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusCertificateInvalid",severity="critical"}', value: 1}]}
+
   - name: a certificate nears its end, and its successor is not valid yet
     interval: 1m
     input_series:
       - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
       - {series: 'chorus_tls_certificate_expiry_time_seconds{job="chorus",instance="a"}', values: '9000000x9 86400x9 7200x9 9000000x9'}
-      - {series: 'chorus_tls_certificate_start_time_seconds{job="chorus",instance="a"}', values: '0x29 3600x9'}
+      - {series: 'chorus_tls_certificate_start_time_seconds{job="chorus",instance="a"}', values: '-9000000x29 3600x9'}
+      - {series: 'chorus_tls_certificate_renewal_time_seconds{job="chorus",instance="a"}', values: '7790400x9 -1123200x9 -1202400x9 7790400x9'}
     promql_expr_test:
       - {expr: *firing, eval_time: 5m, exp_samples: []}
       - {expr: *firing, eval_time: 15m, exp_samples: [

@@ -184,20 +184,21 @@ groups:
             Check the clocks of all members. If they are right, one was wrong earlier, and the log corrects itself by
             15 s a minute.
       - alert: ChorusCertificateExpires
-        expr: chorus_tls_certificate_expiry_time_seconds - time() < 14 * 86400
+        expr: chorus_tls_certificate_renewal_time_seconds < time()
         labels: {severity: warning}
         annotations:
-          summary: "A certificate in the TLS chain of {{ $labels.instance }} expires within 14 days"
+          summary: "A certificate in the TLS chain of {{ $labels.instance }} expires soon"
           description: Client doctor names it. Replace it in the file of -tls-cert; the server needs no restart.
       # Before the expiry, because Prometheus itself refuses the certificate afterwards.
       - alert: ChorusCertificateInvalid
         expr: >-
-          chorus_tls_certificate_expiry_time_seconds - time() < 6 * 3600
+          chorus_tls_certificate_expiry_time_seconds - time() < clamp_max(
+            (chorus_tls_certificate_expiry_time_seconds - chorus_tls_certificate_start_time_seconds) / 8, 6 * 3600)
           or chorus_tls_certificate_start_time_seconds > time()
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "A certificate in the TLS chain of {{ $labels.instance }} is not valid, or expires within 6 hours"
+          summary: "A certificate in the TLS chain of {{ $labels.instance }} is not valid, or is about to expire"
           description: Client doctor names it. Replace it, or if it is not valid yet, check the clocks.
       - alert: ChorusGreetingRefused
         expr: increase(chorus_connections_foreign_total[5m]) > 0

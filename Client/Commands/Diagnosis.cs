@@ -114,7 +114,8 @@ internal static class Diagnosis
         Status[] measured = [.. nodes.Where(node => node.MemoryQuotaBytes > 0 || node.Limits.ContainsKey("-keymax"))];
         double[] quotas =
             [.. measured.Select(node => node.MemoryQuotaBytes > 0 ? node.MemoryQuotaBytes : double.MaxValue)];
-        if (quotas.Length > 0 && quotas.Min() < QuotaLikeness * quotas.Max())
+        if (quotas.Length > 0 && quotas.Min() < QuotaLikeness * quotas.Max()
+            && nodes.Max(node => node.StateBytes) >= QuotaShareMax * quotas.Min())
         {
             string? variants = Variants(measured.Select(
                 node => (node.Id, node.MemoryQuotaBytes > 0 ? ShardText.Size(node.MemoryQuotaBytes) : "none")));

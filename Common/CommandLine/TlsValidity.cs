@@ -6,8 +6,7 @@ namespace Chorus.Common.Hosting;
 /// <summary>When the certificates of a server are valid. Clients refuse a chain unless all of it is.</summary>
 internal sealed class TlsValidity
 {
-    /// <summary>An expiry is reported this long before, as by the alerts.</summary>
-    public static readonly TimeSpan Notice = TimeSpan.FromDays(14);
+    private static readonly TimeSpan NoticeMax = TimeSpan.FromDays(14);
 
     private readonly Period[] _sent;
     private readonly Period[] _needed;
@@ -32,17 +31,21 @@ internal sealed class TlsValidity
     /// <summary>When the first certificate that is sent expires.</summary>
     public DateTimeOffset Expiry => _sent.Min(one => one.Until);
 
+    /// <summary>When the first certificate that is sent is due for renewal.</summary>
+    public DateTimeOffset Renewal => _sent.Min(one => one.Renewal);
+
     /// <summary>What is most urgent; null if all certificates are valid, and will be for a while.</summary>
     public TlsProblem? ProblemAt(DateTimeOffset now)
     {
         Period first = _needed.MinBy(one => one.Until)!, last = _needed.MaxBy(one => one.From)!;
+        Period? due = _needed.Where(one => now > one.Renewal).MinBy(one => one.Until);
         const string Renew = "Replace it in that file; the server needs no restart";
         return now > first.Until ? new($"{first}, so connections fail", Renew, IsInvalid: true)
             : now < last.From ? new(
                 $"{last}, so connections fail",
                 "Check the clocks of this machine and of the CA, or use the previous certificate until then",
                 IsInvalid: true)
-            : now + Notice > first.Until ? new($"{first.Name} expires at {Text(first.Until)}", Renew, IsInvalid: false)
+            : due is not null ? new($"{due.Name} expires at {Text(due.Until)}", Renew, IsInvalid: false)
             : null;
     }
 
@@ -51,6 +54,10 @@ internal sealed class TlsValidity
 
     private sealed record Period(string Name, DateTimeOffset From, DateTimeOffset Until)
     {
+        // Tools renew a short-lived certificate when about a third of its life is left.
+        public DateTimeOffset Renewal =>
+            Until - ((Until - From) / 4 is var part && part < NoticeMax ? part : NoticeMax);
+
         public static Period Of(string kind, X509Certificate2 certificate, string file) => new(
             $"the TLS {kind} {certificate.Subject} in {file}", certificate.NotBefore.ToUniversalTime(),
             certificate.NotAfter.ToUniversalTime());

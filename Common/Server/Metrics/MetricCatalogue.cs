@@ -55,6 +55,8 @@ public static class MetricCatalogue
         new("chorus_buffer_refusals_total", MetricKind.Counter, "", "Buffers that were refused at that limit."),
         new("chorus_tls_certificate_start_time_seconds", MetricKind.Gauge, "",
             "When the whole chain of -tls-cert became or becomes valid, in seconds since 1970."),
+        new("chorus_tls_certificate_renewal_time_seconds", MetricKind.Gauge, "",
+            "When a certificate in the chain of -tls-cert is due for renewal, in seconds since 1970."),
         new("chorus_tls_certificate_expiry_time_seconds", MetricKind.Gauge, "",
             "When the first certificate in the chain of -tls-cert expires, in seconds since 1970."),
         new("chorus_memory_quota_refusals_total", MetricKind.Counter, "", "Writes refused at the memory quota."),

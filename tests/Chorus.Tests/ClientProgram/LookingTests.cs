@@ -126,9 +126,9 @@ public sealed class LookingTests : IDisposable
         foreach (Status node in _program.Cluster.Statuses.Values)
             (node.Limits["-valuemax"], node.Limits["-election"], node.MemoryQuotaBytes) = (1_000, 300, 100 << 20);
         Status second = _program.Cluster.Statuses[AddressOf("b")];
-        second.MemoryQuotaBytes = 99 << 20;
+        second.MemoryQuotaBytes = 50 << 20;
         Assert.Equal(0, _program.Run("doctor", "-servers", ":11000"));
-        (second.Limits["-valuemax"], second.MemoryQuotaBytes) = (500, 50 << 20);
+        (second.Limits["-valuemax"], second.StateBytes) = (500, 45 << 20);
         (second.TlsProblem, second.TlsCure) = ("the certificate expires", "Replace it");
         Assert.Equal(4, _program.Run("doctor", "-servers", ":11000"));
         Assert.Contains("-valuemax differs between its members: 1000 (a, c), 500 (b)", _program.Out);

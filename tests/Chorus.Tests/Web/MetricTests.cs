@@ -39,6 +39,7 @@ public sealed partial class MetricTests
         LoggerMetrics.AddTo(set, Logger());
         // The web server adds these.
         set.Add("chorus_tls_certificate_start_time_seconds", 0);
+        set.Add("chorus_tls_certificate_renewal_time_seconds", 0);
         set.Add("chorus_tls_certificate_expiry_time_seconds", 0);
         Repository.Expect(
             "Add the metric to MetricCatalogue and docs/metrics.md, or remove it there.",

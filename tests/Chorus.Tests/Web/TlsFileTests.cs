@@ -129,7 +129,11 @@ public sealed class TlsFileTests : IDisposable
 
         Assert.InRange(tls.Validity.Expiry, now, now.AddDays(1));
         Assert.InRange(tls.Validity.Start, now.AddDays(-2), now);
-        Assert.Matches("intermediate certificate CN=issuer .* expires at", tls.Problem!.Cause);
+        Assert.Equal(tls.Validity.Expiry.AddHours(-12), tls.Validity.Renewal);
+        Assert.Null(tls.Problem);
+        Assert.Matches(
+            "intermediate certificate CN=issuer .* expires at",
+            tls.Validity.ProblemAt(tls.Validity.Expiry.AddHours(-11))!.Cause);
         Assert.Empty(_log.Warnings);
         Assert.Matches("CN=issuer .* connections fail", tls.Validity.ProblemAt(now.AddDays(2))!.Cause);
         Assert.Contains("clocks", tls.Validity.ProblemAt(now.AddDays(-2))!.Cure, StringComparison.Ordinal);
