@@ -9,8 +9,8 @@ using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 namespace Chorus.Doors;
 
 /// <summary>
-/// Limits the requests that the front doors have under way at the store. Each group has its own share of the limits,
-/// so that requests for a group that is down leave room for the others. Thread-safe.
+/// Limits the requests that the front doors have under way at the store. A group that does not answer is held to its
+/// share of the limits, so that its requests leave room for the others. Thread-safe.
 /// </summary>
 /// <param name="groups">Where the requests go.</param>
 /// <param name="limits">For all groups together.</param>
@@ -21,6 +21,7 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
     // A listing keeps the pages of the groups that have answered while it waits for the last one.
     private const int ListingBytes = 256 << 10;
 
+    private readonly ReadTurns _turns = new(limits.Reads);
     private volatile Shares _shares = new(1, []);
 
     // A group without a leader still answers stale reads and fetches, and a fetch may wait for the disk.
@@ -80,8 +81,8 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
         Shares shares = _shares;
         Share share = shares.OfLane.GetOrAdd(
             (group?.ClusterId, lane),
-            static (key, all) => new Share(all.Limits, all.GroupCount * (key.Lane == Lane.Leader ? 1 : 2)),
-            (Limits: limits, shares.GroupCount));
+            static (key, all) => new Share(all.Limits, all.GroupCount * (key.Lane == Lane.Leader ? 1 : 2), all.Clock),
+            (Limits: limits, shares.GroupCount, Clock: groups));
         long bytes = ((long)BodyBudget.Copies * body.Length)
             + (KvCommandView.OperationOf(body.Span) is Operation.List or Operation.ReadMany ? ListingBytes : 0);
         if (!share.TryEnter(bytes, NowMs, mayRefuse: shares.GroupCount > 1))
@@ -102,11 +103,9 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
     }
 
     private async ValueTask<ClientResult> ReadInTurnAsync(
-        SemaphoreSlim turns, ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call)
+        ReadTurns.Holder holder, ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call)
     {
-        Task<bool> turn = turns.WaitAsync(limits.Patience, call.Cancellation);
-        await ((Task)turn).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (turn is not { IsCompletedSuccessfully: true, Result: true })
+        if (!await _turns.TakeAsync(holder, limits.Patience, call.Cancellation).ConfigureAwait(false))
             return Overloaded(group, "too many reads are waiting");
         try
         {
@@ -114,20 +113,28 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
         }
         finally
         {
-            turns.Release();
+            _turns.Release(holder);
         }
     }
 
     private sealed record Shares(int GroupCount, ConcurrentDictionary<(ByteString? Group, Lane Lane), Share> OfLane);
 
-    private sealed class Share(GroupLimits limits, int divisor)
+    private sealed class Share
     {
         private readonly Lock _lock = new();
+        private readonly GroupLimits _limits;
+        private readonly int _divisor;
         private int _requests;
         private long _bytes;
         private long? _silentSinceMs;
 
-        public SemaphoreSlim Turns { get; } = new(Math.Max(TurnsMin, limits.Reads / divisor));
+        public Share(GroupLimits limits, int divisor, IShardNetwork clock)
+        {
+            (_limits, _divisor) = (limits, divisor);
+            Turns = new ReadTurns.Holder(Math.Max(TurnsMin, limits.Reads / divisor), () => IsSilent(clock.NowMs));
+        }
+
+        public ReadTurns.Holder Turns { get; }
 
         public bool TryEnter(long bytes, long nowMs, bool mayRefuse)
         {
@@ -135,8 +142,9 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
             {
                 _silentSinceMs ??= nowMs;
                 // One request always passes: it finds out that the group is back.
-                if (mayRefuse && _requests > 0 && nowMs - _silentSinceMs >= limits.SilenceMs
-                    && (_requests >= limits.SilentRequests / divisor || _bytes + bytes > limits.SilentBytes / divisor))
+                if (mayRefuse && _requests > 0 && IsSilent(nowMs)
+                    && (_requests >= _limits.SilentRequests / _divisor
+                        || _bytes + bytes > _limits.SilentBytes / _divisor))
                     return false;
                 (_requests, _bytes) = (_requests + 1, _bytes + bytes);
                 return true;
@@ -152,12 +160,18 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
                     _silentSinceMs = _requests > 0 ? nowMs : null;
             }
         }
+
+        private bool IsSilent(long nowMs)
+        {
+            lock (_lock)
+                return nowMs - _silentSinceMs >= _limits.SilenceMs;
+        }
     }
 }
 
 /// <summary>
-/// What a <see cref="GroupGate"/> divides equally among the groups, for requests that need a leader. Stale reads and
-/// fetches get half as much each.
+/// The limits of a <see cref="GroupGate"/>. The groups have equal shares of them for requests that need a leader, and
+/// half as much each for stale reads and for fetches.
 /// </summary>
 internal sealed record GroupLimits
 {

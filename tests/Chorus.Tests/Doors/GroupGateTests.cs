@@ -37,7 +37,9 @@ public sealed class GroupGateTests : IShardNetwork, IAsyncLifetime
     [Fact]
     public async Task Reads_for_a_group_that_is_down_take_only_its_share_of_the_turns()
     {
-        Task<ClientResult>[] reads = Many(9, () => _gate.ReadAsync(_b, Get, default));
+        Many(1, () => _gate.ReadAsync(_b, Get, default));
+        NowMs += 1_000;
+        Task<ClientResult>[] reads = Many(8, () => _gate.ReadAsync(_b, Get, default));
         Assert.Equal(4, _sentToB);
         Assert.Equal("group b: too many reads are waiting", (await reads[^1]).Message);
         Assert.True((await _gate.ReadAsync(_a, Get, default)).IsOk);
@@ -46,15 +48,44 @@ public sealed class GroupGateTests : IShardNetwork, IAsyncLifetime
         Assert.True((await _gate.ReadAsync(_b, Get, default)).IsOk);
     }
 
+    [Theory]
+    [InlineData(ReadMode.Stale)]
+    [InlineData(null)]
+    public async Task A_group_that_is_not_silent_uses_all_turns_and_others_keep_their_share(ReadMode? mode)
+    {
+        Many(9, () => _gate.ReadAsync(_b, Get, mode is { } reads ? new ShardCall(reads) : default));
+        Assert.Equal(8, _sentToB);
+        Assert.True((await _gate.ReadAsync(_a, Get, default)).IsOk);
+    }
+
+    [Fact]
+    public async Task A_turn_that_is_returned_goes_to_the_waiting_group_with_the_fewest()
+    {
+        var turns = new ReadTurns(4);
+        ReadTurns.Holder busy = new(1, () => false), other = new(1, () => false), silent = new(1, () => true);
+        Task<bool> Take(ReadTurns.Holder holder) => turns.TakeAsync(holder, Timeout.InfiniteTimeSpan, default).AsTask();
+        await Task.WhenAll(Take(busy), Take(busy), Take(busy), Take(other), Take(silent));
+        Task<bool>[] waiting = [Take(silent), Take(busy), Take(other)];
+        turns.Release(busy);
+        turns.Release(other);
+        Assert.True(await waiting[2]);
+        turns.Release(other);
+        Assert.True(await waiting[1]);
+        turns.Release(busy);
+        Assert.Equal(1, silent.Taken);
+        turns.Release(silent);
+        Assert.True(await waiting[0]);
+    }
+
     [Fact]
     public void Reads_that_wait_for_a_leader_delay_neither_stale_reads_nor_fetches()
     {
-        Many(4, () => _gate.ReadAsync(_b, Get, default));
+        Many(8, () => _gate.ReadAsync(_b, Get, default));
         Many(3, () => _gate.ReadAsync(_b, Get, new ShardCall(ReadMode.Stale)));
         Many(3, () => _gate.ReadAsync(_b, TopicCommand.Fetch("t", new TopicFetch()), default));
-        Assert.Equal(4 + 2 + 2, _sentToB);
+        Assert.Equal(8 + 2 + 2, _sentToB);
         Many(50, () => _gate.ReadAsync(_b, TopicCommand.Fetch("t", new TopicFetch { WaitMs = 1 }), default));
-        Assert.Equal(8 + 50, _sentToB);
+        Assert.Equal(12 + 50, _sentToB);
     }
 
     [Theory]
