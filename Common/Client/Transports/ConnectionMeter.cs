@@ -26,7 +26,8 @@ internal sealed class ConnectionMeter(
     // Clients that take their answers, if slowly, may have so many times as much waiting, all together.
     private const int TakingFactor = 4;
 
-    // libzmq frees the responses of a connection some time after its end. Until then that allowance is used up.
+    // libzmq frees the responses of a connection some time after its end. Until then, a connection that takes nothing
+    // from one look to the next gets no time to resume.
     private const long FreeingMs = 2_000;
 
     private readonly Dictionary<int, Line> _byDescriptor = [];
@@ -156,6 +157,7 @@ internal sealed class ConnectionMeter(
         }
         if (waiting == 0 || acknowledged != line.AcknowledgedSeen)
             line.StandsSinceMs = nowMs;
+        line.IsStanding = line.Waiting > 0 && acknowledged == line.AcknowledgedSeen;
         line.AcknowledgedSeen = acknowledged;
         _waiting += waiting - line.Waiting;
         line.Waiting = waiting;
@@ -167,7 +169,7 @@ internal sealed class ConnectionMeter(
         Line? most = null;
         foreach (Line line in _lines)
         {
-            bool mayEnd = nowMs - line.StandsSinceMs >= StandstillMs || nowMs < _strictUntilMs
+            bool mayEnd = nowMs - line.StandsSinceMs >= StandstillMs || (line.IsStanding && nowMs < _strictUntilMs)
                 || _waiting / TakingFactor > limits.WaitingBytesInAllMax;
             if (mayEnd && line.Waiting > (most?.Waiting ?? 0))
                 most = line;
@@ -226,6 +228,9 @@ internal sealed class ConnectionMeter(
         internal long Uncounted { get; set; }
 
         internal long AcknowledgedSeen { get; set; }
+
+        // Whether it acknowledged nothing between the last two looks, although responses waited.
+        internal bool IsStanding { get; set; }
 
         internal long StandsSinceMs { get; set; } = Environment.TickCount64;
     }
