@@ -17,7 +17,11 @@ internal static class SendProgress
     /// <param name="socket">Its connection; null if that is not known.</param>
     /// <param name="patience">How long the client may take nothing.</param>
     /// <exception cref="TimeoutException">The client does not read.</exception>
-    public static async Task AwaitAsync(Task write, Socket? socket, TimeSpan patience)
+    public static Task AwaitAsync(Task write, Socket? socket, TimeSpan patience) =>
+        write.IsCompleted ? write : AwaitAsync(write, patience, () => AcknowledgedOf(socket));
+
+    /// <summary>The same with any count of the bytes that the client has taken.</summary>
+    internal static async Task AwaitAsync(Task write, TimeSpan patience, Func<long> measure)
     {
         long seen = 0;
         for (int quietLooks = 0; quietLooks < Looks;)
@@ -28,13 +32,14 @@ internal static class SendProgress
                 await write.ConfigureAwait(false);
                 return;
             }
-            long acknowledged = AcknowledgedOf(socket);
+            long acknowledged = measure();
             (quietLooks, seen) = (acknowledged == seen ? quietLooks + 1 : 0, acknowledged);
         }
         throw new TimeoutException("the client does not read");
     }
 
-    private static long AcknowledgedOf(Socket? socket) => socket is not null && OperatingSystem.IsLinux()
+    /// <summary>The bytes that the client has acknowledged; 0 if that is not known.</summary>
+    internal static long AcknowledgedOf(Socket? socket) => socket is not null && OperatingSystem.IsLinux()
         && TcpConnection.TryMeasure((int)socket.SafeHandle.DangerousGetHandle(), out _, out long acknowledged)
             ? acknowledged
             : 0;

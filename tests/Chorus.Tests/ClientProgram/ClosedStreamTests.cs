@@ -15,7 +15,8 @@ public sealed class ClosedStreamTests(DoorServers servers)
     public async Task A_command_ends(string command, int code, string error)
     {
         string client = Path.Combine(AppContext.BaseDirectory, "Client.dll");
-        using Process shell = Process.Start(new ProcessStartInfo("sh", ["-c", $"dotnet \"$0\" {command}", client])
+        string[] arguments = ["-o", "pipefail", "-c", $"dotnet \"$0\" {command}", client];
+        using Process shell = Process.Start(new ProcessStartInfo("bash", arguments)
         {
             RedirectStandardError = true,
             Environment = { ["CHORUS_SERVERS"] = servers.ClientAddress },

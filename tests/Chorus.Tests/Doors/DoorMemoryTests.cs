@@ -35,22 +35,27 @@ public sealed class DoorMemoryTests
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();
-        using var client = new TcpClient { ReceiveBufferSize = 64 << 10 };
+        using var client = new TcpClient { ReceiveBufferSize = 64 << 10, ReceiveTimeout = 30_000 };
         await client.ConnectAsync((IPEndPoint)listener.LocalEndpoint);
         using Socket socket = await listener.AcceptSocketAsync();
-        TimeSpan patience = TimeSpan.FromMilliseconds(900);
-        Task waiting = SendProgress.AwaitAsync(socket.SendAsync(new byte[32 << 20]), socket, patience);
+        Task write = socket.SendAsync(new byte[32 << 20]);
         byte[] piece = new byte[32 << 10];
-        // On a thread of its own, so that a busy pool cannot make the reader pause.
-        await Task.Factory.StartNew(
-            () =>
+        int looksWhileReading = 20;
+        await Assert.ThrowsAsync<TimeoutException>(
+            () => SendProgress.AwaitAsync(write, TimeSpan.FromMilliseconds(12), ReadAndMeasure));
+        Assert.True(looksWhileReading < 0);
+
+        // The client reads in step with the looks, so that the machine's load cannot make it pause.
+        long ReadAndMeasure()
+        {
+            long before = SendProgress.AcknowledgedOf(socket);
+            if (looksWhileReading-- > 0)
             {
-                for (int i = 0; i < 100 && !((IAsyncResult)waiting).AsyncWaitHandle.WaitOne(20); i++)
+                while (SendProgress.AcknowledgedOf(socket) == before)
                     client.GetStream().ReadExactly(piece);
-                Assert.False(waiting.IsCompleted);
-            },
-            CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
-        await Assert.ThrowsAsync<TimeoutException>(() => waiting);
+            }
+            return SendProgress.AcknowledgedOf(socket);
+        }
     }
 
     [Fact]
