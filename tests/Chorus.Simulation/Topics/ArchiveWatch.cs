@@ -79,7 +79,7 @@ internal sealed class ArchiveWatch
             }
             else if (!extent.IsUnread && IsDurable(other.Messages, extent.Content))
                 return $"{Logger.Name} does not fetch {name} from {other.Name}";
-            else if (!_struck.Contains(name) && !Logger.HasLimit)
+            else if (!_struck.Contains(name) && !Logger.HasLimit && !MayBeTorn(extent.Content))
                 return $"{Logger.Name} reports {name}, which nothing has damaged";
         }
         return Shortfall();
@@ -89,6 +89,9 @@ internal sealed class ArchiveWatch
         disk.Find(content.Key.FileName, isDurable: true) is { } image && image.Durable.Length >= content.Bytes
         && ExtentPrefix.Empty(content.Key).Extend(image.Durable[..content.Bytes]) is var found
         && (content.End == content.Key.First ? found.Bytes == content.Bytes : found == content);
+
+    // Without its index, an archive must take the holes that a power failure has left for damage.
+    private bool MayBeTorn(ExtentPrefix content) => _hasLostIndex && content.End == content.Key.First;
 
     // It serves what the replicas keep, and has counted what it lacks of the rest.
     private string? Shortfall()
@@ -137,6 +140,7 @@ internal sealed class ArchiveWatch
             {
                 string name = content.Key.FileName;
                 if (!_struck.Contains(name) && !IsDurable(Logger.Messages, content)
+                    && !(MayBeTorn(content) && partition.Extents.Any(one => one.Damaged))
                     && !(Logger.HasLimit && partition.Extents.Any(one => one.Damaged)))
                     throw new Violation("an index lists what is durable", $"{Logger.Name} lists {content}");
             }

@@ -21,6 +21,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
     private readonly Dictionary<string, Archive> _loggers = [];
     private Topic _orders;
     private bool _isReplicaOld;
+    private Func<string, bool, Exception?>? _openError;
 
     public ArchiveTests()
     {
@@ -212,6 +213,135 @@ public sealed class ArchiveTests : IMessageSink, IClock
     }
 
     [Fact]
+    public void Without_an_index_a_newest_file_with_any_damaged_byte_is_kept_until_a_source_has_it()
+    {
+        Publish(3);
+        Archive other = Open("b");
+        other.CatchUp();
+        Trim(3);
+        string name = KeyOf(0).FileName;
+        for (int at = 0; at < other.Disk.Read(name).Length; at++)
+        {
+            byte[] bytes = other.Disk.Read(name);
+            bytes[at] ^= 0x10;
+            var storage = new MemoryStorage();
+            using (IStorageFile file = storage.Create(name))
+                file.Write(0, bytes);
+
+            Open("a", storage).CatchUp();
+            Archive logger = Open("a", storage);
+            logger.CatchUp();
+
+            Assert.Equal(bytes, logger.Disk.Read(name));
+            Assert.Equal([.. Numbers(0, 3 * at / bytes.Length), "Unavailable"], Read(logger));
+            logger.CatchUp("b");
+            Assert.Equal(Numbers(0, 3), Read(logger));
+            Assert.Empty(logger.State.Damaged);
+        }
+    }
+
+    [Theory]
+    [InlineData(true, 3)]
+    [InlineData(false, 3)]
+    [InlineData(true, 0)]
+    public void Without_an_index_an_unreadable_file_of_a_deleted_topic_is_kept_and_reported(bool isDenied, ulong first)
+    {
+        Archive logger = Open("a");
+        Publish(6);
+        logger.CatchUp();
+        _state.Delete(_orders, new LogIndex(1));
+        EndGrace();
+        _directories[logger.Storage].Delete(ArchiveFile.Index);
+        Exception error = isDenied ? new UnauthorizedAccessException() : new IOException();
+        _openError = (name, _) => name == KeyOf(first).FileName ? error : null;
+
+        logger = Open("a", logger.Storage);
+        logger.CatchUp();
+        Assert.Contains(KeyOf(first).FileName, logger.Worker.Repair.Files);
+        Assert.Equal([.. Numbers(0, (int)first), "Unavailable"], Read(logger));
+        _openError = null;
+        logger.CatchUp();
+
+        Assert.Equal(Numbers(0, 6), Read(logger));
+        Assert.Empty(logger.State.Damaged);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(3)]
+    public void A_file_of_another_owner_is_trouble_until_it_can_be_written(ulong first)
+    {
+        Archive logger = Open("a");
+        Publish(5);
+        logger.CatchUp();
+        Damage(logger.Storage, 0, "emptied");
+        _openError = (name, writable) =>
+            writable && name == KeyOf(first).FileName ? new UnauthorizedAccessException($"{name} is denied.") : null;
+        Publish(4);
+
+        logger = Open("a", logger.Storage);
+        logger.CatchUp();
+        Assert.Contains($"{KeyOf(first).FileName} is denied. Make the Logger's user the owner", logger.Worker.Trouble);
+        _openError = null;
+        logger.CatchUp();
+
+        Assert.Equal("", logger.Worker.Trouble);
+        Assert.Equal(Numbers(0, 9), Read(logger));
+    }
+
+    [Fact]
+    public void A_failed_sync_is_final()
+    {
+        Archive logger = Open("a");
+        logger.CatchUp();
+        Publish(1);
+        logger.Disk.SyncError = new IOException("Input/output error");
+
+        Assert.False(logger.State.MayRetry(Assert.ThrowsAny<IOException>(() => logger.CatchUp())));
+    }
+
+    [Theory]
+    [InlineData(false, 4, 0)]
+    [InlineData(true, 0, 1)]
+    public void A_topic_that_lived_while_a_logger_without_an_index_was_stopped_is_counted(
+        bool isReplicaOld, int lost, int missedTopics)
+    {
+        _isReplicaOld = isReplicaOld;
+        Archive logger = Open("a");
+        logger.CatchUp();
+        _directories[logger.Storage].Delete(ArchiveFile.Index);
+        _orders = _state.Create("job", null, MonotonicMicros++);
+        Publish(4);
+        _state.Delete(_orders, new LogIndex(1));
+        EndGrace();
+
+        logger = Open("a", logger.Storage);
+        logger.CatchUp();
+
+        Assert.Equal((lost, missedTopics), (logger.Mirror.LostTotal, logger.Mirror.MissedTopicsTotal));
+    }
+
+    [Fact]
+    public void A_long_repair_syncs_only_the_files_that_it_repairs()
+    {
+        Archive logger = Open("a");
+        Publish(3 * 13);
+        logger.CatchUp();
+        for (ulong first = 0; first < 3 * 12; first += 3)
+            Damage(logger.Storage, first, "removed");
+        logger = Open("a", logger.Storage);
+        Assert.True(logger.Worker.Repair.Work(["replica"]));
+        Publish(1);
+        logger.Mirror.Work(["replica"], []);
+        int before = logger.Disk.Syncs;
+
+        Assert.True(logger.Worker.Repair.Work(["replica"]));
+        Assert.False(logger.Worker.Repair.Work(["replica"]));
+
+        Assert.Equal((8, 0), (logger.Disk.Syncs - before, logger.Worker.Repair.DamagedCount));
+    }
+
+    [Fact]
     public void The_loss_of_the_whole_folder_is_no_gap()
     {
         Archive logger = Open("a");
@@ -393,7 +523,8 @@ public sealed class ArchiveTests : IMessageSink, IClock
     private Archive Open(string name, MemoryStorage? storage = null, long? keepBytes = null)
     {
         _directories.TryAdd(storage ??= new MemoryStorage(), new MemoryStorage());
-        var archive = new TopicArchive(_directories[storage], storage, keepBytes);
+        var disk = new GuardedDisk(this, new MessageDisk(storage));
+        var archive = new TopicArchive(_directories[storage], disk, keepBytes);
         archive.Load(UnixMicros, default);
         var worker = new ArchiveWorker(name, archive, Call, new ArchivePace(), this, NullLogger.Instance);
         return _loggers[name] = new Archive(this, storage, archive, worker, new ArchiveReads(archive));
@@ -409,10 +540,34 @@ public sealed class ArchiveTests : IMessageSink, IClock
         return response?.ToByteArray();
     }
 
+    private sealed record GuardedDisk(ArchiveTests Test, MessageDisk Disk) : IStorage
+    {
+        public long FreeBytes => Disk.FreeBytes;
+
+        public string Location => Disk.Location;
+
+        public IReadOnlyList<string> List() => Disk.List();
+
+        public IStorageFile Create(string name) => Disk.Create(name);
+
+        public IStorageFile Open(string name, bool writable) =>
+            Test._openError?.Invoke(name, writable) is { } error ? throw error : Disk.Open(name, writable);
+
+        public bool Exists(string name) => Disk.Exists(name);
+
+        public void Rename(string from, string to) => Disk.Rename(from, to);
+
+        public void Delete(string name) => Disk.Delete(name);
+
+        public void SyncDirectory() => Disk.SyncDirectory();
+    }
+
     private sealed record Archive(
         ArchiveTests Test, MemoryStorage Storage, TopicArchive State, ArchiveWorker Worker, ArchiveReads Reads)
     {
         public ArchiveMirror Mirror => Worker.Mirror;
+
+        public MessageDisk Disk => ((GuardedDisk)State.Storage).Disk;
 
         // Works for a minute, and so beyond every pause but the scrub's.
         public void CatchUp(params string[] loggers)

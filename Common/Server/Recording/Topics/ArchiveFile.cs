@@ -36,10 +36,10 @@ internal static class ArchiveFile
         using (IStorageFile file = storage.Create(temporary))
         {
             file.Write(0, bytes);
-            file.SyncDraft();
+            Sync(file.SyncDraft);
         }
         storage.Rename(temporary, name);
-        storage.SyncDirectory();
+        Sync(storage.SyncDirectory);
         return bytes.Length;
     }
 
@@ -51,6 +51,18 @@ internal static class ArchiveFile
     public static ArchiveIndex? LoadIndex(IStorage directory) => !directory.Exists(Index) ? new ArchiveIndex()
         : Load(directory, Index, ArchiveIndex.Parser) is { Version: IndexVersion } index ? index : null;
 
+    private static void Sync(Action sync)
+    {
+        try
+        {
+            sync();
+        }
+        catch (IOException error) when (error is not DiskFullException)
+        {
+            throw new FailedSyncException(error);
+        }
+    }
+
     private static T? Load<T>(IStorage storage, string name, MessageParser<T> parser)
         where T : class, IMessage<T>
     {
@@ -61,3 +73,6 @@ internal static class ArchiveFile
             : null;
     }
 }
+
+/// <summary>The sync of an <see cref="ArchiveFile"/> has failed.</summary>
+internal sealed class FailedSyncException(IOException cause) : IOException(cause.Message, cause);

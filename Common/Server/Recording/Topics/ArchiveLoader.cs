@@ -15,6 +15,7 @@ internal sealed class ArchiveLoader
     public const int FileBytesMax = 16 << 20;
 
     private readonly IStorage _storage;
+    private readonly bool _hasIndex;
     private readonly Dictionary<(ulong Files, int Number), ArchivedPartition> _partitions = [];
 
     /// <summary>Reads the folder.</summary>
@@ -23,7 +24,7 @@ internal sealed class ArchiveLoader
     /// <param name="stop">Ends it early.</param>
     public ArchiveLoader(IStorage storage, ArchiveIndex? index, CancellationToken stop)
     {
-        _storage = storage;
+        (_storage, _hasIndex) = (storage, index is { Version: > 0 });
         foreach (Entry.Partition entry in index?.Partitions ?? [])
             Add(entry);
         List<ExtentKey> keys = [];
@@ -51,14 +52,14 @@ internal sealed class ArchiveLoader
     /// <summary>The partitions with their files.</summary>
     public IReadOnlyCollection<ArchivedPartition> Partitions => _partitions.Values;
 
-    /// <summary>The extents that were damaged before, or whose files are missing or too short.</summary>
+    /// <summary>The extents that were damaged before, or whose files are missing, too short or found damaged.</summary>
     public HashSet<ArchivedExtent> Damaged { get; } = [];
 
     /// <summary>The files whose ends are not known to be on the disk.</summary>
     public List<ExtentKey> Unsettled { get; } = [];
 
     /// <summary>What the index stores about a partition.</summary>
-    public static Entry.Partition EntryOf(ArchivedPartition partition, HashSet<ArchivedExtent> damaged)
+    public static Entry.Partition EntryOf(ArchivedPartition partition, IReadOnlySet<ArchivedExtent> damaged)
     {
         var entry = new Entry.Partition
         {
@@ -110,33 +111,38 @@ internal sealed class ArchiveLoader
         if (extent is null || length > extent.Bytes)
         {
             // An emptied file has held at least a header.
-            ExtentPrefix content = isDurable || extent is { IsUnread: true }
-                ? ExtentPrefix.Empty(key) with { Bytes = Math.Max(length, BatchFrame.HeaderBytes) }
-                : ReadEnd(extent?.Content ?? ExtentPrefix.Empty(key), length);
-            partition.Next = Math.Max(partition.Next, content.End);
+            ExtentPrefix content = ExtentPrefix.Empty(key) with { Bytes = Math.Max(length, BatchFrame.HeaderBytes) };
+            ExtentPrefix valid = extent?.Content ?? ExtentPrefix.Empty(key);
+            bool isDamaged = false;
+            if (!isDurable && extent is not { IsUnread: true })
+            {
+                isDamaged = !TryReadEnd(ref valid);
+                if (!isDamaged)
+                {
+                    content = valid;
+                    Unsettled.Add(key);
+                }
+            }
+            partition.Next = Math.Max(partition.Next, valid.End);
             if (extent is not null)
                 extent.Content = content;
             else if (content.Bytes > 0)
                 partition.Extents.Insert(partition.CountWhile(one => one.Key.First < key.First), extent = new(content));
+            if (isDamaged)
+                Damaged.Add(extent!);
         }
         if (length < extent?.Bytes)
             Damaged.Add(extent);
     }
 
-    private ExtentPrefix ReadEnd(ExtentPrefix listed, int length)
+    // False if what follows the valid batches must not be cut off. What an index does not list may not have been
+    // synced, and then a power failure can leave holes anywhere in it.
+    private bool TryReadEnd(ref ExtentPrefix valid)
     {
-        Unsettled.Add(listed.Key);
-        if (length == 0)
-            return listed;
-        byte[] bytes = new byte[length - listed.Bytes];
-        try
-        {
-            using IStorageFile file = _storage.Open(listed.Key.FileName, writable: false);
-            return listed.Extend(bytes.AsSpan(0, file.Read(listed.Bytes, bytes)));
-        }
-        catch (IOException)
-        {
-            return listed;
-        }
+        if (ArchiveTail.Read(_storage, valid) is not { } bytes)
+            return false;
+        int start = valid.Bytes;
+        valid = valid.Extend(bytes);
+        return _hasIndex || ArchiveTail.IsTorn(valid, bytes.AsSpan(valid.Bytes - start));
     }
 }

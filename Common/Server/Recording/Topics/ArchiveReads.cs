@@ -78,11 +78,14 @@ internal sealed class ArchiveReads(TopicArchive archive)
             && partition.CountWhile(one => one.FirstMicros(archive.Storage) < fetch.NotBeforeMicros) - 1 is var last
             && last >= at)
             (at, _page.Next) = (last, Math.Max(fetch.Offset, extents[last].Key.First));
-        for (; at < extents.Count && extents[at].Key.First <= _page.Next && _page.Next < partition.Next; at++)
+        // Where a damaged last file ends is not known.
+        bool isEndKnown = extents is not [.., { IsUnread: true } newest] || !archive.Damaged.Contains(newest);
+        for (; at < extents.Count && extents[at].Key.First <= _page.Next
+            && (_page.Next < partition.Next || !isEndKnown); at++)
         {
             if (!_reader.TryFill(extents[at].Key, extents[at].Bytes, _page))
             {
-                archive.Damaged.Add(extents[at]);
+                archive.NoteDamaged(extents[at]);
                 rest.State = _page.Next > fetch.Offset ? PageState.Ok : PageState.Unavailable;
                 return;
             }

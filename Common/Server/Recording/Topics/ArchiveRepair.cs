@@ -1,4 +1,5 @@
 using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
@@ -19,7 +20,7 @@ internal sealed class ArchiveRepair(
     private const long PatienceMicros = 4_000_000;
 
     private readonly Queue<ArchivedExtent> _untried = new();
-    private HashSet<ArchivedExtent> _known = [];
+    private Exception? _errorOfPass;
     private long _pauseMicros;
     private long _retryAtMicros;
     private volatile string _files = "";
@@ -30,52 +31,71 @@ internal sealed class ArchiveRepair(
     /// <summary>Names them; empty if there are none. Any thread.</summary>
     public string Files => _files;
 
+    /// <summary>Why a file could not be written when it was last tried; null if all could.</summary>
+    public Exception? Error { get; private set; }
+
     /// <summary>Takes note of new damage, and tries some files whose turn it is.</summary>
     /// <param name="sources">Transfer addresses of replicas and Loggers.</param>
     /// <returns>Whether another round should follow at once.</returns>
     public bool Work(IReadOnlyList<string> sources)
     {
         Note();
-        if (_untried.Count == 0 && _known.Count > 0 && clock.MonotonicMicros >= _retryAtMicros)
-        {
-            // The oldest are the next that the replicas trim.
-            foreach (ArchivedExtent extent in _known.OrderBy(extent => extent.Key.FileName, StringComparer.Ordinal))
-                _untried.Enqueue(extent);
-            _pauseMicros = Math.Clamp(2 * _pauseMicros, PauseMicrosMin, PauseMicrosMax);
-        }
+        if (_untried.Count == 0 && DamagedCount > 0 && clock.MonotonicMicros >= _retryAtMicros)
+            BeginPass();
         if (_untried.Count == 0)
             return false;
-        // A file that was removed or replaced may still be open.
-        archive.Flush();
         for (int i = 0; i < FilesPerRound && _untried.TryDequeue(out ArchivedExtent? extent); i++)
         {
             _retryAtMicros = clock.MonotonicMicros + _pauseMicros;
-            if (archive.Has(extent))
-                Repair(extent, sources);
+            try
+            {
+                if (archive.Has(extent))
+                    Repair(extent, sources);
+            }
+            catch (Exception error) when (error is not DiskFullException && archive.MayRetry(error))
+            {
+                Error = _errorOfPass = error;
+            }
         }
         Note();
-        if (_untried.Count == 0 && _known.Count > 0 && _pauseMicros >= PatienceMicros)
+        if (_untried.Count > 0)
+            return true;
+        Error = _errorOfPass;
+        if (DamagedCount > 0 && Error is null && _pauseMicros >= PatienceMicros)
             logger.ArchiveDamaged(name, _files, archive.IndexPath);
-        return _untried.Count > 0;
+        return false;
     }
 
-    private void Note()
+    private void BeginPass()
     {
-        HashSet<ArchivedExtent> before = _known;
+        // A file that was removed or replaced may still be open.
+        archive.Flush();
         lock (archive.Lock)
         {
-            if (archive.Damaged.SetEquals(before))
-                return;
-            _known = [.. archive.Damaged];
+            // The oldest are the next that the replicas trim.
+            foreach (ArchivedExtent extent in archive.Damaged)
+                _untried.Enqueue(extent);
         }
-        (DamagedCount, _files) = (_known.Count, Describe(_known));
-        archive.NoteChange();
-        if (_known.Except(before).ToArray() is not [_, ..] found)
+        (_pauseMicros, _errorOfPass) = (Math.Clamp(2 * _pauseMicros, PauseMicrosMin, PauseMicrosMax), null);
+    }
+
+    // Runs in every round, so its time must not grow with the damage that is known.
+    private void Note()
+    {
+        bool wasWhole = DamagedCount == 0;
+        List<ArchivedExtent> found = archive.TakeNewDamage();
+        lock (archive.Lock)
+            (DamagedCount, _files) = (archive.Damaged.Count, Describe(archive.Damaged));
+        if (DamagedCount == 0)
+            Error = _errorOfPass = null;
+        if (found.Count == 0)
             return;
+        archive.NoteChange();
         logger.ArchiveFindsDamage(name, Describe(found));
         (_pauseMicros, _retryAtMicros) = (0, 0);
-        // So that a restart knows it, too.
-        archive.Save();
+        // So that a restart knows it, too. Further damage waits for the next regular index.
+        if (wasWhole)
+            archive.Save();
     }
 
     private string Describe(IReadOnlyCollection<ArchivedExtent> extents) =>
@@ -87,18 +107,25 @@ internal sealed class ArchiveRepair(
         ExtentKey key = extent.Key;
         ExtentPrefix content =
             extent.IsUnread ? copier.Complete(key, ArchiveLoader.FileBytesMax, sources) : extent.Content;
-        bool isWhole = extent.IsUnread
-            ? content.Bytes >= extent.Bytes
-                || content.End == archive.Find(key.Files, key.Partition)!.FirstAfter(key.First)
-            : copier.TryComplete(content, sources);
+        bool isWhole = extent.IsUnread ? IsAllOf(extent, content) : copier.TryComplete(content, sources);
         // Not every file system lets the verification read past the page cache.
         isWhole = isWhole && ExtentCopier.Rewrite(archive.Storage, archive.Writer, key, content.Bytes) == content;
         archive.Writer.SyncFile(key);
         if (!isWhole)
             return;
-        archive.Describe(extent, content);
-        lock (archive.Lock)
-            archive.Damaged.Remove(extent);
+        archive.NoteRepaired(extent, content);
         logger.ArchiveRepaired(name, archive.PathOf(key));
+    }
+
+    // Whether cutting a file of unknown content after its valid batches loses nothing.
+    private bool IsAllOf(ArchivedExtent extent, ExtentPrefix valid)
+    {
+        ArchivedPartition partition = archive.Find(extent.Key.Files, extent.Key.Partition)!;
+        bool isLast = partition.Extents[^1] == extent;
+        if (!isLast && valid.End == partition.FirstAfter(extent.Key.First))
+            return true;
+        return valid.Bytes > 0 && ArchiveTail.Read(archive.Storage, valid) is { } rest
+            && valid.Bytes + rest.Length >= extent.Bytes
+            && (isLast ? ArchiveTail.IsTorn(valid, rest) : rest.Length == 0);
     }
 }

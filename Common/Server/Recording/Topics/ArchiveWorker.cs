@@ -18,8 +18,8 @@ internal sealed record ArchivePace
 }
 
 /// <summary>
-/// Decides when an archive is filled, checked, repaired and flushed. Used by one thread; blocks. A full disk only
-/// delays it. After any other <see cref="IOException"/> it must not be called again: that may have been a failed sync.
+/// Decides when an archive is filled, checked, repaired and flushed. Used by one thread; blocks. A full disk or an
+/// error of a file only delays it. It throws if a sync has failed, and must not be called again then.
 /// </summary>
 internal sealed class ArchiveWorker
 {
@@ -43,7 +43,8 @@ internal sealed class ArchiveWorker
     private long _askedAtMicros = long.MinValue / 2;
     private long _flushAtMicros;
     private long _saveAtMicros;
-    private volatile bool _isDiskFull;
+    private bool _isDiskFull;
+    private volatile string _trouble = "";
 
     /// <summary>Does nothing yet.</summary>
     /// <param name="name">The name of the Logger.</param>
@@ -69,9 +70,17 @@ internal sealed class ArchiveWorker
     public ArchiveRepair Repair { get; }
 
     /// <summary>Why nothing is archived, with the cure; empty if there is no reason. Any thread.</summary>
-    public string Trouble => _isDiskFull
-        ? "cannot archive messages, because the disk is full. Make room or lower -keep, and it resumes"
-        : "";
+    public string Trouble => _trouble;
+
+    /// <summary>The <see cref="Trouble"/> that an error of a file means.</summary>
+    public static string TroubleOf(Exception error) => error switch
+    {
+        DiskFullException =>
+            "cannot archive messages, because the disk is full. Make room or lower -keep, and it resumes",
+        UnauthorizedAccessException => $"cannot archive messages: {error.Message.TrimEnd('.')}. Make the Logger's "
+            + "user the owner of that file and its folder, with permission to read and write, and it resumes",
+        _ => $"cannot archive messages: {error.Message.TrimEnd('.')}. Check the file and the disk, and it resumes",
+    };
 
     /// <summary>What the archive lacks, for operators. Any thread.</summary>
     public IEnumerable<string> Notices()
@@ -95,31 +104,38 @@ internal sealed class ArchiveWorker
         bool hasMore = false;
         // The limit comes first, since it may cover files that are missing.
         _archive.Trim();
-        bool hasRoom = HasRoomFor(() => _scrub.Work(all)) & HasRoomFor(() => hasMore = Repair.Work(all))
-            & HasRoomFor(() => hasMore |= near.Count > 0 && IsDue(recorded) && Mirror.Work(near, loggers))
-            & HasRoomFor(Store);
-        bool wasFull = _isDiskFull;
-        _isDiskFull = !hasRoom;
-        if (!hasRoom && !wasFull)
-            _logger.ArchiveStops(_name, Trouble);
-        else if (hasRoom && wasFull)
+        Exception?[] errors =
+        [
+            // Only with an index may a start cut off all that a power failure has torn.
+            _archive.IndexBytes == 0 ? Try(_archive.Save) : null,
+            Try(() => _scrub.Work(all)),
+            Try(() => hasMore = Repair.Work(all)),
+            Try(() => hasMore |= near.Count > 0 && IsDue(recorded) && Mirror.Work(near, loggers)),
+            Try(Store),
+        ];
+        _isDiskFull = errors.Any(error => error is DiskFullException);
+        Exception? first = errors.FirstOrDefault(error => error is not null);
+        (string before, _trouble) = (_trouble, (first ?? Repair.Error) is { } cause ? TroubleOf(cause) : "");
+        if (_trouble.Length > 0 && before.Length == 0)
+            _logger.ArchiveStops(_name, _trouble);
+        else if (_trouble.Length == 0 && before.Length > 0)
             _logger.ArchiveResumes(_name);
-        return hasMore && hasRoom;
+        return hasMore && first is null;
     }
 
     /// <summary>Makes everything durable, before the process ends.</summary>
-    public void Finish() => HasRoomFor(_archive.Save);
+    public void Finish() => Try(_archive.Save);
 
-    private static bool HasRoomFor(Action work)
+    private Exception? Try(Action work)
     {
         try
         {
             work();
-            return true;
+            return null;
         }
-        catch (DiskFullException)
+        catch (Exception error) when (_archive.MayRetry(error))
         {
-            return false;
+            return error;
         }
     }
 

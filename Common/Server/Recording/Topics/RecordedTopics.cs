@@ -16,6 +16,7 @@ namespace Chorus.Common.Hosting;
 internal sealed class RecordedTopics : ITopicSource, IDisposable
 {
     private const int TickMs = 200;
+    private const int LoadRetryMs = 2_000;
 
     private readonly string _name;
     private readonly TopicArchive _archive;
@@ -44,7 +45,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     /// <summary>Serves the archive.</summary>
     public ArchiveReads Reads { get; }
 
-    /// <summary>How the disk has failed; null while it has not. Nothing is written after that.</summary>
+    /// <summary>How a sync has failed; null while none has. Nothing is written after that.</summary>
     public ChorusException? Failure => _failure;
 
     /// <summary>Says whom to copy from.</summary>
@@ -93,8 +94,8 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         try
         {
             new IoRetry(() => !_stop.IsCancellationRequested).Enter();
-            foreach (string path in archive.Load(_clock.UnixMicros, _stop.Token))
-                _logger.ArchiveFileDamaged(_name, path);
+            while (!TryLoad())
+                Pause(LoadRetryMs);
             while (_view.Extent is null)
                 Pause();
             using var pump = new Pump(context, _clock, _stop.Token);
@@ -104,7 +105,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         catch (OperationCanceledException)
         {
         }
-        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        catch (IOException error) when (!archive.MayRetry(error))
         {
             _logger.ArchiveStops(_name, $"no longer archives messages: {error.Message}");
             _failure = ChorusException.Failed(
@@ -117,6 +118,26 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             // The record goes on, and what is archived is still served.
             _trouble = $"no longer archives messages: {error.Message}. Restart the Logger";
             _logger.ArchiveStops(_name, _trouble);
+        }
+    }
+
+    private bool TryLoad()
+    {
+        try
+        {
+            foreach (string path in _archive.Load(_clock.UnixMicros, _stop.Token))
+                _logger.ArchiveFileDamaged(_name, path);
+            if (_trouble.Length > 0)
+                _logger.ArchiveResumes(_name);
+            _trouble = "";
+            return true;
+        }
+        catch (Exception error) when (_archive.MayRetry(error))
+        {
+            (string before, _trouble) = (_trouble, ArchiveWorker.TroubleOf(error));
+            if (_trouble != before)
+                _logger.ArchiveStops(_name, _trouble);
+            return false;
         }
     }
 
@@ -138,9 +159,9 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         }
     }
 
-    private void Pause()
+    private void Pause(int ms = TickMs)
     {
-        _stop.Token.WaitHandle.WaitOne(TickMs);
+        _stop.Token.WaitHandle.WaitOne(ms);
         _stop.Token.ThrowIfCancellationRequested();
     }
 

@@ -26,6 +26,11 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
 
     // Trimmed files that the stored index still lists, and their length.
     private readonly Dictionary<ExtentKey, int> _garbage = [];
+    private readonly SortedSet<ArchivedExtent> _damaged = new(Comparer<ArchivedExtent>.Create((one, other) =>
+        (one.Key.Files, one.Key.Partition, one.Key.First)
+            .CompareTo((other.Key.Files, other.Key.Partition, other.Key.First))));
+
+    private List<ArchivedExtent> _newDamage = [];
     private bool _hasUnsavedTopics;
     private bool _hasUnsavedIndex;
     private bool _hasUnflushed;
@@ -75,8 +80,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>The length of all files. May be read without the lock.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>The extents whose files are damaged or missing. Readers add to it, too.</summary>
-    public HashSet<ArchivedExtent> Damaged { get; } = [];
+    /// <summary>The extents whose files are damaged or missing, oldest first. Readers add to it, too.</summary>
+    public IReadOnlySet<ArchivedExtent> Damaged => _damaged;
 
     /// <summary>Finds a partition.</summary>
     public ArchivedPartition? Find(ulong files, int number) => _partitions.GetValueOrDefault((files, number));
@@ -96,6 +101,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     {
         ArchiveIndex? index = ArchiveFile.LoadIndex(directory);
         TopicList? catalog = ArchiveFile.LoadCatalog(storage);
+        bool hasCatalog = storage.Exists(ArchiveFile.Catalog);
         var loader = new ArchiveLoader(storage, TopicMutants.ArchiveIndexIgnored ? null : index, stop);
         lock (Lock)
         {
@@ -103,13 +109,15 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
                 _partitions[(partition.Files, partition.Number)] = partition;
             foreach (TopicInfo topic in (index?.Topics ?? []).Concat(catalog?.Topics ?? []))
                 Add(topic);
-            Damaged.UnionWith(loader.Damaged);
+            _damaged.UnionWith(loader.Damaged);
+            _newDamage = [.. _damaged];
             loader.Unsettled.ForEach(key => _unsettled[key] = true);
             Bytes = Partitions.SelectMany(partition => partition.Extents).Sum(extent => (long)extent.Bytes);
             LastId = Partitions.Select(one => one.Files).Concat(Topics.Select(one => one.Id))
                 .Append(index?.LastId ?? 0).Max();
-            // The id of a topic is the time of its creation.
-            SinceId = index is { Version: > 0 } ? index.SinceId : (ulong)Math.Max(unixMicros, 0);
+            // The id of a topic is the time of its creation. An archive without an index need not be a new one.
+            SinceId = index is { Version: > 0 } ? index.SinceId
+                : Math.Min((ulong)Math.Max(unixMicros, 0), hasCatalog || LastId > 0 ? LastId : ulong.MaxValue);
             DeletedAfter = index?.DeletedAfter ?? 0;
             _hasUnsavedTopics = catalog?.Topics.Count != Topics.Count;
             IsLoaded = _hasUnsavedIndex = true;
@@ -179,7 +187,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         {
             after = copier.Copy(before, (int)wanted.Bytes, sources);
         }
-        catch (DiskFullException)
+        catch (IOException)
         {
             _unsettled.TryAdd(key, false);
             throw;
@@ -196,9 +204,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
                     partition.CountWhile(other => other.Key.First < key.First), extent = new ArchivedExtent(before));
             }
             Describe(extent, after);
-            partition.Next = Math.Max(partition.Next, after.End);
             if (copier.WasCut)
-                Damaged.Add(extent);
+                NoteDamaged(extent);
         }
         return extent;
     }
@@ -210,6 +217,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         {
             Bytes += content.Bytes - extent.Bytes;
             extent.Content = content;
+            ArchivedPartition partition = Find(content.Key.Files, content.Key.Partition)!;
+            partition.Next = Math.Max(partition.Next, content.End);
             NoteChange();
         }
     }
@@ -281,7 +290,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             lock (Lock)
             {
                 partition.Extents.RemoveAt(0);
-                Damaged.Remove(oldest);
+                _damaged.Remove(oldest);
                 Bytes -= oldest.Bytes;
                 NoteChange();
             }
@@ -296,8 +305,35 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     public void NoteDamaged(ArchivedExtent extent)
     {
         lock (Lock)
-            Damaged.Add(extent);
+        {
+            if (_damaged.Add(extent))
+                _newDamage.Add(extent);
+        }
     }
+
+    /// <summary>The file of a damaged extent holds this now, durably.</summary>
+    public void NoteRepaired(ArchivedExtent extent, ExtentPrefix content)
+    {
+        lock (Lock)
+        {
+            Describe(extent, content);
+            _damaged.Remove(extent);
+        }
+    }
+
+    /// <summary>The extents that were found damaged since the last call.</summary>
+    public List<ArchivedExtent> TakeNewDamage()
+    {
+        lock (Lock)
+        {
+            (List<ArchivedExtent> found, _newDamage) = (_newDamage, []);
+            return found;
+        }
+    }
+
+    /// <summary>Whether an error is one of a file, after which work may go on. A failed sync is final.</summary>
+    public bool MayRetry(Exception error) =>
+        error is (IOException and not FailedSyncException) or UnauthorizedAccessException && !Writer.HasFailed;
 
     /// <summary>Whether an extent has not been trimmed.</summary>
     public bool Has(ArchivedExtent extent) => Find(extent.Key) == extent;

@@ -18,6 +18,9 @@ internal sealed class ExtentWriter(IStorage storage, int openMax = 0) : IDisposa
     private Queue<ExtentKey> _due = new();
     private IOException? _failure;
 
+    /// <summary>Whether a sync has failed.</summary>
+    public bool HasFailed => _failure is not null;
+
     /// <summary>Writes at a position, and creates the file if it is missing.</summary>
     /// <returns>False if the file ended before the position.</returns>
     public bool Write(ExtentKey key, int position, ReadOnlySpan<byte> bytes)
