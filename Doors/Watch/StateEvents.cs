@@ -1,15 +1,19 @@
+using System.Buffers;
+using System.Text.Json;
+using System.Text.Unicode;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
+using Chorus.Web;
 
 namespace Chorus.Doors;
 
 /// <summary>
-/// All keys of a snapshot as encoded events, in a temporary file. A stream copies them in small pieces, so it holds
+/// All keys of a snapshot in a temporary file. A stream encodes them as events in small pieces, so it holds
 /// neither memory nor a turn while its client reads. Thread-safe.
 /// </summary>
 internal sealed class StateEvents : IDisposable
 {
-    private const int PieceBytes = 8 << 10;
+    private const int PieceBytes = 4 << 10;
     private const int SkipsPerTurn = 1_024;
 
     // Thousands of streams may search the file at once, and must leave threads for other requests.
@@ -24,15 +28,19 @@ internal sealed class StateEvents : IDisposable
         try
         {
             using var file = new BinaryWriter(File.OpenWrite(_path));
-            foreach (WatchEvent one in entries.Select(WatchEvent.Of))
+            foreach (KeyEntry one in entries)
             {
                 stop.ThrowIfCancellationRequested();
-                file.Write(one.Key.Length);
+                file.Write7BitEncodedInt(one.Key.Length);
                 file.Write(one.Key.Span);
-                file.Write(one.Data.Length);
-                file.Write(one.Data);
+                file.Write7BitEncodedInt64((long)one.Version);
+                file.Write7BitEncodedInt((int)one.Flags);
+                file.Write7BitEncodedInt64(one.Expires?.UtcTicks ?? 0);
+                file.Write(Utf8.IsValid(one.Value.Span));
+                file.Write7BitEncodedInt(one.Value.Length);
+                file.Write(one.Value.Span);
             }
-            file.Write(0);
+            file.Write7BitEncodedInt(0);
         }
         catch
         {
@@ -49,23 +57,39 @@ internal sealed class StateEvents : IDisposable
     {
         using var file = new BinaryReader(File.OpenRead(_path));
         byte[] piece = new byte[PieceBytes];
-        while (await FindAsync(file, prefix, stop).ConfigureAwait(false) is { } length)
+        var encoded = new ArrayBufferWriter<byte>();
+        using var json = new Utf8JsonWriter(encoded);
+        while (await FindAsync(file, prefix, stop).ConfigureAwait(false) is var (entry, isText, length))
         {
             writer.Write("event: set\ndata: ");
-            for (int left = length; left > 0; left -= PieceBytes)
+            json.Reset();
+            KeyJson.BeginEntry(json, entry, isText);
+            int left = length;
+            do
             {
-                Memory<byte> some = piece.AsMemory(0, Math.Min(left, PieceBytes));
-                file.ReadExactly(some.Span);
-                await writer.WriteAsync(some).ConfigureAwait(false);
+                Span<byte> some = piece.AsSpan(0, Math.Min(left, PieceBytes));
+                file.ReadExactly(some);
+                left -= some.Length;
+                if (isText)
+                    json.WriteStringValueSegment(some, isFinalSegment: left == 0);
+                else
+                    json.WriteBase64StringSegment(some, isFinalSegment: left == 0);
+                if (left == 0)
+                    KeyJson.EndEntry(json, entry);
+                json.Flush();
+                await writer.WriteAsync(encoded.WrittenMemory).ConfigureAwait(false);
+                encoded.ResetWrittenCount();
             }
-            writer.Write("\n");
+            while (left > 0);
+            writer.Write("\n\n");
         }
     }
 
     public void Dispose() => File.Delete(_path);
 
-    // Moves to the data of the next key with the prefix, and returns its length; null at the end.
-    private static async ValueTask<int?> FindAsync(BinaryReader file, byte[] prefix, CancellationToken stop)
+    // Moves to the value of the next key with the prefix, and returns the rest of its entry; null at the end.
+    private static async ValueTask<(KeyEntry Entry, bool IsText, int Length)?> FindAsync(
+        BinaryReader file, byte[] prefix, CancellationToken stop)
     {
         while (true)
         {
@@ -74,11 +98,14 @@ internal sealed class StateEvents : IDisposable
             {
                 for (int skips = 0; skips < SkipsPerTurn; skips++)
                 {
-                    if (file.ReadBytes(file.ReadInt32()) is not [_, ..] key)
+                    if (file.ReadBytes(file.Read7BitEncodedInt()) is not [_, ..] key)
                         return null;
-                    int length = file.ReadInt32();
+                    var entry = new KeyEntry(
+                        key, default, (ulong)file.Read7BitEncodedInt64(), (uint)file.Read7BitEncodedInt(),
+                        file.Read7BitEncodedInt64() is > 0 and var ticks ? new(ticks, TimeSpan.Zero) : null, null);
+                    (bool isText, int length) = (file.ReadBoolean(), file.Read7BitEncodedInt());
                     if (key.AsSpan().StartsWith(prefix))
-                        return length;
+                        return (entry, isText, length);
                     file.BaseStream.Seek(length, SeekOrigin.Current);
                 }
             }

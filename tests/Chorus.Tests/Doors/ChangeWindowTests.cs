@@ -108,6 +108,27 @@ public sealed class ChangeWindowTests
     }
 
     [Fact]
+    public async Task A_state_that_is_encoded_in_pieces_gives_the_same_events()
+    {
+        byte[] text = Encoding.UTF8.GetBytes(string.Concat(Enumerable.Repeat("\U0001F600<\n\u20ac", 9_000)));
+        KeyEntry[] entries =
+        [
+            new("empty"u8.ToArray(), default, 0, 0, null, null),
+            new("text"u8.ToArray(), text, ulong.MaxValue, uint.MaxValue, DateTimeOffset.UnixEpoch, null),
+            new(new byte[] { 0xff }, (byte[])[.. text, 0xff], 7, 1, null, null),
+        ];
+        using var state = new StateEvents(At(1), entries, default);
+        using var body = new MemoryStream();
+        var writer = new EventWriter(new DefaultHttpContext { Response = { Body = body } }.Response, false, default);
+        await state.CopyAsync([], writer, default);
+        await writer.FlushAsync();
+        Assert.Equal(
+            string.Concat(
+                entries.Select(one => $"event: set\ndata: {Encoding.UTF8.GetString(WatchEvent.Of(one).Data)}\n")),
+            Encoding.UTF8.GetString(body.ToArray()));
+    }
+
+    [Fact]
     public void A_position_with_another_chain_is_of_another_log()
     {
         var window = new ChangeWindow(At(0), WindowBytes, 0, new MemoryBudget(long.MaxValue));
