@@ -148,8 +148,10 @@ internal sealed class MessageResponse(
         TopicCursor cursor = reader.Cursor;
         if (!From.IsOldest || _count > 0)
         {
-            TopicCursor after = reader.AfterGap(index, until, inAllPartitions: !_isStream);
-            Problem gap = TopicProblems.Gap(topic, index, cursor, after);
+            TopicCursor after = reader.AfterGap(index, until, inAllPartitions: false);
+            // A stream has an event for each gap.
+            TopicCursor afterAll = reader.AfterGap(index, until, inAllPartitions: !_isStream);
+            Problem gap = TopicProblems.Gap(topic, index, cursor, after, afterAll);
             if (!_isStream)
                 throw new ProblemException(gap);
             _writer.Write($"event: gap\nid: {after}\ndata: {gap.ToJson()}\n\n");

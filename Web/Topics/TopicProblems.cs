@@ -45,21 +45,28 @@ internal static class TopicProblems
     /// <param name="topic">The topic.</param>
     /// <param name="index">The gap that the problem describes, as an index into the cursors.</param>
     /// <param name="before">The cursor before it.</param>
-    /// <param name="after">The cursor after it, and perhaps after gaps in other partitions.</param>
-    public static Problem Gap(string topic, int index, TopicCursor before, TopicCursor after)
+    /// <param name="after">The cursor after it alone: a client may fill one gap at a time from a Logger.</param>
+    /// <param name="afterAll">The cursor that also passes the gaps of other partitions.</param>
+    public static Problem Gap(string topic, int index, TopicCursor before, TopicCursor after, TopicCursor afterAll)
     {
-        JsonObject GapAt(int i) =>
-            new() { ["partition"] = before.PartitionAt(i), ["from"] = before.Offsets[i], ["until"] = after.Offsets[i] };
-        JsonNode[] gaps = [.. Enumerable.Range(0, after.Offsets.Length)
-            .Where(i => before.Offsets[i] < after.Offsets[i]).Select(GapAt)];
+        JsonObject GapAt(int i) => new()
+        {
+            ["partition"] = before.PartitionAt(i),
+            ["from"] = before.Offsets[i],
+            ["until"] = afterAll.Offsets[i],
+        };
+        JsonNode[] gaps = [.. Enumerable.Range(0, afterAll.Offsets.Length)
+            .Where(i => before.Offsets[i] < afterAll.Offsets[i]).Select(GapAt)];
         JsonObject fields = GapAt(index);
-        (fields["cursor"], fields["gaps"]) = ($"{after}", new JsonArray(gaps));
+        fields["cursor"] = $"{after}";
+        (fields["gaps"], fields["cursor_after_gaps"]) = (new JsonArray(gaps), $"{afterAll}");
         return new(
             410, "gap", "Messages are no longer kept",
             $"this server no longer has the messages {before.Offsets[index]} to {after.Offsets[index] - 1} of "
                 + $"partition {before.PartitionAt(index)} of topic {topic}"
                 + (gaps.Length > 1 ? $", and messages of {Plural.Grouped(gaps.Length - 1, "other partition")}" : ""),
-            "Read them from a Logger, or continue after them at the cursor")
+            "Read them from a Logger, or continue after them at the cursor"
+                + (gaps.Length > 1 ? "; cursor_after_gaps passes those of all partitions" : ""))
         {
             Fields = fields,
         };

@@ -140,7 +140,7 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
     }
 
     [Fact]
-    public async Task One_problem_names_the_gaps_of_all_partitions_and_its_cursor_can_be_committed()
+    public async Task One_problem_names_the_gaps_of_all_partitions_and_only_a_second_cursor_passes_them_all()
     {
         await AskAsync("PUT outrun", """{"partitions":256}""", 201);
         JsonNode created = await AskAsync("PUT outrun/consumer/c", null, 201);
@@ -156,12 +156,15 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
         JsonNode gap = await RefusedAsync($"GET outrun/messages?from={created["cursor"]}", null, 410, "gap");
 
         Assert.Equal(256, gap["gaps"]!.AsArray().Count);
-        Assert.Empty(ValuesOf(await AskAsync($"GET outrun/messages?from={gap["cursor"]}")));
-        string commit = $$"""{"from":"{{created["cursor"]}}","to":"{{gap["cursor"]}}"}""";
+        JsonNode next = await RefusedAsync($"GET outrun/messages?from={gap["cursor"]}", null, 410, "gap");
+        Assert.Equal((0, 1, 255), ((int)gap["partition"]!, (int)next["partition"]!, next["gaps"]!.AsArray().Count));
+        string after = $"{gap["cursor_after_gaps"]}";
+        Assert.Empty(ValuesOf(await AskAsync($"GET outrun/messages?from={after}")));
+        string commit = $$"""{"from":"{{created["cursor"]}}","to":"{{after}}"}""";
         await AskAsync("PUT outrun/consumer/c", """{"partition":255,"to":1}""");
         await RefusedAsync("PUT outrun/consumer/c", commit, 412, "wrong_offset");
         await AskAsync("PUT outrun/consumer/c", """{"partition":255,"to":0}""");
-        Assert.Equal($"{gap["cursor"]}", $"{(await AskAsync("PUT outrun/consumer/c", commit))["cursor"]}");
+        Assert.Equal(after, $"{(await AskAsync("PUT outrun/consumer/c", commit))["cursor"]}");
     }
 
     [Fact]
