@@ -5,6 +5,7 @@ using Chorus.Client.CommandLine;
 using Chorus.Client.Topics;
 using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Shards;
 using Chorus.Raft;
@@ -137,7 +138,6 @@ internal sealed class RestoreCommands
         messages.Check();
         // Before the state becomes unbound, which changes it.
         ulong digest = state.Store.Digest;
-        (string Topic, TimeSpan Age)[] lifted = AgeLimits.Pressing(state.Store.Topics, state.RestoredAtMicros);
         Guid? clusterId = parsed.GetValue(_dryRun) ? null : RestoredDirectory.Create(data, founder, state);
         if (state.Warning is { } warning)
             _context.Terminal.Error.WriteLine($"warning: {warning}");
@@ -146,17 +146,25 @@ internal sealed class RestoreCommands
             _context.Terminal.Error.WriteLine(
                 $"warning: {lack}. Readers stop there, and no node can join, until Client topic trim gives them up");
         }
-        foreach ((string topic, TimeSpan age) in lifted)
+        foreach (Topic topic in Expiring(state))
         {
+            string age = TopicWords.AgeText(TimeSpan.FromMicroseconds(topic.AgeMicros));
             _context.Terminal.Error.WriteLine(
-                $"warning: topic {topic} is restored without its age limit, which would remove messages now or soon. "
-                    + $"When you no longer need them, run Client topic set {topic} -age {TopicWords.AgeText(age)}");
+                $"warning: topic {topic.Name} loses its messages older than {age} at {GraceEnd(state)}, or sooner if "
+                    + $"it grows much. To keep them, run Client topic set {topic.Name} -age none");
         }
         answer.Tell(
             Text(state, digest, part, founder, data, clusterId),
-            () => ShardPart.AddTo(part, Node(state, digest, founder, clusterId, lifted)));
+            () => ShardPart.AddTo(part, Node(state, digest, founder, clusterId)));
         return ExitCodes.Ok;
     }
+
+    private static IEnumerable<Topic> Expiring(ReplayedState state) =>
+        state.Store.Topics.Topics.Where(topic => RestoreGrace.DeservesWarning(topic, state.RestoredAtMicros));
+
+    private static string GraceEnd(ReplayedState state) =>
+        (DateTime.UnixEpoch + TimeSpan.FromMicroseconds(state.RestoredAtMicros + RestoreGrace.Micros))
+            .ToString("yyyy-MM-dd'T'HH:mm:ss'Z'", CultureInfo.InvariantCulture);
 
     // The indexes of the last complete run fit together; the ends of the subfolders may not.
     private static (string Folder, LogIndex? End) ChooseGroup(string folder, string? name)
@@ -249,8 +257,7 @@ internal sealed class RestoreCommands
                 + $"digest {digest:x16}\n{made}");
     }
 
-    private static JsonObject Node(
-        ReplayedState state, ulong digest, Member founder, Guid? clusterId, (string Topic, TimeSpan Age)[] lifted) =>
+    private static JsonObject Node(ReplayedState state, ulong digest, Member founder, Guid? clusterId) =>
         new()
         {
             ["from_cluster"] = state.ClusterId.ToString(),
@@ -262,8 +269,8 @@ internal sealed class RestoreCommands
             ["keys"] = state.Store.Count,
             ["topics"] = state.Store.Topics.Topics.Count,
             ["messages"] = state.Messages?.Count,
-            ["lifted_age_limits"] = new JsonArray([.. lifted.Select(
-                one => new JsonObject { ["topic"] = one.Topic, ["age_ms"] = (long)one.Age.TotalMilliseconds })]),
+            ["expiring_topics"] = new JsonArray([.. Expiring(state).Select(
+                topic => new JsonObject { ["topic"] = topic.Name, ["kept_until"] = GraceEnd(state) })]),
             ["digest"] = digest.ToString("x16", CultureInfo.InvariantCulture),
             ["cluster"] = clusterId?.ToString(),
             ["member"] = founder.Id.Value,

@@ -22,8 +22,8 @@ public static class RestoredDirectory
     /// <summary>Makes it. A node can start from it only once all of it is durable.</summary>
     /// <param name="path">A new or an empty directory.</param>
     /// <param name="founder">The node that is to start from it: name and addresses.</param>
-    /// <param name="state">What the cluster begins with. A group of a sharded store becomes unbound. Topics get new
-    /// ids, and lose an age limit that would remove messages at once.</param>
+    /// <param name="state">What the cluster begins with. A group of a sharded store becomes unbound, and topics get new
+    /// ids.</param>
     /// <returns>The new cluster's id.</returns>
     /// <exception cref="ChorusException">There is something, messages are missing, or writing fails.</exception>
     public static Guid Create(string path, Member founder, ReplayedState state)
@@ -37,7 +37,6 @@ public static class RestoredDirectory
         state.Messages?.Check();
         state.Store.Shards.Unbind(state.Last.Index);
         state.Store.Topics.Renumber(state.RestoredAtMicros);
-        AgeLimits.Lift(state.Store.Topics, state.RestoredAtMicros);
         var clusterId = Guid.NewGuid();
         RecordHeader last = SnapshotHeader.Mark(state.Last);
         last = last with { Index = FirstIndex(last.Index, new SystemClock().UnixMicros) };

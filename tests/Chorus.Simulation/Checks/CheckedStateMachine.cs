@@ -55,8 +55,8 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
 
     public byte VersionOf(ReadOnlySpan<byte> command) => inner.VersionOf(command);
 
-    public RulesNeed NeedOf(ReadOnlySpan<byte> command, bool isSettled) =>
-        ((ITopicState)inner).NeedOf(command, isSettled) is var need && need == RulesNeed.Useful && AdoptsRulesLate
+    public RulesNeed NeedOf(ReadOnlySpan<byte> command, long comingBytes) =>
+        ((ITopicState)inner).NeedOf(command, comingBytes) is var need && need == RulesNeed.Useful && AdoptsRulesLate
             ? RulesNeed.None
             : need;
 

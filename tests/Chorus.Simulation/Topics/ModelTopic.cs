@@ -14,9 +14,6 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
     public ModelPartition[] Partitions { get; } =
         [.. Enumerable.Range(0, (int)settings.Partitions).Select(_ => new ModelPartition())];
 
-    /// <summary>The settings before the last change: a leader may have decided on a trim by them.</summary>
-    public TopicSettings Former { get; set; } = settings.Clone();
-
     /// <summary>All batches, oldest first.</summary>
     public List<(int Partition, ulong End, int Bytes, long TimeMicros)> Batches { get; } = [];
 

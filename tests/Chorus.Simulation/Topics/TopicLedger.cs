@@ -127,7 +127,7 @@ internal sealed class TopicLedger
         if (KvCommandView.IsEdit(applied.Command))
             CheckKey(KvCommand.Parser.ParseFrom(applied.Command), applied.Code, index);
         foreach (ModelTopic topic in Topics)
-            CheckState(topic, index, timeMicros, isTrim: steps.Steps[0].Kind == Kind.Trim);
+            CheckState(topic, index, timeMicros);
     }
 
     private void Apply(TopicStep step, TopicResult result, long timeMicros)
@@ -144,7 +144,6 @@ internal sealed class TopicLedger
                 Commit(topic.Partitions[step.Partition].Positions[step.Consumer], step);
                 break;
             case Kind.Set:
-                topic.Former = topic.Settings.Clone();
                 topic.Settings.MergeFrom(step.Settings);
                 break;
             case Kind.Trim when step.Member != TopicOperator.Signature:
@@ -222,7 +221,7 @@ internal sealed class TopicLedger
             throw new Violation("a transaction is atomic", $"its key is wrong after {code} at {index}");
     }
 
-    private void CheckState(ModelTopic topic, ulong index, long timeMicros, bool isTrim)
+    private void CheckState(ModelTopic topic, ulong index, long timeMicros)
     {
         Topic actual = _log.Store.Topics.Find(topic.Name)
             ?? throw new Violation("only DELETE removes a topic", $"{topic.Name} is gone at {index}");
@@ -238,8 +237,7 @@ internal sealed class TopicLedger
             }
             if (kept.First > first)
             {
-                Situation? reason = WhyTrimmed(topic, topic.Settings, partition, kept.First, timeMicros)
-                    ?? (isTrim ? WhyTrimmed(topic, topic.Former, partition, kept.First, timeMicros) : null);
+                Situation? reason = WhyTrimmed(topic, partition, kept.First, timeMicros);
                 _seen.Note(reason ?? throw new Violation(
                     "only retention removes messages", $"{topic.Name} drops {first}..{kept.First} at {index}"));
             }
@@ -247,9 +245,9 @@ internal sealed class TopicLedger
         }
     }
 
-    private static Situation? WhyTrimmed(
-        ModelTopic topic, TopicSettings limits, ModelPartition partition, ulong first, long timeMicros)
+    private static Situation? WhyTrimmed(ModelTopic topic, ModelPartition partition, ulong first, long timeMicros)
     {
+        TopicSettings limits = topic.Settings;
         if (limits.UntilConsumed)
         {
             return partition.Positions.Count > 0 && partition.Positions.Values.All(one => one.Offset >= first)

@@ -30,7 +30,7 @@ public sealed class RestoreCommandTests : IDisposable
     }
 
     [Fact]
-    public async Task An_age_limit_that_would_remove_the_restored_messages_is_lifted_with_a_warning()
+    public async Task A_restore_keeps_the_age_limits_and_warns_of_one_that_will_remove_most_messages()
     {
         using (var replica = new RunningReplica("a", Path.Combine(_program.Folder, "old")))
         {
@@ -45,12 +45,12 @@ public sealed class RestoreCommandTests : IDisposable
             ExitCodes.Ok,
             _program.Run("force-recovery", "old", "-data", "new", "-id", "n0", "-i-accept-data-loss", "-o", "json"));
 
-        Assert.Contains("Client topic set brief -age 10m", _program.Error, StringComparison.Ordinal);
-        Assert.Equal(
-            """[{"topic":"brief","age_ms":600000}]""",
-            JsonNode.Parse(_program.Out)!["lifted_age_limits"]!.ToJsonString());
+        JsonNode expiring = Assert.Single(JsonNode.Parse(_program.Out)!["expiring_topics"]!.AsArray())!;
+        Assert.InRange(((DateTimeOffset)expiring["kept_until"]! - DateTimeOffset.UtcNow).TotalHours, 71, 72);
+        Assert.Contains($"older than 10m at {expiring["kept_until"]}", _program.Error, StringComparison.Ordinal);
+        Assert.Contains("Client topic set brief -age none", _program.Error, StringComparison.Ordinal);
         ReplayedState state = StateReplay.Run(Path.Combine(_program.Folder, "new"), null, true, default);
-        Assert.Equal([0ul, 7 * 86_400_000], state.Store.Topics.Topics.Select(topic => topic.Settings.AgeMs));
+        Assert.Equal([600_000ul, 7 * 86_400_000], state.Store.Topics.Topics.Select(topic => topic.Settings.AgeMs));
     }
 
     [Fact]

@@ -83,6 +83,32 @@ public sealed class NewCommandTests
         Assert.Equal(2, (await topic.PublishAsync("more")).Offset);
     }
 
+    [Fact]
+    public async Task A_member_that_is_down_and_has_not_answered_the_leader_keeps_the_old_retention_in_force()
+    {
+        using var folder = new TemporaryDirectory();
+        using var a = new RunningReplica("a", Path.Combine(folder.Path, "a"));
+        using var b = new RunningReplica("b", Path.Combine(folder.Path, "b"), a);
+        await using var client = new ChorusClient(
+            new ChorusClientOptions { Servers = [$"{a.Client}", $"{b.Client}"], Timeout = TimeSpan.FromSeconds(60) });
+        using (new RunningReplica("c", Path.Combine(folder.Path, "c"), a))
+        {
+            await Until(async () => (await client.StatusAsync($"{a.Client}"))?.Members.Count(
+                member => member.Member.Kind == Common.Protocol.Member.Types.Kind.Voter) == 3, "three voters");
+        }
+        await Until(async () => (await client.TransferLeadershipAsync("a")).Code == Code.Ok, "a leads");
+        await Until(async () => (await client.TransferLeadershipAsync("b")).Code == Code.Ok, "b leads");
+        TopicClient topic = new KeyValueStore(client).Topic("t");
+        await topic.CreateAsync(new() { Bytes = 2 << 20 });
+        await topic.PublishAsync(new byte[100_000]);
+        await topic.PublishAsync(new byte[200_000]);
+
+        ChorusClientException refusal = await Assert.ThrowsAnyAsync<ChorusClientException>(
+            async () => await topic.ConfigureAsync(new() { Bytes = 1 << 20 }));
+
+        Assert.Contains("could empty the topic, and c does not answer", refusal.Message, StringComparison.Ordinal);
+    }
+
     private static async Task Until(Func<Task<bool>> condition, string what)
     {
         long end = Environment.TickCount64 + 60_000;

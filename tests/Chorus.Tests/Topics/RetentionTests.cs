@@ -2,6 +2,7 @@ using System.Buffers;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 using Chorus.Raft;
 using Google.Protobuf;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
@@ -58,6 +59,7 @@ public sealed class RetentionTests : IMessageSink
     [Theory]
     [InlineData(1, 1024, 0, nameof(RulesNeed.None))]
     [InlineData(1, 20, 3, nameof(RulesNeed.None))]
+    [InlineData(1, 8, 0, nameof(RulesNeed.None))]
     [InlineData(1, 2, 0, nameof(RulesNeed.Useful))]
     [InlineData(1, 2, 3, nameof(RulesNeed.Required))]
     [InlineData(256, 100, 0, nameof(RulesNeed.None))]
@@ -68,12 +70,118 @@ public sealed class RetentionTests : IMessageSink
         Configure(Kind.Create, new() { Partitions = partitions });
         for (int i = 0; i < messages; i++)
             Publish(0, 1_000_000);
-        byte[] set = TopicCommand.Write(
-            new TopicStep { Kind = Kind.Set, Topic = "t", Settings = new() { Bytes = sizeMiB << 20 } });
 
-        Assert.Equal(need, $"{((ITopicState)_store).NeedOf(set, isSettled: true)}");
+        Assert.Equal(need, $"{((ITopicState)_store).NeedOf(SetSize(sizeMiB), comingBytes: 1_000)}");
         Assert.False(_store.Topics.KeepsOldestExtents);
         Assert.Equal(Code.BadRequest, _store.Validate(TopicCommand.NewRules, out _));
+    }
+
+    [Theory]
+    [InlineData(1_000, nameof(RulesNeed.None))]
+    [InlineData(3 * MiB, nameof(RulesNeed.Required))]
+    public void A_missing_topic_needs_the_new_rules_only_behind_large_publishes(long comingBytes, string need) =>
+        Assert.Equal(need, $"{((ITopicState)_store).NeedOf(SetSize(2), comingBytes)}");
+
+    [Fact]
+    public void Large_files_from_before_an_upgrade_go_one_by_one_and_the_same_size_again_adopts_the_new_rules()
+    {
+        Configure(Kind.Create, new() { Partitions = 8 });
+        for (int i = 0; i < 8 * 7; i++, _now += 1_000)
+            Publish(i % 8, 512 << 10);
+        Apply(SetSize(32));
+        for (int i = 0; i < 8; i++, _now += 1_000)
+            Publish(i, 512 << 10);
+
+        Settle();
+
+        Assert.InRange(_kept.Where(batch => !IsDropped(batch)).Sum(batch => batch.Bytes), 28 * MiB, 32 * MiB);
+        Assert.Equal(RulesNeed.Useful, ((ITopicState)_store).NeedOf(SetSize(32), comingBytes: 0));
+    }
+
+    [Fact]
+    public void A_restored_topic_keeps_old_messages_for_three_days_but_not_its_members_or_more_than_its_size()
+    {
+        Restore();
+        Apply(TopicCommand.Write(
+            new TopicStep { Kind = Kind.Join, Topic = "t", Consumer = "c", Member = "m", LeaseMs = 10_000 }));
+        _now += RestoreGrace.Micros - 1;
+        Assert.Equal(Code.Ok, _store.Validate(Assert.Single(_store.Due(_now)), out _));
+
+        Settle();
+        Assert.Equal((0ul, 0), (Topic.Partitions[0].First, _store.Topics.MemberCount));
+        Configure(Kind.Set, new() { Bytes = 1 << 20 });
+        Settle();
+        Assert.Equal(2ul, Topic.Partitions[0].First);
+        _now++;
+        Settle();
+        Assert.Equal(0, Topic.Bytes);
+    }
+
+    [Fact]
+    public void A_restored_topic_that_has_received_a_gibibyte_follows_its_age_limit_again()
+    {
+        Restore();
+        _store.Topics.Sink = null;
+        byte[] batch = new byte[MiB];
+        for (int i = 0; i < 1024; i++)
+        {
+            Assert.Empty(_store.Due(_now));
+            _store.Topics.Append(Topic.Partitions[0], batch, 1, _now);
+        }
+
+        Settle();
+
+        Assert.Equal(4ul, Topic.Partitions[0].First);
+    }
+
+    [Fact]
+    public void A_fresh_backup_of_a_topic_that_has_reached_its_age_limit_deserves_no_warning()
+    {
+        const long Hour = 3_600_000_000;
+        for (int i = 0; i < 10 * 24; i++, _now += Hour)
+        {
+            Publish(0, 100);
+            Settle();
+        }
+
+        Assert.False(RestoreGrace.DeservesWarning(Topic, _now));
+        Assert.True(RestoreGrace.DeservesWarning(Topic, _now + (48 * Hour)));
+    }
+
+    [Fact]
+    public void An_idle_topic_is_not_planned_again_until_a_message_is_due()
+    {
+        Configure(Kind.Create, new() { AgeMs = 1_000_000 });
+        Publish(0, 100);
+        _now += 50_000_000;
+        Publish(0, 100);
+        Configure(Kind.Set, new() { AgeMs = 20_000 });
+        Settle();
+        Assert.Equal(1ul, Topic.Partitions[0].First);
+
+        // A walk would ask for the outline again.
+        Topic.Partitions[0].Extents[0].Outline = null;
+        Assert.Empty(TrimPlanner.Plan(Topic, Topic.AgeMicros, _now + 19_000_000, _store.Topics.Unread));
+        Assert.Empty(_store.Topics.Unread);
+        Topic.Settings = TopicState.Merge(Topic.Settings, new() { AgeMs = 19_500 });
+        Assert.Empty(TrimPlanner.Plan(Topic, Topic.AgeMicros, _now + 19_000_000, _store.Topics.Unread));
+        Assert.Single(_store.Topics.Unread);
+    }
+
+    [Fact]
+    public void A_trim_is_outdated_by_unapplied_settings_of_its_topic()
+    {
+        static byte[] Trim(string topic) => TopicCommand.Write(new TopicStep { Kind = Kind.Trim, Topic = topic });
+        var pending = new PendingTopicWrites();
+        pending.Add(new Term(1), new LogIndex(5), SetSize(64));
+        pending.Forget(new Term(1), new LogIndex(4));
+        Assert.Equal((true, false), (pending.Outdates(Trim("t")), pending.Outdates(Trim("other"))));
+
+        pending.Forget(new Term(1), new LogIndex(5));
+        Assert.False(pending.Outdates(Trim("t")));
+        pending.Add(new Term(1), new LogIndex(9), SetSize(64));
+        pending.Forget(new Term(2), new LogIndex(7));
+        Assert.False(pending.Outdates(Trim("t")));
     }
 
     void IMessageSink.Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
@@ -85,6 +193,18 @@ public sealed class RetentionTests : IMessageSink
     }
 
     void IMessageSink.Remove(Extent extent, LogIndex index) => _files.Delete(extent.Key.FileName);
+
+    private static byte[] SetSize(ulong sizeMiB) =>
+        TopicCommand.Write(new TopicStep { Kind = Kind.Set, Topic = "t", Settings = new() { Bytes = sizeMiB << 20 } });
+
+    // Four messages, a minute past their age limit.
+    private void Restore()
+    {
+        Configure(Kind.Create, new() { AgeMs = 60_000, Bytes = 0 });
+        for (int i = 0; i < 4; i++, _now += 1_000)
+            Publish(0, 600_000);
+        _store.Topics.Renumber(_now += 120_000_000);
+    }
 
     private void Publish(int partition, int bytes) => Apply(TopicCommand.Write(new TopicStep
     {
@@ -100,7 +220,7 @@ public sealed class RetentionTests : IMessageSink
     private void Configure(Kind kind, TopicSettings settings)
     {
         byte[] command = TopicCommand.Write(new TopicStep { Kind = kind, Topic = "t", Settings = settings });
-        if (((ITopicState)_store).NeedOf(command, isSettled: true) != RulesNeed.None)
+        if (((ITopicState)_store).NeedOf(command, comingBytes: 0) != RulesNeed.None)
             Apply(TopicCommand.NewRules);
         Apply(command);
     }
@@ -108,7 +228,7 @@ public sealed class RetentionTests : IMessageSink
     private void Apply(byte[] command) =>
         Assert.Equal(Code.Ok, _store.Apply(new LogIndex(++_index), _now, command, new ArrayBufferWriter<byte>()));
 
-    private void SettleAndCheck()
+    private void Settle()
     {
         for (int round = 0; _store.Due(_now) is var due && due.Count + _store.Topics.Unread.Count > 0; round++)
         {
@@ -117,6 +237,11 @@ public sealed class RetentionTests : IMessageSink
             foreach ((Extent extent, long untilMicros) in _store.Topics.Unread)
                 extent.Outline = Outline.Read(_files, extent.Describe(), untilMicros);
         }
+    }
+
+    private void SettleAndCheck()
+    {
+        Settle();
         long limit = Topic.Settings.Bytes > 0 ? (long)Topic.Settings.Bytes : long.MaxValue / 2;
         long age = Topic.AgeMicros > 0 ? Topic.AgeMicros : _now;
         Batch[] dropped = [.. _kept.Where(IsDropped)];

@@ -27,12 +27,14 @@ internal sealed class DueCommands(
     public void Look(LogIndex applied, Term appliedTerm)
     {
         long now = clock.MonotonicMicros;
+        // With an entry of this term, all those of earlier leaders are applied.
         if (now < _lookAt || node.Role != Role.Leader || appliedTerm != node.Term)
             return;
         // What a former leader has written may be gone.
         if (_term == node.Term && applied < _last)
             return;
         (_term, _lookAt) = (node.Term, now + IntervalMicros);
+        proposals.TopicWrites.Forget(_term, applied);
         _found = machine.Due(time.NowMicros);
     }
 
@@ -46,6 +48,9 @@ internal sealed class DueCommands(
             if (node.Role != Role.Leader || node.Term != _term || !node.TransferTarget.IsNone
                 || !log.HasRoom(RecordHeader.SizeBytes + command.Length))
                 break;
+            // A TRIM was planned by the applied settings, and would remove what newer ones keep.
+            if (proposals.TopicWrites.Outdates(command))
+                continue;
             _last = proposals.Append(RecordKind.Command, time.NowMicros, command, machine.VersionOf(command));
             // There may be more: it is looked for as soon as these are gone.
             _lookAt = 0;

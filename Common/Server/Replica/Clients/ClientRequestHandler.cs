@@ -290,11 +290,14 @@ internal sealed class ClientRequestHandler(
     // False if the command is refused. Until all members know the rules, a harmless command does without them.
     private bool TryAdoptRules(in ReplyTarget target, ReadOnlySpan<byte> command)
     {
-        RulesNeed need = (stateMachine as ITopicState)?.NeedOf(command, applier.AppliedIndex == node.LastIndex)
-            ?? RulesNeed.None;
+        if (stateMachine is not ITopicState topics || !new TopicCommand(command).HasSettings)
+            return true;
+        RulesNeed need = topics.NeedOf(command, proposals.TopicBytesAfter(applier.AppliedIndex, applier.AppliedTerm));
         if (need == RulesNeed.None)
             return true;
-        Code code = survey.Check(KvStateMachine.RetentionVersion, out string message, out string cure);
+        // The rules would lock out a member of 0.3.0 that is down, although nobody has asked for a new feature.
+        Code code = survey.Check(
+            KvStateMachine.RetentionVersion, out string message, out string cure, needsAllAnswers: true);
         if (code == Code.Refused && need == RulesNeed.Useful)
             return true;
         if (code == Code.Refused)

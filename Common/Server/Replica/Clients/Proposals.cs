@@ -20,6 +20,9 @@ internal sealed class Proposals(
     /// <summary>Refuses publishes that the disk has no room for; null: there are no topics.</summary>
     public TopicService? Topics { get; set; }
 
+    /// <summary>The commands for topics that were appended.</summary>
+    public PendingTopicWrites TopicWrites { get; } = new();
+
     /// <summary>Whether a command fits into the log and into the state; if so, the caller must append it.</summary>
     public bool TryAdmit(in ReplyTarget target, int recordBytes, ReadOnlySpan<byte> command, byte version)
     {
@@ -64,8 +67,18 @@ internal sealed class Proposals(
         LogIndex appended = log.Append(node.Term, kind, commandVersion, timeMicros, payload);
         Check.That(appended == index, "the log and the core agree on the index of a command");
         counters.Proposals++;
+        if (commandVersion == KeyValue.KvStateMachine.TopicsVersion)
+        {
+            TopicWrites.Add(
+                node.Term, index, kind == RecordKind.SessionCommand ? payload[SessionEnvelope.SizeBytes..] : payload);
+        }
         return index;
     }
+
+    /// <summary>The most that the entries after an applied one may publish.</summary>
+    public long TopicBytesAfter(LogIndex applied, Term appliedTerm) => appliedTerm == node.Term
+        ? TopicWrites.BytesAfter(appliedTerm, applied)
+        : log.BytesBetween(applied.Next, log.LastIndex.Next);
 
     /// <summary>Somebody waits for the record that was just appended.</summary>
     public void Await(LogIndex index, in ReplyTarget target) => writes.Add(index, node.Term, target);

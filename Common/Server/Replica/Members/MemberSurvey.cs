@@ -105,7 +105,8 @@ internal sealed class MemberSurvey(
     /// <param name="version">Its version.</param>
     /// <param name="message">Cause, where it may not.</param>
     /// <param name="cure">What to do then.</param>
-    public Code Check(byte version, out string message, out string cure)
+    /// <param name="needsAllAnswers">Whether a member that is down and has not answered keeps it out.</param>
+    public Code Check(byte version, out string message, out string cure, bool needsAllAnswers = false)
     {
         (message, cure) = ("", "");
         if (version == 0)
@@ -129,7 +130,13 @@ internal sealed class MemberSurvey(
                 return Code.Refused;
             }
             if (!node.Peers.Any(peer => peer.Id == member.Id && peer.RecentlyActive))
-                continue;
+            {
+                if (!needsAllAnswers)
+                    continue;
+                message = $"{member.Id} does not answer, so the leader cannot tell which commands it supports";
+                cure = $"Start {member.Id} with the newer program, or remove it from the cluster";
+                return Code.Refused;
+            }
             _nextMicros = Math.Min(_nextMicros, clock.MonotonicMicros);
             message = $"{member.Id} has not yet reported whether it supports this command";
             cure = Responder.TryLater;

@@ -18,6 +18,9 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicPart
         return lag;
     }
 
+    /// <summary>Whether the lease of a member has ended.</summary>
+    public bool HasEndedLease(long timeMicros) => info.Members.Any(member => member.ExpiresMicros <= timeMicros);
+
     /// <summary>Divides the partitions evenly among the members, and moves as few as possible.</summary>
     /// <param name="generation">For the partitions that move; higher than any before.</param>
     public void Rebalance(ulong generation)

@@ -55,8 +55,9 @@ internal static class Retention
                 .MinBy(partition => partition.Extents[0].LastMicros);
             if (oldest is null)
                 return;
-            // With coarse extents, what is older than this one may be nearly all that is left.
-            if (!topic.Settings.UntilConsumed && (topic.KeepsOldestExtents || !IsCoarse(topic.Settings, 0)))
+            // With large extents, what is older than this one may be nearly all that is left.
+            if (!topic.Settings.UntilConsumed
+                && (topic.KeepsOldestExtents || OldestBytes(topic) <= (long)topic.Settings.Bytes / Tolerance))
                 topic.DroppedMicros = oldest.Extents[0].LastMicros;
             state.Trim(oldest, oldest.Extents[0].End, index);
         }
@@ -68,38 +69,36 @@ internal static class Retention
     /// <summary>Whether the rules of version 3 would keep much less than new settings allow.</summary>
     /// <param name="state">The state, which follows those rules.</param>
     /// <param name="step">Any step.</param>
-    /// <param name="isSettled">False if more may be published before the step is applied.</param>
-    public static RulesNeed NeedOf(TopicState state, TopicStep step, bool isSettled)
+    /// <param name="comingBytes">The most that may be published before the step is applied.</param>
+    public static RulesNeed NeedOf(TopicState state, TopicStep step, long comingBytes)
     {
         Topic? topic = state.Find(step.Topic);
         bool isChange = step.Kind == Kind.Create ? topic is null
-            : step is { Kind: Kind.Set, Settings: { HasBytes: true } or { HasUntilConsumed: true } }
-                && (topic is not null || !isSettled);
+            : step is { Kind: Kind.Set, Settings: { HasBytes: true } or { HasUntilConsumed: true } };
         TopicSettings before = topic?.Settings ?? TopicState.Defaults;
         if (!isChange || TopicState.Merge(before, step.Settings) is not { Bytes: > 0, UntilConsumed: false } after)
             return RulesNeed.None;
-        long coming = isSettled ? 0 : Topic.ExtentBytesMax(before);
-        long largest = topic?.Partitions.Sum(
-            one => one.Extents.Select(extent => (long)extent.Bytes).Append(coming).Max()) ?? coming;
+        if (step.Kind == Kind.Create)
+            return IsCoarse(after) ? RulesNeed.Useful : RulesNeed.None;
+        long largest = Math.Min(comingBytes, before.Partitions * Topic.ExtentBytesMax(before))
+            + (topic?.Partitions.Sum(one => one.Extents.Max(extent => (long?)extent.Bytes)) ?? 0);
         bool isLowered = before.UntilConsumed || before.Bytes == 0 || after.Bytes < before.Bytes;
-        return step.Kind == Kind.Set && isLowered && largest > (long)after.Bytes / Tolerance ? RulesNeed.Required
-            : IsCoarse(after, TopicLimits.BatchBytesMax) ? RulesNeed.Useful
-            : RulesNeed.None;
+        if (largest > (long)after.Bytes / Tolerance)
+            return isLowered ? RulesNeed.Required : RulesNeed.Useful;
+        return topic is not null && IsCoarse(after) ? RulesNeed.Useful : RulesNeed.None;
     }
 
-    private static bool IsCoarse(TopicSettings settings, int batchBytes) =>
-        (settings.Partitions * Topic.ExtentBytesMax(settings)) + batchBytes > (long)settings.Bytes / Tolerance;
+    private static bool IsCoarse(TopicSettings settings) =>
+        (settings.Partitions * Topic.ExtentBytesMax(settings)) + TopicLimits.BatchBytesMax
+            > (long)settings.Bytes / Tolerance;
+
+    private static long OldestBytes(Topic topic) =>
+        topic.Partitions.Sum(partition => partition.Extents is [{ } oldest, ..] ? oldest.Bytes : 0L);
 
     // Only the later extents of each partition are certain to be newer than the one that would go.
-    private static bool IsInDoubt(Topic topic)
-    {
-        if (!topic.KeepsOldestExtents || topic.Settings.UntilConsumed || TopicMutants.LargeExtentsTrimmed)
-            return false;
-        long newerBytes = topic.Bytes;
-        foreach (Partition partition in topic.Partitions)
-            newerBytes -= partition.Extents is [{ } oldest, ..] ? oldest.Bytes : 0;
-        return (ulong)newerBytes < topic.Settings.Bytes;
-    }
+    private static bool IsInDoubt(Topic topic) =>
+        topic is { KeepsOldestExtents: true, Settings.UntilConsumed: false } && !TopicMutants.LargeExtentsTrimmed
+        && (ulong)(topic.Bytes - OldestBytes(topic)) < topic.Settings.Bytes;
 
     private static bool IsAtLimit(Topic topic) =>
         topic.Settings.Bytes > 0 && (ulong)topic.Bytes >= topic.Settings.Bytes;

@@ -57,6 +57,9 @@ internal sealed class Topic : TopicPart
     /// </summary>
     public long DroppedMicros { get; set; }
 
+    /// <summary>The last finding of <see cref="TrimPlanner"/> that nothing is due. Not replicated.</summary>
+    public (TrimPlanner.Inputs Inputs, long UntilMicros) NothingDue { get; set; }
+
     /// <summary>The length from which an extent takes no more batches, by the rules of version 3.</summary>
     public static long ExtentBytesMax(TopicSettings settings)
     {

@@ -49,7 +49,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     /// <summary>Whether an EXPIRE would change a topic.</summary>
     public static bool HasExpired(Topic topic, long timeMicros) =>
         topic.Partitions.Any(partition => Retention.IsDue(partition, timeMicros))
-        || topic.Consumers.Values.Any(consumer => consumer.Info.Members.Any(m => m.ExpiresMicros <= timeMicros));
+        || topic.Consumers.Values.Any(consumer => consumer.HasEndedLease(timeMicros));
 
     private static Partition[] Named(Topic topic, TopicStep step) =>
         step.HasPartition ? [topic.Partitions[step.Partition]] : topic.Partitions;

@@ -15,13 +15,13 @@ internal interface ITopicState
 
     /// <summary>Whether <see cref="TopicCommand.NewRules"/> should come before a valid command.</summary>
     /// <param name="command">The command.</param>
-    /// <param name="isSettled">Whether the whole log is applied, so that the command will meet this state.</param>
-    RulesNeed NeedOf(ReadOnlySpan<byte> command, bool isSettled)
+    /// <param name="comingBytes">The most that the entries which are not applied yet may publish.</param>
+    RulesNeed NeedOf(ReadOnlySpan<byte> command, long comingBytes)
     {
         if (Topics is not { KeepsOldestExtents: false } state || !new TopicCommand(command).HasSettings)
             return RulesNeed.None;
         lock (state.Lock)
-            return Retention.NeedOf(state, TopicCommand.StepsOf(command)!.Steps[0], isSettled);
+            return Retention.NeedOf(state, TopicCommand.StepsOf(command)!.Steps[0], comingBytes);
     }
 }
 
@@ -111,7 +111,7 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, ShardMachine 
         return Code.Ok;
     }
 
-    /// <summary>Adds an EXPIRE for each topic with old extents or ended leases, and the TRIMs of the others.</summary>
+    /// <summary>Adds the commands that remove old messages, and members whose lease has ended.</summary>
     public void AddDue(long timeMicros, List<byte[]> commands)
     {
         if (_state.LastId == 0 || store.Shards is { State.Unbound: true })
@@ -121,15 +121,35 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, ShardMachine 
             _state.Unread.Clear();
             foreach (Topic topic in _state.Topics.Where(IsServed).TakeWhile(_ => commands.Count < DueCommandsMax))
             {
-                foreach (TopicStep step in TopicChanges.HasExpired(topic, timeMicros)
-                    ? [new TopicStep { Kind = TopicStep.Types.Kind.Expire, Topic = topic.Name }]
-                    : TrimPlanner.Plan(topic, timeMicros, _state.Unread))
+                foreach (TopicStep step in DueSteps(topic, timeMicros))
                 {
                     byte[] command = TopicCommand.Write(step);
                     commands.Add(store.Shards?.StampOf(topic.Slot).AddTo(command) ?? command);
                 }
             }
         }
+    }
+
+    private List<TopicStep> DueSteps(Topic topic, long timeMicros)
+    {
+        if (!RestoreGrace.Holds(topic, timeMicros))
+        {
+            return TopicChanges.HasExpired(topic, timeMicros)
+                ? [new TopicStep { Kind = TopicStep.Types.Kind.Expire, Topic = topic.Name }]
+                : TrimPlanner.Plan(topic, topic.AgeMicros, timeMicros, _state.Unread);
+        }
+        // EXPIRE would also remove messages. Any LEAVE removes the members whose lease has ended; this one names none,
+        // because a renewal may come before it in the log.
+        IEnumerable<TopicStep> leaves = topic.Consumers.Values.Where(one => one.HasEndedLease(timeMicros)).Select(
+            consumer => new TopicStep
+            {
+                Kind = TopicStep.Types.Kind.Leave,
+                Topic = topic.Name,
+                TopicId = topic.Id,
+                Consumer = consumer.Info.Name,
+                Member = $"expired-{timeMicros}",
+            });
+        return [.. leaves, .. TrimPlanner.Plan(topic, ageMicros: 0, timeMicros, _state.Unread)];
     }
 
     private bool IsServed(Topic topic) => store.Shards?.Serves(topic.Slot) != false;

@@ -12,17 +12,28 @@ internal static class TrimPlanner
     private const int SizeSlack = 16;
     private const int AgeSlack = 8;
 
+    /// <summary>What a plan depends on, besides the time.</summary>
+    public readonly record struct Inputs(long Limit, long AgeMicros, long Bytes, long NewestMicros, long DroppedMicros);
+
     /// <summary>The TRIM steps that are due; none before the extents that it adds to a queue have outlines.</summary>
-    public static List<TopicStep> Plan(Topic topic, long timeMicros, Queue<(Extent, long)> unread)
+    /// <param name="topic">The topic.</param>
+    /// <param name="ageMicros">The age limit that is in force; 0: none.</param>
+    /// <param name="timeMicros">The time of the log.</param>
+    /// <param name="unread">The queue.</param>
+    public static List<TopicStep> Plan(Topic topic, long ageMicros, long timeMicros, Queue<(Extent, long)> unread)
     {
         if (topic.Settings.UntilConsumed || topic.Bytes == 0)
             return [];
         long limit = topic.Settings.Bytes > 0 ? (long)topic.Settings.Bytes : (long)TopicLimits.BytesMax;
         (long oldest, long newest) = TimesOf(topic);
-        long expired = topic.AgeMicros > 0 ? timeMicros - topic.AgeMicros : 0;
+        long expired = ageMicros > 0 ? timeMicros - ageMicros : 0;
         long late = Math.Max(
-            expired - (topic.AgeMicros / AgeSlack), topic.DroppedMicros - ((newest - topic.DroppedMicros) / AgeSlack));
+            expired - (ageMicros / AgeSlack), topic.DroppedMicros - ((newest - topic.DroppedMicros) / AgeSlack));
         if (oldest >= late && topic.Bytes <= limit + (limit / SizeSlack))
+            return [];
+        // After a trim within an extent, the test above fails for as long as that extent exists.
+        var inputs = new Inputs(limit, ageMicros, topic.Bytes, newest, topic.DroppedMicros);
+        if (topic.NothingDue.Inputs == inputs && timeMicros < topic.NothingDue.UntilMicros)
             return [];
 
         var heads = new PriorityQueue<(Partition Partition, IEnumerator<BatchRun> Runs), (long, int)>();
@@ -31,7 +42,7 @@ internal static class TrimPlanner
             Advance(partition, RunsOf(partition).GetEnumerator());
         bool isLarge = bytes > limit + (limit / SizeSlack);
         if (!isLarge && heads.UnorderedItems.All(head => head.Element.Runs.Current.FirstMicros >= late))
-            return [];
+            return NothingUntilExpiryOf(run => run.FirstMicros + (ageMicros / AgeSlack));
 
         SortedDictionary<int, ulong> cuts = [];
         long cut = Math.Max(expired, topic.DroppedMicros);
@@ -52,7 +63,17 @@ internal static class TrimPlanner
                 && (run.FirstMicros <= cut || (extent.Outline is null && extent.Key.First < partition.First)))
                 unread.Enqueue((extent, newest));
         }
-        return unread.Count > queued ? [] : [.. cuts.Select(one => TrimOf(topic, one.Key, one.Value))];
+        return unread.Count > queued ? []
+            : cuts.Count > 0 ? [.. cuts.Select(one => TrimOf(topic, one.Key, one.Value))]
+            : NothingUntilExpiryOf(run => run.Unread is null ? run.LastMicros : run.FirstMicros);
+
+        List<TopicStep> NothingUntilExpiryOf(Func<BatchRun, long> timeOf)
+        {
+            topic.NothingDue = (inputs, ageMicros > 0 && heads.Count > 0
+                ? heads.UnorderedItems.Min(one => timeOf(one.Element.Runs.Current)) + ageMicros
+                : long.MaxValue);
+            return [];
+        }
 
         void Advance(Partition partition, IEnumerator<BatchRun> runs)
         {
