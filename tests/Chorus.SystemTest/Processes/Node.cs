@@ -55,6 +55,9 @@ internal sealed class Node
 
     public void Start(params string[] more) => Server.Start([.. _flags, .. more]);
 
+    public void StartKeepingLog() =>
+        Server.Start(_flags.Select((flag, i) => i > 0 && _flags[i - 1] == "-keep" ? "2G" : flag));
+
     /// <summary>Starts a process that the cluster is expected to refuse.</summary>
     public void StartDoomed() => Server.Start(_flags, mayExit: true);
 

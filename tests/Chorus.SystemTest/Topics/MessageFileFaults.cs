@@ -14,6 +14,7 @@ internal sealed class MessageFileFaults(Run run, Programs programs, Cluster clus
         ("damage a message file", DamageAsync), ("lose a message file", LoseAsync),
         ("remove the last good copy", RemoveLastCopyAsync), ("fail a sync of messages", FailSyncAsync),
         ("flush many partitions slowly", FlushSlowlyAsync), ("fill the disk of messages", FillDiskAsync),
+        ("let the log take the room for publishes", CrowdOutAsync),
     ];
 
     public static byte[] Read(string path)
@@ -105,12 +106,8 @@ internal sealed class MessageFileFaults(Run run, Programs programs, Cluster clus
     // A new topic needs new files, which the full disk refuses until there is room again.
     private async Task FillDiskAsync()
     {
-        Node node = cluster.Nodes[0];
-        if (!File.Exists(Path.Combine(node.Disk, "small")))
-        {
-            run.Say("  skipped: this user may not mount a small file system");
+        if (NodeWithSmallDisk() is not { } node)
             return;
-        }
         await cluster.ClientAsync("transfer-leader", cluster.Nodes[1].Name);
         string filler = Path.Combine(node.Disk, "filler"), topic = $"full{_random.Next()}";
         await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
@@ -125,6 +122,38 @@ internal sealed class MessageFileFaults(Run run, Programs programs, Cluster clus
         string name = $"{(await store.Topic(topic).DescribeAsync())!.Id:x16}-00-{0:x16}.messages";
         await run.UntilAsync("the leader has written the file", () => File.Exists(PathOf(cluster.Nodes[1], name)));
         await RepairedAsync(node, name, Read(PathOf(cluster.Nodes[1], name)));
+    }
+
+    // The leader has less than its reserve free, and only a cut of its own old log brings that back.
+    private async Task CrowdOutAsync()
+    {
+        if (NodeWithSmallDisk() is not { } node)
+            return;
+        await node.Server.StopAsync();
+        node.StartKeepingLog();
+        await cluster.HealthyAsync();
+        await cluster.ClientAsync("transfer-leader", node.Name);
+        while (new DirectoryInfo(node.Data).GetFiles("segment-*.log").Sum(segment => segment.Length) < 150 << 20)
+            await WriteBallastAsync();
+        string filler = Path.Combine(node.Disk, "filler");
+        await using (FileStream file = File.Create(filler))
+        {
+            while (new DriveInfo(node.Disk).TotalFreeSpace > 220 << 20)
+                await file.WriteAsync(new byte[4 << 20]);
+        }
+        await run.UntilAsync($"{node.Name} has cut its log", () => new DriveInfo(node.Disk).TotalFreeSpace > 256 << 20);
+        await cluster.ClientAsync("publish", "crowded", "taken");
+        File.Delete(filler);
+        await node.Server.StopAsync();
+        node.Start();
+    }
+
+    private Node? NodeWithSmallDisk()
+    {
+        if (File.Exists(Path.Combine(cluster.Nodes[0].Disk, "small")))
+            return cluster.Nodes[0];
+        run.Say("  skipped: this user may not mount a small file system");
+        return null;
     }
 
     // Changes the syncs of the thread that writes the messages; null if that cannot be done here.
