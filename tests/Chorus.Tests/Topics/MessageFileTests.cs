@@ -150,6 +150,29 @@ public sealed class MessageFileTests
     }
 
     [Fact]
+    public void A_message_that_is_published_into_a_lost_file_stays_readable_and_a_backup_completes_the_file()
+    {
+        using var world = new MessageWorld(1, Often);
+        Node node = world.Cluster.Leader;
+        string name = PublishAndCutLog(world);
+        byte[] backup = world[node].Read(name);
+        world[node].Damage(name, "removed");
+        world.RunUntil(() => node.Heard.Warnings.Any(line => line.Contains("-before 4 gives them up")));
+
+        world.Do(Publish("orders", 10));
+        WriteKeys(world);
+        world.Restart(node);
+        world.Cluster.Run(2_000);
+
+        Assert.Equal(4UL, Assert.Single(Fetch(node, 4).Batches).Offset);
+        Assert.Equal(TopicPage.Types.State.Unavailable, Fetch(node, 3).State);
+        using (IStorageFile file = world[node].Open(name, writable: true))
+            file.Write(0, backup);
+        world.RunUntil(() => node.Replica.Topics!.MissingBytes == 0);
+        Assert.Equal(5, Fetch(node, 0).Batches.Count);
+    }
+
+    [Fact]
     public void A_file_that_is_removed_while_batches_wait_for_a_slow_disk_is_repaired_without_a_hole()
     {
         using var world = new MessageWorld(3);
@@ -311,13 +334,22 @@ public sealed class MessageFileTests
     {
         for (int i = 0; i < 4; i++)
             world.Do(Publish("orders", 500));
+        WriteKeys(world);
+        return world[world.Cluster.Leader].Files[0];
+    }
+
+    private static TopicPage Fetch(Node node, ulong offset) => TopicPage.Parser.ParseFrom(
+        node.Ask(new Request { Read = ByteString.CopyFrom(TopicCommand.Fetch("orders", new() { Offset = offset })) })
+            .Payload);
+
+    private static void WriteKeys(MessageWorld world)
+    {
         for (int i = 0; i < 40; i++)
         {
             world.Cluster.Ask(ResourceWorld.Set("filler", 2_000));
             world.Cluster.Run(50);
         }
         world.Cluster.Run(1_000);
-        return world[world.Cluster.Leader].Files[0];
     }
 
     private static Request PublishUnlessKeyExists(string topic)

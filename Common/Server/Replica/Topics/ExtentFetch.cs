@@ -41,9 +41,13 @@ internal sealed class ExtentFetch(
     private int _patience = 1;
     private bool _hasWritten;
     private bool _hasTimedOut;
+    private bool _hasForeign;
 
     /// <summary>Whether an extent is being fetched.</summary>
     public bool IsActive => _done is not null;
+
+    /// <summary>After a failure: how much of the file is valid; null if it has batches of another history.</summary>
+    public int? ValidBytes => _hasForeign ? null : _prefix.Bytes;
 
     /// <summary>Asks the sources again that have timed out. Until then, no other extent waits for them.</summary>
     public void RetrySilentSources() => _silent.Clear();
@@ -54,7 +58,7 @@ internal sealed class ExtentFetch(
     /// <param name="done">Called once.</param>
     public void Begin(ExtentInfo extent, IEnumerable<string> sources, Action<FetchOutcome> done)
     {
-        (_extent, _done, _hasWritten, _hasTimedOut) = (extent, done, false, false);
+        (_extent, _done, _hasWritten, _hasTimedOut, _hasForeign) = (extent, done, false, false, false);
         _sources = new(client is null ? [] : sources.Except(_silent).OrderBy(source => source != _source));
         _source = "";
         store.AfterWrite(Verify);
@@ -148,6 +152,7 @@ internal sealed class ExtentFetch(
         }
         // Valid batches that do not add up to the extent are of another history, as after a forced recovery.
         bool isForeign = prefix.Bytes >= _extent.Bytes || prefix.End >= _extent.End;
+        _hasForeign |= isForeign;
         _prefix = isForeign ? ExtentPrefix.Empty(prefix.Key) : prefix;
         if (isProgress && !isForeign)
             Ask();

@@ -15,6 +15,7 @@ internal sealed class ExtentRepair(
 {
     private const long RetryMicros = 500_000;
     private const long ComplainMicros = 60_000_000;
+    private const int ComplaintsMax = 16;
     private const int SnapshotAttemptsMax = 8;
 
     private readonly Queue<ExtentKey> _missing = new();
@@ -126,8 +127,8 @@ internal sealed class ExtentRepair(
     private void GiveUp(LogIndex? applied)
     {
         IsStuck = applied is { } index && replay?.TryBegin(_failed, index) != true;
-        if (IsStuck && replay?.Replayable(_failed).Any() != true)
-            Complain(_failed[0]);
+        if (IsStuck)
+            Complain([.. _failed.Except(replay?.Replayable(_failed) ?? []).Take(ComplaintsMax)]);
         _failed.Clear();
         _retryAtMicros = clock.MonotonicMicros + RetryMicros;
     }
@@ -144,7 +145,7 @@ internal sealed class ExtentRepair(
             {
                 Note(wanted, outcome, extent.Bytes);
                 if (outcome == FetchOutcome.Failed)
-                    _failed.Add(extent);
+                    NoteFailed(extent);
                 else if (outcome is FetchOutcome.Verified or FetchOutcome.Fetched)
                 {
                     _repaired += replay?.NoteWhole(key) == true || outcome == FetchOutcome.Fetched ? 1 : 0;
@@ -157,6 +158,16 @@ internal sealed class ExtentRepair(
         }
     }
 
+    private void NoteFailed(Extent extent)
+    {
+        _failed.Add(extent);
+        if (fetch.ValidBytes is not null && !extent.IsRemoved)
+            store.Incomplete.Add(extent.Key);
+        else
+            store.Incomplete.Remove(extent.Key);
+        replay?.NoteValid(extent.Key, fetch.ValidBytes ?? 0);
+    }
+
     private void Note(ExtentInfo extent, FetchOutcome outcome, int bytes)
     {
         FetchedTotal += outcome == FetchOutcome.Fetched ? 1 : 0;
@@ -167,14 +178,17 @@ internal sealed class ExtentRepair(
             store.NoteWritten(key);
     }
 
-    private void Complain(Extent extent)
+    private void Complain(Extent[] lost)
     {
-        if (clock.MonotonicMicros < _complainAtMicros)
+        if (clock.MonotonicMicros < _complainAtMicros || lost.Length == 0)
             return;
         _complainAtMicros = clock.MonotonicMicros + ComplainMicros;
-        string topic = state.Topics.First(topic => topic.Files == extent.Key.Files).Name;
-        logger.ExtentUnavailable(
-            options.Id, extent.Key.First, extent.End - 1, extent.Key.Partition, topic, store.PathOf(extent.Key));
+        foreach (Extent extent in lost)
+        {
+            logger.ExtentUnavailable(
+                options.Id, extent.Key.First, extent.End - 1, extent.Key.Partition,
+                state.PartitionOf(extent.Key)!.Topic.Name, store.PathOf(extent.Key), extent.End);
+        }
     }
 }
 

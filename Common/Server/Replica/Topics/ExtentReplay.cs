@@ -25,6 +25,7 @@ internal sealed class ExtentReplay(
     // Restoring a snapshot takes long, and must not hold up the messages.
     private readonly TopicDisk _restoring = new(source.Snapshots.Executor);
     private readonly HashSet<ExtentKey> _tried = [];
+    private readonly Dictionary<ExtentKey, int> _validBytes = [];
     private readonly ArrayBufferWriter<byte> _buffer = new();
     private HashSet<ExtentKey> _wanted = [];
     private ReplicatedState? _copy;
@@ -41,7 +42,19 @@ internal sealed class ExtentReplay(
 
     /// <summary>An extent is whole again.</summary>
     /// <returns>Whether a replay has written it.</returns>
-    public bool NoteWhole(ExtentKey key) => _tried.Remove(key);
+    public bool NoteWhole(ExtentKey key)
+    {
+        _validBytes.Remove(key);
+        return _tried.Remove(key);
+    }
+
+    /// <summary>A file that has changed, as by a copy from a backup, is worth another replay.</summary>
+    public void NoteValid(ExtentKey key, int bytes)
+    {
+        if (_validBytes.GetValueOrDefault(key) != bytes)
+            _tried.Remove(key);
+        _validBytes[key] = bytes;
+    }
 
     /// <summary>Those extents that the log may have, and for which no replay has run to its end.</summary>
     public IEnumerable<Extent> Replayable(IEnumerable<Extent> lacked) => Starts() is [.., var oldest]

@@ -71,6 +71,9 @@ internal sealed class MessageStore : IMessageSink
     /// <summary>Only for work that <see cref="TopicDisk"/> runs.</summary>
     public ExtentWriter Writer { get; }
 
+    /// <summary>Extents that no source could complete. Their valid batches are served all the same.</summary>
+    public HashSet<ExtentKey> Incomplete { get; } = [];
+
     /// <summary>Called for each batch that is appended.</summary>
     public Action<ExtentKey>? Appended { get; set; }
 
@@ -120,6 +123,7 @@ internal sealed class MessageStore : IMessageSink
     /// <summary>The file of an extent was verified up to a length.</summary>
     public void NoteHeld(ExtentKey key, int bytes)
     {
+        Incomplete.Remove(key);
         if (_state.IsTrimmed(key))
             NoteWritten(key);
         else
@@ -168,6 +172,7 @@ internal sealed class MessageStore : IMessageSink
     public void Remove(Extent extent, LogIndex index)
     {
         _held.Remove(extent.Key);
+        Incomplete.Remove(extent.Key);
         _trimmed.Enqueue((extent, index, _clock.MonotonicMicros + _port.GraceMicros));
     }
 

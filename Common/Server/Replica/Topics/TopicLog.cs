@@ -15,10 +15,12 @@ internal static partial class TopicLog
     public static partial void ExtentsRepaired(this ILogger logger, NodeId node, int count);
 
     [LoggerMessage(4402, LogLevel.Error,
-        "no member or Logger has sent the messages {First} to {Last} of partition {Partition} of topic {Topic}. Start "
-            + "those that are down, or copy {Path} from a backup. If they are lost, Client topic trim gives them up")]
+        "no member or Logger has all of the messages {First} to {Last} of partition {Partition} of topic {Topic}; the "
+            + "intact ones can still be read by their offsets. Start the nodes that are down, or write a backup of "
+            + "{Path} over it without shortening it (dd conv=notrunc). Client topic trim with that -partition and "
+            + "-before {End} gives them up")]
     public static partial void ExtentUnavailable(
-        this ILogger logger, NodeId node, ulong first, ulong last, int partition, string topic, string path);
+        this ILogger logger, NodeId node, ulong first, ulong last, int partition, string topic, string path, ulong end);
 
     [LoggerMessage(4403, LogLevel.Error,
         "cannot write messages, because the disk is full; the log keeps them. Make room, and it resumes")]

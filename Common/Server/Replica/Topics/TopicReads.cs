@@ -141,7 +141,7 @@ internal sealed class TopicReads(
     private void ReadFile(Read read, Partition partition, Extent extent, bool mayUseDisk)
     {
         int bytes = store.Cache.PositionAfter(extent.Key, _page.Next) ?? extent.Bytes;
-        if (store.HeldOf(extent.Key) < bytes)
+        if (store.HeldOf(extent.Key) < bytes && !store.Incomplete.Contains(extent.Key))
         {
             Reply(read, _page, Describe(partition, PageState.Unavailable));
             return;

@@ -44,6 +44,21 @@ internal readonly ref struct BatchFrame(ReadOnlySpan<byte> bytes)
         IsWhole && First == offset && ReadInt32LittleEndian(_bytes[12..]) == key.Partition
         && ReadUInt64LittleEndian(_bytes[16..]) == key.Files && Crc32C.Compute(_bytes[4..Length]) == Checksum;
 
+    /// <summary>Where the first valid batch of an extent begins whose offset is above another; -1 if nowhere.</summary>
+    public static int Find(ReadOnlySpan<byte> bytes, ExtentKey key, ulong after)
+    {
+        Span<byte> files = stackalloc byte[sizeof(ulong)];
+        WriteUInt64LittleEndian(files, key.Files);
+        for (int at = 0; at + HeaderBytes <= bytes.Length && bytes[(at + 16)..].IndexOf(files) is >= 0 and var skip;)
+        {
+            var batch = new BatchFrame(bytes[(at += skip)..]);
+            if (batch.IsWhole && batch.First > after && batch.IsValid(key, batch.First))
+                return at;
+            at++;
+        }
+        return -1;
+    }
+
     /// <summary>Writes a header.</summary>
     /// <returns>The checksum.</returns>
     public static uint WriteHeader(

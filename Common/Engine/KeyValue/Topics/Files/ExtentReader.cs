@@ -60,10 +60,11 @@ internal sealed class ExtentReader(IStorage storage)
     /// <param name="key">The extent.</param>
     /// <param name="bytes">How much of the file holds batches.</param>
     /// <param name="page">Says at which offset to begin.</param>
-    /// <returns>False if damage has ended the page.</returns>
+    /// <returns>False if it has met damage. Damage before the first batch of the page does not end the page.</returns>
     public bool TryFill(ExtentKey key, int bytes, PageBuilder page)
     {
         ulong offset = _positions.TryGetValue((key, page.Next), out int position) ? page.Next : key.First;
+        bool isSound = true;
         for (int needed = 0; position < bytes && !page.IsFull;)
         {
             int wanted = Math.Min(bytes - position, Math.Max(needed, page.RoomBytes + ReadBytesMin));
@@ -79,13 +80,26 @@ internal sealed class ExtentReader(IStorage storage)
             bool isDamaged = !page.IsFull && position < bytes && (batch.IsWhole || isLast);
             needed = rest.Length < BatchFrame.HeaderBytes ? 0 : batch.Length;
             ArrayPool<byte>.Shared.Return(buffer);
-            if (isDamaged)
+            isSound &= !isDamaged;
+            if (isDamaged && !(offset < page.Next && TryPassDamage(key, bytes, page.Next, ref position, ref offset)))
                 return false;
         }
         if (_positions.Count >= PositionsMax)
             _positions.Clear();
         _positions[(key, offset)] = position;
-        return true;
+        return isSound;
+    }
+
+    // Finds the next valid batch, unless that begins after the wanted offset: no message is ever skipped.
+    private bool TryPassDamage(ExtentKey key, int bytes, ulong wanted, ref int position, ref ulong offset)
+    {
+        byte[] buffer = ArrayPool<byte>.Shared.Rent(bytes - position);
+        ReadOnlySpan<byte> rest = buffer.AsSpan(0, Read(storage, key, position, buffer.AsSpan(0, bytes - position)));
+        int found = BatchFrame.Find(rest, key, offset);
+        if (found >= 0)
+            (position, offset) = (position + found, new BatchFrame(rest[found..]).First);
+        ArrayPool<byte>.Shared.Return(buffer);
+        return found >= 0 && offset <= wanted;
     }
 
     private static int Read(IStorage storage, ExtentKey key, long position, Span<byte> into, bool isCold = false)

@@ -12,7 +12,10 @@ namespace Chorus.Common.KeyValue;
 /// </param>
 internal sealed class ExtentWriter(IStorage storage, int openMax = 0) : IDisposable
 {
-    private readonly int _openMax = openMax > 0 ? openMax : (int)Math.Clamp(LibC.OpenFilesMax / 4, 16, 32_768);
+    // Under a low limit the connections of clients need nearly all descriptors.
+    private readonly int _openMax = openMax > 0 ? openMax
+        : LibC.OpenFilesMax is > 4_096 and var most ? (int)Math.Min(most / 4, 32_768) : 32;
+
     private readonly LinkedList<(ExtentKey Key, IStorageFile File)> _byLastWrite = new();
     private readonly Dictionary<ExtentKey, LinkedListNode<(ExtentKey Key, IStorageFile File)>> _open = [];
     private Queue<ExtentKey> _due = new();
