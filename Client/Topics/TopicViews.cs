@@ -66,8 +66,17 @@ internal static class TopicViews
             ["end"] = partition.End,
             ["bytes"] = partition.Bytes,
         })]),
-        ["consumers"] = new JsonArray([.. topic.Consumers.Select(consumer => Node(topic, consumer))]),
+        ["consumers"] = new JsonArray([.. topic.Consumers.Select(consumer => PartNode(topic, consumer))]),
     };
+
+    // Within a topic, lag is released as the distance from the end, so what can be read has a field of its own.
+    private static JsonObject PartNode(TopicDescription topic, ConsumerDescription consumer)
+    {
+        long[] distances = [.. topic.Partitions.Zip(consumer.Offsets, (partition, offset) => partition.End - offset)];
+        JsonObject node = Node(topic, consumer with { Lag = distances.Sum(), Lags = distances });
+        node["readable_lag"] = consumer.Lag;
+        return node;
+    }
 
     public static JsonObject Node(TopicDescription topic, ConsumerDescription consumer) => new()
     {

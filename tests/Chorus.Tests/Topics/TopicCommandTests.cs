@@ -93,6 +93,9 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
         JsonNode consumer = Json("consumer", "list", "outrun")[0];
         Assert.Equal((1, 1), ((int)consumer["lag"]!, (int)consumer["partitions"]![0]!["lag"]!));
         Store.Run("topic", "trim", "outrun", "-before", "end");
+        JsonNode part = Json("topic", "show", "outrun")[0]["consumers"]![0]!;
+        Assert.Equal(((int)part["partitions"]![0]!["end"]! - (int)part["partitions"]![0]!["offset"]!, 0),
+            ((int)part["lag"]!, (int)part["readable_lag"]!));
         Assert.Equal(1, Store.TryRun("subscribe", "outrun", "-consumer", "c", "-stop-at-end"));
 
         Store.Run("subscribe", "outrun", "-consumer", "c", "-stop-at-end", "-skip-gaps");
