@@ -14,7 +14,7 @@ public sealed class LayerTests
     [
         "Raft", "Protocol", "Sockets", "Client.Core",
         "Engine/Storage", "Engine/Log", "Engine/Peers", "Engine/Ports", "Engine/State", "Engine/Transfer",
-        "Engine/Feed", "Engine/KeyValue",
+        "Engine/Feed", "Engine/Store", "Engine/Slots",
         "Client/History", "Client/Transports", "Client/Errors", "Client/Shards",
         "Client/Changes", "Client/Services", "Client/Recovery",
         "Client/Backup", "Client/Overview",

@@ -19,6 +19,8 @@ public sealed class ShapeTests
         ["Common/Engine/Peers"] = ["Protocol"],
         ["Common/Engine/Ports"] = ["Feed", "Hosting", "Replica", "Transfer"],
         ["Common/Engine/State"] = ["Replica", "Snapshots"],
+        ["Common/Engine/Store"] = ["KeyValue"],
+        ["Common/Engine/Slots"] = ["KeyValue"],
         ["Common/Client/Transports"] = ["Messaging"],
         ["Common/Client/Errors"] = ["Client", "Hosting"],
         ["Common/Client/Changes"] = ["Client", "Hosting"],
