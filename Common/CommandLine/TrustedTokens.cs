@@ -46,7 +46,7 @@ internal sealed partial class TrustedTokens : IDisposable
     public static bool IsRequired(ParseResult parsed, FlagOption<bool> flag) => parsed.GetValue(flag)
         && (Keyring.IsChosen ? true : throw ChorusException.Usage(
             "-auth needs -keyring: it holds the tokens, and without it the ZeroMQ ports stay open",
-            "Create a keyring as docs/keys.md describes, and a token: Client access token NAME -role ROLE"));
+            "Create a keyring (docs/encryption-and-access.md) and a token: Client access token NAME -role ROLE"));
 
     /// <summary>The tokens of this process's keyring; null without <c>-auth</c>.</summary>
     public static TrustedTokens? Open(bool isRequired, bool isInsecure, ILoggerFactory loggers) =>
