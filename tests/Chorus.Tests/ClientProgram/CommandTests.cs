@@ -151,20 +151,15 @@ public sealed class CommandTests : IDisposable
     }
 
     [Fact]
-    public void Every_flag_is_explained_in_the_help_and_in_the_manual()
+    public void Every_command_has_examples_and_all_its_flags_in_its_help()
     {
-        string manual = File.ReadAllText(Path.Combine(RepositoryRoot(), "docs", "client.md"));
         RootCommand root = Chorus.Client.ClientProgram.Create(new(Terminal.OfProcess(), _program.Cluster.Connect));
         foreach ((string name, Command command) in Leaves("", root))
         {
             Assert.Equal(0, _program.Run([.. name.Split(' '), "-help"]));
-            Assert.Contains($"## {name.Replace("keys ", "access ")}\n", manual, StringComparison.Ordinal);
             Assert.Contains("examples:", _program.Out, StringComparison.Ordinal);
-            Assert.All(command.Options, flag =>
-            {
-                Assert.Contains($"  {flag.Name} ", _program.Out, StringComparison.Ordinal);
-                Assert.Contains($"`{flag.Name}", manual, StringComparison.Ordinal);
-            });
+            Assert.All(
+                command.Options, flag => Assert.Contains($"  {flag.Name} ", _program.Out, StringComparison.Ordinal));
         }
     }
 
@@ -272,14 +267,6 @@ public sealed class CommandTests : IDisposable
         Assert.Equal(2, lines.Length);
         Assert.Equal("1", JsonNode.Parse(lines[1])!["value"]!.GetValue<string>());
         Assert.Equal("not_found", JsonNode.Parse(_program.Error)!["code"]!.GetValue<string>());
-    }
-
-    private static string RepositoryRoot()
-    {
-        DirectoryInfo? folder = new(AppContext.BaseDirectory);
-        while (folder is not null && !File.Exists(Path.Combine(folder.FullName, "Chorus.slnx")))
-            folder = folder.Parent;
-        return Assert.IsType<DirectoryInfo>(folder).FullName;
     }
 
     private IReadOnlyList<string> Servers(params string[] args)

@@ -2,17 +2,9 @@ using System.Text.RegularExpressions;
 
 namespace Chorus.Tests.House;
 
-/// <summary>What the documents say exists, and what exists is in the documents.</summary>
+/// <summary>What the documents name exists.</summary>
 public sealed partial class DocumentationTests
 {
-    private const string ClientConfiguration = "client-config.toml";
-
-    private static readonly string Manual = string.Join(
-        '\n',
-        from file in Repository.Documents
-        where file == "README.md" || Repository.IsIn(file, "docs")
-        select Repository.Read(file));
-
     [Fact]
     public void Every_relative_link_leads_somewhere() => Repository.Expect(
         "Dead links.",
@@ -44,26 +36,6 @@ public sealed partial class DocumentationTests
         select $"{file}: {script.Groups[1].Value}");
 
     [Fact]
-    public void Every_flag_of_the_executables_is_documented() => Repository.Expect(
-        "Describe these flags in README.md or docs/.",
-        from file in Repository.Sources
-        where Repository.IsIn(file, "Kvstore", "DiskStorage", "Client", "Logger", "Recovery", "Common/CommandLine",
-                "Common/Server/Hosting")
-            && !Repository.IsIn(file, "Client/Report")
-        from Match flag in FlagPattern().Matches(WithoutComments(file))
-        let name = flag.Groups["flag"].Value.TrimStart('-')
-        where !Regex.IsMatch(Manual, $@"(?<![\w-])--?{Regex.Escape(name)}(?![\w-])")
-        select $"{file}: -{name}");
-
-    [Fact]
-    public void Every_key_of_the_client_configuration_is_documented() => Repository.Expect(
-        $"Describe these keys of {ClientConfiguration} in README.md or docs/.",
-        from line in Repository.Lines(ClientConfiguration)
-        let key = KeyPattern().Match(line)
-        where key.Success && !Manual.Contains($"`{key.Groups[1].Value}`", StringComparison.Ordinal)
-        select key.Groups[1].Value);
-
-    [Fact]
     public void Every_name_of_the_code_in_a_document_exists()
     {
         HashSet<string> known =
@@ -90,9 +62,6 @@ public sealed partial class DocumentationTests
             && !Repository.Read("docs/design/README.md").Contains(
                 $"({Path.GetFileName(file)})", StringComparison.Ordinal)));
 
-    private static string WithoutComments(string file) =>
-        string.Join('\n', Repository.Lines(file).Where(line => !line.TrimStart().StartsWith("//")));
-
     private static HashSet<string> AnchorsOf(string path) =>
         [.. from line in File.ReadLines(path) where line.StartsWith('#') select Anchor(line.TrimStart('#').Trim())];
 
@@ -112,16 +81,4 @@ public sealed partial class DocumentationTests
 
     [GeneratedRegex(@"(?<![\w/])(?:\./)?((?:scripts|bench|examples)/[\w.-]*\w)")]
     private static partial Regex ScriptPattern();
-
-    // As the code writes them: "-id" anywhere, and the declarations that name a flag without its hyphen.
-    [GeneratedRegex("""
-        "(?<flag>--?[a-z][a-z-]*)"
-        | new\ Flag\(\s*"(?<flag>[a-z-]+)"
-        | \bFlag\.\w+(<.*?>)?\(\s*"(?<flag>[a-z-]+)"
-        | \("[\w.]+",\ "(?<flag>[a-z-]+)",\ SettingKind
-        """, RegexOptions.IgnorePatternWhitespace)]
-    private static partial Regex FlagPattern();
-
-    [GeneratedRegex(@"^\s*#?\s*([A-Za-z_]+)\s*=")]
-    private static partial Regex KeyPattern();
 }

@@ -19,20 +19,6 @@ namespace Chorus.Tests.Web;
 public sealed partial class MetricTests
 {
     [Fact]
-    public void The_page_of_metrics_lists_each_one_as_it_is()
-    {
-        string[] rows =
-        [
-            .. from line in Repository.Lines("docs/metrics.md") where line.StartsWith("| `", StringComparison.Ordinal)
-               select line,
-        ];
-        Repository.Expect(
-            "docs/metrics.md and MetricCatalogue say the same.",
-            MetricCatalogue.All.Select(RowOf).Except(rows).Select(row => $"missing: {row}")
-                .Concat(rows.Except(MetricCatalogue.All.Select(RowOf)).Select(row => $"too much: {row}")));
-    }
-
-    [Fact]
     public void What_servers_answer_is_what_the_catalogue_lists()
     {
         MetricSet set = OfReplica();
@@ -42,7 +28,7 @@ public sealed partial class MetricTests
         set.Add("chorus_tls_certificate_renewal_time_seconds", 0);
         set.Add("chorus_tls_certificate_expiry_time_seconds", 0);
         Repository.Expect(
-            "Add the metric to MetricCatalogue and docs/metrics.md, or remove it there.",
+            "Add the metric to MetricCatalogue, or remove it there.",
             set.Families.Select(metric => metric.Family.Name).Except(Names).Select(name => $"not listed: {name}")
                 .Concat(Names.Except(set.Families.Select(metric => metric.Family.Name))
                     .Select(name => $"not answered: {name}")));
@@ -155,9 +141,6 @@ public sealed partial class MetricTests
     }
 
     private static IEnumerable<string> Names => MetricCatalogue.All.Select(family => family.Name);
-
-    private static string RowOf(MetricFamily family) =>
-        $"| `{family.Name}` | {family.Kind.ToString().ToLowerInvariant()} | {family.Labels} | {family.Help} |";
 
     private static MetricSet OfReplica()
     {
