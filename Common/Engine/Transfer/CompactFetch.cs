@@ -40,15 +40,9 @@ public sealed class CompactFetch : SingleFetch
 
     private protected override LogIndex Wanted => _next;
 
-    private protected override TransferStreamState StreamState => _stream.State;
-
-    private protected override string Reason => _stream.Reason;
-
-    private protected override TransferRefusal Refusal => _stream.Refusal;
+    private protected override TransferStream Stream => _stream;
 
     private protected override LogIndex FirstKept => _stream.FirstKept;
-
-    private protected override long StreamWorkMicros => _stream.NextWorkMicros;
 
     private protected override void OpenStream(string address, long nowMicros) =>
         _stream.Open(address, _plan.ClusterId, _next, _plan.Until, nowMicros);
@@ -70,11 +64,5 @@ public sealed class CompactFetch : SingleFetch
             chunk.Last = RecordCodec.Header(rest);
     }
 
-    private protected override void PollStream(long nowMicros) => _stream.Poll(nowMicros);
-
     private protected override void StreamEnded() => _next = _stream.Next;
-
-    private protected override void ReleaseChunk(long nowMicros) => _stream.Release(nowMicros);
-
-    private protected override void CloseStream() => _stream.Close();
 }

@@ -46,17 +46,12 @@ public sealed class ImageFetch : SingleFetch
     // Any: which part of the log a source keeps does not matter for its file.
     private protected override LogIndex Wanted => new(1);
 
-    private protected override TransferStreamState StreamState =>
-        _isOther ? TransferStreamState.Untrue : _stream.State;
+    private protected override TransferStream Stream => _stream;
 
-    private protected override string Reason =>
-        _isOther ? $"Its file has {_stream.Length} bytes and not {_lengthBytes}." : _stream.Reason;
-
-    private protected override TransferRefusal Refusal => _stream.Refusal;
+    private protected override string? Objection =>
+        _isOther ? $"Its file has {_stream.Length} bytes and not {_lengthBytes}." : null;
 
     private protected override LogIndex FirstKept => LogIndex.Zero;
-
-    private protected override long StreamWorkMicros => _stream.NextWorkMicros;
 
     private protected override void OpenStream(string address, long nowMicros)
     {
@@ -79,17 +74,11 @@ public sealed class ImageFetch : SingleFetch
 
     private protected override void Describe(FetchedRecords chunk) => chunk.Offset = _offset;
 
-    private protected override void PollStream(long nowMicros) => _stream.Poll(nowMicros);
-
     private protected override void StreamEnded()
     {
         _stream.Close();
         _isOther = false;
     }
-
-    private protected override void ReleaseChunk(long nowMicros) => _stream.Release(nowMicros);
-
-    private protected override void CloseStream() => _stream.Close();
 
     private void Note()
     {

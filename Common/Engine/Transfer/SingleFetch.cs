@@ -69,15 +69,13 @@ public abstract class SingleFetch : IRecordFetch
     /// <summary>Index that a source must keep to be asked.</summary>
     private protected abstract LogIndex Wanted { get; }
 
-    private protected abstract TransferStreamState StreamState { get; }
+    private protected abstract TransferStream Stream { get; }
 
-    private protected abstract string Reason { get; }
+    /// <summary>Why the source is not believed although its stream has no objection; null if it is.</summary>
+    private protected virtual string? Objection => null;
 
-    private protected abstract TransferRefusal Refusal { get; }
-
+    /// <summary>First index that a source keeps which has refused.</summary>
     private protected abstract LogIndex FirstKept { get; }
-
-    private protected abstract long StreamWorkMicros { get; }
 
     /// <inheritdoc/>
     public void DoWork()
@@ -96,7 +94,7 @@ public abstract class SingleFetch : IRecordFetch
             Ask(now);
         NextWorkMicros = more || (isWaiting && hadSource) ? now : now + RoundMicros;
         if (_source is not null)
-            NextWorkMicros = Math.Min(NextWorkMicros, StreamWorkMicros);
+            NextWorkMicros = Math.Min(NextWorkMicros, Stream.NextWorkMicros);
         // A source that goes through its data and has nothing to send yet gives signs of life, or would be silent.
         // That renews the patience only once: it may fail at the same place each time.
         bool isAlive = _source is { HasFailed: false } && now - _openedMicros > Options.Stream.SilenceMicros;
@@ -124,14 +122,14 @@ public abstract class SingleFetch : IRecordFetch
     {
         _taken--;
         if (_source is not null && chunk.Opening == _opening)
-            ReleaseChunk(_clock.MonotonicMicros);
+            Stream.Release(_clock.MonotonicMicros);
         _pool.Return(chunk);
     }
 
     /// <inheritdoc/>
     public void Close()
     {
-        CloseStream();
+        Stream.Close();
         _source = null;
     }
 
@@ -145,14 +143,8 @@ public abstract class SingleFetch : IRecordFetch
     /// <summary>Says of a chunk what it is.</summary>
     private protected abstract void Describe(FetchedRecords chunk);
 
-    private protected abstract void PollStream(long nowMicros);
-
     /// <summary>The stream has ended; what it brought counts.</summary>
     private protected abstract void StreamEnded();
-
-    private protected abstract void ReleaseChunk(long nowMicros);
-
-    private protected abstract void CloseStream();
 
     private bool Receive(long now)
     {
@@ -198,11 +190,11 @@ public abstract class SingleFetch : IRecordFetch
 
     private void Look(FetchSource source, long now)
     {
-        PollStream(now);
-        TransferStreamState state = StreamState;
+        Stream.Poll(now);
+        TransferStreamState state = Objection is null ? Stream.State : TransferStreamState.Untrue;
         if (state == TransferStreamState.Open)
             return;
-        string reason = Reason;
+        string reason = Objection ?? Stream.Reason;
         StreamEnded();
         _source = null;
         source.Ended();
@@ -216,7 +208,7 @@ public abstract class SingleFetch : IRecordFetch
                 source.Distrust(reason, now, Options);
                 break;
             case TransferStreamState.Refused:
-                source.Refuse(Refusal, FirstKept, Wanted, reason, now, Options);
+                source.Refuse(Stream.Refusal, FirstKept, Wanted, reason, now, Options);
                 break;
         }
     }
