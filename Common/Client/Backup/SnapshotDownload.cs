@@ -26,9 +26,6 @@ public sealed class SnapshotDownload(
     private readonly List<string> _refusals = [];
     private IStorageFile? _file;
 
-    /// <summary>Whether the stream from the source that is asked has ended.</summary>
-    private bool IsOver { get; set; }
-
     /// <summary>What the sources said that had none, a sentence each.</summary>
     public IReadOnlyList<string> Refusals => _refusals;
 
@@ -46,29 +43,35 @@ public sealed class SnapshotDownload(
     /// <param name="sources">Transfer addresses, in the order in which they are asked.</param>
     /// <returns>The snapshot; null where no source has one.</returns>
     /// <exception cref="LogCorruptionException">What a source sent is damaged.</exception>
-    public SnapshotInfo? Run(Pump pump, IEnumerable<string> sources)
-    {
-        foreach (string source in sources)
-        {
-            IsOver = false;
-            _stream.GoOn(source, clusterId, atLeast, clock.MonotonicMicros);
-            pump.WorkUntil(() => IsOver, Work, () => _stream.NextWorkMicros);
-            bool isComplete = _stream.State == TransferStreamState.Complete;
-            _stream.Close();
-            transport.Disconnect(source);
-            if (isComplete)
-                return Adopt();
-        }
-        return null;
-    }
+    public SnapshotInfo? Run(Pump pump, IEnumerable<string> sources) => TryReceive(pump, sources) ? Adopt() : null;
 
     /// <summary>Closes the file.</summary>
     public void Dispose() => _file?.Dispose();
 
+    /// <summary>Only writes the file <see cref="SnapshotNames.Fetched"/>: it is neither durable nor verified.</summary>
+    /// <returns>False if no source has a snapshot.</returns>
+    internal bool TryReceive(Pump pump, IEnumerable<string> sources)
+    {
+        foreach (string source in sources)
+        {
+            _stream.GoOn(source, clusterId, atLeast, clock.MonotonicMicros);
+            pump.WorkUntil(() => _stream.State != TransferStreamState.Open, Work, () => _stream.NextWorkMicros);
+            TransferStreamState end = _stream.State;
+            _stream.Close();
+            transport.Disconnect(source);
+            if (end == TransferStreamState.Complete)
+                return true;
+            _refusals.Add($"{source}: {_stream.Reason}");
+            // What an untrustworthy source has sent is not continued.
+            if (end == TransferStreamState.Untrue)
+                _stream.Forget();
+        }
+        return false;
+    }
+
     private void Work()
     {
-        while (!IsOver && transport.TryReceive(
-            out string address, out ReadOnlySpan<byte> header, out ReadOnlySpan<byte> body))
+        while (transport.TryReceive(out string address, out ReadOnlySpan<byte> header, out ReadOnlySpan<byte> body))
         {
             if (_stream.TryAccept(address, header, body, clock.MonotonicMicros, out ReadOnlySpan<byte> piece)
                 && !piece.IsEmpty)
@@ -76,20 +79,13 @@ public sealed class SnapshotDownload(
                 Put(_stream.Position - piece.Length, piece);
                 _stream.Release(clock.MonotonicMicros);
             }
-            IsOver = _stream.State == TransferStreamState.Complete;
+            if (_stream.State == TransferStreamState.Complete)
+                return;
         }
         _stream.Poll(clock.MonotonicMicros);
         // This source has another snapshot than the one that broke off.
         if (_stream is { Position: > 0, Refusal: TransferRefusal.NoLongerKept or TransferRefusal.NotYetThere })
             _stream.Open(_stream.Address, clusterId, atLeast, clock.MonotonicMicros);
-        if (_stream.State is TransferStreamState.Refused or TransferStreamState.Silent or TransferStreamState.Untrue)
-        {
-            IsOver = true;
-            _refusals.Add($"{_stream.Address}: {_stream.Reason}");
-            // What somebody sent who is not to be believed is not gone on with.
-            if (_stream.State == TransferStreamState.Untrue)
-                _stream.Forget();
-        }
     }
 
     private void Put(long position, ReadOnlySpan<byte> piece)

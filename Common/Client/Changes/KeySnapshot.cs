@@ -1,10 +1,11 @@
+using Chorus.Common.Backup;
 using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
+using Chorus.Common.Recovery;
 using Chorus.Common.Snapshots;
-using Chorus.Common.Transfer;
 using Chorus.Raft;
 
 namespace Chorus.Common.Client;
@@ -81,17 +82,9 @@ public sealed class KeySnapshot : IDisposable
         var storage = new PosixStorage(Directory.CreateTempSubdirectory("chorus-state-").FullName);
         try
         {
-            List<string> refusals = [];
-            foreach (FollowSource source in sources)
-            {
-                if (TryFetch(storage, clusterId, new LogIndex(atLeast), source.TransferAddress, refusals, keys, stop))
-                {
-                    SnapshotInfo found = SnapshotReader.Verify(storage, SnapshotNames.Fetched);
-                    return new KeySnapshot(storage, FeedCursor.Behind(clusterId, found.Header.Last));
-                }
-            }
-            throw new IOException(
-                $"no member has a snapshot of index {atLeast} or later; try again: {string.Join("; ", refusals)}");
+            Download(storage, clusterId, atLeast, sources.Select(source => source.TransferAddress), keys, stop);
+            SnapshotInfo found = SnapshotReader.Verify(storage, SnapshotNames.Fetched);
+            return new KeySnapshot(storage, FeedCursor.Behind(clusterId, found.Header.Last));
         }
         catch
         {
@@ -100,47 +93,20 @@ public sealed class KeySnapshot : IDisposable
         }
     }
 
-    private static bool TryFetch(
-        PosixStorage storage, Guid clusterId, LogIndex atLeast, string address, List<string> refusals, Keyring? keys,
+    private static void Download(
+        PosixStorage storage, Guid clusterId, ulong atLeast, IEnumerable<string> addresses, Keyring? keys,
         CancellationToken stop)
     {
         var clock = new SystemClock();
-        var poller = new Poller();
         ZmqContext context = SharedContext.Take(keys);
         try
         {
-            if (storage.Exists(SnapshotNames.Fetched))
-                storage.Delete(SnapshotNames.Fetched);
-            using IStorageFile file = storage.Create(SnapshotNames.Fetched);
-            using var wakeup = new Wakeup();
-            using CancellationTokenRegistration registration = stop.Register(wakeup.Signal);
-            poller.Add(wakeup);
-            using var transport = new ZmqTransferClient(context, poller);
-            var stream = new SnapshotStream(transport);
-            stream.Open(address, clusterId, atLeast, clock.MonotonicMicros);
-            while (true)
-            {
-                stop.ThrowIfCancellationRequested();
-                while (transport.TryReceive(
-                    out string from, out ReadOnlySpan<byte> header, out ReadOnlySpan<byte> body))
-                {
-                    if (!stream.TryAccept(from, header, body, clock.MonotonicMicros, out ReadOnlySpan<byte> piece)
-                        || piece.IsEmpty)
-                        continue;
-                    file.Write(stream.Position - piece.Length, piece);
-                    stream.Release(clock.MonotonicMicros);
-                }
-                if (stream.State == TransferStreamState.Complete)
-                    return true;
-                stream.Poll(clock.MonotonicMicros);
-                if (stream.State is TransferStreamState.Refused or TransferStreamState.Silent
-                    or TransferStreamState.Untrue)
-                {
-                    refusals.Add($"{address}: {stream.Reason}");
-                    return false;
-                }
-                poller.WaitMicros(Math.Max(0, stream.NextWorkMicros - clock.MonotonicMicros));
-            }
+            using var pump = new Pump(context, clock, stop);
+            using var download = new SnapshotDownload(pump.Transport, clock, storage, clusterId, new LogIndex(atLeast));
+            if (download.TryReceive(pump, addresses))
+                return;
+            string refusals = string.Join("; ", download.Refusals);
+            throw new IOException($"no member has a snapshot of index {atLeast} or later; try again: {refusals}");
         }
         finally
         {

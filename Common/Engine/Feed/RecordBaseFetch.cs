@@ -1,4 +1,3 @@
-using System.Buffers;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
@@ -15,15 +14,11 @@ namespace Chorus.Common.Feed;
 internal sealed class RecordBaseFetch(
     RecorderOptions options, RecordBasePorts ports, ITransferClientTransport transport, ILogger logger) : IDisposable
 {
-    private const int MessagesPerRound = 64;
     private const long RetryMicros = 1_000_000;
 
-    private readonly SnapshotStream _stream = new(transport, lane: 1, options.Follow.Fetch);
-    private readonly SnapshotFetchJob _job = new(ports.Store.Storage);
+    private readonly SnapshotIntake _intake =
+        new(transport, options.Follow.Fetch, ports.Executor, new SnapshotFetchJob(ports.Store.Storage));
     private readonly HashSet<string> _failed = [];
-    private ArrayBufferWriter<byte> _received = new();
-    private ArrayBufferWriter<byte> _writing = new();
-    private int _receivedChunks;
     private long _retryAtMicros;
     private LogIndex _atLeast;
     private bool _hasPosted;
@@ -71,10 +66,9 @@ internal sealed class RecordBaseFetch(
     {
         if (_failed.Contains(source.TransferAddress))
             _failed.Clear();
-        (_stage, Source, _atLeast, _receivedChunks) = (Stage.Receiving, source.Id, atLeast, 0);
-        _received.ResetWrittenCount();
+        (_stage, Source, _atLeast) = (Stage.Receiving, source.Id, atLeast);
         logger.FetchesBase(options.Id, atLeast, Source);
-        _stream.Open(source.TransferAddress, options.Follow.ClusterId, atLeast, nowMicros);
+        _intake.Begin(source.TransferAddress, options.Follow.ClusterId, atLeast, nowMicros);
     }
 
     /// <summary>One round.</summary>
@@ -82,12 +76,12 @@ internal sealed class RecordBaseFetch(
     /// <exception cref="IOException">The disk failed.</exception>
     public bool Work(long nowMicros)
     {
-        bool worked = Receive(nowMicros);
-        if (!_job.IsFinished || _stage is Stage.Idle or Stage.Done)
+        bool worked = _intake.Receive(nowMicros);
+        if (!_intake.Job.IsFinished || _stage is Stage.Idle or Stage.Done)
             return worked;
         if (_stage == Stage.Discarding)
             (_stage, _retryAtMicros) = (Stage.Idle, nowMicros + RetryMicros);
-        else if (_hasPosted && _job.Error is { } error)
+        else if (_hasPosted && _intake.Job.Error is { } error)
             Discard(Explain(error));
         else if (_stage == Stage.Adopting)
             _stage = Stage.Done;
@@ -99,69 +93,42 @@ internal sealed class RecordBaseFetch(
     }
 
     /// <summary>Closes the file. Call after the executor has stopped.</summary>
-    public void Dispose() => _job.Dispose();
-
-    private bool Receive(long nowMicros)
-    {
-        int messages = 0;
-        while (messages < MessagesPerRound
-            && transport.TryReceive(out string address, out ReadOnlySpan<byte> header, out ReadOnlySpan<byte> body))
-        {
-            messages++;
-            if (_stage == Stage.Receiving
-                && _stream.TryAccept(address, header, body, nowMicros, out ReadOnlySpan<byte> piece) && !piece.IsEmpty)
-            {
-                _received.Write(piece);
-                _receivedChunks++;
-            }
-        }
-        if (_stage == Stage.Receiving)
-            _stream.Poll(nowMicros);
-        return messages > 0;
-    }
+    public void Dispose() => _intake.Job.Dispose();
 
     private bool WriteReceived(long nowMicros)
     {
-        if (_stream.State is not (TransferStreamState.Open or TransferStreamState.Complete))
+        if (_intake.Stream.HasFailed)
         {
-            Discard(_stream.Reason);
+            Discard(_intake.Stream.Reason);
             return true;
         }
-        if (_received.WrittenCount > 0)
+        if (_intake.WaitingBytes > 0)
         {
-            // Credit is returned only as the disk takes the bytes, which limits the memory to two windows.
-            if (_stream.State == TransferStreamState.Open)
-                _stream.Release(nowMicros, _receivedChunks);
-            (_received, _writing, _receivedChunks) = (_writing, _received, 0);
-            _received.ResetWrittenCount();
-            _job.Add(_stream.Position - _writing.WrittenCount, _writing, restores: false);
+            _intake.Write(nowMicros, restores: false);
         }
-        else if (_stream.State == TransferStreamState.Complete)
+        else if (_intake.Stream.State == TransferStreamState.Complete)
         {
             _stage = Stage.Verifying;
-            _job.Verify();
+            _intake.Verify();
         }
         else
         {
             return false;
         }
         _hasPosted = true;
-        ports.Executor.Post(_job);
         return true;
     }
 
     private void Adopt()
     {
-        SnapshotHeader header = _job.Verified!.Header;
+        SnapshotHeader header = _intake.Job.Verified!.Header;
         if (header.ClusterId != options.Follow.ClusterId || header.Index < _atLeast)
         {
             Discard($"it is of index {header.Index} of cluster {header.ClusterId}");
             return;
         }
-        _stream.Close();
         _stage = Stage.Adopting;
-        _job.AdoptAs(RecordBase.NextName);
-        ports.Executor.Post(_job);
+        _intake.AdoptAs(RecordBase.NextName);
     }
 
     // A failed rename may have taken effect, so only a restart can tell which record is the present one.
@@ -178,10 +145,7 @@ internal sealed class RecordBaseFetch(
         if (failure != Failure)
             logger.BaseFetchFailed(options.Id, failure);
         (_stage, Failure, _hasPosted) = (Stage.Discarding, failure, false);
-        _failed.Add(_stream.Address);
-        _stream.Close();
-        transport.Disconnect(_stream.Address);
-        _job.Abandon();
-        ports.Executor.Post(_job);
+        _failed.Add(_intake.Stream.Address);
+        _intake.Discard();
     }
 }

@@ -68,9 +68,6 @@ internal sealed class SnapshotFetchJob(IStorage storage, Func<SnapshotHeader, IS
     });
 
     /// <summary>Prepares the step that gives the file its name: from then on a start begins with it.</summary>
-    public void Adopt() => AdoptAs(SnapshotNames.Of(Verified!.Index));
-
-    /// <summary>The same with another name than the usual one.</summary>
     public void AdoptAs(string name) => Prepare(() =>
     {
         storage.Rename(SnapshotNames.Fetched, name);

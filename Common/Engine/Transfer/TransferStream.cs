@@ -43,6 +43,10 @@ public abstract class TransferStream
     /// <summary>Monotonic time at which <see cref="Poll"/> has something to do at the latest.</summary>
     public long NextWorkMicros => Link.NextWorkMicros;
 
+    /// <summary>Whether the stream has ended with a <see cref="Reason"/>.</summary>
+    internal bool HasFailed =>
+        State is TransferStreamState.Refused or TransferStreamState.Silent or TransferStreamState.Untrue;
+
     /// <summary>The conversation with the source.</summary>
     private protected StreamLink Link { get; }
 

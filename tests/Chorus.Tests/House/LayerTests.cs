@@ -16,8 +16,7 @@ public sealed class LayerTests
         "Engine/Storage", "Engine/Log", "Engine/Peers", "Engine/Ports", "Engine/State", "Engine/Transfer",
         "Engine/Feed", "Engine/Store", "Engine/Slots",
         "Client/History", "Client/Transports", "Client/Errors", "Client/Shards",
-        "Client/Changes", "Client/Services", "Client/Recovery",
-        "Client/Backup", "Client/Overview",
+        "Client/Recovery", "Client/Backup", "Client/Changes", "Client/Services", "Client/Overview",
         "Server/Chaos", "Server/Replica", "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Metrics",
         "CommandLine/Toml", "CommandLine",
     ];

@@ -125,7 +125,7 @@ public sealed class SnapshotFetchJobTests
         Run(job, () => job.Add(0, Part(bytes, 0, 5_000)));
         Run(job, () => job.Add(5_000, Part(bytes, 5_000, bytes.Length - 5_000)));
         Run(job, job.Verify);
-        Run(job, job.Adopt);
+        Run(job, () => job.AdoptAs(SnapshotNames.Of(job.Verified!.Index)));
         using StateInstallation? installation = job.TakeInstallation();
         Assert.True(installation!.TryTake(job.Verified, out IStateMachine? taken));
         Assert.Equal((machine, digest), (taken, taken.Digest));

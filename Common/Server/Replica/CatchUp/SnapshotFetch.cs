@@ -1,4 +1,3 @@
-using System.Buffers;
 using Chorus.Common.Log;
 using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
@@ -15,24 +14,18 @@ internal sealed class SnapshotFetch(
     ReplicaOptions options, SnapshotPort port, RaftNode node, ITransferClientTransport transport,
     Func<bool> isTermDurable, ILogger logger, TopicService? topics = null)
 {
-    private const int MessagesPerRound = 64;
-
     // A snapshot that is newer than what the leader has named committed is so for a heartbeat or two.
     private const long OfferMicros = 10_000_000;
 
     // Beyond the time that a source may take for a newer snapshot. Its signs of life go on while its writer hangs.
     private const long StuckMicros = 60_000_000;
 
-    private readonly SnapshotStream _stream = new(transport, lane: 1, options.CatchUpStream);
-    private readonly SnapshotFetchJob _job = port.Files.Add(new SnapshotFetchJob(
-        port.Store.Storage, header => Foreign(options, header) is null ? port.MakeState?.Invoke() : null)
-    {
-        FindExtents = topics is null ? null : KeyValue.SnapshotExtents.Read,
-    });
-    private ArrayBufferWriter<byte> _coming = new();
-    private ArrayBufferWriter<byte> _writing = new();
-    private int _comingChunks;
-    private long _comingAt;
+    private readonly SnapshotIntake _intake = new(transport, options.CatchUpStream, port.Executor, port.Files.Add(
+        new SnapshotFetchJob(
+            port.Store.Storage, header => Foreign(options, header) is null ? port.MakeState?.Invoke() : null)
+        {
+            FindExtents = topics is null ? null : KeyValue.SnapshotExtents.Read,
+        }));
     private long _nextWriteAt;
     private long _offerUntil;
     private long _awaitedSince;
@@ -60,15 +53,15 @@ internal sealed class SnapshotFetch(
     public SnapshotInfo? Installed { get; private set; }
 
     /// <summary>What restores its state already; the caller's from now on. Null: nothing does.</summary>
-    public StateInstallation? TakeInstallation() => Installed is null ? null : _job.TakeInstallation();
+    public StateInstallation? TakeInstallation() => Installed is null ? null : Job.TakeInstallation();
 
     /// <summary>Monotonic time at which what came may be written; far away while that is not what it waits for.
     /// </summary>
     public long NextWorkMicros =>
-        WaitingBytes > 0 && IsActive && _job.IsFinished ? _nextWriteAt : long.MaxValue;
+        WaitingBytes > 0 && IsActive && Job.IsFinished ? _nextWriteAt : long.MaxValue;
 
     /// <summary>Bytes that came and are not with the disk yet.</summary>
-    public int WaitingBytes => _coming.WrittenCount;
+    public int WaitingBytes => _intake.WaitingBytes;
 
     /// <summary>What is being done, for tests.</summary>
     internal string StageName => _stage.ToString();
@@ -77,7 +70,11 @@ internal sealed class SnapshotFetch(
     public string Failure { get; private set; } = "";
 
     /// <summary>The source.</summary>
-    public string Address => _stream.Address;
+    public string Address => Stream.Address;
+
+    private SnapshotStream Stream => _intake.Stream;
+
+    private SnapshotFetchJob Job => _intake.Job;
 
     // Two states would take the memory of two.
     private bool IsStateless => node.LastIndex == LogIndex.Zero && options.StateBase.Length == 0;
@@ -88,18 +85,8 @@ internal sealed class SnapshotFetch(
         Check.That(!IsActive, "one snapshot at a time");
         (_stage, Failure) = (Stage.Receiving, "");
         _isStepOld = true;
-        // While the disk makes no progress, one fetch after the other must not pile up what came.
-        if (WaitingBytes > 2L * options.CatchUpStream.ChunkBytes * options.CatchUpStream.WindowChunks)
-            _stream.Forget();
-        _stream.GoOn(address, options.ClusterId, node.Commit.Next, nowMicros, wantsNewer: true);
+        _intake.Begin(address, options.ClusterId, node.Commit.Next, nowMicros, wantsNewer: true);
         logger.SnapshotAsked(options.Id, address);
-        if (_stream.Position == 0)
-        {
-            _coming.ResetWrittenCount();
-            _comingAt = 0;
-        }
-        // What came of an earlier stream is owed to nobody.
-        _comingChunks = 0;
         _nextWriteAt = _awaitedSince = nowMicros;
     }
 
@@ -108,15 +95,15 @@ internal sealed class SnapshotFetch(
     {
         if (_stage == Stage.Adopting)
             return;
-        _job.GiveUpState();
+        Job.GiveUpState();
         CancelMessages();
         if (_stage == Stage.Idle)
             return;
         // Its file is closed.
         if (_stage is Stage.Verifying or Stage.Offering)
-            _stream.Forget();
+            Stream.Forget();
         _stage = Stage.Idle;
-        CloseStream();
+        _intake.Close();
     }
 
     /// <summary>Once a round of the loop.</summary>
@@ -127,11 +114,9 @@ internal sealed class SnapshotFetch(
         if (!IsActive || Installed is not null)
             return false;
         bool worked = _stage == Stage.Receiving && Receive(nowMicros);
-        if (!_job.IsFinished)
+        if (!Job.IsFinished || !IsActive)
             return worked;
-        if (!IsActive)
-            return worked;
-        if (_job.Error is { } error)
+        if (Job.Error is { } error)
         {
             TakeError(error);
             return worked;
@@ -139,7 +124,7 @@ internal sealed class SnapshotFetch(
         switch (_stage)
         {
             case Stage.Adopting:
-                Installed = _job.Verified;
+                Installed = Job.Verified;
                 break;
             case Stage.Verifying:
                 (_stage, _offerUntil) = (Stage.Offering, nowMicros + OfferMicros);
@@ -157,67 +142,48 @@ internal sealed class SnapshotFetch(
 
     private bool Receive(long nowMicros)
     {
-        bool worked = false;
-        int messages = 0;
-        // What is not taken out of the socket is not sent by the source: it has no more credit.
-        while (_stage == Stage.Receiving && messages++ < MessagesPerRound
-            && transport.TryReceive(out string address, out var header, out ReadOnlySpan<byte> body))
-        {
-            worked = true;
-            if (!_stream.TryAccept(address, header, body, nowMicros, out ReadOnlySpan<byte> piece) || piece.IsEmpty)
-                continue;
-            if (_stream.Position == piece.Length)
-                logger.SnapshotFetchBegins(options.Id, _stream.Address, LengthText());
-            _coming.Write(piece);
-            _comingChunks++;
-        }
-        _stream.Poll(nowMicros);
-        if (WaitingBytes > 0 || _stream.State != TransferStreamState.Open)
+        bool wasEmpty = Stream.Position == 0;
+        bool worked = _intake.Receive(nowMicros);
+        if (wasEmpty && Stream.Position > 0)
+            logger.SnapshotFetchBegins(options.Id, Address, LengthText());
+        if (WaitingBytes > 0 || Stream.State != TransferStreamState.Open)
             _awaitedSince = nowMicros;
-        if (_stream.State is TransferStreamState.Refused or TransferStreamState.Silent or TransferStreamState.Untrue)
-            Fail(_stream.Reason);
+        if (Stream.HasFailed)
+            Fail(Stream.Reason);
         else if (nowMicros - _awaitedSince - StuckMicros >= options.Snapshots.NewerMicrosMax)
             Fail("its snapshot makes no progress");
         return worked;
     }
 
     private string LengthText() =>
-        _stream.Length > 0 ? $"{_stream.Length} bytes" : "which it is taking at the moment";
+        Stream.Length > 0 ? $"{Stream.Length} bytes" : "which it is taking at the moment";
 
     private bool WriteOn(long nowMicros)
     {
-        if (_coming.WrittenCount > 0)
+        if (WaitingBytes > 0)
         {
             if (nowMicros < _nextWriteAt)
                 return false;
-            // As much may come while this is written.
-            if (_stream.State == TransferStreamState.Open)
-                _stream.Release(nowMicros, _comingChunks);
-            _comingChunks = 0;
-            (_coming, _writing) = (_writing, _coming);
-            _coming.ResetWrittenCount();
-            _job.Add(_comingAt, _writing, IsStateless);
-            _comingAt += _writing.WrittenCount;
-            _nextWriteAt = nowMicros + _writing.WrittenCount * 1_000_000L / options.SnapshotFetchBytesPerSecond;
+            _nextWriteAt = nowMicros + WaitingBytes * 1_000_000L / options.SnapshotFetchBytesPerSecond;
+            _intake.Write(nowMicros, restores: IsStateless);
         }
-        else if (_stream.State == TransferStreamState.Complete)
+        else if (Stream.State == TransferStreamState.Complete)
         {
             _stage = Stage.Verifying;
-            CloseStream();
-            _job.Verify();
+            _intake.Close();
+            _intake.Verify();
         }
         else
         {
             return false;
         }
         _isStepOld = false;
-        port.Executor.Post(_job);
         return true;
     }
 
     private void Offer(long nowMicros)
     {
-        SnapshotInfo snapshot = _job.Verified!;
+        SnapshotInfo snapshot = Job.Verified!;
         string? foreign = Foreign(options, snapshot.Header);
         SnapshotOutcome outcome = foreign is not null
             ? SnapshotOutcome.Ignored
@@ -229,8 +195,7 @@ internal sealed class SnapshotFetch(
                 return;
             _stage = Stage.Adopting;
             logger.SnapshotFetched(options.Id, snapshot.Index, snapshot.LengthBytes);
-            _job.Adopt();
-            port.Executor.Post(_job);
+            _intake.AdoptAs(SnapshotNames.Of(snapshot.Index));
             return;
         }
         bool mayBecomeNews = foreign is null && outcome == SnapshotOutcome.Ignored && snapshot.Index > node.Commit;
@@ -242,9 +207,9 @@ internal sealed class SnapshotFetch(
     // Installing removes this node's log, which may be one of the few copies of some messages.
     private bool HasMessages(SnapshotInfo snapshot)
     {
-        if (_job.Extents.Count == 0 || Protocol.TopicMutants.AdoptedWithoutMessages)
+        if (Job.Extents.Count == 0 || Protocol.TopicMutants.AdoptedWithoutMessages)
             return true;
-        _needs ??= topics!.Prepare(_job.Extents, Address, snapshot.Header.Configuration.Configuration);
+        _needs ??= topics!.Prepare(Job.Extents, Address, snapshot.Header.Configuration.Configuration);
         if (_needs.Failure is { } failure)
             Drop(failure);
         return _needs is { IsReady: true };
@@ -296,10 +261,7 @@ internal sealed class SnapshotFetch(
         _stage = Stage.Idle;
         Failure = failure;
         CancelMessages();
-        CloseStream();
-        _stream.Forget();
-        _job.Abandon();
-        port.Executor.Post(_job);
+        _intake.Discard();
     }
 
     // What came is whole up to where it broke off: another source may have the rest. Where that has another
@@ -307,17 +269,11 @@ internal sealed class SnapshotFetch(
     private void Fail(string why)
     {
         _stage = Stage.Idle;
-        bool hasAnother = _stream.Refusal is TransferRefusal.NoLongerKept or TransferRefusal.NotYetThere;
+        bool hasAnother = Stream.Refusal is TransferRefusal.NoLongerKept or TransferRefusal.NotYetThere;
         // With a known length only the rest was asked for, and to lack that is no fault.
-        Failure = hasAnother && _stream.Length > 0 ? "" : why;
-        if (_stream.State == TransferStreamState.Untrue || hasAnother)
-            _stream.Forget();
-        CloseStream();
-    }
-
-    private void CloseStream()
-    {
-        _stream.Close();
-        transport.Disconnect(_stream.Address);
+        Failure = hasAnother && Stream.Length > 0 ? "" : why;
+        if (Stream.State == TransferStreamState.Untrue || hasAnother)
+            Stream.Forget();
+        _intake.Close();
     }
 }
