@@ -60,12 +60,13 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
     // Null for what needs no turn: the shard map, and a fetch that waits for the first byte of news.
     private static Lane? LaneOf(ReadOnlySpan<byte> query, in ShardCall call)
     {
-        if (KvCommandView.OperationOf(query) == Operation.TopicFetch)
+        var command = new StoreCommand(query);
+        if (command.Operation == Operation.TopicFetch)
         {
-            bool waits = ShardCommand.Parse(TopicFetch.Parser, new TopicCommand(query).Body) is { WaitMs: > 0 };
+            bool waits = ShardCommand.Parse(TopicFetch.Parser, command.TopicBody) is { WaitMs: > 0 };
             return waits ? null : Lane.Fetch;
         }
-        return ShardCommand.IsShardOperation(query) ? null
+        return command.Part == StorePart.Shards ? null
             : call.Reads == ReadMode.Stale ? Lane.Stale : Lane.Leader;
     }
 

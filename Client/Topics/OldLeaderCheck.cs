@@ -26,7 +26,7 @@ internal static class OldLeaderCheck
         RoutedClient routed = topics.Cluster.Routed!;
         ShardGroup? group = routed.Router.Routes[ShardSlots.Of(Encoding.ASCII.GetBytes(name))]?.Group;
         Status leader = await new ShardCalls(routed.Groups, topics.Stop).StatusAsync(group).ConfigureAwait(false);
-        if (leader.CommandVersion < KvStateMachine.RetentionVersion)
+        if (leader.CommandVersion < CommandVersions.Retention)
         {
             throw ChorusException.Failed(
                 "refused", $"{leader.Id} runs 0.3.0, with whose retention this size could empty topic {name}",

@@ -21,7 +21,7 @@ internal sealed class GroupClients(ChorusClient first) : IShardNetwork, IAsyncDi
     /// <inheritdoc/>
     public ValueTask<ClientResult> ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call) =>
         group is { ClusterId.IsEmpty: true } ? new(ReadOnceAsync(group, query, call))
-        : call.Reads == ReadMode.Stale && ShardCommand.IsShardOperation(query.Span)
+        : call.Reads == ReadMode.Stale && new StoreCommand(query.Span).Part == StorePart.Shards
         && ClientOf(group) is { Leader: null, Options.ReadFrom: null } client
             ? new(ReadAnywhereAsync(group, client, query, call))
             : SendAsync(group, OperationKind.Read, query, call);

@@ -16,25 +16,25 @@ public readonly ref struct KvCommandView
     private const int ExpectedField = 4;
     private const int DeltaField = 5;
 
-    private KvCommandView(bool isConditional) => _isConditional = isConditional;
+    internal KvCommandView(bool isConditional) => _isConditional = isConditional;
 
     /// <summary>What to do; one of the known operations.</summary>
-    public KvCommand.Types.Operation Operation { get; private init; }
+    public KvCommand.Types.Operation Operation { get; internal init; }
 
     /// <summary>The key; empty only as the prefix of a listing.</summary>
-    public ReadOnlySpan<byte> Key { get; private init; }
+    public ReadOnlySpan<byte> Key { get; internal init; }
 
     /// <summary>The value of a set, or of a compare-and-set; otherwise without meaning.</summary>
-    public ReadOnlySpan<byte> Value { get; private init; }
+    public ReadOnlySpan<byte> Value { get; internal init; }
 
     /// <summary>What a compare-and-set expects, where <see cref="ExpectsValue"/>.</summary>
-    public ReadOnlySpan<byte> Expected { get; private init; }
+    public ReadOnlySpan<byte> Expected { get; internal init; }
 
     /// <summary>Whether a compare-and-set expects a value; otherwise it expects that there is none.</summary>
-    public bool ExpectsValue { get; private init; }
+    public bool ExpectsValue { get; internal init; }
 
     /// <summary>What an increment adds.</summary>
-    public long Delta { get; private init; }
+    public long Delta { get; internal init; }
 
     /// <summary>Whether it has a value that is stored: a set or a compare-and-set.</summary>
     public bool HasValue => Operation is KvCommand.Types.Operation.Set or KvCommand.Types.Operation.CompareAndSet;
@@ -52,9 +52,6 @@ public readonly ref struct KvCommandView
 
     // Of an edit: whether it is more than to put a value.
     private readonly bool _isConditional;
-
-    /// <summary>Whether it is an edit that also publishes or commits.</summary>
-    internal bool HasTopicSteps { get; private init; }
 
     /// <summary>What is wrong with a command whose operation is not known.</summary>
     public const string UnknownOperation = "the bytes are not a KvCommand with a known operation";
@@ -96,65 +93,12 @@ public readonly ref struct KvCommandView
     /// <param name="bytes">A serialized <see cref="KvCommand"/>, unchecked.</param>
     /// <param name="view">The command.</param>
     /// <returns>False when the bytes are no command: no such message, an unknown
-    /// operation, an empty key. The operations of sharding and of topics have readers of their own.</returns>
+    /// operation, an empty key, or an operation of sharding or of topics.</returns>
     public static bool TryRead(ReadOnlySpan<byte> bytes, out KvCommandView view)
     {
-        view = default;
-        var reader = new WireReader(bytes);
-        var operation = KvCommand.Types.Operation.Get;
-        ReadOnlySpan<byte> key = default;
-        ReadOnlySpan<byte> value = default;
-        ReadOnlySpan<byte> expected = default;
-        bool expectsValue = false;
-        bool isConditional = false;
-        bool hasTopicSteps = false;
-        ulong delta = 0;
-        while (reader.Read())
-        {
-            switch (reader.Field, reader.WireType)
-            {
-                case (OperationField, 0):
-                    operation = (KvCommand.Types.Operation)(int)(uint)reader.Number;
-                    break;
-                case (KeyField, 2):
-                    key = reader.Bytes;
-                    break;
-                case (ValueField, 2):
-                    value = reader.Bytes;
-                    break;
-                case (ExpectedField, 2):
-                    expected = reader.Bytes;
-                    expectsValue = true;
-                    break;
-                case (DeltaField, 0):
-                    delta = reader.Number;
-                    break;
-                case (KvCommand.TopicFieldNumber, 2):
-                    hasTopicSteps = !reader.Bytes.IsEmpty;
-                    break;
-                default:
-                    isConditional |= KvEditView.IsCondition(reader.Field);
-                    break;
-            }
-        }
-        bool known = (uint)operation <= (uint)KvCommand.Types.Operation.ReadMany;
-        bool isPrefix = operation is KvCommand.Types.Operation.Scan or KvCommand.Types.Operation.List;
-        if (reader.IsMalformed || !known || (key.IsEmpty && !isPrefix))
-            return false;
-        bool isEdit = operation == KvCommand.Types.Operation.Edit;
-        if (isEdit && !KvEditView.IsSound(bytes))
-            return false;
-        view = new KvCommandView(isEdit && (isConditional || expectsValue))
-        {
-            Operation = operation,
-            HasTopicSteps = isEdit && hasTopicSteps,
-            Key = key,
-            Value = value,
-            Expected = expected,
-            ExpectsValue = expectsValue,
-            Delta = (long)(delta >> 1) ^ -(long)(delta & 1),
-        };
-        return true;
+        var command = new StoreCommand(bytes);
+        view = command.Part == StorePart.Keys ? command.View : default;
+        return command.Part == StorePart.Keys;
     }
 
     /// <summary>Writes a command: the bytes that Google.Protobuf would write.</summary>

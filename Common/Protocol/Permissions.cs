@@ -132,24 +132,19 @@ internal static class Permissions
             return caller.Check(needed |= Rights.AllKeys);
         if (field == Request.WatchFieldNumber)
             return caller.Check(needed) ?? (caller.Covers(body) ? null : caller.OutsidePrefixes);
-        if (ShardCommand.IsShardOperation(body))
+        var command = new StoreCommand(body);
+        // A newer leader may understand it, so it must not be passed on.
+        if (command.Part == StorePart.None)
+            return caller.Check(needed) ?? new Denial(KvCommandView.Objection(body), "");
+        if (command.Part == StorePart.Shards)
         {
             Rights carrier = field == Request.WriteFieldNumber ? Rights.Write : Rights.None;
             if (ShardCommand.TryReadQuery(body, out _, out ShardQuery? query) && query.WithTopics)
                 carrier |= Rights.Read | Rights.AllKeys;
-            return caller.Check(needed = carrier | OfCommand(KvCommandView.OperationOf(body)));
+            return caller.Check(needed = carrier | OfCommand(command.Operation));
         }
-        if (TopicCommand.IsTopicOperation(body))
-        {
-            var topic = new TopicCommand(body);
-            return caller.Check(needed |= OfCommand(topic.Operation))
-                ?? (caller.Covers(topic.Key) && CoversTopics(caller, body) ? null : caller.OutsidePrefixes);
-        }
-        // A newer leader may understand it, so it must not be passed on.
-        if (!KvCommandView.TryRead(body, out KvCommandView command))
-            return caller.Check(needed) ?? new Denial(KvCommandView.Objection(body), "");
         needed |= OfCommand(command.Operation);
-        bool isCovered = caller.Covers(command.Key) && (!command.HasTopicSteps || CoversTopics(caller, body));
+        bool isCovered = caller.Covers(command.Key) && CoversTopics(caller, command);
         if (command.Operation == Operation.Edit)
         {
             for (var steps = new KvEditReader(body); steps.Read();)
@@ -170,6 +165,6 @@ internal static class Permissions
     }
 
     // Malformed steps name no topic, and the leader refuses them.
-    private static bool CoversTopics(Principal caller, ReadOnlySpan<byte> command) => caller.Has(Rights.AllKeys)
-        || TopicCommand.StepsOf(command)?.Steps.All(step => caller.Covers(Encoding.UTF8.GetBytes(step.Topic))) != false;
+    private static bool CoversTopics(Principal caller, in StoreCommand command) => caller.Has(Rights.AllKeys)
+        || command.ReadTopicSteps()?.Steps.All(step => caller.Covers(Encoding.UTF8.GetBytes(step.Topic))) != false;
 }

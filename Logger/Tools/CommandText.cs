@@ -20,7 +20,7 @@ internal static class CommandText
     /// <param name="width">Most letters of a key or a value.</param>
     public static string StepsOf(ReadOnlySpan<byte> bytes, int width) =>
         string.Join(", ", StepsOf(bytes).Select(step => StepOf(step, width)))
-        + (TopicCommand.StepsOf(bytes) is { } topics ? $", {TopicStepText.Of(topics.Steps, width)}" : "");
+        + (new StoreCommand(bytes).ReadTopicSteps() is { } topics ? $", {TopicStepText.Of(topics.Steps, width)}" : "");
 
     /// <summary>The steps of an edit; none where a client has sent what only a replica can read.</summary>
     public static IReadOnlyList<KvCommand> StepsOf(ReadOnlySpan<byte> bytes)

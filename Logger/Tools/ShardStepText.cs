@@ -25,7 +25,7 @@ internal static class ShardStepText
     /// <summary>The version of a write, where it is not the index: in a slot that has moved.</summary>
     public static ulong? VersionOf(in RecordHeader header, ReadOnlySpan<byte> payload) =>
         CommandPayload.TryRead(header.Kind, payload, out ReadOnlySpan<byte> command)
-        && KvCommandView.TryRead(command, out _) && RouteStamp.Read(command) is { VersionOffset: not 0 } stamp
+        && KvCommandView.TryRead(command, out _) && new StoreCommand(command).Route is { VersionOffset: not 0 } stamp
             ? stamp.VersionAt(header.Index.Value)
             : null;
 

@@ -15,7 +15,9 @@ internal static class TopicStepText
 
     /// <summary>The steps of a record, also those of an edit; null if it has none.</summary>
     public static IReadOnlyList<TopicStep>? Read(RecordKind kind, ReadOnlySpan<byte> payload) =>
-        CommandPayload.TryRead(kind, payload, out ReadOnlySpan<byte> bytes) ? TopicCommand.StepsOf(bytes)?.Steps : null;
+        CommandPayload.TryRead(kind, payload, out ReadOnlySpan<byte> bytes)
+            ? new StoreCommand(bytes).ReadTopicSteps()?.Steps
+            : null;
 
     /// <summary>Steps on one line.</summary>
     /// <param name="steps">The steps.</param>

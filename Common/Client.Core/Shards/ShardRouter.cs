@@ -53,12 +53,10 @@ internal sealed class ShardRouter
         return SendAsync(command, isWrite, call);
     }
 
-    private static int SlotOf(ReadOnlySpan<byte> command) =>
-        KvCommandView.TryRead(command, out KvCommandView view)
-            ? view.Operation == KvOperation.Scan ? -1 : ShardSlots.Of(view.Key)
-            : TopicCommand.IsTopicOperation(command) && new TopicCommand(command) is { IsListing: false } topic
-                ? ShardSlots.Of(topic.Key)
-                : -1;
+    // A LIST that is redirected has a slot, so that it is repeated at once, for all groups.
+    private static int SlotOf(ReadOnlySpan<byte> bytes) =>
+        new StoreCommand(bytes) is { IsRouted: true } command
+        && (command.Operation == KvOperation.List || !command.IsListing) ? command.Slot : -1;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ClientResult> SendAsync(ReadOnlyMemory<byte> command, bool isWrite, ShardCall call)

@@ -64,7 +64,7 @@ public sealed record KeyChange(
     internal static KeyChange[] AllOf(
         Guid clusterId, in RecordHeader header, ReadOnlySpan<byte> bytes, in KvCommandView command, FeedCursor before)
     {
-        ulong version = RouteStamp.Read(bytes).VersionAt(header.Index.Value);
+        ulong version = new StoreCommand(bytes).Route.VersionAt(header.Index.Value);
         if (command.Operation != KvCommand.Types.Operation.Edit)
             return [Of(clusterId, header, version, command)];
         List<KeyChange> all = [];

@@ -70,7 +70,7 @@ public sealed class KeyChangeReader(Guid clusterId)
             ReadOutcomes(payload);
             return;
         }
-        if (header.CommandVersion > KvStateMachine.CommandVersionMax)
+        if (header.CommandVersion > CommandVersions.Newest)
         {
             _held.Enqueue(new Held(before, behind, []) { Outcome = Outcome.Unreadable, Header = header });
             return;
@@ -220,7 +220,7 @@ internal readonly record struct ChangeRecord(
 /// <param name="version">Its version.</param>
 public sealed class UnknownCommandException(ulong index, byte version) : ChorusClientException(
     $"the command at index {index} has version {version}, and this program reads changes up to version "
-        + $"{KvStateMachine.CommandVersionMax}. Upgrade it to the version of the servers, and continue at its cursor")
+        + $"{CommandVersions.Newest}. Upgrade it to the version of the servers, and continue at its cursor")
 {
     /// <summary>Index of the command.</summary>
     public ulong Index => index;

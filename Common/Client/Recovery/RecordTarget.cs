@@ -34,7 +34,7 @@ public sealed class RecordTarget(KvStateMachine store, SlotTarget? image = null)
     {
         if (state.Shards.Table is not null || (ShardCommand.TryReadStep(command, out ShardStep? step, out _)
             ? step.Kind is ShardStep.Types.Kind.Init or ShardStep.Types.Kind.Join
-            : RouteStamp.Read(command).Group == 0))
+            : new StoreCommand(command).Route.Group == 0))
             return;
         throw ChorusException.Failed(
             "no_shard_map",

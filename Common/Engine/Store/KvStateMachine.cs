@@ -40,7 +40,7 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
         _scan = new KvScan(_store);
         _listings = new KvListings(_store);
         _shards = new ShardMachine(_store, _options);
-        _topics = new TopicMachine(_store, _editor, _shards, _options);
+        _topics = new TopicMachine(_store, _editor, _options);
     }
 
     /// <inheritdoc/>
@@ -84,25 +84,10 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     public LogIndex RestoredIndex => _restored;
 
     /// <summary>1: the edits. 2: sharding. 3: topics. 4: newer rules of their retention.</summary>
-    public byte CommandVersion => CommandVersionMax;
-
-    /// <summary>The <see cref="CommandVersion"/>; readers of changes refuse newer commands.</summary>
-    internal const byte CommandVersionMax = RetentionVersion;
-
-    /// <summary>The version of the commands that change topics.</summary>
-    internal const byte TopicsVersion = 3;
-
-    /// <summary>The version of <see cref="TopicCommand.NewRules"/>.</summary>
-    internal const byte RetentionVersion = 4;
+    public byte CommandVersion => CommandVersions.Newest;
 
     /// <inheritdoc/>
-    public byte VersionOf(ReadOnlySpan<byte> command) => KvCommandView.OperationOf(command) switch
-    {
-        Operation.Edit => new TopicCommand(command).Body.IsEmpty ? (byte)1 : TopicsVersion,
-        Operation.TopicWrite => command.SequenceEqual(TopicCommand.NewRules) ? RetentionVersion : TopicsVersion,
-        Operation.ShardChange or Operation.ShardStep => 2,
-        _ => 0,
-    };
+    public byte VersionOf(ReadOnlySpan<byte> command) => new StoreCommand(command).Version;
 
     /// <summary>True: 0 is the digest of no keys.</summary>
     public bool IsDigest(ulong digest) => true;
@@ -110,23 +95,27 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     /// <inheritdoc/>
     public Code Validate(ReadOnlySpan<byte> command, out string message)
     {
-        if (!KvCommandView.TryRead(command, out KvCommandView view))
+        var read = new StoreCommand(command);
+        switch (read.Part)
         {
-            if (ShardCommand.IsShardOperation(command))
+            case StorePart.Shards:
                 return ShardMachine.Validate(command, out message);
-            if (KvCommandView.OperationOf(command) == Operation.TopicWrite)
-                return _topics.Validate(command, out message);
-            message = KvCommandView.Objection(command);
-            return Code.BadRequest;
+            case StorePart.Topics:
+                return _topics.Validate(read, out message);
+            case StorePart.None:
+                message = KvCommandView.Objection(command);
+                return Code.BadRequest;
         }
-        if (!view.IsWrite && view.Operation != Operation.Get)
+        if (!read.View.IsWrite && read.Operation != Operation.Get)
         {
             message = "this command must be sent as a read";
             return Code.BadRequest;
         }
-        if (view.HasTopicSteps && _topics.Validate(command, out message) is not Code.Ok and var refusal)
+        if (read.IsTransaction && _topics.Validate(read, out message) is not Code.Ok and var refusal)
             return refusal;
-        return view.Operation == Operation.Edit ? CheckSteps(command, out message) : CheckLimits(view, out message);
+        return read.Operation == Operation.Edit
+            ? CheckSteps(command, out message)
+            : CheckLengths(read.Key, read.View.Value, out message);
     }
 
     /// <inheritdoc/>
@@ -143,14 +132,19 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     public Code Apply(LogIndex index, long timeMicros, ReadOnlySpan<byte> command, IBufferWriter<byte> response)
     {
         _store.TimeMicros = timeMicros;
-        if (!KvCommandView.TryRead(command, out KvCommandView view))
-        {
-            return KvCommandView.OperationOf(command) == Operation.TopicWrite
-                ? _topics.Apply(index, command, isEdit: false, response)
-                : _shards.Apply(index, command, response);
-        }
-        if (_store.Shards is not null && !_shards.BeginWrite(command, view, response))
+        var read = new StoreCommand(command);
+        if (!_shards.BeginWrite(read, response))
             return Code.Refused;
+        switch (read.Part)
+        {
+            case StorePart.Shards:
+                return _shards.Apply(index, command, response);
+            case StorePart.Topics:
+                return _topics.Apply(index, read, response);
+            case StorePart.None:
+                return Code.BadRequest;
+        }
+        KvCommandView view = read.View;
         switch (view.Operation)
         {
             case Operation.Set:
@@ -164,9 +158,8 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
             case Operation.Get:
                 return Get(view.Key, response);
             case Operation.Edit:
-                _shards.NoteEdit(command);
-                return view.HasTopicSteps
-                    ? _topics.Apply(index, command, isEdit: true, response)
+                return read.IsTransaction
+                    ? _topics.Apply(index, read, response)
                     : _editor.Apply(index, command, response);
             default:
                 return Code.BadRequest;
@@ -176,23 +169,27 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     /// <inheritdoc/>
     public Code Query(ReadOnlySpan<byte> query, IBufferWriter<byte> response, out string message)
     {
-        if (!KvCommandView.TryRead(query, out KvCommandView view))
+        var read = new StoreCommand(query);
+        Code code = _shards.BeginRead(read, response, out message);
+        if (code != Code.Ok)
+            return code;
+        switch (read.Part)
         {
-            if (ShardCommand.IsShardOperation(query))
-                return _shards.Query(query, response, out message);
-            if (TopicCommand.IsTopicOperation(query))
-                return _topics.Query(query, response, out message);
-            message = KvCommandView.Objection(query);
-            return Code.BadRequest;
+            case StorePart.Shards:
+                return _shards.Query(read, response, out message);
+            case StorePart.Topics:
+                return _topics.Query(read, response, out message);
+            case StorePart.None:
+                message = KvCommandView.Objection(query);
+                return Code.BadRequest;
         }
+        KvCommandView view = read.View;
         if (view.IsWrite)
         {
             message = "a read cannot change the store; send this as a write";
             return Code.BadRequest;
         }
-        Code code = CheckLimits(view, out message);
-        if (code == Code.Ok)
-            code = _shards.BeginRead(query, view, response, out message);
+        code = CheckLengths(view.Key, view.Value, out message);
         if (code != Code.Ok)
             return code;
         return view.Operation switch
@@ -298,11 +295,6 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
         return digest;
     }
 
-    // Named one by one: an operation that is added to the protocol is refused before the log until it is applied here.
-    private static bool Applies(Operation operation) => operation
-        is Operation.Get or Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment
-            or Operation.Read or Operation.Scan or Operation.List or Operation.ReadMany;
-
     private Code CheckSteps(ReadOnlySpan<byte> command, out string message)
     {
         message = "";
@@ -314,14 +306,6 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
                 return code;
         }
         return Code.Ok;
-    }
-
-    private Code CheckLimits(KvCommandView view, out string message)
-    {
-        if (Applies(view.Operation))
-            return CheckLengths(view.Key, view.Value, out message);
-        message = KvCommandView.UnknownOperation;
-        return Code.BadRequest;
     }
 
     private Code CheckLengths(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, out string message)

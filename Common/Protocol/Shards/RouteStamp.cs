@@ -19,29 +19,14 @@ internal readonly record struct RouteStamp(ulong Group, ulong Epoch, long Versio
         1,
         BinaryPrimitives.ReadUInt64LittleEndian(clusterId) ^ BinaryPrimitives.ReadUInt64LittleEndian(clusterId[8..]));
 
-    /// <summary>Reads it from a serialized <see cref="KvCommand"/>.</summary>
-    public static RouteStamp Read(ReadOnlySpan<byte> command)
-    {
-        (ulong group, ulong epoch, ulong offset) = (0, 0, 0);
-        var fields = new WireReader(command);
-        while (fields.Read())
-        {
-            if (fields is { Field: KvCommand.GroupFieldNumber, WireType: 1 })
-                group = fields.Number;
-            else if (fields is { Field: KvCommand.EpochFieldNumber, WireType: 0 })
-                epoch = fields.Number;
-            else if (fields is { Field: KvCommand.VersionOffsetFieldNumber, WireType: 0 })
-                offset = fields.Number;
-        }
-        return new RouteStamp(group, epoch, (long)(offset >> 1) ^ -(long)(offset & 1));
-    }
-
     /// <summary>The version of the write at an index.</summary>
     public ulong VersionAt(ulong index) => unchecked(index + (ulong)VersionOffset);
 
-    /// <summary>A copy of a command that has no stamp yet, with this one.</summary>
+    /// <summary>A copy of a command that has no stamp yet, with this one unless it is all zeros.</summary>
     public byte[] AddTo(ReadOnlySpan<byte> command)
     {
+        if (this == default)
+            return command.ToArray();
         Span<byte> stamp = stackalloc byte[BytesMax];
         stamp[0] = (KvCommand.GroupFieldNumber << 3) | 1;
         BinaryPrimitives.WriteUInt64LittleEndian(stamp[1..], Group);

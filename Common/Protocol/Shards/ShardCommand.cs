@@ -8,10 +8,6 @@ namespace Chorus.Common.Protocol;
 /// <summary>Reads and writes the commands and queries of sharding.</summary>
 internal static class ShardCommand
 {
-    /// <summary>Whether a serialized <see cref="KvCommand"/> has one of the operations of sharding.</summary>
-    public static bool IsShardOperation(ReadOnlySpan<byte> command) =>
-        KvCommandView.OperationOf(command) is >= Operation.ShardChange and <= Operation.ShardExport;
-
     /// <summary>Encodes a step.</summary>
     /// <param name="step">The step.</param>
     /// <param name="entries">The entries of a piece, or the keys to purge.</param>

@@ -1,5 +1,3 @@
-using System.Text;
-
 namespace Chorus.Common.Protocol;
 
 /// <summary>Assigns keys to slots: CRC-16/XMODEM of the key, or of its <c>{tag}</c>, modulo 1,024.</summary>
@@ -23,24 +21,6 @@ internal static class ShardSlots
         foreach (byte next in key)
             crc = ((crc << 8) & 0xFFFF) ^ remainders[(crc >> 8) ^ next];
         return crc % Count;
-    }
-
-    /// <summary>Whether the steps of an edit or a TOPIC_WRITE name keys or topics of more than one slot.</summary>
-    public static bool AreSpannedBy(ReadOnlySpan<byte> command)
-    {
-        if (!KvEditReader.HasMore(command) && !TopicCommand.IsTopicOperation(command))
-            return false;
-        int first = -1;
-        var steps = new KvEditReader(command);
-        while (steps.Read())
-        {
-            int slot = Of(steps.Step.Key);
-            if (first >= 0 && slot != first)
-                return true;
-            first = slot;
-        }
-        return TopicCommand.StepsOf(command) is { } topics
-            && topics.Steps.Any(step => Of(Encoding.UTF8.GetBytes(step.Topic)) != first);
     }
 
     /// <summary>Slots as text, such as "0-63, 100".</summary>

@@ -25,20 +25,18 @@ internal static class TopicRules
                 + "._-:/{}, and must not begin with - . or /";
 
     /// <summary>Checks a TOPIC_WRITE, or the steps of an EDIT.</summary>
-    /// <param name="command">The serialized command.</param>
+    /// <param name="command">The command.</param>
     /// <param name="steps">Its steps.</param>
     /// <param name="code">The code of the error.</param>
-    public static string? Check(ReadOnlySpan<byte> command, TopicSteps? steps, out Code code)
+    public static string? Check(in StoreCommand command, TopicSteps? steps, out Code code)
     {
         code = Code.BadRequest;
         if (steps is null)
             return "the command has no valid TopicSteps";
-        var read = new TopicCommand(command);
-        bool isEdit = read.Operation == Operation.Edit;
+        bool isEdit = command.Operation == Operation.Edit;
         if (steps.Steps.Count > TopicLimits.StepsMax)
             return $"a transaction can have up to {TopicLimits.StepsMax} publishes and commits";
-        if (isEdit && (!KvEditReader.HasMore(command) || !KvEditView.TryRead(command, out KvEditView first)
-            || first.Edit == KvEdit.Expire))
+        if (isEdit && (!KvEditReader.HasMore(command.Bytes) || command.IsExpiry))
             return "an EDIT with topic steps must have at least two PUT, DELETE or CHECK steps";
         foreach (TopicStep step in steps.Steps)
         {
@@ -51,7 +49,7 @@ internal static class TopicRules
             if (Check(step) is { } error)
                 return error;
         }
-        if (!isEdit && !Ascii.Equals(read.Key, steps.Steps[0].Topic))
+        if (!isEdit && !Ascii.Equals(command.Key, steps.Steps[0].Topic))
             return "the key of a TOPIC_WRITE must be the topic of its first step";
         return isEdit || steps.Steps.Count > 1 ? CheckTransaction(steps) : null;
     }

@@ -41,7 +41,7 @@ internal sealed class ClientProcess(SimulatedStore store, string machine, Simula
 
     public ValueTask<ClientResult> WriteAsync(ShardGroup? group, ReadOnlyMemory<byte> command, ShardCall call)
     {
-        if (ShardCommand.IsShardOperation(command.Span)
+        if (new StoreCommand(command.Span).Part == StorePart.Shards
             && ShardCommand.TryReadStep(command.Span, out ShardStep? step, out _))
             store.StepSent?.Invoke(group is null ? first : store.GroupOf(group.ClusterId), step.Kind);
         return SendAsync(group, new Request { Write = ByteString.CopyFrom(command.Span) }, call);

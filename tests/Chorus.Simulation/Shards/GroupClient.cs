@@ -191,7 +191,7 @@ internal sealed class GroupClient : IEndpoint
             if (copy.Session != 0)
                 Events.After(_random.Exponential(300_000), () => Send(_target, copy));
         }
-        else if (RouteStamp.Read(copy.Write.Span).Group is not 0 and var stamped
+        else if (new StoreCommand(copy.Write.Span).Route.Group is not 0 and var stamped
             && stamped != RouteStamp.GroupOf(group.ClusterId.Span) && group.Leader is { } leader)
         {
             // As if the address had been given to a node of that group.

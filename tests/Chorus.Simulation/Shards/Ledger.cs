@@ -139,7 +139,7 @@ internal sealed class Ledger
             Stepped(group, index, timeMicros, step, ShardReply.Parser.ParseFrom(applied.Answer));
         else if (NumberOf(applied.Command) is > 0 and var number)
             Wrote(group, index, timeMicros, applied, number);
-        else if (TopicCommand.IsTopicOperation(applied.Command))
+        else if (new StoreCommand(applied.Command).Part == StorePart.Topics)
         {
             Situations.NoteIf(
                 TopicReply.Parser.ParseFrom(applied.Answer).Failure == TopicReply.Types.Failure.Moving,
@@ -162,7 +162,7 @@ internal sealed class Ledger
         }
         KvCommandView.TryRead(applied.Command, out KvCommandView view);
         ModelSlot slot = SlotOf(view.Key);
-        (write.Place, write.Version) = (place, RouteStamp.Read(applied.Command).VersionAt(index));
+        (write.Place, write.Version) = (place, new StoreCommand(applied.Command).Route.VersionAt(index));
         _store.World.Trace.Add(group.Name, "writes", (ulong)number, (ulong)slot.Number, place);
         (write.Code, write.Answer) = slot.Write(write.Version, timeMicros, applied.Command);
         if (write.Code != applied.Code || !write.Answer.AsSpan().SequenceEqual(applied.Answer))
@@ -189,7 +189,7 @@ internal sealed class Ledger
             var key = ByteString.CopyFrom(steps.Step.Key);
             slot.Expire(key, timeMicros);
             Changes.Add(new KeyEvent(
-                key, group.Context.ClusterId, index, RouteStamp.Read(applied.Command).VersionAt(index)));
+                key, group.Context.ClusterId, index, new StoreCommand(applied.Command).Route.VersionAt(index)));
             Situations.Note(Situation.KeyExpired);
         }
     }

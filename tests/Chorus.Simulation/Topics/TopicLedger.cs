@@ -115,7 +115,8 @@ internal sealed class TopicLedger
     private void Applied(ulong index, long timeMicros, AppliedLog.Applied applied)
     {
         Files.EndCommand(index);
-        if (TopicCommand.StepsOf(applied.Command) is not { Steps: [{ Kind: not Kind.NewRules }, ..] } steps)
+        if (new StoreCommand(applied.Command).ReadTopicSteps()
+            is not { Steps: [{ Kind: not Kind.NewRules }, ..] } steps)
             return;
         TopicReply reply = TopicReply.Parser.ParseFrom(applied.Answer);
         _seen.NoteIf(reply.Failure == Failure.Full, Situation.FullTopicRefused);

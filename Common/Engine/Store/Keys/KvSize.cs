@@ -25,8 +25,10 @@ internal sealed class KvSize(KvTable entries) : IStateSize
 
     private long Growth(ReadOnlySpan<byte> command, bool looksUp)
     {
-        if (!KvCommandView.TryRead(command, out KvCommandView view))
-            return OfShardStep(command);
+        var read = new StoreCommand(command);
+        if (read.Part != StorePart.Keys)
+            return read.Part == StorePart.Shards ? OfShardStep(command) : 0;
+        KvCommandView view = read.View;
         if (view.Operation != Operation.Edit)
         {
             return view.HasValue ? OfPut(view.Key, view.Value.Length, looksUp)

@@ -56,80 +56,56 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
 
     /// <summary>Checks the route of a write to a sharded store again, and prepares its version.</summary>
     /// <returns>False if it must not be applied.</returns>
-    public bool BeginWrite(ReadOnlySpan<byte> command, in KvCommandView view, IBufferWriter<byte> response)
+    public bool BeginWrite(in StoreCommand command, IBufferWriter<byte> response)
     {
-        // A leader's expiries span slots; the editor passes over the keys that are not served.
-        if (view.Operation == Operation.Edit && KvEditView.TryRead(command, out KvEditView first)
-            && first.Edit == KvEdit.Expire)
+        if (Table is not { } table)
+        {
+            // An operator is warned of the transactions that sharding would refuse.
+            if (command.Part == StorePart.Keys && command.SpansSlots() && !command.IsExpiry)
+                _spanningTransactions++;
             return true;
-        var stamp = RouteStamp.Read(command);
-        store.VersionOffset = stamp.VersionOffset;
-        if (Table!.JudgeWrite(command, view, stamp) is not { } refusal)
+        }
+        // A leader's expiries span slots, and pass over the keys that are not served. New rules hold for all slots.
+        if (!command.IsRouted || command.IsExpiry || command.Version == CommandVersions.Retention)
             return true;
-        MisroutedWrites++;
-        response.Write(refusal.Payload);
-        return false;
-    }
-
-    /// <summary>Checks the route of a TOPIC_WRITE again.</summary>
-    /// <returns>False if it must not be applied.</returns>
-    public bool BeginTopicWrite(ReadOnlySpan<byte> command, IBufferWriter<byte> response)
-    {
-        if (Table?.JudgeTopicWrite(command) is not { } refusal)
+        store.VersionOffset = command.Route.VersionOffset;
+        if (table.JudgeWrite(command) is not { } refusal)
             return true;
         MisroutedWrites++;
         response.Write(refusal.Payload);
         return false;
-    }
-
-    /// <summary>Checks the route of a TOPIC_QUERY at the moment when it is served.</summary>
-    /// <returns><see cref="Code.Ok"/> if it is to be answered.</returns>
-    public Code BeginTopicRead(
-        ReadOnlySpan<byte> query, bool isListing, IBufferWriter<byte> response, out string message)
-    {
-        message = "";
-        ShardRefusal? refusal = Table is { } table ? table.JudgeTopicRead(query, isListing)
-            : RouteStamp.Read(query).Group != 0 ? ShardRefusal.NotSharded : null;
-        return refusal is null ? Code.Ok : Refuse(refusal, response, out message);
     }
 
     /// <summary>The route of the key at a place; its slot must be served.</summary>
     public RouteStamp StampAt(int place) => Table!.StampOf(ShardSlots.Of(store.Entries.KeyAt(place)));
 
-    /// <summary>Counts the transactions that sharding would refuse, so that an operator can be warned.</summary>
-    public void NoteEdit(ReadOnlySpan<byte> command)
-    {
-        if (Table is null && ShardSlots.AreSpannedBy(command) && KvEditView.TryRead(command, out KvEditView first)
-            && first.Edit != KvEdit.Expire)
-            _spanningTransactions++;
-    }
+    /// <summary>Why this group does not answer a query; null if it does.</summary>
+    public ShardRefusal? JudgeRead(in StoreCommand query) => !query.IsRouted ? null
+        : Table is { } table ? table.JudgeRead(query)
+        : query.Route.Group != 0 ? ShardRefusal.NotSharded : null;
 
     /// <summary>Checks the route of a read at the moment when it is served.</summary>
     /// <returns><see cref="Code.Ok"/> if the read is to be answered.</returns>
-    public Code BeginRead(
-        ReadOnlySpan<byte> query, in KvCommandView view, IBufferWriter<byte> response, out string message)
+    public Code BeginRead(in StoreCommand query, IBufferWriter<byte> response, out string message)
     {
-        var stamp = RouteStamp.Read(query);
-        ShardRefusal? refusal = Table is { } table ? table.JudgeRead(query, view, stamp)
-            : stamp.Group != 0 ? ShardRefusal.NotSharded : null;
-        if (refusal is not null)
+        if (JudgeRead(query) is { } refusal)
             return Refuse(refusal, response, out message);
-        if (stamp.Group != 0 && view.Operation == Operation.List)
+        if (query is { Route.Group: not 0, Operation: Operation.List, Part: StorePart.Keys })
             new KvEntries { Slots = Table!.ServedSlots() }.WriteTo(response);
         message = "";
         return Code.Ok;
     }
 
     /// <summary>Answers a query of sharding.</summary>
-    public Code Query(ReadOnlySpan<byte> bytes, IBufferWriter<byte> response, out string message)
+    public Code Query(in StoreCommand command, IBufferWriter<byte> response, out string message)
     {
-        if (!ShardCommand.TryReadQuery(bytes, out Operation operation, out ShardQuery? query))
+        if (!ShardCommand.TryReadQuery(command.Bytes, out Operation operation, out ShardQuery? query))
         {
             message = "the query is not a ShardQuery";
             return Code.BadRequest;
         }
         if (operation == Operation.ShardExport)
-            return Export(query, RouteStamp.Read(bytes), response, out message);
+            return Export(query, command.Route, response, out message);
         ShardReport report = Report(query.WithSlots);
         if (query.WithSlots)
             report.Callers.AddRange(_callers.Recent(store.TimeMicros));

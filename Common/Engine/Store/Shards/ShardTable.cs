@@ -157,59 +157,39 @@ internal sealed class ShardTable
     /// A write counts only in the epoch that it names, and a group serves each epoch of a slot for one stretch of its
     /// log. So a write that was sent elsewhere cannot take effect here later, even if the slot comes back.
     /// </remarks>
-    public ShardRefusal? JudgeWrite(ReadOnlySpan<byte> command, in KvCommandView view, RouteStamp stamp) =>
-        JudgeWrite(view.Key, view.Operation == Operation.Edit && ShardSlots.AreSpannedBy(command), stamp);
-
-    /// <summary>The same for a TOPIC_WRITE.</summary>
-    public ShardRefusal? JudgeTopicWrite(ReadOnlySpan<byte> command) =>
-        JudgeWrite(new TopicCommand(command).Key, ShardSlots.AreSpannedBy(command), RouteStamp.Read(command));
-
-    /// <summary>Why a query about a topic is not answered; null if it is.</summary>
-    /// <param name="query">The query.</param>
-    /// <param name="isListing">Whether it lists topics, which only a router may ask of a single group.</param>
-    public ShardRefusal? JudgeTopicRead(ReadOnlySpan<byte> query, bool isListing)
-    {
-        var stamp = RouteStamp.Read(query);
-        int slot = !isListing ? ShardSlots.Of(new TopicCommand(query).Key)
-            : stamp.Group == 0 ? Array.FindIndex(_uses, use => use != SlotUse.Served) : -1;
-        return State.Unbound ? ShardRefusal.OfUnbound(State)
-            : stamp.Group != 0 && stamp.Group != Group ? ShardRefusal.OtherCluster
-            : slot >= 0 && (!Serves(slot) || stamp.Epoch > StampOf(slot).Epoch) ? Redirect(slot, stamp)
-            : null;
-    }
-
-    private ShardRefusal? JudgeWrite(ReadOnlySpan<byte> key, bool spansSlots, RouteStamp stamp)
+    public ShardRefusal? JudgeWrite(in StoreCommand command)
     {
         if (State.Unbound)
             return ShardRefusal.OfUnbound(State);
-        if (spansSlots)
+        if (command.SpansSlots())
             return ShardRefusal.SpansSlots;
-        int slot = ShardSlots.Of(key);
+        (int slot, RouteStamp stamp) = (command.Slot, command.Route);
         return Serves(slot) && (StampOf(slot) == stamp with { Group = Group } || ShardMutants.EpochsIgnored)
             ? null
             : Redirect(slot, stamp);
     }
 
     /// <summary>Why a read is not answered; null if it is.</summary>
-    public ShardRefusal? JudgeRead(ReadOnlySpan<byte> query, in KvCommandView view, RouteStamp stamp)
+    public ShardRefusal? JudgeRead(in StoreCommand query)
     {
+        RouteStamp stamp = query.Route;
         if (State.Unbound)
             return ShardRefusal.OfUnbound(State);
         if (stamp.Group != 0 && stamp.Group != Group)
             return ShardRefusal.OtherCluster;
-        if (view.Operation is Operation.List or Operation.Scan)
+        if (query.IsListing)
         {
             // Only a router puts the pages of several groups together.
-            return ServesAll || (view.Operation == Operation.List && stamp.Group != 0)
+            return ServesAll || (query.Operation != Operation.Scan && stamp.Group != 0)
                 ? null
                 : ShardRefusal.Moved(RouteOf(Array.FindIndex(_uses, use => use != SlotUse.Served)));
         }
-        int first = ShardSlots.Of(view.Key);
-        if (ShardMutants.ReleasedSlotsRead && _uses[first] == SlotUse.Frozen && view.Operation != Operation.ReadMany)
+        int first = query.Slot;
+        if (ShardMutants.ReleasedSlotsRead && _uses[first] == SlotUse.Frozen && query.Operation != Operation.ReadMany)
             return null;
         if (!Serves(first) || stamp.Epoch > StampOf(first).Epoch)
             return Redirect(first, stamp);
-        var fields = new WireReader(view.Operation == Operation.ReadMany ? query : default);
+        var fields = new WireReader(query.Operation == Operation.ReadMany ? query.Bytes : default);
         while (fields.Read())
         {
             if (fields is { Field: KvCommand.MoreKeysFieldNumber, WireType: 2 }

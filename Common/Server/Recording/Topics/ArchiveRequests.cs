@@ -53,9 +53,9 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access)
             refusal.Payload = ByteString.CopyFrom(RefusalReason.Denied);
             return refusal;
         }
-        var command = new TopicCommand(request.Read.Span);
+        var command = new StoreCommand(request.Read.Span);
         return command.Key.Length is > 0 and <= TopicLimits.NameLengthMax
-            && ShardCommand.Parse(TopicFetch.Parser, command.Body) is { } fetch
+            && ShardCommand.Parse(TopicFetch.Parser, command.TopicBody) is { } fetch
             ? new Response
             {
                 Payload = UnsafeByteOperations.UnsafeWrap(reads.Fetch(Encoding.UTF8.GetString(command.Key), fetch)),

@@ -277,7 +277,7 @@ internal sealed class ClientRequestHandler(
                     "too many writes are waiting for the next leader", Responder.TryLater);
             return;
         }
-        if (version == KvStateMachine.TopicsVersion && !TryAdoptRules(target, command))
+        if (version == CommandVersions.Topics && !TryAdoptRules(target, command))
             return;
         if (target.Text is not null && proposals.Gate is { } gate)
             command = gate.WithRoute(command);
@@ -290,14 +290,14 @@ internal sealed class ClientRequestHandler(
     // False if the command is refused. Until all members know the rules, a harmless command does without them.
     private bool TryAdoptRules(in ReplyTarget target, ReadOnlySpan<byte> command)
     {
-        if (stateMachine is not ITopicState topics || !new TopicCommand(command).HasSettings)
+        if (stateMachine is not ITopicState topics || !TopicCommand.HasSettings(new StoreCommand(command)))
             return true;
         RulesNeed need = topics.NeedOf(command, proposals.TopicBytesAfter(applier.AppliedIndex, applier.AppliedTerm));
         if (need == RulesNeed.None)
             return true;
         // The rules would lock out a member of 0.3.0 that is down, although nobody has asked for a new feature.
         Code code = survey.Check(
-            KvStateMachine.RetentionVersion, out string message, out string cure, needsAllAnswers: true);
+            CommandVersions.Retention, out string message, out string cure, needsAllAnswers: true);
         if (code == Code.Refused && need == RulesNeed.Useful)
             return true;
         if (code == Code.Refused)
@@ -310,7 +310,7 @@ internal sealed class ClientRequestHandler(
         byte[] rules = TopicCommand.NewRules;
         if (code != Code.Ok || !proposals.HasRoom(target, RecordHeader.SizeBytes + rules.Length))
             return false;
-        proposals.Append(RecordKind.Command, time.NowMicros, rules, KvStateMachine.RetentionVersion);
+        proposals.Append(RecordKind.Command, time.NowMicros, rules, CommandVersions.Retention);
         return true;
     }
 

@@ -94,7 +94,7 @@ internal sealed class ClientWatchers(IFeedOutlet feed, IClientTransport clients,
     {
         RecordHeader header = RecordCodec.Header(record);
         CommandPayload.TryRead(header.Kind, record[RecordHeader.SizeBytes..], out ReadOnlySpan<byte> command);
-        if (KvCommandView.IsEdit(command))
+        if (new StoreCommand(command) is { Operation: KvCommand.Types.Operation.Edit } edit)
         {
             KvEditView own = default;
             for (var steps = new KvEditReader(command); steps.Read();)
@@ -102,10 +102,7 @@ internal sealed class ClientWatchers(IFeedOutlet feed, IClientTransport clients,
                 if (steps.Step.Edit != KvEdit.Check && steps.Step.Key.SequenceEqual(key))
                     own = steps.Step;
             }
-            var stamp = RouteStamp.Read(command);
-            command = own.ToCommand().ToByteArray();
-            if (stamp != default)
-                command = stamp.AddTo(command);
+            command = edit.Route.AddTo(own.ToCommand().ToByteArray());
         }
         byte[] copy = new byte[RecordHeader.SizeBytes + command.Length];
         RecordCodec.Encode(

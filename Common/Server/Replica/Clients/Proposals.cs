@@ -27,7 +27,7 @@ internal sealed class Proposals(
     public bool TryAdmit(in ReplyTarget target, int recordBytes, ReadOnlySpan<byte> command, byte version)
     {
         if (Gate?.Admits(target, command) == false || !HasRoom(target, recordBytes)
-            || (version == KeyValue.KvStateMachine.TopicsVersion && Topics?.Admits(target, command) == false)
+            || (version == CommandVersions.Topics && Topics?.Admits(target, command) == false)
             || Quota?.TryAdmit(target, command) == false)
             return false;
         Gate?.NoteAppend(log.LastIndex.Next);
@@ -67,7 +67,7 @@ internal sealed class Proposals(
         LogIndex appended = log.Append(node.Term, kind, commandVersion, timeMicros, payload);
         Check.That(appended == index, "the log and the core agree on the index of a command");
         counters.Proposals++;
-        if (commandVersion == KeyValue.KvStateMachine.TopicsVersion)
+        if (commandVersion == CommandVersions.Topics)
         {
             TopicWrites.Add(
                 node.Term, index, kind == RecordKind.SessionCommand ? payload[SessionEnvelope.SizeBytes..] : payload);

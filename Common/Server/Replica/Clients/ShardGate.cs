@@ -36,17 +36,17 @@ internal sealed class ShardGate(
     /// </summary>
     public bool IsForThisCluster(in ReplyTarget target, ReadOnlySpan<byte> command)
     {
-        var stamp = RouteStamp.Read(command);
-        if (stamp.Group != 0 && stamp.Group != _group && !ShardMutants.GroupNotChecked)
+        var read = new StoreCommand(command);
+        if (read.Route.Group != 0 && read.Route.Group != _group && !ShardMutants.GroupNotChecked)
             return Refuse(target, ShardRefusal.OtherCluster);
-        return stamp == default || !IsOpen || shards.Table is not null || ShardCommand.IsShardOperation(command)
+        return read.Route == default || !IsOpen || shards.Table is not null || !read.IsRouted
             || Refuse(target, ShardRefusal.NotSharded);
     }
 
     /// <summary>Adds the present route to a command in the text form, which has no session and no router.</summary>
     public ReadOnlySpan<byte> WithRoute(ReadOnlySpan<byte> command) =>
-        shards.Table is { } table && KvCommandView.TryRead(command, out KvCommandView view)
-        && ShardSlots.Of(view.Key) is var slot && table.Serves(slot)
+        shards.Table is { } table && new StoreCommand(command) is { IsRouted: true, Slot: var slot }
+        && table.Serves(slot)
             ? table.StampOf(slot).AddTo(command)
             : command;
 
@@ -66,24 +66,20 @@ internal sealed class ShardGate(
         LogIndex applied = applier.AppliedIndex;
         ShardTable? table = shards.Table;
         bool isPermitted = shards.Permit is not { } permit || (IsOpen && permit.Allows(table)) || table is null;
-        if (table is null && _lastFence <= applied && !ShardCommand.IsShardOperation(command))
-            return true;
-        bool isTopic = !KvCommandView.TryRead(command, out KvCommandView view);
-        if (isTopic && !TopicCommand.IsTopicOperation(command))
+        var read = new StoreCommand(command);
+        if (!read.IsRouted)
             return AdmitsStep(target, command);
+        if (table is null && _lastFence <= applied)
+            return true;
         if (!isPermitted && !table!.State.Unbound)
             return Refuse(target, ShardRefusal.Unconfirmed);
-        ReadOnlySpan<byte> key = isTopic ? new TopicCommand(command).Key : view.Key;
-        if (_lastFence > applied && ShardSlots.Of(key) is var slot && _fences[slot] > applied
-            && !ShardMutants.WritesAfterRelease)
+        if (_lastFence > applied && read.Slot is var slot && _fences[slot] > applied && !ShardMutants.WritesAfterRelease)
         {
             return ShardMutants.MovedBeforeApplied && table is { IsSource: true }
                 ? Refuse(target, ShardRefusal.Moved(table.RouteAfterMove(slot)))
                 : Refuse(target, ShardRefusal.Changing);
         }
-        ShardRefusal? refusal =
-            isTopic ? table?.JudgeTopicWrite(command) : table?.JudgeWrite(command, view, RouteStamp.Read(command));
-        return refusal is null || Refuse(target, refusal);
+        return table?.JudgeWrite(read) is not { } refusal || Refuse(target, refusal);
     }
 
     /// <summary>
@@ -91,10 +87,9 @@ internal sealed class ShardGate(
     /// </summary>
     public bool AdmitsFetch(in ReplyTarget target, ReadOnlySpan<byte> query)
     {
-        ulong group = RouteStamp.Read(query).Group;
-        ShardRefusal? refusal = group != 0 && group != _group ? ShardRefusal.OtherCluster
-            : shards.Table is { } table ? table.JudgeTopicRead(query, isListing: false)
-            : group != 0 ? ShardRefusal.NotSharded : null;
+        var read = new StoreCommand(query);
+        ShardRefusal? refusal =
+            read.Route.Group != 0 && read.Route.Group != _group ? ShardRefusal.OtherCluster : shards.JudgeRead(read);
         return refusal is null || Refuse(target, refusal);
     }
 

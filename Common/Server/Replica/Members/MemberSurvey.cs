@@ -55,7 +55,7 @@ internal sealed class MemberSurvey(
         {
             Id = options.Id.Value,
             Incarnation = options.Incarnation,
-            CommandVersion = LacksMessageStore ? KvStateMachine.TopicsVersion - 1u : state.Machine.CommandVersion,
+            CommandVersion = LacksMessageStore ? CommandVersions.Topics - 1u : state.Machine.CommandVersion,
         };
         status.Marks.AddRange(Marks());
         Resources?.Describe(status);
@@ -111,7 +111,7 @@ internal sealed class MemberSurvey(
         (message, cure) = ("", "");
         if (version == 0)
             return Code.Ok;
-        if (LacksMessageStore && version == KvStateMachine.TopicsVersion)
+        if (LacksMessageStore && version == CommandVersions.Topics)
         {
             (message, cure) = ("this server stores no messages", "Use Kvstore for topics");
             return Code.Refused;

@@ -18,8 +18,8 @@ internal sealed class PendingTopicWrites
     {
         Forget(term, LogIndex.Zero);
         _writes.Enqueue((index, command.Length));
-        if (new TopicCommand(command) is { HasSettings: true } settings)
-            _settings.Add((index, settings.Key.ToArray()));
+        if (new StoreCommand(command) is var read && TopicCommand.HasSettings(read))
+            _settings.Add((index, read.Key.ToArray()));
     }
 
     /// <summary>Forgets the commands up to an index, and those of earlier terms.</summary>
@@ -42,6 +42,6 @@ internal sealed class PendingTopicWrites
         term == _term ? _writes.Where(write => write.Index > applied).Sum(write => (long)write.Bytes) : 0;
 
     /// <summary>Whether a command is for a topic whose settings may have changed since <see cref="Forget"/>.</summary>
-    public bool Outdates(byte[] command) => TopicCommand.IsTopicOperation(command)
-        && _settings.Exists(one => new TopicCommand(command).Key.SequenceEqual(one.Topic));
+    public bool Outdates(byte[] command) => _settings.Exists(
+        one => new StoreCommand(command) is { Part: StorePart.Topics } due && due.Key.SequenceEqual(one.Topic));
 }

@@ -39,9 +39,9 @@ internal sealed class TopicReads(
     /// <summary>Takes a fetch; <see cref="Work"/> answers it.</summary>
     public void Take(in ReplyTarget target, ReadOnlySpan<byte> query)
     {
-        var command = new TopicCommand(query);
-        if (command.Key.Length is 0 or > TopicLimits.NameLengthMax || command.Body.Length > byte.MaxValue
-            || ShardCommand.Parse(TopicFetch.Parser, command.Body) is not { } fetch)
+        var command = new StoreCommand(query);
+        if (command.Key.Length is 0 or > TopicLimits.NameLengthMax || command.TopicBody.Length > byte.MaxValue
+            || ShardCommand.Parse(TopicFetch.Parser, command.TopicBody) is not { } fetch)
             responder.Fail(target, Code.BadRequest, "the query is not a TopicFetch", "See docs/wire-protocol.md");
         else if (Count >= WaitingMax)
             responder.Fail(target, Code.Overloaded, $"{WaitingMax} fetches are waiting here", "Use another replica");

@@ -4,6 +4,7 @@ using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Common.Replica;
 
@@ -167,7 +168,7 @@ internal sealed class TopicService : ITopicSource
         {
             bool isShort = _store.IsShortOfSpace;
             if (!(isShort || _store.IsBehind)
-                || !TopicCommand.StepsOf(command)!.Steps.Any(step => step.Kind == TopicStep.Types.Kind.Publish))
+                || !new StoreCommand(command).ReadTopicSteps()!.Steps.Any(step => step.Kind == Kind.Publish))
                 return true;
             if (isShort)
                 RefuseForSpace(target);

@@ -18,15 +18,16 @@ internal interface ITopicState
     /// <param name="comingBytes">The most that the entries which are not applied yet may publish.</param>
     RulesNeed NeedOf(ReadOnlySpan<byte> command, long comingBytes)
     {
-        if (Topics is not { KeepsOldestExtents: false } state || !new TopicCommand(command).HasSettings)
+        var read = new StoreCommand(command);
+        if (Topics is not { KeepsOldestExtents: false } state || !TopicCommand.HasSettings(read))
             return RulesNeed.None;
         lock (state.Lock)
-            return Retention.NeedOf(state, TopicCommand.StepsOf(command)!.Steps[0], comingBytes);
+            return Retention.NeedOf(state, read.ReadTopicSteps()!.Steps[0], comingBytes);
     }
 }
 
 /// <summary>What <see cref="KvStateMachine"/> does with the commands and queries of topics.</summary>
-internal sealed class TopicMachine(KvStore store, KvEditor editor, ShardMachine shards, KvStateMachineOptions options)
+internal sealed class TopicMachine(KvStore store, KvEditor editor, KvStateMachineOptions options)
 {
     private const int DueCommandsMax = 64;
 
@@ -34,9 +35,9 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, ShardMachine 
     private readonly TopicConditions _conditions = new(store.Topics, () => store.Shards);
 
     /// <summary>Checks a TOPIC_WRITE, or the topic steps of an EDIT.</summary>
-    public Code Validate(ReadOnlySpan<byte> command, out string message)
+    public Code Validate(in StoreCommand command, out string message)
     {
-        TopicSteps? steps = TopicCommand.StepsOf(command);
+        TopicSteps? steps = command.ReadTopicSteps();
         message = TopicRules.Check(command, steps, out Code code) ?? "";
         if (message.Length == 0 && steps!.Steps[0].Settings is { Bytes: > 0 } settings
             && settings.Bytes < (ulong)options.TopicBytesMin)
@@ -44,20 +45,18 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, ShardMachine 
         return message.Length == 0 ? Code.Ok : code;
     }
 
-    /// <summary>Applies a TOPIC_WRITE, or an EDIT with topic steps whose route was checked.</summary>
-    public Code Apply(LogIndex index, ReadOnlySpan<byte> command, bool isEdit, IBufferWriter<byte> response)
+    /// <summary>Applies a TOPIC_WRITE, or an EDIT with topic steps.</summary>
+    public Code Apply(LogIndex index, in StoreCommand command, IBufferWriter<byte> response)
     {
-        if (command.SequenceEqual(TopicCommand.NewRules))
+        if (command.Version == CommandVersions.Retention)
         {
             lock (_state.Lock)
                 _state.KeepOldestExtents();
             return Code.Ok;
         }
-        TopicSteps? steps = TopicCommand.StepsOf(command);
+        TopicSteps? steps = command.ReadTopicSteps();
         if (TopicRules.Check(command, steps, out Code code) is not null)
             return code;
-        if (!isEdit && !shards.BeginTopicWrite(command, response))
-            return Code.Refused;
         lock (_state.Lock)
         {
             if (_conditions.Check(steps!, index) is { } failure)
@@ -65,7 +64,7 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, ShardMachine 
                 failure.WriteTo(response);
                 return Code.ConditionFailed;
             }
-            code = isEdit ? editor.Apply(index, command, response) : Code.Ok;
+            code = command.IsTransaction ? editor.Apply(index, command.Bytes, response) : Code.Ok;
             if (code != Code.Ok && !TopicMutants.FailedTransactionsPublish)
                 return code;
             var changes = new TopicChanges(_state, index, store.TimeMicros);
@@ -79,11 +78,10 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, ShardMachine 
     }
 
     /// <summary>Answers a TOPIC_QUERY. A replica answers a TOPIC_FETCH itself, from its files.</summary>
-    public Code Query(ReadOnlySpan<byte> bytes, IBufferWriter<byte> response, out string message)
+    public Code Query(in StoreCommand command, IBufferWriter<byte> response, out string message)
     {
-        var command = new TopicCommand(bytes);
         if (command.Operation != Operation.TopicQuery
-            || ShardCommand.Parse(TopicQuery.Parser, command.Body) is not { } query)
+            || ShardCommand.Parse(TopicQuery.Parser, command.TopicBody) is not { } query)
         {
             message = command.Operation switch
             {
@@ -93,9 +91,7 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, ShardMachine 
             };
             return Code.BadRequest;
         }
-        Code code = shards.BeginTopicRead(bytes, query.Prefix, response, out message);
-        if (code != Code.Ok)
-            return code;
+        message = "";
         string name = Encoding.UTF8.GetString(command.Key);
         var list = new TopicList();
         lock (_state.Lock)

@@ -248,7 +248,7 @@ internal sealed class TopicState
     {
         switch (ShardCommand.Parse(TopicRecord.Parser, bytes))
         {
-            case { Rules: KvStateMachine.RetentionVersion }:
+            case { Rules: CommandVersions.Retention }:
                 KeepOldestExtents();
                 return true;
             case { BodyCase: Body.LastId } record:
@@ -306,7 +306,7 @@ internal sealed class TopicState
 
     private sealed class Rules : TopicPart
     {
-        public override TopicRecord ToRecord() => new() { Rules = KvStateMachine.RetentionVersion };
+        public override TopicRecord ToRecord() => new() { Rules = CommandVersions.Retention };
     }
 
     private sealed class IdCounter : TopicPart

@@ -1,0 +1,194 @@
+using System.Text;
+using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>The parts of a store. Their numbers mark their records in snapshots, so they never change.</summary>
+internal enum StorePart
+{
+    /// <summary>No part knows the command.</summary>
+    None = -1,
+
+    /// <summary>Keys and values.</summary>
+    Keys = 0,
+
+    /// <summary>The slots that a group of a sharded store serves.</summary>
+    Shards = 1,
+
+    /// <summary>Topics and their consumers.</summary>
+    Topics = 2,
+}
+
+/// <summary>The versions of commands. A leader appends a command only when all members know its version.</summary>
+internal static class CommandVersions
+{
+    /// <summary>EDIT.</summary>
+    public const byte Edits = 1;
+
+    /// <summary>The steps of sharding.</summary>
+    public const byte Shards = 2;
+
+    /// <summary>The commands that change topics.</summary>
+    public const byte Topics = 3;
+
+    /// <summary><see cref="TopicCommand.NewRules"/>.</summary>
+    public const byte Retention = 4;
+
+    /// <summary>The highest that this program knows; readers of changes refuse newer commands.</summary>
+    public const byte Newest = Retention;
+}
+
+/// <summary>
+/// A serialized <see cref="KvCommand"/>, classified: the part of the store that it belongs to, its slot and its route.
+/// It is read in place, and valid as long as the bytes.
+/// </summary>
+internal readonly ref struct StoreCommand
+{
+    /// <summary>The command as one for keys; meaningful only if <see cref="Part"/> says so.</summary>
+    public readonly KvCommandView View;
+
+    /// <summary>Reads a command. Unknown fields are ignored.</summary>
+    /// <param name="bytes">Unchecked.</param>
+    public StoreCommand(ReadOnlySpan<byte> bytes)
+    {
+        ReadOnlySpan<byte> key = default, value = default, expected = default, topicBody = default;
+        (bool expectsValue, bool isConditional) = (false, false);
+        (ulong delta, ulong group, ulong epoch, ulong offset) = (0, 0, 0, 0);
+        Operation operation = Operation.Get;
+        var fields = new WireReader(bytes);
+        while (fields.Read())
+        {
+            switch (fields.Field, fields.WireType)
+            {
+                case (KvCommand.OperationFieldNumber, 0):
+                    operation = (Operation)(int)(uint)fields.Number;
+                    break;
+                case (KvCommand.KeyFieldNumber, 2):
+                    key = fields.Bytes;
+                    break;
+                case (KvCommand.ValueFieldNumber, 2):
+                    value = fields.Bytes;
+                    break;
+                case (KvCommand.ExpectedFieldNumber, 2):
+                    expected = fields.Bytes;
+                    expectsValue = true;
+                    break;
+                case (KvCommand.DeltaFieldNumber, 0):
+                    delta = fields.Number;
+                    break;
+                case (KvCommand.TopicFieldNumber, 2):
+                    topicBody = fields.Bytes;
+                    break;
+                case (KvCommand.GroupFieldNumber, 1):
+                    group = fields.Number;
+                    break;
+                case (KvCommand.EpochFieldNumber, 0):
+                    epoch = fields.Number;
+                    break;
+                case (KvCommand.VersionOffsetFieldNumber, 0):
+                    offset = fields.Number;
+                    break;
+                default:
+                    isConditional |= KvEditView.IsCondition(fields.Field);
+                    break;
+            }
+        }
+        if (fields.IsMalformed)
+            key = topicBody = default;
+        Bytes = bytes;
+        TopicBody = topicBody;
+        Route = new RouteStamp(group, epoch, Signed(offset));
+        Part = operation switch
+        {
+            Operation.Get or Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment
+                or Operation.Read or Operation.ReadMany when !key.IsEmpty => StorePart.Keys,
+            Operation.Edit when !key.IsEmpty && KvEditView.IsSound(bytes) => StorePart.Keys,
+            Operation.Scan or Operation.List when !fields.IsMalformed => StorePart.Keys,
+            Operation.ShardChange or Operation.ShardStep or Operation.ShardReport or Operation.ShardExport =>
+                StorePart.Shards,
+            Operation.TopicWrite or Operation.TopicQuery or Operation.TopicFetch => StorePart.Topics,
+            _ => StorePart.None,
+        };
+        View = new KvCommandView(operation == Operation.Edit && (isConditional || expectsValue))
+        {
+            Operation = operation,
+            Key = key,
+            Value = value,
+            Expected = expected,
+            ExpectsValue = expectsValue,
+            Delta = Signed(delta),
+        };
+    }
+
+    /// <summary>All of it.</summary>
+    public ReadOnlySpan<byte> Bytes { get; }
+
+    /// <summary>The part that carries it out. A transaction of keys and topics belongs to the keys.</summary>
+    public StorePart Part { get; }
+
+    /// <summary>The route by which it was sent.</summary>
+    public RouteStamp Route { get; }
+
+    /// <summary>The content of <see cref="KvCommand.Topic"/>.</summary>
+    public ReadOnlySpan<byte> TopicBody { get; }
+
+    /// <summary>The operation; it may be unknown.</summary>
+    public Operation Operation => View.Operation;
+
+    /// <summary>Its first key, or the name of its topic.</summary>
+    public ReadOnlySpan<byte> Key => View.Key;
+
+    /// <summary>Whether a sharded store routes it by its <see cref="Slot"/>, unless it is a listing.</summary>
+    public bool IsRouted => Part is StorePart.Keys or StorePart.Topics;
+
+    /// <summary>The slot of its <see cref="Key"/>.</summary>
+    public int Slot => ShardSlots.Of(Key);
+
+    /// <summary>Whether it lists keys or topics, and so concerns all slots.</summary>
+    public bool IsListing => Operation is Operation.List or Operation.Scan
+        || (Operation == Operation.TopicQuery && ShardCommand.Parse(TopicQuery.Parser, TopicBody) is { Prefix: true });
+
+    /// <summary>Whether it is an EDIT that also publishes or commits.</summary>
+    public bool IsTransaction => Operation == Operation.Edit && !TopicBody.IsEmpty;
+
+    /// <summary>Whether it is an EDIT that removes expired keys.</summary>
+    public bool IsExpiry =>
+        Operation == Operation.Edit && KvEditView.TryRead(Bytes, out KvEditView first) && first.Edit == KvEdit.Expire;
+
+    /// <summary>Its version; see <see cref="CommandVersions"/>.</summary>
+    public byte Version => Operation switch
+    {
+        Operation.Edit => IsTransaction ? CommandVersions.Topics : CommandVersions.Edits,
+        Operation.TopicWrite =>
+            Bytes.SequenceEqual(TopicCommand.NewRules) ? CommandVersions.Retention : CommandVersions.Topics,
+        Operation.ShardChange or Operation.ShardStep => CommandVersions.Shards,
+        _ => 0,
+    };
+
+    /// <summary>Parses the topic steps of a TOPIC_WRITE or an EDIT; null if they are absent or malformed.</summary>
+    public TopicSteps? ReadTopicSteps() => Operation is Operation.TopicWrite or Operation.Edit && !TopicBody.IsEmpty
+        && ShardCommand.Parse(TopicSteps.Parser, TopicBody) is { Steps.Count: > 0 } steps
+            ? steps
+            : null;
+
+    /// <summary>Whether the steps of an EDIT or a TOPIC_WRITE name keys or topics of more than one slot.</summary>
+    public bool SpansSlots()
+    {
+        if (Part != StorePart.Topics && !(Operation == Operation.Edit && KvEditReader.HasMore(Bytes)))
+            return false;
+        int slot = Slot;
+        for (var steps = new KvEditReader(Bytes); steps.Read();)
+        {
+            if (ShardSlots.Of(steps.Step.Key) != slot)
+                return true;
+        }
+        foreach (TopicStep step in ReadTopicSteps()?.Steps ?? Enumerable.Empty<TopicStep>())
+        {
+            if (ShardSlots.Of(Encoding.UTF8.GetBytes(step.Topic)) != slot)
+                return true;
+        }
+        return false;
+    }
+
+    private static long Signed(ulong zigZag) => (long)(zigZag >> 1) ^ -(long)(zigZag & 1);
+}
