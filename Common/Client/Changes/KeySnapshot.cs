@@ -4,6 +4,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
@@ -124,15 +125,15 @@ public sealed class KeySnapshot : IDisposable
         {
             bool isSound = KvPieces.TryRead(
                 ref piece, out ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, out KvAttributes attributes);
-            if (isSound && KvPieces.IsShards(key, attributes))
+            if (isSound && key.IsEmpty && attributes.Flags == (uint)StorePart.Shards)
             {
                 if (ShardTable.Parse(value) is not { ServesAll: true })
                     throw new IOException("the store was sharded meanwhile, and the snapshot has one group; try again");
             }
             else if (isSound && key.IsEmpty)
             {
-                isSound = KvPieces.IsTopics(key, attributes)
-                    || KvPieces.TryReadBegin(value, out versions.From, out versions.TimeMicros);
+                isSound = attributes.Flags != (uint)StorePart.Keys
+                    || KvPieces.TryReadVersions(value, out versions.From, out versions.TimeMicros);
             }
             else if (isSound && !attributes.IsDue(versions.TimeMicros))
                 entries.Add(EntryOf(key, value, attributes, versions));

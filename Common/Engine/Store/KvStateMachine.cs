@@ -4,29 +4,25 @@ using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
 using Chorus.Raft;
-using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
 namespace Chorus.Common.KeyValue;
 
 /// <summary>
-/// Keys and values in memory. A command is a serialized <see cref="KvCommand"/>; a set of a value that fits
+/// Keys, topics and shards in memory. A command is a serialized <see cref="KvCommand"/>; a set of a value that fits
 /// where the old one stood allocates nothing.
 /// </summary>
-public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueState, IShardedState, ITopicState
+/// <remarks>It checks the route of each command, and hands it to the part of the store that it belongs to.</remarks>
+public sealed class KvStateMachine
+    : IStateMachine, IMeasuredState, IStateSize, IKeyValueState, IShardedState, ITopicState
 {
-    // One turn of the leader: so many commands, each with its keys.
-    private const int DueCommandsMax = 64;
-
-    // Of the keys of one of them: long keys must not make a command that the log does not take.
-    private const int DueBytesMax = 1 << 20;
-
     private readonly KvStateMachineOptions _options;
     private readonly KvStore _store;
-    private readonly KvEditor _editor;
-    private readonly KvScan _scan;
-    private readonly KvListings _listings;
+    private readonly KeyMachine _keys;
     private readonly ShardMachine _shards;
     private readonly TopicMachine _topics;
+
+    // In the order of their due commands, and of their records in a snapshot.
+    private readonly IStorePart[] _parts;
     private SessionTable _sessions = new();
     private LogIndex _restored;
 
@@ -36,15 +32,15 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     {
         _options = options ?? new KvStateMachineOptions();
         _store = new KvStore(_options);
-        _editor = new KvEditor(_store);
-        _scan = new KvScan(_store);
-        _listings = new KvListings(_store);
-        _shards = new ShardMachine(_store, _options);
-        _topics = new TopicMachine(_store, _editor, _options);
+        var slots = new GroupSlots(_store);
+        _keys = new KeyMachine(_store, slots, _options);
+        _topics = new TopicMachine(_keys, slots, _options);
+        _shards = new ShardMachine(_store, slots, () => _parts!.SelectMany(part => part.Pins), _options);
+        _parts = [_topics, _keys, _shards];
     }
 
     /// <inheritdoc/>
-    public ulong Digest => _store.Digest;
+    public ulong Digest => _parts.Aggregate(0ul, (sum, part) => sum + part.Digest);
 
     /// <summary>
     /// Whether the digest is computed only when it is asked for, over everything, rather than with each change: for
@@ -58,7 +54,19 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     }
 
     /// <inheritdoc/>
-    IStateSize IMeasuredState.Size => new KvSize(_store.Entries);
+    IStateSize IMeasuredState.Size => this;
+
+    /// <inheritdoc/>
+    long IStateSize.UsedBytes
+    {
+        get
+        {
+            long bytes = 0;
+            foreach (IStorePart part in _parts)
+                bytes += part.UsedBytes;
+            return bytes;
+        }
+    }
 
     /// <inheritdoc/>
     ShardMachine IShardedState.Shards => _shards;
@@ -67,10 +75,10 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     internal ShardMachine Shards => _shards;
 
     /// <inheritdoc/>
-    TopicState ITopicState.Topics => _store.Topics;
+    TopicState ITopicState.Topics => _topics.State;
 
     /// <summary>The part of the state that describes topics.</summary>
-    internal TopicState Topics => _store.Topics;
+    internal TopicState Topics => _topics.State;
 
     /// <summary>Keys that have a value.</summary>
     public int Count => _store.Entries.Count;
@@ -96,27 +104,18 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     public Code Validate(ReadOnlySpan<byte> command, out string message)
     {
         var read = new StoreCommand(command);
-        switch (read.Part)
-        {
-            case StorePart.Shards:
-                return ShardMachine.Validate(command, out message);
-            case StorePart.Topics:
-                return _topics.Validate(read, out message);
-            case StorePart.None:
-                message = KvCommandView.Objection(command);
-                return Code.BadRequest;
-        }
-        if (!read.View.IsWrite && read.Operation != Operation.Get)
-        {
-            message = "this command must be sent as a read";
-            return Code.BadRequest;
-        }
-        if (read.IsTransaction && _topics.Validate(read, out message) is not Code.Ok and var refusal)
-            return refusal;
-        return read.Operation == Operation.Edit
-            ? CheckSteps(command, out message)
-            : CheckLengths(read.Key, read.View.Value, out message);
+        if (PartOf(read.Part) is not { } part)
+            return RefuseUnknown(command, out message);
+        return read.IsTransaction && _topics.Validate(read, out message) is not Code.Ok and var refusal
+            ? refusal
+            : part.Validate(read, out message);
     }
+
+    /// <inheritdoc/>
+    long IStateSize.GrowthBytesMax(ReadOnlySpan<byte> command) => Growth(new StoreCommand(command), looksUp: false);
+
+    /// <inheritdoc/>
+    bool IStateSize.Grows(ReadOnlySpan<byte> command) => Growth(new StoreCommand(command), looksUp: true) > 0;
 
     /// <inheritdoc/>
     public int ExpectsAhead => _store.Entries.Count < _options.LookaheadEntriesMin ? 0 : KvLookahead.Distance;
@@ -133,73 +132,22 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     {
         _store.TimeMicros = timeMicros;
         var read = new StoreCommand(command);
+        if (PartOf(read.Part) is not { } part)
+            return Code.BadRequest;
         if (!_shards.BeginWrite(read, response))
             return Code.Refused;
-        switch (read.Part)
-        {
-            case StorePart.Shards:
-                return _shards.Apply(index, command, response);
-            case StorePart.Topics:
-                return _topics.Apply(index, read, response);
-            case StorePart.None:
-                return Code.BadRequest;
-        }
-        KvCommandView view = read.View;
-        switch (view.Operation)
-        {
-            case Operation.Set:
-                _store.Set(index, view.Key, view.Value);
-                return Code.Ok;
-            case Operation.Delete:
-                return Delete(view.Key) ? Code.Ok : Code.NotFound;
-            case Operation.CompareAndSet:
-            case Operation.Increment:
-                return Change(index, view, response);
-            case Operation.Get:
-                return Get(view.Key, response);
-            case Operation.Edit:
-                return read.IsTransaction
-                    ? _topics.Apply(index, read, response)
-                    : _editor.Apply(index, command, response);
-            default:
-                return Code.BadRequest;
-        }
+        // The topics run a transaction: they check their conditions, have the keys changed, and then change.
+        return (read.IsTransaction ? _topics : part).Apply(index, timeMicros, read, response);
     }
 
     /// <inheritdoc/>
     public Code Query(ReadOnlySpan<byte> query, IBufferWriter<byte> response, out string message)
     {
         var read = new StoreCommand(query);
+        if (PartOf(read.Part) is not { } part)
+            return RefuseUnknown(query, out message);
         Code code = _shards.BeginRead(read, response, out message);
-        if (code != Code.Ok)
-            return code;
-        switch (read.Part)
-        {
-            case StorePart.Shards:
-                return _shards.Query(read, response, out message);
-            case StorePart.Topics:
-                return _topics.Query(read, response, out message);
-            case StorePart.None:
-                message = KvCommandView.Objection(query);
-                return Code.BadRequest;
-        }
-        KvCommandView view = read.View;
-        if (view.IsWrite)
-        {
-            message = "a read cannot change the store; send this as a write";
-            return Code.BadRequest;
-        }
-        code = CheckLengths(view.Key, view.Value, out message);
-        if (code != Code.Ok)
-            return code;
-        return view.Operation switch
-        {
-            Operation.Read => _scan.Read(view.Key, response),
-            Operation.Scan => _scan.Next(query, view.Key, response, out message),
-            Operation.List => _listings.List(query, view.Key, response),
-            Operation.ReadMany => _listings.ReadMany(query, view.Key, response, out message),
-            _ => Get(view.Key, response),
-        };
+        return code == Code.Ok ? part.Query(read, response, out message) : code;
     }
 
     /// <inheritdoc/>
@@ -221,43 +169,10 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     /// <inheritdoc/>
     public IReadOnlyList<byte[]> Due(long timeMicros)
     {
-        var due = new List<int>();
-        _store.FindDue(timeMicros, DueCommandsMax * KvEditView.ExpiriesMax, due);
         List<byte[]> commands = [];
-        _topics.AddDue(timeMicros, commands);
-        if (_store.Shards is null)
-        {
-            AddExpiries(due, commands);
-            return commands;
-        }
-        // Readers of changes compute the version of a removal from the stamp.
-        foreach (IGrouping<RouteStamp, int> alike in due.GroupBy(_shards.StampAt))
-            AddExpiries([.. alike], commands, alike.Key);
-        _shards.AddDue(commands);
+        foreach (IStorePart part in _parts)
+            part.AddDue(timeMicros, commands);
         return commands;
-    }
-
-    private void AddExpiries(List<int> due, List<byte[]> commands, RouteStamp? stamp = null)
-    {
-        (int from, int bytes) = (0, 0);
-        for (int i = 0; i < due.Count; i++)
-        {
-            int length = _store.Entries.At(due[i]).KeyLength;
-            if (i > from && (i - from == KvEditView.ExpiriesMax || bytes + length > DueBytesMax))
-            {
-                Add(due.GetRange(from, i - from));
-                (from, bytes) = (i, 0);
-            }
-            bytes += length;
-        }
-        if (due.Count > 0)
-            Add(due.GetRange(from, due.Count - from));
-
-        void Add(List<int> places)
-        {
-            byte[] command = KvEditor.Expire(_store.Entries, places);
-            commands.Add(stamp?.AddTo(command) ?? command);
-        }
     }
 
     /// <summary>
@@ -267,14 +182,26 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
     public void Load(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) => _store.Set(LogIndex.Zero, key, value);
 
     /// <inheritdoc/>
-    public IStateSnapshot BeginSnapshot() => _store.BeginSnapshot();
+    public IStateSnapshot BeginSnapshot()
+    {
+        var snapshot = new StoreSnapshot(Digest);
+        foreach (IStorePart part in _parts)
+            part.Save(snapshot);
+        return snapshot;
+    }
 
     /// <inheritdoc/>
     public void Restore(LogIndex index, SnapshotRestore snapshot)
     {
-        _store.Restore(snapshot);
-        _scan.BeginAnew();
-        _shards.BeginAnew();
+        foreach (IStorePart part in _parts)
+            part.Clear();
+        while (snapshot.TryRead(out ReadOnlySpan<byte> piece))
+        {
+            if (!TryLoad(piece))
+                throw snapshot.Damage("a chunk does not hold key-value entries");
+        }
+        if (Digest != snapshot.Digest)
+            throw snapshot.Damage($"the digest of its state is {Digest:x16}, but should be {snapshot.Digest:x16}");
         _sessions = SessionTable.Of(snapshot);
         _restored = index;
     }
@@ -295,74 +222,33 @@ public sealed class KvStateMachine : IStateMachine, IMeasuredState, IKeyValueSta
         return digest;
     }
 
-    private Code CheckSteps(ReadOnlySpan<byte> command, out string message)
+    private static Code RefuseUnknown(ReadOnlySpan<byte> command, out string message)
     {
-        message = "";
-        var steps = new KvEditReader(command);
-        while (steps.Read())
-        {
-            Code code = CheckLengths(steps.Step.Key, steps.Step.Value, out message);
-            if (code != Code.Ok)
-                return code;
-        }
-        return Code.Ok;
+        message = KvCommandView.Objection(command);
+        return Code.BadRequest;
     }
 
-    private Code CheckLengths(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, out string message)
+    private IStorePart? PartOf(StorePart part) => part switch
     {
-        message = "";
-        if (key.Length > _options.KeyBytesMax)
-        {
-            message = $"the key has {key.Length} bytes and the limit is {_options.KeyBytesMax}; "
-                + "use a shorter key or start the replicas with a higher -keymax";
-        }
-        else if (value.Length > _options.ValueBytesMax)
-        {
-            message = $"the value has {value.Length} bytes and the limit is {_options.ValueBytesMax}; "
-                + "split the value or start the replicas with a higher -valuemax";
-        }
-        return message.Length == 0 ? Code.Ok : Code.TooLarge;
-    }
+        StorePart.Keys => _keys,
+        StorePart.Shards => _shards,
+        StorePart.Topics => _topics,
+        _ => null,
+    };
 
-    private Code Get(ReadOnlySpan<byte> key, IBufferWriter<byte> response)
-    {
-        int place = _store.Find(key);
-        if (place < 0)
-            return Code.NotFound;
-        response.Write(_store.Entries.ValueAt(place));
-        return Code.Ok;
-    }
+    private long Growth(in StoreCommand command, bool looksUp) =>
+        PartOf(command.Part)?.GrowthBytes(command, looksUp) ?? 0;
 
-    private Code Change(LogIndex index, KvCommandView command, IBufferWriter<byte> response)
+    private bool TryLoad(ReadOnlySpan<byte> piece)
     {
-        int place = _store.Find(command.Key);
-        ReadOnlySpan<byte> current = place < 0 ? default : _store.Entries.ValueAt(place);
-        Span<byte> number = stackalloc byte[RelativeCommand.NumberBytesMax];
-        if (!RelativeCommand.TryApply(command, place >= 0, current, number, out int length))
+        while (KvPieces.TryRead(
+            ref piece, out ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, out KvAttributes attributes))
         {
-            response.Write(current);
-            return Code.ConditionFailed;
+            if (!key.IsEmpty)
+                _store.Load(key, value, attributes);
+            else if (PartOf((StorePart)attributes.Flags)?.TryLoad(value) != true)
+                return false;
         }
-        if (command.HasValue)
-        {
-            _store.Set(index, command.Key, command.Value);
-            return Code.Ok;
-        }
-        // A counter stays what it was made as.
-        KvAttributes attributes = place < 0 ? default : _store.Entries.ReadAttributes(place);
-        _store.Set(index, command.Key, number[..length], attributes.Flags, attributes.ExpiresMs);
-        response.Write(number[..length]);
-        return Code.Ok;
-    }
-
-    // What has expired goes, too, but was not there.
-    private bool Delete(ReadOnlySpan<byte> key)
-    {
-        int place = _store.Entries.Find(key);
-        if (place < 0)
-            return false;
-        bool isDue = _store.IsDue(place);
-        _store.Remove(place);
-        return !isDue;
+        return piece.IsEmpty;
     }
 }

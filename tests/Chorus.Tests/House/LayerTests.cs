@@ -14,7 +14,9 @@ public sealed class LayerTests
     [
         "Raft", "Protocol", "Sockets", "Client.Core",
         "Engine/Storage", "Engine/Log", "Engine/Peers", "Engine/Ports", "Engine/State", "Engine/Transfer",
-        "Engine/Feed", "Engine/Store", "Engine/Slots",
+        "Engine/Feed",
+        "Engine/Store/Shared", "Engine/Store/Keys", "Engine/Store/Shards", "Engine/Store/Topics", "Engine/Store",
+        "Engine/Slots",
         "Client/History", "Client/Transports", "Client/Errors", "Client/Shards",
         "Client/Recovery", "Client/Backup", "Client/Changes", "Client/Services", "Client/Overview",
         "Server/Chaos", "Server/Replica", "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Metrics",
@@ -34,23 +36,42 @@ public sealed class LayerTests
 
     private static readonly Dictionary<string, string?> Layers = LayersOfTypes();
 
+    private static readonly Lazy<(string Layer, string Other, string Text)[]> AllUses = new(() => [.. FindUses()]);
+
     [Fact]
     public void A_layer_of_Common_knows_only_the_layers_below_it() => Repository.Expect(
         $"From the bottom to the top: {string.Join(", ", Order)}. Move the type, or turn the dependency round.",
-        from assembly in Assemblies
-        from type in assembly.GetTypes()
-        let layer = LayerOf(type)
-        where layer is not null
-        from used in UsedBy(type).Select(Outermost).Distinct()
-        let other = LayerOf(used)
-        where other is not null && Array.IndexOf(Order, other) > Array.IndexOf(Order, layer)
-        select $"{layer}/{Outermost(type).Name} uses {other}/{used.Name}");
+        Uses((layer, other) => Array.IndexOf(Order, other) > Array.IndexOf(Order, layer)));
+
+    [Fact]
+    public void The_parts_of_the_store_know_each_other_only_by_their_shared_interfaces() => Repository.Expect(
+        "Use IStorePart or ISlots. Only the shards, which move keys, may name those.",
+        Uses((layer, other) => IsPart(layer) && IsPart(other) && layer != other
+            && (layer, other) != ("Engine/Store/Shards", "Engine/Store/Keys")));
 
     [Fact]
     public void Every_folder_of_Common_has_its_place_in_the_order() => Repository.Expect(
         "Add the folder to the order here and in ARCHITECTURE.md.",
         Repository.Sources.Where(file => Repository.IsIn(file, "Common") && FolderOf(file) is null
             && Path.GetFileName(file) != "TypeForwarders.cs"));
+
+    private static bool IsPart(string layer) =>
+        layer.StartsWith("Engine/Store/", StringComparison.Ordinal) && layer != "Engine/Store/Shared";
+
+    private static IEnumerable<string> Uses(Func<string, string, bool> isForbidden) =>
+        from use in AllUses.Value
+        where isForbidden(use.Layer, use.Other)
+        select use.Text;
+
+    private static IEnumerable<(string Layer, string Other, string Text)> FindUses() =>
+        from assembly in Assemblies
+        from type in assembly.GetTypes()
+        let layer = LayerOf(type)
+        where layer is not null
+        from used in UsedBy(type).Select(Outermost).Distinct()
+        let other = LayerOf(used)
+        where other is not null
+        select (layer, other, $"{layer}/{Outermost(type).Name} uses {other}/{used.Name}");
 
     private static string? FolderOf(string file) =>
         Order.FirstOrDefault(folder => Repository.IsIn(file, $"Common/{folder}"));

@@ -1,11 +1,10 @@
 using Chorus.Common.Protocol;
-using Chorus.Common.Snapshots;
 using Chorus.Raft;
 
 namespace Chorus.Common.KeyValue;
 
 /// <summary>
-/// The state of <see cref="KvStateMachine"/>: entries, what belongs to them, their digest, and a snapshot under way.
+/// The keys of a store: entries, what belongs to them, their digest, and a snapshot under way.
 /// </summary>
 /// <remarks>
 /// Versions are counted from the first edit on, which all replicas see at the same index; whatever is older has the
@@ -22,7 +21,6 @@ internal sealed class KvStore(KvStateMachineOptions options)
     private ulong _versionsFrom;
     private ulong _digest;
     private bool _defersDigest;
-    private volatile ShardTable? _shards;
 
     /// <summary>The entries.</summary>
     public KvTable Entries => _entries;
@@ -39,27 +37,11 @@ internal sealed class KvStore(KvStateMachineOptions options)
     /// <summary>What the command that is being applied adds to its index to get a version.</summary>
     public long VersionOffset { get; set; }
 
-    /// <summary>Which slots are served; null: the store is not sharded. Any thread.</summary>
-    public ShardTable? Shards => _shards;
-
-    /// <summary>The slots of the entries; null: the store is not sharded.</summary>
-    public ShardKeys? Slots { get; private set; }
-
-    /// <summary>The topics.</summary>
-    public TopicState Topics { get; } = new();
+    /// <summary>Hears of every change; null: the store is not sharded.</summary>
+    public IKeyIndex? Index { get; set; }
 
     /// <summary>Digest of all.</summary>
-    public ulong Digest
-    {
-        get
-        {
-            lock (Topics.Lock)
-            {
-                return (_defersDigest ? Rehash() : _digest) + KvDigest.OfVersions(_versionsFrom)
-                    + (_shards?.Digest ?? 0) + Topics.Digest.Value;
-            }
-        }
-    }
+    public ulong Digest => (_defersDigest ? Rehash() : _digest) + KvDigest.OfVersions(_versionsFrom);
 
     /// <summary>See <see cref="KvStateMachine.DefersDigest"/>.</summary>
     public bool DefersDigest
@@ -68,7 +50,7 @@ internal sealed class KvStore(KvStateMachineOptions options)
         set
         {
             // A move compares the digests of slots.
-            if (_shards is not null)
+            if (Index is not null)
                 return;
             if (_defersDigest && !value)
                 _digest = Rehash();
@@ -91,18 +73,10 @@ internal sealed class KvStore(KvStateMachineOptions options)
     public bool IsDue(int place) =>
         _expiries is { Count: > 0 } && _entries.ReadAttributes(place).IsDue(TimeMicros);
 
-    /// <summary>Whether an entry belongs to a slot that is arriving, or that another group serves.</summary>
-    public bool IsHidden(int place) => _shards is { ServesAll: false } shards && !shards.Serves(Slots!.SlotAt(place));
+    /// <summary>See <see cref="IKeyIndex.IsHidden"/>.</summary>
+    public bool IsHidden(int place) => Index?.IsHidden(place) ?? false;
 
-    /// <summary>Replaces the table of slots. The first one shards the store.</summary>
-    public void UseShards(ShardTable shards)
-    {
-        DefersDigest = false;
-        Slots ??= new ShardKeys(_entries);
-        _shards = shards;
-    }
-
-    /// <summary>An empty store that joins a sharded one counts versions as the home does.</summary>
+    /// <summary>Counts versions as a snapshot says, or as the home of a sharded store does.</summary>
     public void AdoptVersions(ulong from) => _versionsFrom = from;
 
     /// <summary>Version of an entry; 0 while none are counted.</summary>
@@ -130,31 +104,31 @@ internal sealed class KvStore(KvStateMachineOptions options)
     {
         int place = _entries.FindOrAdd(key, value.Length, out bool isNew);
         _snapshot?.BeforeChange(place, isNew);
-        Slots?.BeforeChange(place);
+        Index?.BeforeChange(place);
         _entries.Store(place, value);
         if (_versionsFrom > 0)
             SetAttributes(place, version, flags, expiresMs);
         if (!_defersDigest)
             Hash(place, key, value);
-        Slots?.AfterChange(place);
+        Index?.AfterChange(place);
     }
 
     /// <summary>Sets when an entry expires, and nothing else.</summary>
     public void Touch(int place, long expiresMs)
     {
         _snapshot?.BeforeChange(place, isNew: false);
-        Slots?.BeforeChange(place);
+        Index?.BeforeChange(place);
         Expiries.Set(place, expiresMs);
         if (!_defersDigest)
             Hash(place, _entries.KeyAt(place), _entries.ValueAt(place));
-        Slots?.AfterChange(place);
+        Index?.AfterChange(place);
     }
 
     /// <summary>Removes an entry.</summary>
     public void Remove(int place)
     {
         _snapshot?.BeforeChange(place, isNew: false);
-        Slots?.BeforeRemoval(place);
+        Index?.BeforeRemoval(place);
         _digest -= _entries.At(place).Hash;
         if (_expiries is { Count: > 0 })
             _expiries.Set(place, 0);
@@ -169,63 +143,28 @@ internal sealed class KvStore(KvStateMachineOptions options)
     public KvSnapshot BeginSnapshot()
     {
         Check.That(_snapshot is null, "one snapshot of a state at a time");
-        return _snapshot = new KvSnapshot(
-            _entries, ++_snapshots, Digest, (_versionsFrom, TimeMicros), options.SnapshotDisplacedBytesMax,
-            () => _snapshot = null)
-        {
-            Shards = _shards,
-            TopicRecords = Topics.Encode(),
-            KeepsOldestExtents = Topics.KeepsOldestExtents,
-        };
+        return _snapshot =
+            new KvSnapshot(_entries, ++_snapshots, options.SnapshotDisplacedBytesMax, () => _snapshot = null);
     }
 
-    /// <summary>Replaces everything by what is in a snapshot.</summary>
-    public void Restore(SnapshotRestore snapshot)
+    /// <summary>Removes everything, before a snapshot is loaded.</summary>
+    public void Clear()
     {
         Check.That(_snapshot is null, "a state is restored before anybody takes one of it");
         _entries.Clear();
-        Topics.Clear();
-        (_expiries, _shards, Slots) = (null, null, null);
-        (_digest, _versionsFrom, TimeMicros) = (0, 0, 0);
-        while (snapshot.TryRead(out ReadOnlySpan<byte> piece))
-        {
-            while (piece.Length > 0)
-            {
-                if (!KvPieces.TryRead(
-                    ref piece, out ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, out KvAttributes attributes)
-                    || !TryLoad(key, value, attributes))
-                    throw snapshot.Damage("a chunk does not hold key-value entries");
-            }
-        }
-        if (Digest != snapshot.Digest)
-            throw snapshot.Damage($"the digest of its state is {Digest:x16}, but should be {snapshot.Digest:x16}");
+        (_expiries, _digest, _versionsFrom, TimeMicros) = (null, 0, 0, 0);
     }
 
-    private bool TryLoad(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, in KvAttributes attributes)
+    /// <summary>Adds an entry of a snapshot.</summary>
+    public void Load(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, in KvAttributes attributes)
     {
-        if (KvPieces.IsTopics(key, attributes))
-            return Topics.TryLoad(value);
-        if (KvPieces.IsShards(key, attributes))
-        {
-            if (ShardTable.Parse(value) is not { } shards)
-                return false;
-            UseShards(shards);
-            return true;
-        }
-        if (key.IsEmpty)
-        {
-            bool isBegin = KvPieces.TryReadBegin(value, out _versionsFrom, out long timeMicros);
-            TimeMicros = timeMicros;
-            return isBegin;
-        }
         int place = _entries.FindOrAdd(key, value.Length, out _);
         _entries.Store(place, value);
         if (!attributes.IsDefault)
             SetAttributes(place, attributes.Version, attributes.Flags, attributes.ExpiresMs);
         if (!_defersDigest)
             Hash(place, key, value);
-        Slots?.AfterChange(place);
-        return true;
+        Index?.AfterChange(place);
     }
 
     private void SetAttributes(int place, ulong version, uint flags, long expiresMs)
@@ -261,4 +200,20 @@ internal sealed class KvStore(KvStateMachineOptions options)
         }
         return digest;
     }
+}
+
+/// <summary>Follows the entries of a <see cref="KvStore"/> by their places: all that the keys know of slots.</summary>
+internal interface IKeyIndex
+{
+    /// <summary>Whether an entry belongs to a slot that is arriving, or that another group serves.</summary>
+    bool IsHidden(int place);
+
+    /// <summary>An entry is about to change, or has just been added.</summary>
+    void BeforeChange(int place);
+
+    /// <summary>An entry has changed.</summary>
+    void AfterChange(int place);
+
+    /// <summary>An entry is about to be removed.</summary>
+    void BeforeRemoval(int place);
 }

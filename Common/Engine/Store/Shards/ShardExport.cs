@@ -22,7 +22,8 @@ internal sealed class ShardExport
 
     private static readonly long ChangesBytesMax = MemoryBudget.Share(16, 64 << 20);
 
-    private readonly KvStore _store;
+    private readonly KvTable _entries;
+    private readonly ShardKeys _keys;
     private readonly ulong _id;
     private readonly bool[] _slots = new bool[ShardSlots.Count];
     private readonly List<Change> _changes = [];
@@ -35,9 +36,9 @@ internal sealed class ShardExport
     private long _totalBytes;
     private int _walkedUntil;
 
-    public ShardExport(KvStore store, ShardMove move, ulong id)
+    public ShardExport(KvTable entries, ShardKeys keys, ShardMove move, ulong id)
     {
-        (_store, _id, Move) = (store, id, move.Number);
+        (_entries, _keys, _id, Move) = (entries, keys, id, move.Number);
         foreach (uint slot in move.Slots)
             _slots[slot] = true;
     }
@@ -52,11 +53,11 @@ internal sealed class ShardExport
     {
         if (!_slots[slot] || place >= _walkedUntil)
             return;
-        var key = ByteString.CopyFrom(_store.Entries.KeyAt(place));
+        var key = ByteString.CopyFrom(_entries.KeyAt(place));
         if (!_waiting.Add(key))
             return;
         _changes.Add(new Change(key, _totalBytes));
-        _totalBytes += KvPieces.LengthOf(key.Span, _store.Entries.ValueAt(place));
+        _totalBytes += KvPieces.LengthOf(key.Span, _entries.ValueAt(place));
         _memoryBytes += key.Length + ChangeBytes;
         if (_memoryBytes > ChangesBytesMax)
             Forget(_changes.Count / 2);
@@ -89,25 +90,23 @@ internal sealed class ShardExport
     // Returns the place at which to go on; int.MaxValue after the last.
     private int Walk(int place, ArrayBufferWriter<byte> piece, int bytesMax)
     {
-        KvTable entries = _store.Entries;
-        int until = (int)Math.Min(entries.PlacesUntil, (long)place + ShardKeys.SearchedMax);
-        while (_store.Slots!.TryFind(_slots, ref place, until)
-            && TryWrite(entries.KeyAt(place), place, piece, bytesMax))
+        int until = (int)Math.Min(_entries.PlacesUntil, (long)place + ShardKeys.SearchedMax);
+        while (_keys.TryFind(_slots, ref place, until) && TryWrite(_entries.KeyAt(place), place, piece, bytesMax))
             place++;
-        if (place >= entries.PlacesUntil)
+        if (place >= _entries.PlacesUntil)
             place = int.MaxValue;
         _walkedUntil = Math.Max(_walkedUntil, place);
         return place;
     }
 
     private bool TryWrite(ReadOnlySpan<byte> key, ArrayBufferWriter<byte> piece, int bytesMax) =>
-        TryWrite(key, _store.Entries.Find(key), piece, bytesMax);
+        TryWrite(key, _entries.Find(key), piece, bytesMax);
 
     private bool TryWrite(ReadOnlySpan<byte> key, int place, ArrayBufferWriter<byte> piece, int bytesMax)
     {
-        ReadOnlySpan<byte> value = place < 0 ? default : _store.Entries.ValueAt(place);
+        ReadOnlySpan<byte> value = place < 0 ? default : _entries.ValueAt(place);
         KvAttributes attributes =
-            place < 0 ? new KvAttributes { Version = Removed } : _store.Entries.ReadAttributes(place);
+            place < 0 ? new KvAttributes { Version = Removed } : _entries.ReadAttributes(place);
         if (piece.WrittenCount > 0 && piece.WrittenCount + KvPieces.LengthOf(key, value, attributes) > bytesMax)
             return false;
         KvPieces.Write(piece, key, value, attributes);

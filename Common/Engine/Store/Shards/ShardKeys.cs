@@ -10,7 +10,7 @@ namespace Chorus.Common.KeyValue;
 /// Two bytes for each place. The keys of some slots are found by a pass over these, which reads no other key and takes
 /// about a nanosecond a place. A store that is sharded in place is indexed in parts, so that no replica stands still.
 /// </remarks>
-internal sealed class ShardKeys(KvTable entries)
+internal sealed class ShardKeys(KvTable entries, GroupSlots slots) : IKeyIndex
 {
     /// <summary>Places that one search looks at.</summary>
     public const int SearchedMax = 256 << 10;
@@ -38,22 +38,23 @@ internal sealed class ShardKeys(KvTable entries)
     }
 
     /// <summary>What some slots hold.</summary>
-    public SlotTotals TotalsOf(IEnumerable<uint> slots)
+    public SlotTotals TotalsOf(IEnumerable<uint> some)
     {
         SlotTotals sum = default;
-        foreach (uint slot in slots)
+        foreach (uint slot in some)
             sum.Add(TotalsOf((int)slot), 1);
         return sum;
     }
 
-    /// <summary>The slot of an entry.</summary>
-    public int SlotAt(int place) => place < _indexedUntil ? At(place) - 1 : ShardSlots.Of(entries.KeyAt(place));
+    /// <inheritdoc/>
+    public bool IsHidden(int place) => slots.Table is { ServesAll: false } table
+        && !table.Serves(place < _indexedUntil ? At(place) - 1 : ShardSlots.Of(entries.KeyAt(place)));
 
     /// <summary>Finds the next entry of some slots.</summary>
-    /// <param name="slots">Whether each slot is wanted.</param>
+    /// <param name="wanted">Whether each slot is wanted.</param>
     /// <param name="place">Where to begin; then the entry, or the end of the search.</param>
     /// <param name="until">The end of the search, at most <see cref="KvTable.PlacesUntil"/>.</param>
-    public bool TryFind(bool[] slots, ref int place, int until)
+    public bool TryFind(bool[] wanted, ref int place, int until)
     {
         Complete();
         while (place < until)
@@ -61,7 +62,7 @@ internal sealed class ShardKeys(KvTable entries)
             ushort[] page = PageOf(place);
             for (int end = Math.Min(until, (place | (PagePlaces - 1)) + 1); place < end; place++)
             {
-                if (page[place & (PagePlaces - 1)] is > 0 and var mark && slots[mark - 1])
+                if (page[place & (PagePlaces - 1)] is > 0 and var mark && wanted[mark - 1])
                     return true;
             }
         }
@@ -83,14 +84,14 @@ internal sealed class ShardKeys(KvTable entries)
         }
     }
 
-    /// <summary>An entry is about to change, or has just been added.</summary>
+    /// <inheritdoc/>
     public void BeforeChange(int place)
     {
         if (At(place) is > 0 and var mark)
             _totals[mark - 1].Add(TotalsAt(place), -1);
     }
 
-    /// <summary>An entry has changed.</summary>
+    /// <inheritdoc/>
     public void AfterChange(int place)
     {
         if (place >= _indexedUntil)
@@ -102,7 +103,7 @@ internal sealed class ShardKeys(KvTable entries)
         Export?.NoteChange(mark - 1, place);
     }
 
-    /// <summary>An entry is about to be removed.</summary>
+    /// <inheritdoc/>
     public void BeforeRemoval(int place)
     {
         BeforeChange(place);

@@ -1,5 +1,6 @@
 using System.Buffers;
 using Chorus.Common.Protocol;
+using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Google.Protobuf;
 using Kind = Chorus.Common.Protocol.ShardStep.Types.Kind;
@@ -7,8 +8,13 @@ using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
 namespace Chorus.Common.KeyValue;
 
-/// <summary>What <see cref="KvStateMachine"/> does as a group of a sharded store.</summary>
-internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
+/// <summary>The part of a store that makes it a group of a sharded one: it checks routes, and moves keys.</summary>
+/// <param name="store">The keys.</param>
+/// <param name="slots">Its own state.</param>
+/// <param name="pins">What the other parts cannot move.</param>
+/// <param name="options">Limits.</param>
+internal sealed class ShardMachine(
+    KvStore store, GroupSlots slots, Func<IEnumerable<SlotPin>> pins, KvStateMachineOptions options) : IStorePart
 {
     private const int PieceBytesMax = 1 << 20;
     private const int PurgedKeysMax = 1024;
@@ -16,13 +22,13 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
     // Searches of one turn, so that a few keys among many are found before the next turn is due.
     private const int PurgeSearchesMax = 16;
 
-    private readonly ShardSteps _steps = new(store);
+    private readonly ShardSteps _steps = new(store, slots, pins);
     private readonly ShardCallers _callers = new();
     private int _purgeFrom;
     private ulong _spanningTransactions;
 
     /// <summary>Which slots are served; null: the store is not sharded. Any thread.</summary>
-    public ShardTable? Table => store.Shards;
+    public ShardTable? Table => slots.Table;
 
     /// <summary>Must allow each write of a key; null: none is needed. Set before the replica starts.</summary>
     public ShardPermit? Permit { get; set; }
@@ -30,25 +36,41 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
     /// <summary>Writes for other slots that reached the log. The gate keeps this at 0.</summary>
     public long MisroutedWrites { get; private set; }
 
-    /// <summary>See <see cref="Replica.IStateMachine.Validate"/>.</summary>
-    public static Code Validate(ReadOnlySpan<byte> command, out string message)
+    /// <inheritdoc/>
+    public ulong Digest => Table?.Digest ?? 0;
+
+    /// <inheritdoc/>
+    public Code Validate(in StoreCommand command, out string message)
     {
-        bool isStep = ShardCommand.TryReadStep(command, out _, out _);
+        bool isStep = ShardCommand.TryReadStep(command.Bytes, out _, out _);
         message = isStep ? "" : "the command is not a ShardStep that this version knows";
         return isStep ? Code.Ok : Code.BadRequest;
     }
 
-    /// <summary>Applies a command that has no key. A step that is refused ends with a failed condition.</summary>
-    public Code Apply(LogIndex index, ReadOnlySpan<byte> command, IBufferWriter<byte> response)
+    /// <summary>Counts the keys that arrive. A decided move must end, so only the steps before that count.</summary>
+    public long GrowthBytes(in StoreCommand command, bool looksUp)
     {
-        if (!ShardCommand.TryReadStep(command, out ShardStep? step, out ReadOnlySpan<byte> entries))
+        if (!ShardCommand.TryReadStep(command.Bytes, out ShardStep? step, out ReadOnlySpan<byte> piece) || step.Decided)
+            return 0;
+        if (step.Kind != Kind.Piece)
+            return (long)Math.Min(step.Bytes, long.MaxValue / 4);
+        long bytes = 0;
+        while (KvPieces.TryRead(ref piece, out ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, out _))
+            bytes += KvSize.OfEntry(key.Length, value.Length);
+        return bytes;
+    }
+
+    /// <summary>Applies a step. One that is refused ends with a failed condition.</summary>
+    public Code Apply(LogIndex index, long timeMicros, in StoreCommand command, IBufferWriter<byte> response)
+    {
+        if (!ShardCommand.TryReadStep(command.Bytes, out ShardStep? step, out ReadOnlySpan<byte> entries))
             return Code.BadRequest;
         string? refusal = _steps.Apply(index, step, entries);
         new ShardReply
         {
             Refusal = refusal ?? "",
             Progress = Table?.State.Progress,
-            TimeMicros = store.TimeMicros,
+            TimeMicros = timeMicros,
             Index = index.Value,
         }.WriteTo(response);
         return refusal is null ? Code.Ok : Code.ConditionFailed;
@@ -75,9 +97,6 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
         response.Write(refusal.Payload);
         return false;
     }
-
-    /// <summary>The route of the key at a place; its slot must be served.</summary>
-    public RouteStamp StampAt(int place) => Table!.StampOf(ShardSlots.Of(store.Entries.KeyAt(place)));
 
     /// <summary>Why this group does not answer a query; null if it does.</summary>
     public ShardRefusal? JudgeRead(in StoreCommand query) => !query.IsRouted ? null
@@ -110,7 +129,9 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
         if (query.WithSlots)
             report.Callers.AddRange(_callers.Recent(store.TimeMicros));
         if (query.WithSlots || query.WithTopics)
-            AddTopics(report, query.WithTopics);
+            report.TopicSlots.AddRange(pins().Select(pin => (uint)pin.Slot).Distinct().Order());
+        if (query.WithTopics)
+            report.Topics.AddRange(pins().Select(pin => pin.Name));
         if (query.Caller is { } caller && (Table is not { State.Unbound: false } bound
             || bound.Layout.Find(caller.ClusterId) is null))
             _callers.Note(caller, store.TimeMicros);
@@ -132,24 +153,24 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
             TimeMicros = store.TimeMicros,
             SpanningTransactions = _spanningTransactions,
         };
-        for (int slot = 0; withSlots && store.Slots is { IsComplete: true } slots && slot < ShardSlots.Count; slot++)
+        for (int slot = 0; withSlots && slots.Keys is { IsComplete: true } keys && slot < ShardSlots.Count; slot++)
         {
-            report.SlotKeys.Add((ulong)slots.TotalsOf(slot).Keys);
-            report.SlotBytes.Add((ulong)slots.TotalsOf(slot).Bytes);
+            report.SlotKeys.Add((ulong)keys.TotalsOf(slot).Keys);
+            report.SlotBytes.Add((ulong)keys.TotalsOf(slot).Bytes);
         }
         return report;
     }
 
     /// <summary>Counts the keys of the slots that are served.</summary>
     public int CountServedKeys() =>
-        (int)Enumerable.Range(0, ShardSlots.Count).Where(Table!.Serves).Sum(slot => store.Slots!.TotalsOf(slot).Keys);
+        (int)Enumerable.Range(0, ShardSlots.Count).Where(Table!.Serves).Sum(slot => slots.Keys!.TotalsOf(slot).Keys);
 
     /// <summary>Adds the command that indexes more keys, or that drops keys which other groups have.</summary>
-    public void AddDue(List<byte[]> commands)
+    public void AddDue(long timeMicros, List<byte[]> commands)
     {
         if (Table is not { State: { Unbound: false, PreparedGeneration: 0 } } table)
             return;
-        if (!store.Slots!.IsComplete)
+        if (!slots.Keys!.IsComplete)
             commands.Add(ShardCommand.Encode(new ShardStep { Kind = Kind.Index }));
         else if (!table.ServesAll && FindForeignKeys(table) is { IsEmpty: false } keys)
             commands.Add(ShardCommand.Encode(new ShardStep { Kind = Kind.Purge }, keys));
@@ -160,11 +181,31 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
     public void Unbind(LogIndex last)
     {
         if (Table is { } table && !ShardMutants.RestoredGroupsServe)
-            store.UseShards(table.Unbound(last.Value));
+            slots.Use(table.Unbound(last.Value));
     }
 
-    /// <summary>The store was replaced.</summary>
-    public void BeginAnew() => (_purgeFrom, store.VersionOffset) = (0, 0);
+    /// <inheritdoc/>
+    public void Save(StoreSnapshot snapshot)
+    {
+        if (Table is { } table && !ShardMutants.TableOutsideSnapshot)
+            snapshot.Add(StorePart.Shards, SnapshotSection.Shards, table.Bytes, isHead: true);
+    }
+
+    /// <inheritdoc/>
+    public void Clear()
+    {
+        slots.Clear();
+        _purgeFrom = 0;
+    }
+
+    /// <inheritdoc/>
+    public bool TryLoad(ReadOnlySpan<byte> record)
+    {
+        if (ShardTable.Parse(record) is not { } table)
+            return false;
+        slots.Use(table);
+        return true;
+    }
 
     private static Code Refuse(ShardRefusal refusal, IBufferWriter<byte> response, out string message)
     {
@@ -175,23 +216,13 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
         return refusal.Code;
     }
 
-    private void AddTopics(ShardReport report, bool withNames)
-    {
-        lock (store.Topics.Lock)
-        {
-            report.TopicSlots.AddRange(store.Topics.Topics.Select(topic => (uint)topic.Slot).Distinct().Order());
-            if (withNames)
-                report.Topics.AddRange(store.Topics.Topics.Select(topic => topic.Name));
-        }
-    }
-
     private Code Export(ShardQuery query, RouteStamp stamp, IBufferWriter<byte> response, out string message)
     {
         message = "this group is not the source of that move";
         if (Table is not { IsSource: true, State.Unbound: false, Move: { } move } table || move.Number != query.Move
             || stamp.Group != table.Group)
             return Code.Refused;
-        ShardExport export = store.Slots!.Export ??= new ShardExport(store, move, options.NewExportId());
+        ShardExport export = slots.Keys!.Export ??= new(store.Entries, slots.Keys, move, options.NewExportId());
         message = "the export began at another replica, or has fallen too far behind the writes";
         if (export.Next(query.Cursor, (int)Math.Clamp(query.BytesMax, 1, PieceBytesMax)) is not { } piece)
             return Code.Refused;
@@ -207,7 +238,7 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
         bool[]? foreign = null;
         for (int slot = 0; slot < ShardSlots.Count; slot++)
         {
-            if (table.Drops(slot) && store.Slots!.TotalsOf(slot).Keys > 0)
+            if (table.Drops(slot) && slots.Keys!.TotalsOf(slot).Keys > 0)
                 (foreign ??= new bool[ShardSlots.Count])[slot] = true;
         }
         if (foreign is null)
@@ -220,7 +251,7 @@ internal sealed class ShardMachine(KvStore store, KvStateMachineOptions options)
                 _purgeFrom = 0;
             int until = (int)Math.Min(entries.PlacesUntil, (long)_purgeFrom + ShardKeys.SearchedMax);
             for (int count = 0; count < PurgedKeysMax && keys.WrittenCount < options.PurgeBytesMax
-                && store.Slots!.TryFind(foreign, ref _purgeFrom, until); count++)
+                && slots.Keys!.TryFind(foreign, ref _purgeFrom, until); count++)
                 KvPieces.Write(keys, entries.KeyAt(_purgeFrom++), default);
         }
         return UnsafeByteOperations.UnsafeWrap(keys.WrittenMemory);

@@ -6,7 +6,7 @@ namespace Chorus.Common.KeyValue;
 
 /// <summary>Applies the steps of sharding to a store: see <c>ShardStep</c> in <c>shards.proto</c>.</summary>
 /// <remarks>Each method returns why the step was refused, or null. Any step may come late, or twice.</remarks>
-internal sealed class ShardSteps(KvStore store)
+internal sealed class ShardSteps(KvStore store, GroupSlots slots, Func<IEnumerable<SlotPin>> pins)
 {
     private const string OtherMove = "the step belongs to a move that is not under way";
     private const string OtherRebind = "another rebind has begun meanwhile";
@@ -14,7 +14,7 @@ internal sealed class ShardSteps(KvStore store)
     private static bool IgnoresDigests =>
         ShardMutants.ServedBeforeLastChanges || ShardMutants.RemovalsNotExported || ShardMutants.ArrivalKeepsKeys;
 
-    private ShardTable Table => store.Shards!;
+    private ShardTable Table => slots.Table!;
 
     private ShardProgress? Progress => Table.State.Progress;
 
@@ -27,7 +27,7 @@ internal sealed class ShardSteps(KvStore store)
             return "the shard map is malformed";
         if (step.Kind is Kind.Init or Kind.Join)
             return step.Kind == Kind.Init ? Init(index, step, layout!) : Join(step, layout!);
-        if (store.Shards is null)
+        if (slots.Table is null)
             return "the cluster is not sharded";
         if (Table.State.Fenced)
             return step.Kind == Kind.Fence ? null : ShardRefusal.Replaced.Message;
@@ -54,20 +54,20 @@ internal sealed class ShardSteps(KvStore store)
 
     private string? Init(LogIndex index, ShardStep step, ShardLayout layout)
     {
-        if (store.Shards is not null)
+        if (slots.Table is not null)
             return "the cluster is already sharded";
         var table = new ShardTable(layout, layout.Home.ClusterId);
         if (step.ClusterId != layout.Home.ClusterId || !table.ServesAll
             || layout.Map.Ranges.Any(range => range.Epoch != 0 || range.VersionOffset != 0))
             return "the first map must give all slots to the home";
         store.CountVersions(index);
-        store.UseShards(table);
+        slots.Use(table);
         return null;
     }
 
     private string? Join(ShardStep step, ShardLayout layout)
     {
-        if (store.Shards is not null)
+        if (slots.Table is not null)
         {
             return Table.State.Unbound ? ShardRefusal.OfUnbound(Table.State).Message
                 : Table.Layout.Home.ClusterId == layout.Home.ClusterId ? null
@@ -75,14 +75,14 @@ internal sealed class ShardSteps(KvStore store)
         }
         if (store.Entries.Count > 0)
             return "the cluster holds keys";
-        if (store.Topics.Topics.Count > 0)
-            return "the cluster holds topics";
+        if (pins().FirstOrDefault() is { } held)
+            return $"the cluster holds {held.Noun}s";
         if (step.VersionsFrom == 0 || step.ClusterId.Length != ShardLayout.ClusterIdBytes
             || layout.Find(step.ClusterId) is not null)
             return "the map must not name the cluster yet";
         // Entries keep their versions and hashes when they move, also those that are older than the first edit.
         store.AdoptVersions(step.VersionsFrom);
-        store.UseShards(new ShardTable(layout, step.ClusterId));
+        slots.Use(new ShardTable(layout, step.ClusterId));
         return null;
     }
 
@@ -102,7 +102,7 @@ internal sealed class ShardSteps(KvStore store)
     {
         if (generation <= Math.Max(Table.State.PreparedGeneration, Table.Layout.Map.Generation))
             return OtherRebind;
-        store.UseShards(Table.Prepared(generation, index.Value));
+        slots.Use(Table.Prepared(generation, index.Value));
         return null;
     }
 
@@ -119,8 +119,8 @@ internal sealed class ShardSteps(KvStore store)
         if (!Table.State.Unbound && Enumerable.Range(0, ShardSlots.Count).Any(
             slot => Table.Serves(slot) && !(next.Serves(slot) && next.StampOf(slot) == Table.StampOf(slot))))
             return "the map contradicts the slots that this group serves";
-        store.UseShards(next);
-        store.Slots!.Export = null;
+        slots.Use(next);
+        slots.Keys!.Export = null;
         return null;
     }
 
@@ -128,7 +128,7 @@ internal sealed class ShardSteps(KvStore store)
     {
         if (Table.State.Unbound || generation <= Table.Layout.Map.Generation)
             return "the cluster was restored, or has a map of that generation";
-        store.UseShards(Table.Unbound(index.Value, isFenced: true));
+        slots.Use(Table.Unbound(index.Value, isFenced: true));
         return null;
     }
 
@@ -138,19 +138,19 @@ internal sealed class ShardSteps(KvStore store)
         ShardTable next = Table.With(layout);
         if (!next.ServesLike(Table))
             return $"version {layout.Map.Version} of the shard map contradicts the slots that this group serves";
-        // No topic is created in these slots from here on, so this holds until the move has ended.
+        // Nothing is pinned in these slots from here on, so this holds until the move has ended.
         if (next is { IsSource: true, Move: { } move } && !TopicMutants.SlotsWithTopicsMove
-            && store.Topics.Topics.FirstOrDefault(topic => move.Slots.Contains((uint)topic.Slot)) is { } pinned)
-            return $"slot {pinned.Slot} holds topic {pinned.Name}, and topics do not move";
-        store.UseShards(next);
-        if (store.Slots!.Export?.Move != next.Move?.Number)
-            store.Slots.Export = null;
+            && pins().FirstOrDefault(pin => move.Slots.Contains((uint)pin.Slot)) is { } pinned)
+            return $"slot {pinned.Slot} holds {pinned.Noun} {pinned.Name}, and {pinned.Noun}s do not move";
+        slots.Use(next);
+        if (slots.Keys!.Export?.Move != next.Move?.Number)
+            slots.Keys.Export = null;
         return null;
     }
 
     private string? Maintain(ReadOnlySpan<byte> keys)
     {
-        store.Slots!.IndexMore();
+        slots.Keys!.IndexMore();
         while (KvPieces.TryRead(ref keys, out ReadOnlySpan<byte> key, out _, out _))
         {
             if (Table.Drops(ShardSlots.Of(key)) && store.Entries.Find(key) is >= 0 and var place)
@@ -178,8 +178,8 @@ internal sealed class ShardSteps(KvStore store)
     // A key of an earlier attempt may have been deleted since, and no piece of this one would say so.
     private string? Arrive(LogIndex index, ShardMove move)
     {
-        bool isEmpty = store.Slots!.TotalsOf(move.Slots).Keys == 0 || ShardMutants.ArrivalKeepsKeys;
-        store.UseShards(Table.With(isEmpty ? new ShardProgress { Attempt = index.Value } : null));
+        bool isEmpty = slots.Keys!.TotalsOf(move.Slots).Keys == 0 || ShardMutants.ArrivalKeepsKeys;
+        slots.Use(Table.With(isEmpty ? new ShardProgress { Attempt = index.Value } : null));
         return null;
     }
 
@@ -199,7 +199,7 @@ internal sealed class ShardSteps(KvStore store)
             else if (store.Entries.Find(key) is >= 0 and var place)
                 store.Remove(place);
         }
-        store.UseShards(Table.With(new ShardProgress { Attempt = progress.Attempt, Pieces = progress.Pieces + 1 }));
+        slots.Use(Table.With(new ShardProgress { Attempt = progress.Attempt, Pieces = progress.Pieces + 1 }));
         return null;
     }
 
@@ -215,22 +215,22 @@ internal sealed class ShardSteps(KvStore store)
             Index = index.Value,
             TimeMicros = store.TimeMicros,
             Version = move.Slots.Max(slot => Table.StampOf((int)slot).VersionAt(index.Value)),
-            Digest = store.Slots!.TotalsOf(move.Slots).Digest,
+            Digest = slots.Keys!.TotalsOf(move.Slots).Digest,
         };
-        store.UseShards(Table.With(new ShardProgress { Release = release }));
+        slots.Use(Table.With(new ShardProgress { Release = release }));
         return null;
     }
 
     private string? Serve(LogIndex index, ShardRelease? release, ShardMove move)
     {
         if (Progress is null || !move.Decided || release?.Move != move.Number
-            || (store.Slots!.TotalsOf(move.Slots).Digest != release.Digest && !IgnoresDigests))
+            || (slots.Keys!.TotalsOf(move.Slots).Digest != release.Digest && !IgnoresDigests))
             return "the target does not hold what the source released";
         // A value that had expired at the source must not come back here. The mover repeats the step.
         if (store.TimeMicros < release.TimeMicros && !ShardMutants.ServedBeforeReleaseTime)
             return null;
         long offset = ShardMutants.VersionsBeginAnew ? 0 : unchecked((long)(release.Version - index.Value));
-        store.UseShards(Table.With(new ShardProgress { Release = release, VersionOffset = offset }));
+        slots.Use(Table.With(new ShardProgress { Release = release, VersionOffset = offset }));
         return null;
     }
 }

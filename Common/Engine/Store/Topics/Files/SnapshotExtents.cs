@@ -22,7 +22,7 @@ internal static class SnapshotExtents
             {
                 if (!key.IsEmpty)
                     return extents;
-                if (KvPieces.IsTopics(key, attributes)
+                if (attributes.Flags == (uint)StorePart.Topics
                     && ShardCommand.Parse(TopicRecord.Parser, value)?.Extent is { } one)
                     extents.Add(one);
             }

@@ -3,7 +3,7 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.KeyValue;
 
 /// <summary>A named reader of a topic: an offset for each partition, and the members that share them.</summary>
-internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicPart
+internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicEntry
 {
     /// <summary>All of it. The members stand in the order in which they joined.</summary>
     public ConsumerInfo Info => info;

@@ -3,7 +3,7 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.KeyValue;
 
 /// <summary>Consecutive batches of a partition: the content of one file. Only the last of a partition grows.</summary>
-internal sealed class Extent(ExtentKey key) : TopicPart
+internal sealed class Extent(ExtentKey key) : TopicEntry
 {
     /// <summary>Names the file.</summary>
     public ExtentKey Key => key;

@@ -3,7 +3,7 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.KeyValue;
 
 /// <summary>The offsets of a partition, and the extents that hold its messages.</summary>
-internal sealed class Partition(Topic topic, int number) : TopicPart
+internal sealed class Partition(Topic topic, int number) : TopicEntry
 {
     /// <summary>Its topic.</summary>
     public Topic Topic => topic;

@@ -20,7 +20,7 @@ internal sealed class Producers(TopicDigest digest)
     private readonly LinkedList<Entry> _lasting = new();
 
     /// <summary>All entries, each list from its oldest.</summary>
-    public IEnumerable<TopicPart> All => TopicMutants.ProducersOutsideSnapshot ? [] : _brief.Concat(_lasting);
+    public IEnumerable<TopicEntry> All => TopicMutants.ProducersOutsideSnapshot ? [] : _brief.Concat(_lasting);
 
     /// <summary>What is known of a producer; null if nothing.</summary>
     public TopicRecord.Types.Producer? Find(Partition partition, string name) =>
@@ -91,7 +91,7 @@ internal sealed class Producers(TopicDigest digest)
         }
     }
 
-    private sealed class Entry(TopicRecord.Types.Producer state) : TopicPart
+    private sealed class Entry(TopicRecord.Types.Producer state) : TopicEntry
     {
         public TopicRecord.Types.Producer State => state;
 

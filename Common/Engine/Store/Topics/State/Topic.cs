@@ -4,7 +4,7 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.KeyValue;
 
 /// <summary>A topic: its settings, partitions and consumers.</summary>
-internal sealed class Topic : TopicPart
+internal sealed class Topic : TopicEntry
 {
     private const long ExtentBytesMost = 4 << 20;
     private const long ExtentBytesLeast = 64 << 10;

@@ -7,7 +7,7 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 namespace Chorus.Common.KeyValue;
 
 /// <summary>Decides whether valid steps may take place. Changes nothing, so a transaction fails as a whole.</summary>
-internal sealed class TopicConditions(TopicState state, Func<ShardTable?> shards)
+internal sealed class TopicConditions(TopicState state, ISlots slots)
 {
     /// <summary>The reply for the first step that fails; null if all may take place.</summary>
     public TopicReply? Check(TopicSteps steps, LogIndex index)
@@ -61,8 +61,7 @@ internal sealed class TopicConditions(TopicState state, Func<ShardTable?> shards
 
     private TopicReply? CheckNew(TopicStep step, HashSet<string> created)
     {
-        if (shards() is { IsSource: true, Move: { } move }
-            && move.Slots.Contains((uint)ShardSlots.Of(Encoding.ASCII.GetBytes(step.Topic))))
+        if (slots.IsLeaving(ShardSlots.Of(Encoding.ASCII.GetBytes(step.Topic))))
             return Fail(Failure.Moving, $"the slot of topic {step.Topic} is moving to another group; try again");
         created.Add(step.Topic);
         int partitions =

@@ -2,13 +2,13 @@ using Google.Protobuf;
 
 namespace Chorus.Common.KeyValue;
 
-/// <summary>The sum of the hashes of all parts. A part is hashed when the sum is needed, not at each change.</summary>
+/// <summary>The sum of the hashes of all entries. One is hashed when the sum is needed, not at each change.</summary>
 internal sealed class TopicDigest
 {
-    // Bounds the work of one question, and the memory of parts that were removed meanwhile.
+    // Bounds the work of one question, and the memory of entries that were removed meanwhile.
     private const int ChangedMax = 4096;
 
-    private readonly List<TopicPart> _changed = [];
+    private readonly List<TopicEntry> _changed = [];
     private ulong _sum;
 
     /// <summary>The digest.</summary>
@@ -21,25 +21,25 @@ internal sealed class TopicDigest
         }
     }
 
-    /// <summary>A part is new or different. Called after the change.</summary>
-    public void Change(TopicPart part)
+    /// <summary>An entry is new or different. Called after the change.</summary>
+    public void Change(TopicEntry entry)
     {
-        if (part.IsChanged)
+        if (entry.IsChanged)
             return;
-        part.IsChanged = true;
-        _changed.Add(part);
+        entry.IsChanged = true;
+        _changed.Add(entry);
         if (_changed.Count >= ChangedMax)
             Settle();
     }
 
-    /// <summary>A part is gone.</summary>
-    public void Remove(TopicPart part)
+    /// <summary>An entry is gone.</summary>
+    public void Remove(TopicEntry entry)
     {
-        _sum -= part.DigestTerm;
-        (part.DigestTerm, part.IsRemoved) = (0, true);
+        _sum -= entry.DigestTerm;
+        (entry.DigestTerm, entry.IsRemoved) = (0, true);
     }
 
-    /// <summary>All parts are gone.</summary>
+    /// <summary>All entries are gone.</summary>
     public void Clear()
     {
         _changed.Clear();
@@ -48,13 +48,13 @@ internal sealed class TopicDigest
 
     private void Settle()
     {
-        foreach (TopicPart part in _changed)
+        foreach (TopicEntry entry in _changed)
         {
-            part.IsChanged = false;
-            if (part.IsRemoved)
+            entry.IsChanged = false;
+            if (entry.IsRemoved)
                 continue;
-            _sum -= part.DigestTerm;
-            _sum += part.DigestTerm = KvDigest.OfEntry(default, part.ToRecord().ToByteArray());
+            _sum -= entry.DigestTerm;
+            _sum += entry.DigestTerm = KvDigest.OfEntry(default, entry.ToRecord().ToByteArray());
         }
         _changed.Clear();
     }

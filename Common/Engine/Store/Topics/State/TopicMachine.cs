@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Text;
 using Chorus.Common.Protocol;
+using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Google.Protobuf;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
@@ -26,13 +27,40 @@ internal interface ITopicState
     }
 }
 
-/// <summary>What <see cref="KvStateMachine"/> does with the commands and queries of topics.</summary>
-internal sealed class TopicMachine(KvStore store, KvEditor editor, KvStateMachineOptions options)
+/// <summary>The part of a store that describes topics and their consumers.</summary>
+/// <param name="keys">Applies the other half of a transaction.</param>
+/// <param name="slots">Says which topics this group serves.</param>
+/// <param name="options">Limits.</param>
+internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachineOptions options) : IStorePart
 {
     private const int DueCommandsMax = 64;
 
-    private readonly TopicState _state = store.Topics;
-    private readonly TopicConditions _conditions = new(store.Topics, () => store.Shards);
+    private readonly TopicState _state = new();
+
+    /// <summary>The topics.</summary>
+    public TopicState State => _state;
+
+    /// <inheritdoc/>
+    public ulong Digest
+    {
+        get
+        {
+            lock (_state.Lock)
+                return _state.Digest.Value;
+        }
+    }
+
+    /// <inheritdoc/>
+    public IEnumerable<SlotPin> Pins
+    {
+        get
+        {
+            lock (_state.Lock)
+                return [.. _state.Topics.Select(topic => new SlotPin(topic.Slot, "topic", topic.Name))];
+        }
+    }
+
+    private TopicConditions Conditions => field ??= new(_state, slots);
 
     /// <summary>Checks a TOPIC_WRITE, or the topic steps of an EDIT.</summary>
     public Code Validate(in StoreCommand command, out string message)
@@ -46,7 +74,7 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, KvStateMachin
     }
 
     /// <summary>Applies a TOPIC_WRITE, or an EDIT with topic steps.</summary>
-    public Code Apply(LogIndex index, in StoreCommand command, IBufferWriter<byte> response)
+    public Code Apply(LogIndex index, long timeMicros, in StoreCommand command, IBufferWriter<byte> response)
     {
         if (command.Version == CommandVersions.Retention)
         {
@@ -59,15 +87,15 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, KvStateMachin
             return code;
         lock (_state.Lock)
         {
-            if (_conditions.Check(steps!, index) is { } failure)
+            if (Conditions.Check(steps!, index) is { } failure)
             {
                 failure.WriteTo(response);
                 return Code.ConditionFailed;
             }
-            code = command.IsTransaction ? editor.Apply(index, command.Bytes, response) : Code.Ok;
+            code = command.IsTransaction ? keys.Apply(index, timeMicros, command, response) : Code.Ok;
             if (code != Code.Ok && !TopicMutants.FailedTransactionsPublish)
                 return code;
-            var changes = new TopicChanges(_state, index, store.TimeMicros);
+            var changes = new TopicChanges(_state, index, timeMicros);
             var reply = new TopicReply();
             foreach (TopicStep step in steps!.Steps)
                 reply.Results.Add(changes.Apply(step));
@@ -110,7 +138,7 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, KvStateMachin
     /// <summary>Adds the commands that remove old messages, and members whose lease has ended.</summary>
     public void AddDue(long timeMicros, List<byte[]> commands)
     {
-        if (_state.LastId == 0 || store.Shards is { State.Unbound: true })
+        if (_state.LastId == 0 || slots.IsUnbound)
             return;
         lock (_state.Lock)
         {
@@ -118,13 +146,24 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, KvStateMachin
             foreach (Topic topic in _state.Topics.Where(IsServed).TakeWhile(_ => commands.Count < DueCommandsMax))
             {
                 foreach (TopicStep step in DueSteps(topic, timeMicros))
-                {
-                    byte[] command = TopicCommand.Write(step);
-                    commands.Add(store.Shards?.StampOf(topic.Slot).AddTo(command) ?? command);
-                }
+                    commands.Add(slots.RouteOf(topic.Slot).AddTo(TopicCommand.Write(step)));
             }
         }
     }
+
+    /// <inheritdoc/>
+    public void Save(StoreSnapshot snapshot)
+    {
+        SnapshotSection since = _state.KeepsOldestExtents ? SnapshotSection.Retention : SnapshotSection.Topics;
+        foreach (byte[] record in _state.Encode())
+            snapshot.Add(StorePart.Topics, since, record);
+    }
+
+    /// <inheritdoc/>
+    public void Clear() => _state.Clear();
+
+    /// <inheritdoc/>
+    public bool TryLoad(ReadOnlySpan<byte> record) => _state.TryLoad(record);
 
     private List<TopicStep> DueSteps(Topic topic, long timeMicros)
     {
@@ -148,5 +187,5 @@ internal sealed class TopicMachine(KvStore store, KvEditor editor, KvStateMachin
         return [.. leaves, .. TrimPlanner.Plan(topic, ageMicros: 0, timeMicros, _state.Unread)];
     }
 
-    private bool IsServed(Topic topic) => store.Shards?.Serves(topic.Slot) != false;
+    private bool IsServed(Topic topic) => slots.Serves(topic.Slot);
 }

@@ -224,12 +224,12 @@ internal sealed class TopicState
     /// <summary>The entries of a snapshot, in the order in which <see cref="TryLoad"/> needs them.</summary>
     public List<byte[]> Encode()
     {
-        IEnumerable<TopicPart> parts = LastId == 0 ? [] :
+        IEnumerable<TopicEntry> entries = LastId == 0 ? [] :
         [
             _ids, .. Topics, .. Topics.SelectMany(topic => topic.Partitions), .. Extents,
             .. Topics.SelectMany(topic => topic.Consumers.Values), .. Producers.All,
         ];
-        return [.. (_rules is null ? parts : parts.Prepend(_rules)).Select(part => part.ToRecord().ToByteArray())];
+        return [.. (_rules is null ? entries : entries.Prepend(_rules)).Select(one => one.ToRecord().ToByteArray())];
     }
 
     /// <summary>Forgets everything, before a snapshot is loaded.</summary>
@@ -304,12 +304,12 @@ internal sealed class TopicState
         return _ids.Last;
     }
 
-    private sealed class Rules : TopicPart
+    private sealed class Rules : TopicEntry
     {
         public override TopicRecord ToRecord() => new() { Rules = CommandVersions.Retention };
     }
 
-    private sealed class IdCounter : TopicPart
+    private sealed class IdCounter : TopicEntry
     {
         public ulong Last { get; set; }
 

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Common.KeyValue;
 
@@ -9,20 +10,17 @@ namespace Chorus.Common.KeyValue;
 /// </summary>
 /// <remarks>
 /// In a section of its own (<see cref="Snapshots.SnapshotSection.Versions"/>) the highest bit of the key's length says
-/// that version u64, expiry i64 and flags u32 stand between the lengths and the key. There, first of all, comes an
-/// entry without a key: its value is the index from which on versions are counted u64, and the time of the state i64.
-/// In <see cref="Snapshots.SnapshotSection.Shards"/> a second one follows, with the flags 1: a serialized
-/// <see cref="Protocol.ShardState"/>. In <see cref="Snapshots.SnapshotSection.Topics"/> more follow, with the flags 2:
-/// each a serialized <see cref="Protocol.TopicRecord"/>.
+/// that version u64, expiry i64 and flags u32 stand between the lengths and the key. There an entry without a key is
+/// a record of the <see cref="StorePart"/> that its flags name. Records come before the keys. That of the keys is the
+/// index from which on versions are counted u64, and the time of the state i64; that of the shards is a serialized
+/// <see cref="ShardState"/>; each of the topics is a serialized <see cref="TopicRecord"/>.
 /// </remarks>
 internal static class KvPieces
 {
     private const int FrameBytes = 8;
     private const int AttributesBytes = 20;
-    private const int BeginBytes = 16;
+    private const int VersionsBytes = 16;
     private const uint HasAttributes = 1u << 31;
-    private const uint ShardsFlag = 1;
-    private const uint TopicsFlag = 2;
 
     /// <summary>Bytes that an entry takes.</summary>
     public static int LengthOf(
@@ -51,36 +49,24 @@ internal static class KvPieces
         into.Advance(length);
     }
 
-    /// <summary>Writes what comes before all entries of a state that counts versions.</summary>
-    public static void WriteBegin(IBufferWriter<byte> into, ulong versionsFrom, long timeMicros)
+    /// <summary>Writes a record of a part.</summary>
+    public static void WriteRecord(IBufferWriter<byte> into, StorePart part, ReadOnlySpan<byte> record) =>
+        Write(into, default, record, new KvAttributes { Flags = (uint)part });
+
+    /// <summary>The record of keys whose versions are counted.</summary>
+    public static byte[] EncodeVersions(ulong versionsFrom, long timeMicros)
     {
-        Span<byte> value = stackalloc byte[BeginBytes];
-        BinaryPrimitives.WriteUInt64LittleEndian(value, versionsFrom);
-        BinaryPrimitives.WriteInt64LittleEndian(value[8..], timeMicros);
-        Write(into, default, value);
+        byte[] record = new byte[VersionsBytes];
+        BinaryPrimitives.WriteUInt64LittleEndian(record, versionsFrom);
+        BinaryPrimitives.WriteInt64LittleEndian(record.AsSpan(8), timeMicros);
+        return record;
     }
 
-    /// <summary>Writes what a group stores about shards.</summary>
-    public static void WriteShards(IBufferWriter<byte> into, ReadOnlySpan<byte> state) =>
-        Write(into, default, state, new KvAttributes { Flags = ShardsFlag });
-
-    /// <summary>Whether an entry is the one that <see cref="WriteShards"/> writes.</summary>
-    public static bool IsShards(ReadOnlySpan<byte> key, in KvAttributes attributes) =>
-        key.IsEmpty && attributes.Flags == ShardsFlag;
-
-    /// <summary>Writes a part of the state of topics.</summary>
-    public static void WriteTopics(IBufferWriter<byte> into, ReadOnlySpan<byte> record) =>
-        Write(into, default, record, new KvAttributes { Flags = TopicsFlag });
-
-    /// <summary>Whether an entry is one that <see cref="WriteTopics"/> writes.</summary>
-    public static bool IsTopics(ReadOnlySpan<byte> key, in KvAttributes attributes) =>
-        key.IsEmpty && attributes.Flags == TopicsFlag;
-
-    /// <summary>Reads what <see cref="WriteBegin"/> wrote from the value of its entry.</summary>
-    public static bool TryReadBegin(ReadOnlySpan<byte> value, out ulong versionsFrom, out long timeMicros)
+    /// <summary>Reads what <see cref="EncodeVersions"/> wrote.</summary>
+    public static bool TryReadVersions(ReadOnlySpan<byte> value, out ulong versionsFrom, out long timeMicros)
     {
         (versionsFrom, timeMicros) = (0, 0);
-        if (value.Length != BeginBytes)
+        if (value.Length != VersionsBytes)
             return false;
         versionsFrom = BinaryPrimitives.ReadUInt64LittleEndian(value);
         timeMicros = BinaryPrimitives.ReadInt64LittleEndian(value[8..]);

@@ -11,9 +11,9 @@ internal static class PieceDigest
         {
             if (!key.IsEmpty)
                 digest += KvDigest.With(KvDigest.OfEntry(key, value), attributes);
-            else if (KvPieces.IsShards(key, attributes) || KvPieces.IsTopics(key, attributes))
+            else if (attributes.Flags != (uint)Protocol.StorePart.Keys)
                 digest += KvDigest.OfEntry(key, value);
-            else if (KvPieces.TryReadBegin(value, out ulong versionsFrom, out _))
+            else if (KvPieces.TryReadVersions(value, out ulong versionsFrom, out _))
                 digest += KvDigest.OfVersions(versionsFrom);
         }
         // Bytes that are no entry make the digest wrong, too.

@@ -2,8 +2,8 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Common.KeyValue;
 
-/// <summary>A part of <see cref="TopicState"/> that is one entry of a snapshot, and one term of the digest.</summary>
-internal abstract class TopicPart
+/// <summary>What <see cref="TopicState"/> stores as one record of a snapshot, and one term of the digest.</summary>
+internal abstract class TopicEntry
 {
     /// <summary>What it contributes to the digest at present.</summary>
     public ulong DigestTerm { get; set; }

@@ -1,0 +1,77 @@
+using System.Buffers;
+using Chorus.Common.Protocol;
+using Chorus.Common.Snapshots;
+
+namespace Chorus.Common.KeyValue;
+
+/// <summary>
+/// The snapshot of a store: first the records of its parts, which are copied at once, and then the keys, which are
+/// copied while they change. <see cref="KvPieces"/> has the format.
+/// </summary>
+internal sealed class StoreSnapshot(ulong digest) : IStateSnapshot
+{
+    private readonly ArrayBufferWriter<byte> _head = new();
+    private readonly Queue<(StorePart Part, byte[] Record)> _records = [];
+
+    /// <summary>The keys.</summary>
+    public IKeySnapshot Keys { private get; set; } = null!;
+
+    /// <inheritdoc/>
+    public ulong Digest => digest;
+
+    /// <inheritdoc/>
+    public SnapshotSection Section { get; private set; } = SnapshotSection.State;
+
+    /// <inheritdoc/>
+    public bool IsLost => Keys.IsLost;
+
+    /// <inheritdoc/>
+    public bool IsPressed => Keys.IsPressed;
+
+    /// <summary>Adds a record.</summary>
+    /// <param name="part">The part that loads it.</param>
+    /// <param name="since">The first section that may hold it, so that older programs refuse the snapshot.</param>
+    /// <param name="record">Kept.</param>
+    /// <param name="isHead">Whether it says how to read the rest, and so stands before all other records.</param>
+    public void Add(StorePart part, SnapshotSection since, byte[] record, bool isHead = false)
+    {
+        Section = since > Section ? since : Section;
+        if (isHead)
+            KvPieces.WriteRecord(_head, part, record);
+        else
+            _records.Enqueue((part, record));
+    }
+
+    /// <inheritdoc/>
+    public ulong? AddToDigest(ulong sum, ReadOnlySpan<byte> piece) => PieceDigest.Add(sum, piece);
+
+    /// <inheritdoc/>
+    public bool TryWrite(IBufferWriter<byte> piece, int bytesMax)
+    {
+        piece.Write(_head.WrittenSpan);
+        _head.ResetWrittenCount();
+        int length = 0;
+        while (_records.Count > 0)
+        {
+            if (length >= bytesMax)
+                return true;
+            (StorePart part, byte[] record) = _records.Dequeue();
+            KvPieces.WriteRecord(piece, part, record);
+            length += record.Length;
+        }
+        return Keys.TryWrite(piece, bytesMax - length) || length > 0;
+    }
+
+    /// <inheritdoc/>
+    public void Dispose() => Keys.Dispose();
+}
+
+/// <summary>The keys of a snapshot. Its members mean the same as those of <see cref="IStateSnapshot"/>.</summary>
+internal interface IKeySnapshot : IDisposable
+{
+    bool IsLost { get; }
+
+    bool IsPressed { get; }
+
+    bool TryWrite(IBufferWriter<byte> piece, int bytesMax);
+}
