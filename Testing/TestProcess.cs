@@ -1,6 +1,7 @@
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
+using Chorus.Common.Store;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Simulation.Network;
@@ -95,11 +96,10 @@ internal sealed class TestProcess
                     View = _shown,
                     LowestPinned = () => _server.LowestPinned,
                 },
-                Topics = new TopicPort { Storage = _node.Messages, Executor = _snapshots, Fetch = _extents },
                 Clock = _world.Clock,
             },
-            _logger);
-        source.Topics = Replica.Topics;
+            new TopicPort { Storage = _node.Messages, Executor = _snapshots, Fetch = _extents }, _logger);
+        source.Topics = Replica.Store.Topics;
         _world.Network.Open(_node.PeerAddress, _peers);
         _world.Network.Open(_node.ClientAddress, _clients);
         _world.Network.Listen(_node.TransferAddress, _transfer);

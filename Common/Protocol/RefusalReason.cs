@@ -6,6 +6,10 @@ namespace Chorus.Common.Protocol;
 /// </summary>
 internal static class RefusalReason
 {
+    /// <summary>What a person does who sees <see cref="Moved"/>: clients that route follow it by themselves.</summary>
+    public const string MovedCure = "Use a client that routes (Client or KvClient 0.3.0 or later), or an HTTP or "
+        + "memcached port of any group";
+
     /// <summary>With <see cref="Code.Refused"/>: the write would exceed the memory quota.</summary>
     public static ReadOnlySpan<byte> MemoryFull => "memory_full"u8;
 

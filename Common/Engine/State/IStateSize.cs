@@ -1,13 +1,6 @@
 namespace Chorus.Common.State;
 
-/// <summary>A state machine that may be able to tell how much memory its state takes.</summary>
-internal interface IMeasuredState
-{
-    /// <summary>Measures the state; null if it cannot be measured, and then no memory quota applies.</summary>
-    IStateSize? Size { get; }
-}
-
-/// <summary>What a leader needs to know of a state to keep it within a memory quota.</summary>
+/// <summary>What a leader needs to know of a state to keep it within a memory quota. Without it none applies.</summary>
 internal interface IStateSize
 {
     /// <summary>The memory that the state takes. Any thread.</summary>

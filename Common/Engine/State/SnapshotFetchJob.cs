@@ -21,11 +21,11 @@ internal sealed class SnapshotFetchJob(IStorage storage, Func<SnapshotHeader, IS
     /// <summary>What <see cref="Verify"/> found; null before, and when it was damaged.</summary>
     public SnapshotInfo? Verified { get; private set; }
 
-    /// <summary>Reads <see cref="Extents"/> from a snapshot with a name; null: there are none.</summary>
-    public Func<IStorage, string, IReadOnlyList<Protocol.ExtentInfo>>? FindExtents { get; init; }
+    /// <summary>What snapshots describe and do not contain; null: nothing.</summary>
+    public ISnapshotFiles? Files { get; init; }
 
-    /// <summary>The message files that the verified snapshot needs.</summary>
-    public IReadOnlyList<Protocol.ExtentInfo> Extents { get; private set; } = [];
+    /// <summary>Fetches those of the verified snapshot; null if it needs none.</summary>
+    public FetchFiles? FetchFiles { get; private set; }
 
     /// <summary>Prepares the step that writes bytes.</summary>
     /// <param name="position">Where they belong; 0 begins a new file.</param>
@@ -64,7 +64,7 @@ internal sealed class SnapshotFetchJob(IStorage storage, Func<SnapshotHeader, IS
         Begin(_reader.Header);
         Verified = _reader.VerifyRest(_installation);
         CloseFile();
-        Extents = FindExtents?.Invoke(storage, SnapshotNames.Fetched) ?? [];
+        FetchFiles = Files?.FindIn(storage, SnapshotNames.Fetched);
     });
 
     /// <summary>Prepares the step that gives the file its name: from then on a start begins with it.</summary>

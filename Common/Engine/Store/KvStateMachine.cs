@@ -12,8 +12,7 @@ namespace Chorus.Common.KeyValue;
 /// where the old one stood allocates nothing.
 /// </summary>
 /// <remarks>It checks the route of each command, and hands it to the part of the store that it belongs to.</remarks>
-public sealed class KvStateMachine
-    : IStateMachine, IMeasuredState, IStateSize, IKeyValueState, IShardedState, ITopicState
+public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKeyValueState
 {
     private readonly KvStateMachineOptions _options;
     private readonly KvStore _store;
@@ -54,9 +53,6 @@ public sealed class KvStateMachine
     }
 
     /// <inheritdoc/>
-    IStateSize IMeasuredState.Size => this;
-
-    /// <inheritdoc/>
     long IStateSize.UsedBytes
     {
         get
@@ -68,14 +64,8 @@ public sealed class KvStateMachine
         }
     }
 
-    /// <inheritdoc/>
-    ShardMachine IShardedState.Shards => _shards;
-
     /// <summary>The part of the state that concerns sharding.</summary>
     internal ShardMachine Shards => _shards;
-
-    /// <inheritdoc/>
-    TopicState ITopicState.Topics => _topics.State;
 
     /// <summary>The part of the state that describes topics.</summary>
     internal TopicState Topics => _topics.State;
@@ -96,6 +86,10 @@ public sealed class KvStateMachine
 
     /// <inheritdoc/>
     public byte VersionOf(ReadOnlySpan<byte> command) => new StoreCommand(command).Version;
+
+    /// <inheritdoc/>
+    T? IStateParts.FindPart<T>()
+        where T : class => _parts.OfType<T>().FirstOrDefault();
 
     /// <summary>True: 0 is the digest of no keys.</summary>
     public bool IsDigest(ulong digest) => true;

@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.ComponentModel;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -21,8 +20,7 @@ namespace Chorus.Common.Hosting;
 /// holds is not written twice, what the state held before is not written at all.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class AppliedLog
-    : IStateMachine, IMeasuredState, IKeyValueState, IShardedState, ITopicState, IDisposable
+public sealed class AppliedLog : IStateMachine, IStateParts, IDisposable
 {
     private const string Extension = ".log";
 
@@ -53,15 +51,8 @@ public sealed class AppliedLog
     public LogIndex RestoredIndex => _inner.RestoredIndex;
 
     /// <inheritdoc/>
-    IStateSize? IMeasuredState.Size => (_inner as IMeasuredState)?.Size;
-
-    /// <inheritdoc/>
-    ShardMachine? IShardedState.Shards => (_inner as IShardedState)?.Shards;
-
-    /// <inheritdoc/>
-    TopicState? ITopicState.Topics => (_inner as ITopicState)?.Topics;
-
-    bool IKeyValueState.IsKeyValue => _inner is IKeyValueState { IsKeyValue: true };
+    T? IStateParts.FindPart<T>()
+        where T : class => _inner.Find<T>();
 
     /// <summary>Opens the log of a node.</summary>
     /// <param name="inner">What applies the commands.</param>

@@ -2,6 +2,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Common.Replica;
+using Chorus.Common.Store;
 
 namespace Chorus.Common.Hosting;
 

@@ -10,6 +10,7 @@ using Chorus.Common.Relaying;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
+using Chorus.Common.Store;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Google.Protobuf;
@@ -199,14 +200,14 @@ public sealed class ReplicaHost(
         using DiskThread? apply = onThread ? new DiskThread("apply", wakeup.Signal) : null;
         source.Image = state.Image;
         var poller = new Poller { TrafficMicros = ListenerWatch.LookMicros };
-        using HostedTopics? topics = state.Machine is ITopicState { Topics: not null }
+        using HostedTopics? topics = state.Machine.Find<TopicMachine>() is not null
             ? new HostedTopics(
                 directory?.Storage, _messagesInMemory, sockets.OpenFetch(poller), wakeup,
                 MakeState is null ? null : MakeForReplay)
             : null;
         IClientTransport clients = _faults is null ? sockets.Clients : new SilentClients(sockets.Clients, _faults);
-        RequestGuard.WarmUp();
-        var guard = new RequestGuard(state.Machine, new AccessLog(_logger, _clock));
+        RequestGuard guard = StoreGuard.For(state.Machine, new AccessLog(_logger, _clock));
+        guard.WarmUp();
         using ClientRelay relay = _relay = new ClientRelay(clients, guard, sockets.Context, poller, _clock, own);
         var replica = new Replica.Replica(
             own, log, state.Machine,
@@ -222,13 +223,12 @@ public sealed class ReplicaHost(
                 Reports = reports,
                 Apply = apply,
                 Snapshots = port,
-                Topics = topics?.Port,
                 Counters = () => sockets.Counters.All().Append(relay.Counter),
                 Clock = _clock,
             }),
-            _logger);
-        source.Topics = replica.Topics;
-        relay.Routes = new RelayRoutes(replica, node.ClusterId, own.ClientAddress);
+            Faulty(topics?.Port), _logger);
+        source.Topics = replica.Store.Topics;
+        relay.Routes = new RelayRoutes(replica.Context, replica.Store, node.ClusterId, own.ClientAddress);
         try
         {
             using (shown)
@@ -243,7 +243,7 @@ public sealed class ReplicaHost(
         {
             View?.Clear(stop.IsCancellationRequested ? "it is stopping" : "it is restarting from a snapshot");
         }
-        replica.SaveHeardStarts();
+        replica.Loop.SaveHeardStarts();
         Drain(log);
         // Only a state that is restored during a fetch is compared with it; it must not keep the old state alive.
         (_inUse, _relay, source.Topics) = (null, null, null);
@@ -264,11 +264,12 @@ public sealed class ReplicaHost(
         Joins = ports.Joins is { } joins ? new SilentClients(joins, faults) : null,
         Feed = ports.Feed is { } feed ? new SilentFeedOutlet(feed, faults) : null,
         Fetch = ports.Fetch is { } fetch ? new FaultyFetch(fetch, faults, _clock) : null,
-        Topics = ports.Topics is { Fetch: { } extents } topics
-            ? topics with { Fetch = new FaultyFetch(extents, faults, _clock) }
-            : ports.Topics,
         Faults = request => FaultControl.Take(faults, request),
     };
+
+    private TopicPort? Faulty(TopicPort? port) => _faults is { } faults && port is { Fetch: { } fetch }
+        ? port with { Fetch = new FaultyFetch(fetch, faults, _clock) }
+        : port;
 
     private void Turn(
         Replica.Replica replica, MembersFile members, ReplicaSockets sockets, Poller poller, Wakeup wakeup,
@@ -280,7 +281,7 @@ public sealed class ReplicaHost(
             Started?.Invoke();
         _hasStarted = true;
         new IoRetry(() => !stop.IsCancellationRequested).Enter();
-        MemoryTrimmer? trimmer = _inUse is IMeasuredState { Size: { } size } ? new(size, MemoryTrimmer.Collect) : null;
+        MemoryTrimmer? trimmer = _inUse?.Find<IStateSize>() is { } size ? new(size, MemoryTrimmer.Collect) : null;
         RunWhile(GoesOn, replica, wakeup, poller);
         // The last answers need a moment to leave the process.
         long end = _clock.MonotonicMicros + HandOverMicrosMax;
@@ -298,8 +299,9 @@ public sealed class ReplicaHost(
             sockets.Fetch.LookAfter();
             trimmer?.Work(_clock.MonotonicMicros);
             TakeLostFiles(replica);
+            ShardTable? shards = stop.IsCancellationRequested ? null : replica.Store.Shards;
             foreach (IShardWorker worker in ShardWorkers)
-                worker.Update(stop.IsCancellationRequested ? null : replica.Shards, replica.Node.Role == Role.Leader);
+                worker.Update(shards, replica.Node.Role == Role.Leader);
             return !stop.IsCancellationRequested && replica.Installed is null;
         }
     }
@@ -310,7 +312,7 @@ public sealed class ReplicaHost(
         {
             if (!SnapshotNames.TryParse(lost.Loss.Name, out _) || !Directory.Exists(lost.Loss.Location))
                 throw lost.ToError();
-            replica.ReplaceSnapshot(lost.Loss);
+            replica.Loop.Snapshots?.Taker.Replace(lost.Loss);
         }
     }
 

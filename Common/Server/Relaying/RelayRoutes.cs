@@ -1,17 +1,20 @@
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Common.Store;
 using Chorus.Raft;
 
 namespace Chorus.Common.Relaying;
 
 /// <summary>What a relay must know about its replica, and the only addresses to which it may connect.</summary>
-internal sealed class RelayRoutes(Replica.Replica replica, Guid cluster, string ownAddress)
+internal sealed class RelayRoutes(ReplicaContext replica, StoreExtension store, Guid cluster, string ownAddress)
 {
     private readonly Dictionary<Endpoint, Guid> _groups = [];
     private ShardLayout? _layout;
 
     /// <summary>The leader's client address; empty while there is no leader, or this replica leads.</summary>
-    public string OtherLeader => replica.Node.Role == Role.Leader ? "" : replica.ClientAddressOf(replica.Node.Leader);
+    public string OtherLeader =>
+        replica.Node.Role == Role.Leader ? "" : replica.Link.ClientAddressOf(replica.Node.Leader);
 
     public Term Term => replica.Node.Term;
 
@@ -20,13 +23,13 @@ internal sealed class RelayRoutes(Replica.Replica replica, Guid cluster, string 
     /// <summary>The cluster of the member with this client address, in any group; otherwise null.</summary>
     public Guid? ClusterAt(Endpoint target) =>
         Matches(OtherLeader, target) || replica.Node.Configuration.All.Any(member =>
-            member.Kind != MemberKind.Observer && Matches(replica.ClientAddressOf(member.Id), target))
+            member.Kind != MemberKind.Observer && Matches(replica.Link.ClientAddressOf(member.Id), target))
             ? cluster
             : GroupAt(target);
 
     private Guid? GroupAt(Endpoint target)
     {
-        ShardLayout? layout = replica.Shards is { State.Unbound: false } table ? table.Layout : null;
+        ShardLayout? layout = store.Shards is { State.Unbound: false } table ? table.Layout : null;
         if (layout != _layout)
         {
             _layout = layout;

@@ -44,9 +44,6 @@ public sealed record ReplicaPorts
     /// <summary>Snapshots; null: none are taken, and the log is kept whole.</summary>
     public SnapshotPort? Snapshots { get; init; }
 
-    /// <summary>Stores the messages of topics; null: commands of topics are refused.</summary>
-    internal TopicPort? Topics { get; init; }
-
     /// <summary>What the sockets have counted, under the names that status uses; null: nothing.</summary>
     public Func<IEnumerable<KeyValuePair<string, long>>>? Counters { get; init; }
 

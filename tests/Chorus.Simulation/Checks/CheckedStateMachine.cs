@@ -10,8 +10,7 @@ using Google.Protobuf;
 namespace Chorus.Simulation.Checks;
 
 /// <summary>The production state machine, and beside it what every replica applied at each index.</summary>
-internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMachine inner)
-    : IStateMachine, IMeasuredState, IShardedState, ITopicState
+internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMachine inner) : IStateMachine, IStateParts
 {
     private readonly ArrayBufferWriter<byte> _answer = new();
     private ulong _last = inner.RestoredIndex.Value;
@@ -24,12 +23,10 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
     public ShardMachine? Shards { get; init; }
 
     /// <summary>Null except in runs with topics.</summary>
-    public TopicState? Topics { get; init; }
+    public TopicMachine? Topics { get; init; }
 
-    /// <summary>Whether older rules stay until they would do harm, as in a cluster that was upgraded.</summary>
-    public bool AdoptsRulesLate { get; init; }
-
-    public IStateSize? Size => Quota is null ? null : (inner as IMeasuredState)?.Size;
+    public T? FindPart<T>()
+        where T : class => Shards as T ?? Topics as T ?? (Quota is null ? null : inner as T);
 
     public ulong Digest => inner.Digest;
 
@@ -54,11 +51,6 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
     public byte CommandVersion => inner.CommandVersion;
 
     public byte VersionOf(ReadOnlySpan<byte> command) => inner.VersionOf(command);
-
-    public RulesNeed NeedOf(ReadOnlySpan<byte> command, long comingBytes) =>
-        ((ITopicState)inner).NeedOf(command, comingBytes) is var need && need == RulesNeed.Useful && AdoptsRulesLate
-            ? RulesNeed.None
-            : need;
 
     public IReadOnlyList<byte[]> Due(long timeMicros) => inner.Due(timeMicros);
 

@@ -203,7 +203,7 @@ internal sealed class Plan
     /// <summary>How replicas store messages; null: they have no topics.</summary>
     public TopicPlan? Topics { get; }
 
-    /// <summary>See <see cref="Checks.CheckedStateMachine.AdoptsRulesLate"/>.</summary>
+    /// <summary>Whether older rules stay until they would do harm, as in a cluster that was upgraded.</summary>
     public bool AdoptsRulesLate { get; }
 
     /// <summary>How much a clock may run too fast or too slow, as a fraction.</summary>

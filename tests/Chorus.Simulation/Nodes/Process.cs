@@ -3,6 +3,8 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
+using Chorus.Common.State;
+using Chorus.Common.Store;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
@@ -230,11 +232,11 @@ internal sealed class Process : IMachineProcess
                 Reports = _reports,
                 Apply = plan.State.IsAppliedOnThread ? _apply : null,
                 Snapshots = snapshots,
-                Topics = _topics,
                 Clock = _clock,
             },
+            _topics is null ? null : _topics with { AdoptsRulesEarly = !plan.AdoptsRulesLate },
             new TraceLogger(_context.Trace, _node.Name));
-        _source!.Topics = Replica.Topics;
+        _source!.Topics = Replica.Store.Topics;
         _context.Network.Open(_node.PeerAddress, _peers);
         _context.Network.Open(_node.ClientAddress, _clients);
         _context.Network.Open(_node.JoinAddress, _joins);
@@ -271,9 +273,8 @@ internal sealed class Process : IMachineProcess
         (state as KvStateMachine)?.Shards.Permit = _node.Permit;
         StateMachine = new CheckedStateMachine(_node.Name, _context.Applied, state)
         {
-            Shards = plan.IsSharded ? ((IShardedState)state).Shards : null,
-            Topics = _topics is null ? null : ((ITopicState)state).Topics,
-            AdoptsRulesLate = plan.AdoptsRulesLate,
+            Shards = plan.IsSharded ? state.Find<ShardMachine>() : null,
+            Topics = _topics is null ? null : state.Find<TopicMachine>(),
             Quota = plan.ManagesResources ? new QuotaWatch(plan.MemoryQuotaBytes, plan.Workload.Keys) : null,
         };
         _context.Invariants.Restored += StateRestoring.Run(StateMachine, store, log) ? 1 : 0;
@@ -389,7 +390,7 @@ internal sealed class Process : IMachineProcess
         if (_watch is null)
             return;
         _clock.BeginRound();
-        bool heldBatch = Replica.HoldsBatch;
+        bool heldBatch = Replica.Loop.HoldsBatch;
         try
         {
             Replica.DoWork();
@@ -454,7 +455,7 @@ internal sealed class Process : IMachineProcess
 
     private void CheckCopies(RaftNode core)
     {
-        if (_node.IsRestored && !Replica.IsRejoining)
+        if (_node.IsRestored && !Replica.Loop.IsRejoining)
         {
             _node.HasRejoined();
             _context.Invariants.Situations.Note(Situation.RestoredCopyRejoined);
@@ -463,7 +464,8 @@ internal sealed class Process : IMachineProcess
                 _watch!, _log!.Recovered with { HardState = new HardState(core.Term, core.VotedFor, core.Commit) });
         }
         if (_context.OldCopy is SimulatedNode { IsOldCopy: true, IsRestored: false, Process: { IsUp: true } on } copy
-            && Replica.Processes.IsSpeaker(new NodeId(copy.Name), copy.Incarnation, on.Replica.ProcessNumber))
+            && Replica.Loop.Processes.IsSpeaker(
+                new NodeId(copy.Name), copy.Incarnation, on.Replica.Context.Link.Process))
             throw new Violation("an older copy is not counted", $"{_node.Name} lets one speak for {copy.Name}");
     }
 
@@ -475,7 +477,7 @@ internal sealed class Process : IMachineProcess
             throw new Violation("the log holds no command twice", $"{_node.Name} has met one that has no effect");
         // With nothing under way, what a leader lets in by is what it has applied.
         if (core.Role == Role.Leader && Replica.AppliedIndex == core.LastIndex
-            && Replica.Filter.Table is { } table && table.Digest != sessions)
+            && Replica.Context.Filter.Table is { } table && table.Digest != sessions)
             throw new Violation(
                 "the duplicate filter knows the log", $"{_node.Name} filters by other sessions than it has");
     }

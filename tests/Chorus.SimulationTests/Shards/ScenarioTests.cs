@@ -100,7 +100,7 @@ public sealed class ScenarioTests
     public void Slots_that_move_back_and_forth_leave_nothing_behind() => Play((store, client) =>
     {
         ModelSlot slot = store.Ledger.Slots[1];
-        long Bytes() => store.Groups.Sum(group => ((IMeasuredState)group.State).Size!.UsedBytes);
+        long Bytes() => store.Groups.Sum(group => ((IStateSize)group.State).UsedBytes);
         long before = Bytes();
         foreach (string name in (string[])["c", "b", "c", "a", "b"])
         {

@@ -47,7 +47,8 @@ public sealed class BannedCallTests
     public void The_loop_the_log_and_the_core_are_synchronous() => Expect(
         "async belongs at the edge.",
         @"\b(async|await)\b",
-        file => Repository.IsIn(file, "Common/Raft", "Common/Protocol", "Common/Engine", "Common/Server/Replica"));
+        file => Repository.IsIn(
+            file, "Common/Raft", "Common/Protocol", "Common/Engine", "Common/Server/Replica", "Common/Server/Store"));
 
     [Fact]
     public void A_test_is_skipped_only_for_what_the_machine_lacks() => Expect(

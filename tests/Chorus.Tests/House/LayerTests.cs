@@ -1,5 +1,6 @@
 using System.Reflection;
 using System.Reflection.Emit;
+using System.Text.RegularExpressions;
 
 namespace Chorus.Tests.House;
 
@@ -7,7 +8,7 @@ namespace Chorus.Tests.House;
 /// The folders of Common stand in one order, and know only those below them. What a type uses is read from the compiled
 /// assembly: signatures, fields, and every member that its code names.
 /// </summary>
-public sealed class LayerTests
+public sealed partial class LayerTests
 {
     // From the bottom to the top, as ARCHITECTURE.md draws them.
     private static readonly string[] Order =
@@ -19,7 +20,8 @@ public sealed class LayerTests
         "Engine/Slots",
         "Client/History", "Client/Transports", "Client/Errors", "Client/Shards",
         "Client/Recovery", "Client/Backup", "Client/Changes", "Client/Services", "Client/Overview",
-        "Server/Chaos", "Server/Replica", "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Metrics",
+        "Server/Chaos", "Server/Replica", "Server/Store",
+        "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Metrics",
         "CommandLine/Toml", "CommandLine",
     ];
 
@@ -49,11 +51,24 @@ public sealed class LayerTests
         Uses((layer, other) => IsPart(layer) && IsPart(other) && layer != other
             && (layer, other) != ("Engine/Store/Shards", "Engine/Store/Keys")));
 
+    // Constants and the fields of Protobuf messages leave no trace of their layer, so names are checked as well.
+    [Fact]
+    public void The_replica_names_neither_keys_nor_topics_nor_shards() => Repository.Expect(
+        "Put it into Common/Server/Store, behind IReplicaExtension.",
+        Uses((layer, other) => layer == "Server/Replica" && (other.Contains("/Store") || other == "Engine/Slots"))
+            .Concat(
+                from file in Repository.Sources.Where(file => Repository.IsIn(file, "Common/Server/Replica"))
+                from Match name in StoreNamePattern().Matches(CSharpSource.Of(file).Code)
+                select $"{file}: {name.Value}"));
+
     [Fact]
     public void Every_folder_of_Common_has_its_place_in_the_order() => Repository.Expect(
         "Add the folder to the order here and in ARCHITECTURE.md.",
         Repository.Sources.Where(file => Repository.IsIn(file, "Common") && FolderOf(file) is null
             && Path.GetFileName(file) != "TypeForwarders.cs"));
+
+    [GeneratedRegex(@"[Tt]opic|[Ss]hard|\bKv[A-Z]|KeyValue(?!Pair)|Store(Command|Part)|CommandVersions|RouteStamp")]
+    private static partial Regex StoreNamePattern();
 
     private static bool IsPart(string layer) =>
         layer.StartsWith("Engine/Store/", StringComparison.Ordinal) && layer != "Engine/Store/Shared";

@@ -7,7 +7,7 @@ public sealed class ShapeTests
 
     // Compiled a second time by the simulator: nothing in them needs sockets or flags.
     private static readonly string[] SimulatedFolders =
-        ["Common/Raft", "Common/Protocol", "Common/Engine", "Common/Server/Replica"];
+        ["Common/Raft", "Common/Protocol", "Common/Engine", "Common/Server/Replica", "Common/Server/Store"];
 
     // Programs name public types in full, so a released type keeps its namespace when its file moves.
     private static readonly Dictionary<string, string[]> ReleasedNamespaces = new()
@@ -26,6 +26,7 @@ public sealed class ShapeTests
         ["Common/Client/Changes"] = ["Client", "Hosting"],
         ["Common/Client/Services"] = ["Client"],
         ["Common/Client/Recovery"] = ["Hosting", "KeyValue"],
+        ["Common/Server/Hosting"] = ["Replica"],
         ["Common/Server/Recording"] = ["Hosting"],
         ["Common/CommandLine"] = ["Hosting", "Toml"],
     };

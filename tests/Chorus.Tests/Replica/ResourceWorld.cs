@@ -3,6 +3,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
+using Chorus.Common.Store;
 using Chorus.Raft;
 using Chorus.Tests.Hosting;
 using Chorus.Tests.Log;
@@ -139,8 +140,7 @@ internal sealed class ResourceWorld : IDisposable
                 Snapshots = Snapshots with { YieldsToFullDisk = YieldsToFullDisk },
             };
             var ports = new ReplicaPorts { Peers = this, Clients = this, Clock = world._clock, Snapshots = port };
-            ports = ports with { Topics = Topics?.Invoke() };
-            (Replica, IsUp) = (new Common.Replica.Replica(options, Log, machine, ports, Heard), true);
+            (Replica, IsUp) = (new Common.Replica.Replica(options, Log, machine, ports, Topics?.Invoke(), Heard), true);
         }
 
         public void Stop()

@@ -102,7 +102,7 @@ internal sealed class MemoryGroups : IShardNetwork
             Members = { new MemberStatus { Member = new Member { Id = found.Name, ClientAddress = found.Name } } },
             ClusterQuotaBytes = found.QuotaBytes,
             ClockAheadMs = found.WallAheadMs - found.ClockAheadMs,
-            StateBytes = (ulong)((Chorus.Common.State.IMeasuredState)found.Machine).Size!.UsedBytes,
+            StateBytes = (ulong)((Chorus.Common.State.IStateSize)found.Machine).UsedBytes,
         }.ToByteArray(),
         0, "", ""));
 

@@ -4,6 +4,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.Store;
 using Chorus.Raft;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -77,7 +77,7 @@ public sealed class MessageFileTests
         Node node = world.Cluster.Leader;
         world[node].Damage(PublishAndCutLog(world), "changed");
         node.FillDisk();
-        world.RunUntil(() => node.Replica.Topics!.MissingBytes > 0);
+        world.RunUntil(() => node.Replica.Store.Topics!.MissingBytes > 0);
         world.Cluster.Run(10);
 
         world.Restart(node);
@@ -168,7 +168,7 @@ public sealed class MessageFileTests
         Assert.Equal(TopicPage.Types.State.Unavailable, Fetch(node, 3).State);
         using (IStorageFile file = world[node].Open(name, writable: true))
             file.Write(0, backup);
-        world.RunUntil(() => node.Replica.Topics!.MissingBytes == 0);
+        world.RunUntil(() => node.Replica.Store.Topics!.MissingBytes == 0);
         Assert.Equal(5, Fetch(node, 0).Batches.Count);
     }
 
@@ -323,7 +323,7 @@ public sealed class MessageFileTests
         Assert.Equal(1UL, SummaryOf(node).Lags[0].Lag);
 
         var logger = new Chorus.Raft.Member(new("log"), 1, Chorus.Raft.MemberKind.Observer, "log:1", "");
-        node.Replica.Topics!.Use(node.Replica.Node.Configuration.With(logger));
+        node.Replica.Store.Topics!.Use(node.Replica.Node.Configuration.With(logger));
         world.Cluster.Run(300);
 
         Assert.Equal(3UL, SummaryOf(node).Lags[0].Lag);

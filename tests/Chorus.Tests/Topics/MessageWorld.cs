@@ -2,6 +2,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.Store;
 using Chorus.Common.Transfer;
 using Chorus.Tests.Replica;
 using Google.Protobuf;
@@ -93,7 +94,7 @@ internal sealed class MessageWorld : IDisposable
             Assert.True(TransferHeader.TryDecode(header, out TransferHeader asked));
             byte[] reply = new byte[TransferHeader.SizeBytes];
             (asked with { Type = TransferMessageType.TopicReply }).Encode(reply);
-            IMessage piece = source.Replica.Topics!.Answer(TopicTransferRequest.Parser.ParseFrom(body))!;
+            IMessage piece = source.Replica.Store.Topics!.Answer(TopicTransferRequest.Parser.ParseFrom(body))!;
             _replies.Enqueue((address, reply, piece.ToByteArray()));
             return true;
         }

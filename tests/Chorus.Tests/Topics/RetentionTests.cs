@@ -3,6 +3,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.Store;
 using Chorus.Raft;
 using Google.Protobuf;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
@@ -71,7 +72,7 @@ public sealed class RetentionTests : IMessageSink
         for (int i = 0; i < messages; i++)
             Publish(0, 1_000_000);
 
-        Assert.Equal(need, $"{((ITopicState)_store).NeedOf(SetSize(sizeMiB), comingBytes: 1_000)}");
+        Assert.Equal(need, $"{NeedOf(SetSize(sizeMiB), comingBytes: 1_000)}");
         Assert.False(_store.Topics.KeepsOldestExtents);
         Assert.Equal(Code.BadRequest, _store.Validate(TopicCommand.NewRules, out _));
     }
@@ -80,7 +81,7 @@ public sealed class RetentionTests : IMessageSink
     [InlineData(1_000, nameof(RulesNeed.None))]
     [InlineData(3 * MiB, nameof(RulesNeed.Required))]
     public void A_missing_topic_needs_the_new_rules_only_behind_large_publishes(long comingBytes, string need) =>
-        Assert.Equal(need, $"{((ITopicState)_store).NeedOf(SetSize(2), comingBytes)}");
+        Assert.Equal(need, $"{NeedOf(SetSize(2), comingBytes)}");
 
     [Fact]
     public void Large_files_from_before_an_upgrade_go_one_by_one_and_the_same_size_again_adopts_the_new_rules()
@@ -95,7 +96,7 @@ public sealed class RetentionTests : IMessageSink
         Settle();
 
         Assert.InRange(_kept.Where(batch => !IsDropped(batch)).Sum(batch => batch.Bytes), 28 * MiB, 32 * MiB);
-        Assert.Equal(RulesNeed.Useful, ((ITopicState)_store).NeedOf(SetSize(32), comingBytes: 0));
+        Assert.Equal(RulesNeed.Useful, NeedOf(SetSize(32), comingBytes: 0));
     }
 
     [Fact]
@@ -220,10 +221,13 @@ public sealed class RetentionTests : IMessageSink
     private void Configure(Kind kind, TopicSettings settings)
     {
         byte[] command = TopicCommand.Write(new TopicStep { Kind = kind, Topic = "t", Settings = settings });
-        if (((ITopicState)_store).NeedOf(command, comingBytes: 0) != RulesNeed.None)
+        if (NeedOf(command, comingBytes: 0) != RulesNeed.None)
             Apply(TopicCommand.NewRules);
         Apply(command);
     }
+
+    private RulesNeed NeedOf(byte[] command, long comingBytes) =>
+        Retention.NeedOf(_store.Topics, new StoreCommand(command).ReadTopicSteps()!.Steps[0], comingBytes);
 
     private void Apply(byte[] command) =>
         Assert.Equal(Code.Ok, _store.Apply(new LogIndex(++_index), _now, command, new ArrayBufferWriter<byte>()));

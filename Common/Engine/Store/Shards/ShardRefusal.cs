@@ -10,10 +10,6 @@ namespace Chorus.Common.KeyValue;
 /// <param name="Payload">Payload of the response.</param>
 internal sealed record ShardRefusal(Code Code, string Message, string Cure, byte[]? Payload = null)
 {
-    /// <summary>What a person does who sees <see cref="Moved"/>: clients that route follow it by themselves.</summary>
-    public const string MovedCure = "Use a client that routes (Client or KvClient 0.3.0 or later), or an HTTP or "
-        + "memcached port of any group";
-
     private const string TryLater = "Try again later";
 
     /// <summary>The request has a route that this replica has not reached yet.</summary>
@@ -65,5 +61,5 @@ internal sealed record ShardRefusal(Code Code, string Message, string Cure, byte
         Code.Refused,
         $"the store is sharded, and slot {route.Slot} has moved to group {route.Group.Name} "
             + $"({string.Join(',', ShardLayout.AddressesOf(route.Group))}); nothing was done",
-        MovedCure, [.. RefusalReason.Moved, .. route.ToByteArray()]);
+        RefusalReason.MovedCure, [.. RefusalReason.Moved, .. route.ToByteArray()]);
 }

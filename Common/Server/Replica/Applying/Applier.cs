@@ -34,6 +34,9 @@ internal abstract class Applier(
     /// <summary>Reads waiting for their index.</summary>
     public PendingReads Reads => reads;
 
+    /// <summary>Configuration changes waiting for their entry.</summary>
+    public PendingChanges Changes => changes;
+
     /// <summary>What records are applied to.</summary>
     public ReplicatedState State => state;
 

@@ -7,12 +7,12 @@ namespace Chorus.Common.Replica;
 /// Writes the commands that the state machine wants because time has passed (<see cref="IStateMachine.Due"/>), on the
 /// node that leads. The next ones follow when these are applied. Used by the loop's thread.
 /// </summary>
-internal sealed class DueCommands(
-    RaftNode node, RecordLog log, Proposals proposals, IStateMachine machine, IClock clock, LogClock time)
+internal sealed class DueCommands(ReplicaContext replica, IReplicaExtension extension)
 {
     /// <summary>How often it is looked for them, in microseconds.</summary>
     public const long IntervalMicros = 100_000;
 
+    private readonly RaftNode _node = replica.Node;
     private IReadOnlyList<byte[]> _found = [];
     private LogIndex _last;
     private Term _term;
@@ -26,16 +26,16 @@ internal sealed class DueCommands(
     /// <param name="appliedTerm">Its term.</param>
     public void Look(LogIndex applied, Term appliedTerm)
     {
-        long now = clock.MonotonicMicros;
+        long now = replica.Clock.MonotonicMicros;
         // With an entry of this term, all those of earlier leaders are applied.
-        if (now < _lookAt || node.Role != Role.Leader || appliedTerm != node.Term)
+        if (now < _lookAt || _node.Role != Role.Leader || appliedTerm != _node.Term)
             return;
         // What a former leader has written may be gone.
-        if (_term == node.Term && applied < _last)
+        if (_term == _node.Term && applied < _last)
             return;
-        (_term, _lookAt) = (node.Term, now + IntervalMicros);
-        proposals.TopicWrites.Forget(_term, applied);
-        _found = machine.Due(time.NowMicros);
+        (_term, _lookAt) = (_node.Term, now + IntervalMicros);
+        extension.BeginDue(applied);
+        _found = replica.Machine.Due(replica.Time.NowMicros);
     }
 
     /// <summary>Writes what was found, if this node still leads.</summary>
@@ -45,13 +45,13 @@ internal sealed class DueCommands(
             return;
         foreach (byte[] command in _found)
         {
-            if (node.Role != Role.Leader || node.Term != _term || !node.TransferTarget.IsNone
-                || !log.HasRoom(RecordHeader.SizeBytes + command.Length))
+            if (_node.Role != Role.Leader || _node.Term != _term || !_node.TransferTarget.IsNone
+                || !replica.Log.HasRoom(RecordHeader.SizeBytes + command.Length))
                 break;
-            // A TRIM was planned by the applied settings, and would remove what newer ones keep.
-            if (proposals.TopicWrites.Outdates(command))
+            if (extension.IsOutdated(command))
                 continue;
-            _last = proposals.Append(RecordKind.Command, time.NowMicros, command, machine.VersionOf(command));
+            byte version = replica.Machine.VersionOf(command);
+            _last = replica.Proposals.Append(RecordKind.Command, replica.Time.NowMicros, command, version);
             // There may be more: it is looked for as soon as these are gone.
             _lookAt = 0;
         }

@@ -12,7 +12,7 @@ namespace Chorus.Common.Replica;
 /// </summary>
 internal sealed class SnapshotFetch(
     ReplicaOptions options, SnapshotPort port, RaftNode node, ITransferClientTransport transport,
-    Func<bool> isTermDurable, ILogger logger, TopicService? topics = null)
+    Func<bool> isTermDurable, ILogger logger, ISnapshotFiles? files = null)
 {
     // A snapshot that is newer than what the leader has named committed is so for a heartbeat or two.
     private const long OfferMicros = 10_000_000;
@@ -24,14 +24,14 @@ internal sealed class SnapshotFetch(
         new SnapshotFetchJob(
             port.Store.Storage, header => Foreign(options, header) is null ? port.MakeState?.Invoke() : null)
         {
-            FindExtents = topics is null ? null : KeyValue.SnapshotExtents.Read,
+            Files = files,
         }));
     private long _nextWriteAt;
     private long _offerUntil;
     private long _awaitedSince;
 
     private Stage _stage;
-    private SnapshotNeeds? _needs;
+    private FileFetch? _files;
 
     // Whether the last step was begun by an earlier fetch: what came of it says nothing of the source of this one.
     private bool _isStepOld;
@@ -96,7 +96,7 @@ internal sealed class SnapshotFetch(
         if (_stage == Stage.Adopting)
             return;
         Job.GiveUpState();
-        CancelMessages();
+        CancelFiles();
         if (_stage == Stage.Idle)
             return;
         // Its file is closed.
@@ -191,7 +191,7 @@ internal sealed class SnapshotFetch(
         if (outcome == SnapshotOutcome.Replaces)
         {
             // A crash must not forget the term in which a leader named so much committed, and remember the snapshot.
-            if (!isTermDurable() || !HasMessages(snapshot))
+            if (!isTermDurable() || !HasFiles(snapshot))
                 return;
             _stage = Stage.Adopting;
             logger.SnapshotFetched(options.Id, snapshot.Index, snapshot.LengthBytes);
@@ -204,21 +204,21 @@ internal sealed class SnapshotFetch(
         Drop(foreign ?? (outcome == SnapshotOutcome.Committed ? "" : "its snapshot cannot be used here"));
     }
 
-    // Installing removes this node's log, which may be one of the few copies of some messages.
-    private bool HasMessages(SnapshotInfo snapshot)
+    // Installing removes this node's log, which may be one of the few copies of what those files hold.
+    private bool HasFiles(SnapshotInfo snapshot)
     {
-        if (Job.Extents.Count == 0 || Protocol.TopicMutants.AdoptedWithoutMessages)
+        if (Job.FetchFiles is not { } fetch)
             return true;
-        _needs ??= topics!.Prepare(Job.Extents, Address, snapshot.Header.Configuration.Configuration);
-        if (_needs.Failure is { } failure)
+        _files ??= fetch(Address, snapshot.Header.Configuration.Configuration);
+        if (_files.Failure is { } failure)
             Drop(failure);
-        return _needs is { IsReady: true };
+        return _files is { IsReady: true };
     }
 
-    private void CancelMessages()
+    private void CancelFiles()
     {
-        _needs?.IsCancelled = true;
-        _needs = null;
+        _files?.IsCancelled = true;
+        _files = null;
     }
 
     private static string? Foreign(ReplicaOptions options, SnapshotHeader header)
@@ -260,7 +260,7 @@ internal sealed class SnapshotFetch(
     {
         _stage = Stage.Idle;
         Failure = failure;
-        CancelMessages();
+        CancelFiles();
         _intake.Discard();
     }
 

@@ -123,7 +123,7 @@ internal sealed class DuplicateFilter(
             responder.Fail(target, Code.BadRequest, SessionMessages.Invalid, SessionMessages.InvalidCure);
             return;
         }
-        if (!IsReady(target) || (ShardMutants.GateBeforeSessions && proposals.Gate?.Admits(target, command) == false))
+        if (!IsReady(target))
             return;
         long time = NextTime();
         switch (_table!.Find(envelope, time, out KeptAnswer kept))

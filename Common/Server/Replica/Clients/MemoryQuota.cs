@@ -20,7 +20,7 @@ namespace Chorus.Common.Replica;
 /// <param name="logger">Where lines go.</param>
 internal sealed class MemoryQuota(
     RaftNode node, RecordLog log, IStateSize size, bool appliesInline, VoterResources voters, Responder responder,
-    ReplicaCounters counters, ILogger logger)
+    ReplicaCounters counters, ILogger logger) : IAdmissionCheck
 {
     // The most state that a byte of log can add: a transaction of the shortest keys.
     private const int GrowthPerLogByte = 32;
@@ -54,7 +54,7 @@ internal sealed class MemoryQuota(
     }
 
     /// <summary>Counts a command as the next entry of the log, or else refuses it.</summary>
-    public bool TryAdmit(in ReplyTarget target, ReadOnlySpan<byte> command)
+    public bool Admits(in ReplyTarget target, ReadOnlySpan<byte> command, byte version, int recordBytes)
     {
         long growth = size.GrowthBytesMax(command);
         if (growth == 0)

@@ -1,5 +1,4 @@
 using System.Buffers;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 
@@ -97,7 +96,7 @@ internal sealed class PendingReads(
         if (code is Code.Ok or Code.NotFound)
             responder.Reply(read.Target, code, answer, applied.Value);
         else if (RefusalReason.IsMoved(code, answer))
-            responder.Refuse(read.Target, code, answer, message, ShardRefusal.MovedCure);
+            responder.Refuse(read.Target, code, answer, message, RefusalReason.MovedCure);
         else
             responder.Fail(read.Target, code, message);
     }

@@ -7,32 +7,28 @@ namespace Chorus.Common.Replica;
 /// <summary>Puts what clients want into the leader's log.</summary>
 internal sealed class Proposals(
     RaftNode node, RecordLog log, PendingWrites writes, Responder responder, ReplicaCounters counters)
+    : IAdmissionCheck
 {
-    /// <summary>Limits the memory of the state; null: the state is not measured.</summary>
-    public MemoryQuota? Quota { get; set; }
+    /// <summary>What a command of a client must pass, in order. This class is the check for room in the log.</summary>
+    public IAdmissionCheck[] Checks { get; set; } = [];
 
     /// <summary>Decides what clients are told while disks are full.</summary>
     public FullDiskPolicy? Disks { get; set; }
 
-    /// <summary>Refuses writes for the slots of other groups; null: the state cannot be sharded.</summary>
-    public ShardGate? Gate { get; set; }
-
-    /// <summary>Refuses publishes that the disk has no room for; null: there are no topics.</summary>
-    public TopicService? Topics { get; set; }
-
-    /// <summary>The commands for topics that were appended.</summary>
-    public PendingTopicWrites TopicWrites { get; } = new();
-
-    /// <summary>Whether a command fits into the log and into the state; if so, the caller must append it.</summary>
+    /// <summary>Whether a command passes all checks; if so, the caller must append it.</summary>
     public bool TryAdmit(in ReplyTarget target, int recordBytes, ReadOnlySpan<byte> command, byte version)
     {
-        if (Gate?.Admits(target, command) == false || !HasRoom(target, recordBytes)
-            || (version == CommandVersions.Topics && Topics?.Admits(target, command) == false)
-            || Quota?.TryAdmit(target, command) == false)
-            return false;
-        Gate?.NoteAppend(log.LastIndex.Next);
+        foreach (IAdmissionCheck check in Checks)
+        {
+            if (!check.Admits(target, command, version, recordBytes))
+                return false;
+        }
         return true;
     }
+
+    /// <inheritdoc/>
+    bool IAdmissionCheck.Admits(in ReplyTarget target, ReadOnlySpan<byte> command, byte version, int recordBytes) =>
+        HasRoom(target, recordBytes);
 
     /// <summary>Whether a record finds room; says to the client why not.</summary>
     public bool HasRoom(in ReplyTarget target, int recordBytes)
@@ -67,18 +63,13 @@ internal sealed class Proposals(
         LogIndex appended = log.Append(node.Term, kind, commandVersion, timeMicros, payload);
         Check.That(appended == index, "the log and the core agree on the index of a command");
         counters.Proposals++;
-        if (commandVersion == CommandVersions.Topics)
-        {
-            TopicWrites.Add(
-                node.Term, index, kind == RecordKind.SessionCommand ? payload[SessionEnvelope.SizeBytes..] : payload);
-        }
+        if (kind is not (RecordKind.Command or RecordKind.SessionCommand))
+            return index;
+        ReadOnlySpan<byte> command = kind == RecordKind.Command ? payload : payload[SessionEnvelope.SizeBytes..];
+        foreach (IAdmissionCheck check in Checks)
+            check.NoteAppend(index, command, commandVersion);
         return index;
     }
-
-    /// <summary>The most that the entries after an applied one may publish.</summary>
-    public long TopicBytesAfter(LogIndex applied, Term appliedTerm) => appliedTerm == node.Term
-        ? TopicWrites.BytesAfter(appliedTerm, applied)
-        : log.BytesBetween(applied.Next, log.LastIndex.Next);
 
     /// <summary>Somebody waits for the record that was just appended.</summary>
     public void Await(LogIndex index, in ReplyTarget target) => writes.Add(index, node.Term, target);

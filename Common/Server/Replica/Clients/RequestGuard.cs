@@ -1,5 +1,4 @@
 using Chorus.Common.Protocol;
-using Chorus.Common.State;
 using Google.Protobuf;
 
 namespace Chorus.Common.Replica;
@@ -7,21 +6,13 @@ namespace Chorus.Common.Replica;
 /// <summary>
 /// Checks the permissions of each request at the replica where it first arrives, and logs administration and refusals.
 /// </summary>
-internal sealed class RequestGuard(IStateMachine machine, AccessLog log)
+internal class RequestGuard(AccessLog log)
 {
-    private readonly bool _isKeyValue = machine is IKeyValueState { IsKeyValue: true };
-
     /// <summary>
     /// Formats sample actions on another thread. Protobuf builds its reflection tables on first use, which would stall
     /// the loop at the first logged request; on a busy machine, for long enough to cause an election.
     /// </summary>
-    public static void WarmUp() => new Thread(() =>
-    {
-        var change = new MemberChange { Action = MemberChange.Types.Action.Add, Id = "id" };
-        _ = ActionOf(Request.ChangeMembersFieldNumber, new ChangeMembers { Changes = { change } }.ToByteArray());
-        _ = new ShardEvent { Version = 1 }.ToString();
-    })
-    { Name = "warm-up", IsBackground = true }.Start();
+    public void WarmUp() => new Thread(FormatSamples) { Name = "warm-up", IsBackground = true }.Start();
 
     /// <summary>Why a request may not proceed; null if it may.</summary>
     /// <param name="connection">Who sent it.</param>
@@ -31,7 +22,7 @@ internal sealed class RequestGuard(IStateMachine machine, AccessLog log)
     {
         Principal? caller = connection.Caller;
         Rights needed = Permissions.OfRequest(field);
-        if (caller is not null && Permissions.Check(caller, field, body, _isKeyValue, out needed) is { } denial)
+        if (caller is not null && Authorize(caller, field, body, out needed) is { } denial)
         {
             log.Refused(caller.Description, connection.Traffic?.Address, NameOf(field), denial.Message);
             return denial;
@@ -56,31 +47,39 @@ internal sealed class RequestGuard(IStateMachine machine, AccessLog log)
     }
 
     /// <summary>A serialized <see cref="Status"/>, as this caller may see it.</summary>
-    public static byte[] StatusFor(Principal? caller, byte[] status)
+    public byte[] StatusFor(Principal? caller, byte[] status)
     {
         if (caller?.Check(Rights.Log) is not { } denial)
             return status;
-        Status visible = VisibleTopics.For(Status.Parser.ParseFrom(status), caller);
+        Status visible = VisibleTo(caller, Status.Parser.ParseFrom(status));
         visible.LogRefusal = denial.Message;
         return visible.ToByteArray();
     }
 
+    /// <summary>Checks a request whose command means nothing here, so that no prefix can cover it.</summary>
+    protected virtual Denial? Authorize(Principal caller, int field, ReadOnlySpan<byte> body, out Rights needed) =>
+        Permissions.Check(caller, field, body, false, out needed);
+
+    /// <summary>A status without what a caller's prefixes exclude.</summary>
+    protected virtual Status VisibleTo(Principal caller, Status status) => status;
+
+    /// <summary>The line for the audit log of a write that administers; null: none.</summary>
+    protected virtual string? ActionOf(ReadOnlySpan<byte> write) => null;
+
+    /// <summary>See <see cref="WarmUp"/>.</summary>
+    protected virtual void FormatSamples()
+    {
+        var change = new MemberChange { Action = MemberChange.Types.Action.Add, Id = "id" };
+        _ = ActionOf(Request.ChangeMembersFieldNumber, new ChangeMembers { Changes = { change } }.ToByteArray());
+    }
+
     private static string NameOf(int field) => Request.Descriptor.FindFieldByNumber(field)?.Name ?? "a request";
 
-    // Null for the versions of the map that only record the progress of a move.
-    private static string? ActionOf(ShardStep step) =>
-        step.Kind != ShardStep.Types.Kind.SetMap ? $"shards {step.Kind}"
-        : ShardCommand.Parse(ShardMap.Parser, step.Map.Span) is { History: [.., { Slots.Count: 0 } last] } map
-            && last.Version == map.Version ? $"shards {last}"
-        : null;
-
     // Null for a request that only reads the faults, or is malformed.
-    private static string? ActionOf(int field, ReadOnlySpan<byte> body)
+    private string? ActionOf(int field, ReadOnlySpan<byte> body)
     {
-        if (field == Request.WriteFieldNumber && ShardCommand.TryReadStep(body, out ShardStep? step, out _))
-            return ActionOf(step);
         if (field is Request.WriteFieldNumber or Request.ReadFieldNumber)
-            return KvCommandView.TryRead(body, out KvCommandView command) ? command.Operation.ToString() : null;
+            return field == Request.WriteFieldNumber ? ActionOf(body) : null;
         if (field == Request.ChangeFaultsFieldNumber && body.IsEmpty)
             return null;
         try

@@ -1,5 +1,4 @@
 using System.Globalization;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.State;
@@ -11,9 +10,7 @@ namespace Chorus.Common.Replica;
 
 /// <summary>Describes a node to those who ask for its status.</summary>
 internal sealed class StatusReport(
-    ReplicaOptions options, RaftNode node, RecordLog log, Applier applier, ReplicaPorts ports, PeerLink link,
-    ReplicaCounters counters, RemovalWatch? removal, MemberSurvey survey, LogClock time, RoundTrips trips,
-    PeerLiveness hearing)
+    ReplicaContext replica, IReplicaExtension extension, RemovalWatch? removal, RoundTrips trips, PeerLiveness hearing)
 {
     // An observer reports at least every second.
     private const long ReportPatienceMicros = 2_500_000;
@@ -21,13 +18,12 @@ internal sealed class StatusReport(
     private const string LossText =
         "its log has lost entries: it neither votes nor acknowledges until it has caught up with the cluster";
 
-    private readonly IClock _clock = ports.Clock;
-    private readonly long _startMicros = ports.Clock.MonotonicMicros;
-    private readonly IStateSize? _size = (applier.State.Machine as IMeasuredState)?.Size;
-    private readonly ShardStatus _shards = new((applier.State.Machine as IShardedState)?.Shards);
-
-    /// <summary>Sums up the topics; null if the replica stores no messages.</summary>
-    public TopicService? Topics { private get; init; }
+    private readonly ReplicaOptions _options = replica.Options;
+    private readonly RaftNode _node = replica.Node;
+    private readonly RecordLog _log = replica.Log;
+    private readonly IClock _clock = replica.Clock;
+    private readonly long _startMicros = replica.Clock.MonotonicMicros;
+    private readonly IStateSize? _size = replica.Machine.Find<IStateSize>();
 
     /// <summary>The status as of now, serialized.</summary>
     public byte[] Make() => Describe().ToByteArray();
@@ -35,64 +31,64 @@ internal sealed class StatusReport(
     /// <summary>The status as of now.</summary>
     public Status Describe()
     {
+        (Applier applier, ReplicaCounters counters) = (replica.Applier, replica.Counters);
         ulong digest = applier.Digest;
         var status = new Status
         {
-            Id = options.Id.Value,
-            ClusterId = ByteString.CopyFrom(options.ClusterId.ToByteArray()),
-            Incarnation = options.Incarnation,
+            Id = _options.Id.Value,
+            ClusterId = ByteString.CopyFrom(_options.ClusterId.ToByteArray()),
+            Incarnation = _options.Incarnation,
             Role = RoleName(),
-            Term = node.Term.Value,
-            Leader = node.Leader.IsNone ? "" : node.Leader.Value,
-            CommitIndex = node.Commit.Value,
+            Term = _node.Term.Value,
+            Leader = _node.Leader.IsNone ? "" : _node.Leader.Value,
+            CommitIndex = _node.Commit.Value,
             AppliedIndex = applier.AppliedIndex.Value,
-            LastIndex = node.LastIndex.Value,
-            DurableIndex = node.DurableIndex.Value,
+            LastIndex = _node.LastIndex.Value,
+            DurableIndex = _node.DurableIndex.Value,
             Digest = digest.ToString("x16", CultureInfo.InvariantCulture),
-            NoDigest = !applier.State.Machine.IsDigest(digest),
-            CommandVersion = applier.State.Machine.CommandVersion,
+            NoDigest = !replica.Machine.IsDigest(digest),
+            CommandVersion = replica.Machine.CommandVersion,
             Sessions = (ulong)applier.Sessions.Count,
             SessionDigest = applier.Sessions.Digest.ToString("x16", CultureInfo.InvariantCulture),
-            Durable = options.IsDurable,
-            ConfigurationIndex = node.ConfigurationIndex.Value,
-            Version = options.Version,
-            Zmq = options.Zmq,
-            Relays = options.Relays,
+            Durable = _options.IsDurable,
+            ConfigurationIndex = _node.ConfigurationIndex.Value,
+            Version = _options.Version,
+            Zmq = _options.Zmq,
+            Relays = _options.Relays,
             UptimeS = (ulong)((_clock.MonotonicMicros - _startMicros) / 1_000_000),
-            DiskFull = log.IsDiskFull,
-            TransferAddress = options.TransferAddress,
-            FeedAddress = options.FeedAddress,
-            JoinAddress = options.JoinAddress,
-            StateBase = options.StateBase,
-            Reads = options.Reads,
-            Lease = node.LeaseEndMicros > _clock.MonotonicMicros,
-            Repair = node.HasLostEntries ? LossText : removal?.Removal ?? "",
-            ClockAheadMs = time.WallAheadMicros / 1_000,
+            DiskFull = _log.IsDiskFull,
+            TransferAddress = _options.TransferAddress,
+            FeedAddress = _options.FeedAddress,
+            JoinAddress = _options.JoinAddress,
+            StateBase = _options.StateBase,
+            Reads = _options.Reads,
+            Lease = _node.LeaseEndMicros > _clock.MonotonicMicros,
+            Repair = _node.HasLostEntries ? LossText : removal?.Removal ?? "",
+            ClockAheadMs = replica.Time.WallAheadMicros / 1_000,
         };
-        status.OpenPorts.AddRange(options.OpenPorts);
-        options.AddToStatus?.Invoke(status);
-        status.Marks.AddRange(survey.Marks());
-        _shards.AddTo(status);
-        status.Topics = Topics?.Summarize() ?? ByteString.Empty;
-        if (survey.Resources is { } resources)
+        status.OpenPorts.AddRange(_options.OpenPorts);
+        _options.AddToStatus?.Invoke(status);
+        status.Marks.AddRange(replica.Survey.Marks());
+        extension.Describe(status);
+        if (replica.Survey.Resources is { } resources)
         {
             resources.Describe(status);
             status.StateBytes = (ulong)(_size?.UsedBytes ?? 0);
             status.ClusterQuotaBytes = (ulong)resources.SmallestQuota().Bytes;
             status.WritesRefused = resources.Refusal;
         }
-        foreach (Member member in node.Configuration.All)
-            status.Members.Add(Describe(member, node.Peers));
-        foreach (KeyValuePair<string, long> counter in counters.All().Concat(ports.Counters?.Invoke() ?? []))
+        foreach (Member member in _node.Configuration.All)
+            status.Members.Add(Describe(member, _node.Peers));
+        foreach (KeyValuePair<string, long> counter in counters.All().Concat(replica.Ports.Counters?.Invoke() ?? []))
             status.Counters.Add(counter.Key, (ulong)counter.Value);
         foreach ((Code code, long count) in counters.Refusals)
             status.Counters.Add($"chorus_requests_refused_{CodeText(code)}_total", (ulong)count);
         status.Durations.Add("chorus_flush_duration_seconds", counters.FlushDuration.Describe());
         status.Durations.Add("chorus_commit_duration_seconds", counters.CommitDuration.Describe());
         status.Durations.Add("chorus_request_duration_seconds", counters.RequestDuration.Describe());
-        status.Counters.Add("chorus_peer_messages_refused_total", (ulong)node.RefusedMessagesTotal);
-        status.Counters.Add("chorus_peer_messages_dropped_total", (ulong)link.DroppedTotal);
-        status.Counters.Add("chorus_client_frames_dropped_total", (ulong)ports.Clients.DroppedTotal);
+        status.Counters.Add("chorus_peer_messages_refused_total", (ulong)_node.RefusedMessagesTotal);
+        status.Counters.Add("chorus_peer_messages_dropped_total", (ulong)replica.Link.DroppedTotal);
+        status.Counters.Add("chorus_client_frames_dropped_total", (ulong)replica.Ports.Clients.DroppedTotal);
         return status;
     }
 
@@ -100,12 +96,12 @@ internal sealed class StatusReport(
     {
         var status = new MemberStatus
         {
-            Member = MemberMessage.Of(link.Locate(member)),
-            Leaving = node.Configuration.Previous is not null && !node.Configuration.Members.Contains(member),
+            Member = MemberMessage.Of(replica.Link.Locate(member)),
+            Leaving = _node.Configuration.Previous is not null && !_node.Configuration.Members.Contains(member),
         };
-        if (member.Id == options.Id)
+        if (member.Id == _options.Id)
         {
-            status.MatchIndex = node.DurableIndex.Value;
+            status.MatchIndex = _node.DurableIndex.Value;
             status.RecentlyActive = true;
         }
         foreach (PeerStatus peer in peers)
@@ -114,19 +110,19 @@ internal sealed class StatusReport(
                 continue;
             status.MatchIndex = peer.Match.Value;
             status.RecentlyActive = peer.RecentlyActive;
-            status.WaitsFor = (member.IsHeld ? null : survey.Learners?.WaitOf(member)) ?? Text(peer);
+            status.WaitsFor = (member.IsHeld ? null : replica.Survey.Learners?.WaitOf(member)) ?? Text(peer);
             status.RoundTrip = trips.Of(peer.Id)?.Describe();
         }
-        if (member.Kind == MemberKind.Observer && ports.Reports?.Find(member) is { } report)
+        if (member.Kind == MemberKind.Observer && replica.Ports.Reports?.Find(member) is { } report)
         {
             status.MatchIndex = report.DurableIndex.Value;
             status.RecentlyActive = _clock.MonotonicMicros - report.ReceivedAtMicros < ReportPatienceMicros;
         }
-        if (member is { Kind: MemberKind.Voter } && member.Id != options.Id
-            && node.Configuration.Find(options.Id) is { Kind: MemberKind.Voter })
+        if (member is { Kind: MemberKind.Voter } && member.Id != _options.Id
+            && _node.Configuration.Find(_options.Id) is { Kind: MemberKind.Voter })
             status.SilentMs = hearing.SilentMs(member.Id);
-        if (node.Role == Role.Leader)
-            AddLag(status, member.Kind == MemberKind.Observer ? node.Commit : node.LastIndex);
+        if (_node.Role == Role.Leader)
+            AddLag(status, member.Kind == MemberKind.Observer ? _node.Commit : _node.LastIndex);
         return status;
     }
 
@@ -137,8 +133,8 @@ internal sealed class StatusReport(
         PromotionWait.Answer => "does not answer",
         PromotionWait.Entries => string.Create(
             CultureInfo.InvariantCulture,
-            $"{Plural.Of(node.LastIndex.Value - peer.Match.Value, "entry")} behind, "
-                    + $"votes at {options.Raft.PromotionLagEntries}"),
+            $"{Plural.Of(_node.LastIndex.Value - peer.Match.Value, "entry")} behind, "
+                    + $"votes at {_options.Raft.PromotionLagEntries}"),
         PromotionWait.OtherChange => "another membership change is in progress",
         _ => "",
     };
@@ -151,10 +147,10 @@ internal sealed class StatusReport(
         if (match == end)
             return;
         status.LagEntries = end.Value - match.Value;
-        status.LagBytes = (ulong)log.BytesBetween(match.Next, end.Next);
+        status.LagBytes = (ulong)_log.BytesBetween(match.Next, end.Next);
         // The first entry of a cluster bears no time: of a member that lacks it, or was not heard yet, none is told.
-        long since = log.TimeAt(match.Next);
-        status.LagMs = since == 0 ? 0 : (ulong)Math.Max(1, (log.TimeAt(end) - since) / 1_000);
+        long since = _log.TimeAt(match.Next);
+        status.LagMs = since == 0 ? 0 : (ulong)Math.Max(1, (_log.TimeAt(end) - since) / 1_000);
     }
 
     // NotLeader as not_leader.
@@ -163,9 +159,9 @@ internal sealed class StatusReport(
 
     private string RoleName()
     {
-        if (node.Role == Role.Follower && node.Configuration.Find(options.Id) is { Kind: MemberKind.Learner })
+        if (_node.Role == Role.Follower && _node.Configuration.Find(_options.Id) is { Kind: MemberKind.Learner })
             return "learner";
-        return node.Role switch
+        return _node.Role switch
         {
             Role.Leader => "leader",
             Role.Candidate => "candidate",

@@ -1,5 +1,4 @@
 using System.Globalization;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Google.Protobuf;
@@ -22,7 +21,7 @@ internal sealed class MemberSurvey(
     /// <summary>Pause between two rounds of questions.</summary>
     public const long AskMicros = 5_000_000;
 
-    // The same while a disk may be full, voters verify their messages, or a learner's quota is not known.
+    // The same while a disk may be full, a removal waits, or a learner's quota is not known.
     private const long UrgentAskMicros = 250_000;
 
     private readonly Dictionary<NodeId, Said> _said = [];
@@ -39,14 +38,11 @@ internal sealed class MemberSurvey(
     /// <summary>Judges the memory quotas of learners; null if the state is not measured.</summary>
     public LearnerQuotas? Learners { get; init; }
 
-    /// <summary>Whether the state machine has topics, and this node cannot store their messages.</summary>
-    public bool LacksMessageStore { get; init; }
+    /// <summary>The commands that this node cannot carry out although its state machine knows them.</summary>
+    public UnsupportedCommands? Unsupported { get; set; }
 
-    /// <summary>Stores the messages of topics; null if this node does not.</summary>
-    public TopicService? Topics { get; init; }
-
-    /// <summary>Has voters verify their messages before a member leaves; null if this node stores none.</summary>
-    public RemovalGuard? Removals { get; init; }
+    /// <summary>Exchanges in the same requests what it must know before a member leaves.</summary>
+    public IRemovalCheck? Removals { get; set; }
 
     /// <summary>What this node answers when it is asked.</summary>
     public Status Describe(StatusRequest request)
@@ -55,15 +51,11 @@ internal sealed class MemberSurvey(
         {
             Id = options.Id.Value,
             Incarnation = options.Incarnation,
-            CommandVersion = LacksMessageStore ? CommandVersions.Topics - 1u : state.Machine.CommandVersion,
+            CommandVersion = Unsupported?.FromVersion - 1u ?? state.Machine.CommandVersion,
         };
         status.Marks.AddRange(Marks());
         Resources?.Describe(status);
-        // A leader of 0.3.0 takes any summary for missing messages.
-        if (!request.VerifyFiles.IsEmpty && ShardCommand.Parse(VerifyFiles.Parser, request.VerifyFiles.Span) is { } one)
-            status.Topics = new TopicSummary { Verified = Topics?.Verify(one) }.ToByteString();
-        else if (Topics?.MissingBytes is > 0 and ulong missing)
-            status.Topics = new TopicSummary { MissingBytes = missing }.ToByteString();
+        Removals?.Answer(request, status);
         return status;
     }
 
@@ -93,11 +85,10 @@ internal sealed class MemberSurvey(
         foreach (Member member in Others())
         {
             StatusRequest question = Resources?.Request() ?? new StatusRequest();
-            VerifyFiles? verify = Removals?.RequestFor(member.Id);
-            question.VerifyFiles = verify?.ToByteString() ?? ByteString.Empty;
+            Action<Status>? answered = Removals?.Ask(member.Id, question);
             forwarding.Ask(
                 member.Id, PeerMessageType.ForwardedRequest, new Request { Status = question }.ToByteArray(),
-                answer => Take(member, verify, answer));
+                answer => Take(member, answered, answer));
         }
     }
 
@@ -111,9 +102,9 @@ internal sealed class MemberSurvey(
         (message, cure) = ("", "");
         if (version == 0)
             return Code.Ok;
-        if (LacksMessageStore && version == CommandVersions.Topics)
+        if (version >= Unsupported?.FromVersion)
         {
-            (message, cure) = ("this server stores no messages", "Use Kvstore for topics");
+            (message, cure) = (Unsupported.Message, Unsupported.Cure);
             return Code.Refused;
         }
         foreach (Member member in Others())
@@ -148,7 +139,7 @@ internal sealed class MemberSurvey(
     private IEnumerable<Member> Others() =>
         node.Configuration.All.Where(member => member.Id != options.Id && member.Kind != MemberKind.Observer);
 
-    private void Take(Member member, VerifyFiles? verify, ReadOnlySpan<byte> answer)
+    private void Take(Member member, Action<Status>? answered, ReadOnlySpan<byte> answer)
     {
         if (answer.IsEmpty || !TryRead(answer, out Status? said))
             return;
@@ -163,8 +154,7 @@ internal sealed class MemberSurvey(
             return;
         _said[member.Id] = new Said(said.Incarnation, said.CommandVersion);
         Resources?.Take(member.Id, said);
-        if (verify is not null)
-            Removals!.Take(member.Id, verify, ShardCommand.Parse(TopicSummary.Parser, said.Topics.Span)?.Verified);
+        answered?.Invoke(said);
         Learners?.Take(member.Id, said.Incarnation, said.MemoryQuotaBytes);
         Compare(member.Id, said);
     }

@@ -19,37 +19,30 @@ internal sealed class SnapshotCoordinator
     private readonly ILogger _logger;
     private readonly SnapshotStore _store;
     private readonly LogRetention _retention;
+    private readonly ISnapshotFiles? _files;
     private long _lookAt;
 
     /// <summary>Makes it idle.</summary>
-    /// <param name="options">Who this node is, and when it takes snapshots.</param>
-    /// <param name="ports">What it speaks to the world through; that of snapshots among them.</param>
-    /// <param name="node">The core.</param>
-    /// <param name="log">Its log.</param>
-    /// <param name="link">Holds messages back that read the log.</param>
-    /// <param name="applier">Applies, and copies the state between two commands.</param>
+    /// <param name="replica">Has a port for snapshots.</param>
+    /// <param name="files">What snapshots describe and do not contain; null: nothing.</param>
     /// <param name="isTermDurable">Whether the disk knows the node's term.</param>
-    /// <param name="counters">Counts.</param>
-    /// <param name="logger">Hears what happens.</param>
-    /// <param name="topics">Stores the messages that snapshots describe; null: there are none.</param>
-    public SnapshotCoordinator(
-        ReplicaOptions options, ReplicaPorts ports, RaftNode node, RecordLog log, PeerLink link, Applier applier,
-        Func<bool> isTermDurable, ReplicaCounters counters, ILogger logger, TopicService? topics = null)
+    public SnapshotCoordinator(ReplicaContext replica, ISnapshotFiles? files, Func<bool> isTermDurable)
     {
-        options.Snapshots.Validate();
-        (_options, _node, _log, _link, _counters, _logger) = (options, node, log, link, counters, logger);
-        SnapshotPort port = ports.Snapshots!;
-        Taker = new SnapshotTaker(options, port, node, log, applier.State, isTermDurable, counters, logger)
+        (_options, _node, _log, _link) = (replica.Options, replica.Node, replica.Log, replica.Link);
+        (_counters, _logger, _files) = (replica.Counters, replica.Logger, files);
+        _options.Snapshots.Validate();
+        SnapshotPort port = replica.Ports.Snapshots!;
+        Taker = new SnapshotTaker(_options, port, _node, _log, replica.Applier.State, isTermDurable, _counters, _logger)
         {
-            Topics = topics,
+            Files = files,
         };
-        applier.Snapshots = Taker;
+        replica.Applier.Snapshots = Taker;
         _store = port.Store;
-        _retention = new LogRetention(log, options.Snapshots.KeepBytes, port.LowestPinned, ports.Reports);
-        if (options.Snapshots.YieldsToFullDisk)
-            Pressure = new DiskPressure(log, _store);
-        if (ports.Fetch is { } fetch)
-            Fetch = new SnapshotFetch(options, port, node, fetch, isTermDurable, logger, topics);
+        _retention = new LogRetention(_log, _options.Snapshots.KeepBytes, port.LowestPinned, replica.Ports.Reports);
+        if (_options.Snapshots.YieldsToFullDisk)
+            Pressure = new DiskPressure(_log, _store);
+        if (replica.Ports.Fetch is { } fetch)
+            Fetch = new SnapshotFetch(_options, port, _node, fetch, isTermDurable, _logger, files);
     }
 
     /// <summary>Takes snapshots.</summary>
@@ -79,14 +72,14 @@ internal sealed class SnapshotCoordinator
     {
         if (Pressure is { } pressure)
         {
-            if (pressure.Look(nowMicros, applied, Taker, Taker.Topics?.ReservedBytes ?? 0)
+            if (pressure.Look(nowMicros, applied, Taker, _files?.ReservedBytes ?? 0)
                 && pressure.KeepBytes is not null)
                 _lookAt = nowMicros;
-            Taker.Topics?.IsLogShrinking = pressure.IsReclaiming;
+            _files?.IsLogShrinking = pressure.IsReclaiming;
             Taker.IsUrgent = pressure.WantsSnapshot;
             (_retention.RoomBytes, _retention.OverridesNeeds) = (pressure.KeepBytes, pressure.IsCritical);
         }
-        Taker.Topics?.IsLogFull = _log.IsDiskFull;
+        _files?.IsLogFull = _log.IsDiskFull;
         Taker.Work(nowMicros, applied, isCatchingUp);
         if (!CutLog(nowMicros, logMicros, applied))
             return false;
@@ -108,7 +101,7 @@ internal sealed class SnapshotCoordinator
             return false;
         _lookAt = nowMicros + LookMicros;
         LogIndex safe = _store.SafeIndex;
-        if (safe < _log.FirstIndex || Taker.Topics is { NeedsLog: true })
+        if (safe < _log.FirstIndex || _files is { NeedsLog: true })
             return false;
         LogIndex settled = LogIndex.Min(applied, LogIndex.Min(_node.Commit, _node.DurableIndex));
         return _retention.Work(

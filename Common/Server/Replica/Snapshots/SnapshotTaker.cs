@@ -87,8 +87,8 @@ internal sealed class SnapshotTaker
     /// <summary>The applying thread's part.</summary>
     public SnapshotStep Step { get; }
 
-    /// <summary>Stores the messages that a snapshot describes; null: there are none.</summary>
-    public TopicService? Topics { get; init; }
+    /// <summary>What a snapshot describes and does not contain; null: nothing.</summary>
+    public ISnapshotFiles? Files { get; init; }
 
     /// <summary>Monotonic time at which <see cref="Work"/> has something to do; far away while nothing is
     /// due.</summary>
@@ -342,7 +342,7 @@ internal sealed class SnapshotTaker
                 return true;
             }
         }
-        if (!Step.IsComplete || Topics?.IsFlushed(Step.Index) == false)
+        if (!Step.IsComplete || Files?.IsFlushed(Step.Index) == false)
             return true;
         _stage = Stage.Finishing;
         _job.Finish(Step.Digest, _port.Store.Kept);

@@ -67,7 +67,7 @@ internal static class Retention
     public static bool IsFull(Topic topic) => topic.Settings.UntilConsumed && IsAtLimit(topic);
 
     /// <summary>Whether the rules of version 3 would keep much less than new settings allow.</summary>
-    /// <param name="state">The state, which follows those rules.</param>
+    /// <param name="state">The state.</param>
     /// <param name="step">Any step.</param>
     /// <param name="comingBytes">The most that may be published before the step is applied.</param>
     public static RulesNeed NeedOf(TopicState state, TopicStep step, long comingBytes)
@@ -76,7 +76,8 @@ internal static class Retention
         bool isChange = step.Kind == Kind.Create ? topic is null
             : step is { Kind: Kind.Set, Settings: { HasBytes: true } or { HasUntilConsumed: true } };
         TopicSettings before = topic?.Settings ?? TopicState.Defaults;
-        if (!isChange || TopicState.Merge(before, step.Settings) is not { Bytes: > 0, UntilConsumed: false } after)
+        if (!isChange || state.KeepsOldestExtents
+            || TopicState.Merge(before, step.Settings) is not { Bytes: > 0, UntilConsumed: false } after)
             return RulesNeed.None;
         if (step.Kind == Kind.Create)
             return IsCoarse(after) ? RulesNeed.Useful : RulesNeed.None;

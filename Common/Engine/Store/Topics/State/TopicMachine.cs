@@ -8,25 +8,6 @@ using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
 namespace Chorus.Common.KeyValue;
 
-/// <summary>A state machine that may have topics.</summary>
-internal interface ITopicState
-{
-    /// <summary>Its topics; null if it cannot have any.</summary>
-    TopicState? Topics { get; }
-
-    /// <summary>Whether <see cref="TopicCommand.NewRules"/> should come before a valid command.</summary>
-    /// <param name="command">The command.</param>
-    /// <param name="comingBytes">The most that the entries which are not applied yet may publish.</param>
-    RulesNeed NeedOf(ReadOnlySpan<byte> command, long comingBytes)
-    {
-        var read = new StoreCommand(command);
-        if (Topics is not { KeepsOldestExtents: false } state || !TopicCommand.HasSettings(read))
-            return RulesNeed.None;
-        lock (state.Lock)
-            return Retention.NeedOf(state, read.ReadTopicSteps()!.Steps[0], comingBytes);
-    }
-}
-
 /// <summary>The part of a store that describes topics and their consumers.</summary>
 /// <param name="keys">Applies the other half of a transaction.</param>
 /// <param name="slots">Says which topics this group serves.</param>

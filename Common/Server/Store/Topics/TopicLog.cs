@@ -1,7 +1,7 @@
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>What a replica logs about the files of topics.</summary>
 #pragma warning disable SYSLIB1015 // the node is a field of every event; the line shows it already, before the message

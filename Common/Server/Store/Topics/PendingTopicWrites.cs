@@ -1,7 +1,7 @@
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>
 /// The commands for topics that this node has appended as leader, and that the applied state may not show yet. Used by

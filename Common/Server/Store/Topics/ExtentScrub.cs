@@ -1,7 +1,8 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>
 /// Looks for damage that no read has met. It compares the lengths of some files each second, and reads all files from

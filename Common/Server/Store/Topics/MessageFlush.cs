@@ -1,7 +1,7 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>
 /// Flushes the message files, and keeps the list of what is durable (<see cref="HeldFile"/>). Each file is a job of its

@@ -1,8 +1,9 @@
 using Chorus.Common.Log;
+using Chorus.Common.Replica;
 using Chorus.Common.Storage;
 using Chorus.Common.Transfer;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>What a replica needs to store and serve the messages of topics.</summary>
 internal sealed record TopicPort
@@ -21,6 +22,9 @@ internal sealed record TopicPort
     /// restored. Called on the executor of snapshots. Null: files are not rebuilt from the log.
     /// </summary>
     public Func<bool, IStateMachine?>? MakeState { get; init; }
+
+    /// <summary>Whether a leader adopts newer rules of retention before the older ones would do harm.</summary>
+    public bool AdoptsRulesEarly { get; init; } = true;
 
     /// <summary>Closed by the owner when <see cref="Executor"/> has ended.</summary>
     public OpenFiles Files { get; init; } = new();

@@ -1,12 +1,13 @@
 using System.Buffers;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
+using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>Writes extents again from the node's own log, when no other node has sent them.</summary>
 /// <remarks>
@@ -117,7 +118,7 @@ internal sealed class ExtentReplay(
                 return null;
             RestoredState? restored =
                 start is null ? null : StateRestoring.Restore(machine, source.Snapshots.Store, start);
-            ((ITopicState)machine).Topics!.Sink = this;
+            machine.Find<TopicMachine>()!.State.Sink = this;
             return new ReplicatedState(machine, null, restored);
         }
         catch (Exception error) when (error is LogCorruptionException or IOException)
@@ -132,7 +133,7 @@ internal sealed class ExtentReplay(
         RecordLog log = source.Log;
         if (_copy is not { } copy || _next > _last || _next < log.FirstIndex || log.TimeAt(_next) > _lastMicros)
             End();
-        else if (Fits((copy.Machine as IMeasuredState)?.Size?.UsedBytes ?? 0))
+        else if (Fits(copy.Machine.Find<IStateSize>()?.UsedBytes ?? 0))
         {
             LogIndex from = _next;
             byte[] records = log.Read(from, log.Fit(from, _last.Next, StepBytes, out _), out _next).ToArray();

@@ -2,9 +2,10 @@ using System.Buffers;
 using Chorus.Common.Feed;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 using Google.Protobuf;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>
 /// Watches at the client port, for CURVE keys with a prefix limit: the feed cannot check a subscription, and its

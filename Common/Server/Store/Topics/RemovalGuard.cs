@@ -1,8 +1,10 @@
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 using Chorus.Raft;
+using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>
 /// A member that leaves may hold the last good copy of a message. So a leader lets it go only after the remaining
@@ -13,7 +15,7 @@ namespace Chorus.Common.Replica;
 /// replacement that adds a copy.
 /// </remarks>
 internal sealed class RemovalGuard(
-    ReplicaOptions options, RaftNode node, TopicService topics, IClock clock, ILogger logger)
+    ReplicaOptions options, RaftNode node, TopicService topics, IClock clock, ILogger logger) : IRemovalCheck
 {
     // A voter whose report has not changed for so long is not waited for.
     private const long StallMicros = 10_000_000;
@@ -30,28 +32,30 @@ internal sealed class RemovalGuard(
     private long _beganAtMicros;
     private long _lookAtMicros;
 
-    /// <summary>Whether voters are verifying, so that their reports are needed often.</summary>
+    /// <inheritdoc/>
     public bool IsActive => _request is not null;
 
-    /// <summary>What a member is asked to verify; null: nothing.</summary>
-    public VerifyFiles? RequestFor(NodeId member) => _voters.ContainsKey(member) ? _request : null;
-
-    /// <summary>Takes a voter's response to <see cref="RequestFor"/>.</summary>
-    /// <param name="member">The voter.</param>
-    /// <param name="asked">What it was asked.</param>
-    /// <param name="report">Null if it cannot verify, as 0.3.0 cannot.</param>
-    public void Take(NodeId member, VerifyFiles asked, FilesVerified? report)
+    /// <inheritdoc/>
+    public Action<Status>? Ask(NodeId member, StatusRequest question)
     {
-        report ??= new FilesVerified { BytesLeft = 1, Stuck = true };
-        if (asked.Equals(_request) && _voters.TryGetValue(member, out var known) && !report.Equals(known.Report))
-            _voters[member] = (report, clock.MonotonicMicros);
+        if (_request is not { } request || !_voters.ContainsKey(member))
+            return null;
+        question.VerifyFiles = request.ToByteString();
+        return answer => Take(member, request, ShardCommand.Parse(TopicSummary.Parser, answer.Topics.Span)?.Verified);
     }
 
-    /// <summary>Decides on a valid change of members.</summary>
-    /// <param name="next">The configuration that it makes.</param>
-    /// <param name="again">Repeats the request later.</param>
-    /// <param name="refuse">Answers it.</param>
-    /// <returns>Whether it may be made now; if not, one of the two is called.</returns>
+    /// <inheritdoc/>
+    public void Answer(StatusRequest question, Status answer)
+    {
+        // A leader of 0.3.0 takes any summary for missing messages.
+        if (!question.VerifyFiles.IsEmpty
+            && ShardCommand.Parse(VerifyFiles.Parser, question.VerifyFiles.Span) is { } request)
+            answer.Topics = new TopicSummary { Verified = topics.Verify(request) }.ToByteString();
+        else if (topics.MissingBytes is > 0 and ulong missing)
+            answer.Topics = new TopicSummary { MissingBytes = missing }.ToByteString();
+    }
+
+    /// <inheritdoc/>
     public bool Allows(Configuration next, Action again, Action<OperatorAnswer> refuse)
     {
         NodeId[] leaving =
@@ -63,7 +67,7 @@ internal sealed class RemovalGuard(
         if (leaving.Length == 0 || !topics.HasMessages || TopicMutants.RemovedWithoutVerifying)
             return true;
         NodeId[] voters = [.. next.Voters];
-        Ask(voters);
+        Begin(voters);
         int whole = voters.Count(voter => _voters[voter].Report is { BytesLeft: 0 });
         NodeId[] busy = [.. voters.Where(IsBusy)];
         string risk = $"{string.Join(", ", leaving)} may hold the last copy of messages";
@@ -90,7 +94,7 @@ internal sealed class RemovalGuard(
         return false;
     }
 
-    /// <summary>Once a round of the loop.</summary>
+    /// <inheritdoc/>
     public void Work()
     {
         if ((_request is null && _held.Count == 0) || clock.MonotonicMicros < _lookAtMicros)
@@ -111,7 +115,15 @@ internal sealed class RemovalGuard(
             again();
     }
 
-    private void Ask(NodeId[] voters)
+    // The report is null if the voter cannot verify, as 0.3.0 cannot.
+    private void Take(NodeId member, VerifyFiles asked, FilesVerified? report)
+    {
+        report ??= new FilesVerified { BytesLeft = 1, Stuck = true };
+        if (asked.Equals(_request) && _voters.TryGetValue(member, out var known) && !report.Equals(known.Report))
+            _voters[member] = (report, clock.MonotonicMicros);
+    }
+
+    private void Begin(NodeId[] voters)
     {
         long now = clock.MonotonicMicros;
         if (_request is null || node.Term != _term)

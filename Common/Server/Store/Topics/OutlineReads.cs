@@ -1,7 +1,7 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>
 /// Reads the outlines that <see cref="TrimPlanner"/> asks for, one file at a time. Needs the lock of the state.

@@ -1,6 +1,6 @@
 using Chorus.Common.KeyValue;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>
 /// The newest batches of all partitions: they wait here for the disk, and stay for readers until their memory is

@@ -1,10 +1,7 @@
-using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Feed;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
-using Chorus.Common.Snapshots;
 using Chorus.Common.State;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
@@ -12,258 +9,131 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Replica;
 
 /// <summary>
-/// One replica: drains its sockets, steps the core, hands one batch to the disk, sends, applies, answers. Called by one
-/// owner, a thread in production and the simulator's event loop in tests; no call blocks.
+/// The loop of a replica: drains its sockets, steps the core, hands one batch to the disk, sends, applies, answers. It
+/// leaves the meaning of commands to the state machine and to an <see cref="IReplicaExtension"/>.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class Replica
+internal sealed class ReplicaLoop
 {
     private const long IntroduceMicros = 1_000_000;
 
     private readonly ReplicaOptions _options;
-    private readonly RecordLog _log;
-    private readonly IPeerTransport _peers;
-    private readonly IClock _clock;
-    private readonly LogClock _time;
-    private readonly ReplicaTelemetry _telemetry;
-    private readonly BatchWait _batch;
-    private readonly ILogger _logger;
-    private readonly EventLines _lines;
     private readonly ReplicaPorts _ports;
-    private readonly LogView? _view;
-    private readonly FeedPublisher? _feed;
+    private readonly IClock _clock;
+    private readonly ILogger _logger;
+    private readonly ReplicaCounters _counters;
     private readonly RaftNode _node;
+    private readonly RecordLog _log;
+    private readonly LogClock _time;
     private readonly PeerLink _link;
+    private readonly Applier _applier;
+    private readonly Responder _responder;
+    private readonly ReplicaContext _context;
+    private readonly IReplicaExtension _extension;
+    private readonly ReplicaTelemetry _telemetry;
+    private readonly EventLines _lines;
+    private readonly BatchWait _batch;
+    private readonly TickSchedule _ticks;
+    private readonly FeedPublisher? _feed;
     private readonly PeerIntake _intake;
     private readonly StartKeeper _starts;
     private readonly PeerLiveness _liveness;
-    private readonly Applier _applier;
-    private readonly OutcomeNotes _outcomes;
-    private readonly DueCommands _due;
-    private readonly ClientRequestHandler _requests;
     private readonly MembershipChangeHandler _membership;
-    private readonly Forwarding _forwarding;
     private readonly LeadershipTransferHandler _leadershipTransfers;
     private readonly OperatorRequestHandler _operators;
-    private readonly MemberSurvey _survey;
-    private readonly MemoryQuota? _quota;
-    private readonly FullDiskPolicy? _disks;
     private readonly JoinRequestHandler _joins;
     private readonly AddressUpdater _addresses;
-    private readonly Responder _responder;
+    private readonly DueCommands _due;
+    private readonly MemoryQuota? _quota;
+    private readonly FullDiskPolicy? _disks;
+    private readonly WriteRequests _writes;
+    private readonly ClientRequestHandler _requests;
     private readonly CatchUp? _catchUp;
     private readonly RemovalWatch? _removal;
-    private readonly SnapshotCoordinator? _snapshots;
     private readonly Queue<(long HardStates, HardState State)> _hardStateTerms = new();
-    private readonly TickSchedule _ticks;
     private Rejoin? _rejoin;
     private long _introduceAt;
 
-    /// <summary>Puts a replica together from its ports.</summary>
-    /// <param name="options">Who it is.</param>
-    /// <param name="log">Its log, just recovered.</param>
-    /// <param name="stateMachine">
-    /// What is replicated; the log is applied to it from behind its <see cref="IStateMachine.RestoredIndex"/>, or
-    /// from where <see cref="StateRestoring"/> has brought it.
-    /// </param>
-    /// <param name="ports">What it speaks to the world through.</param>
-    /// <param name="logger">Where lines go.</param>
-    public Replica(
-        ReplicaOptions options, RecordLog log, IStateMachine stateMachine, ReplicaPorts ports, ILogger logger)
+    /// <summary>Adds the handlers of peers, members and clients to a context.</summary>
+    public ReplicaLoop(ReplicaContext context, IReplicaExtension extension)
     {
-        (IPeerTransport peers, IClientTransport clients, IClock clock) = (ports.Peers, ports.Clients, ports.Clock);
-        _options = options;
-        _log = log;
-        _peers = peers;
-        _clock = clock;
-        _logger = logger;
-        _lines = new EventLines(options.Id, clock, logger);
-        _ports = ports;
-        _view = ports.View;
-        var times = new WriteTimes(clock);
-        _batch = new BatchWait(options.BatchWaitMicros);
-        Counters = new ReplicaCounters { WriteTimes = times };
-        _time = new LogClock(options.Id, clock, log, logger);
-        RecoveredState recovered = Recover(options, log, ports.Snapshots, out long hardStates);
-        RaftOptions raft = options.Raft with { LeaseMicros = LeaseLength.Micros(options, TickSchedule.LateTicksMax) };
-        _node = new RaftNode(options.Id, options.Incarnation, recovered, raft, log, options.Seed);
-        _telemetry = new ReplicaTelemetry(_node, Counters, times, clock);
-        log.MeasureBy(() => clock.MonotonicMicros);
-        _link = new PeerLink(peers, options, log);
-        _link.HardStateQueued(hardStates);
+        (_context, _extension, _feed) = (context, extension, extension.Feed);
+        (_options, _ports, _clock, _logger) = (context.Options, context.Ports, context.Clock, context.Logger);
+        (_node, _log, _time, _link) = (context.Node, context.Log, context.Time, context.Link);
+        (_applier, _responder, _counters) = (context.Applier, context.Responder, context.Counters);
+        _telemetry = new ReplicaTelemetry(_node, _counters, _counters.WriteTimes!, _clock);
+        _lines = new EventLines(_options.Id, _clock, _logger);
+        _batch = new BatchWait(_options.BatchWaitMicros);
+        _log.MeasureBy(() => _clock.MonotonicMicros);
         UseConfiguration();
-        Processes = new ProcessGate(log.DurableStarts?.Heard ?? []);
-        _starts = new StartKeeper(log, _link, Processes);
-        _rejoin = options.IsRestored ? new Rejoin(options, _node, log, _link, _starts, logger) : null;
-        _responder = new Responder(clients, Counters);
-        var state = new ReplicatedState(stateMachine, clock, ports.Snapshots?.Store.Restored);
-        var changes = new PendingChanges();
-        var reads = new PendingReads(_responder, stateMachine, Counters, recovered.HardState.Commit);
-        reads.Clock = new ReadClock(log, _time);
-        var writes = new PendingWrites(_responder);
-        var proposals = new Proposals(_node, log, writes, _responder, Counters);
-        Filter = new DuplicateFilter(options, _node, log, proposals, _responder, _time);
-        _applier = Applier.Create(
-            ports.Apply, log, state, writes, reads, changes, Filter, _responder, Counters, clock);
-        _outcomes = new OutcomeNotes(_node, log, proposals, clock, _time, state.RestoredIndex);
-        _applier.Outcomes = _outcomes;
-        if (options.SessionProofs is { } proofs)
-            _applier.ProveSession = (opened, session) => proofs.AddTo(opened, options.ClusterId, session);
-        _applier.Due = _due = new DueCommands(_node, log, proposals, stateMachine, clock, _time);
-        ClientWatchers? watchers = ports.Feed is null ? null : new(ports.Feed, clients, _responder, clock);
-        _feed = watchers is null ? null : new FeedPublisher(watchers, options.ClusterId, _outcomes.Recent)
+
+        Processes = new ProcessGate(_log.DurableStarts?.Heard ?? []);
+        _starts = new StartKeeper(_log, _link, Processes);
+        _rejoin = _options.IsRestored ? new Rejoin(_options, _node, _log, _link, _starts, _logger) : null;
+        _intake = new PeerIntake(_options, Processes, _link, context.Forwarding, _counters, _logger);
+        _liveness = new PeerLiveness(_clock);
+        if (_ports.Snapshots is not null)
+            Snapshots = new SnapshotCoordinator(context, extension.Files, () => _hardStateTerms.Count == 0);
+        if (_ports.Fetch is { } fetch)
         {
-            Groups = () => (stateMachine as KeyValue.IShardedState)?.Shards?.Table?.Layout.Groups,
-        };
-        IStateSize? size = (stateMachine as IMeasuredState)?.Size;
-        if (ports.Topics is { } topicPort && (stateMachine as ITopicState)?.Topics is { } topics)
-        {
-            ReplaySource? replay = ports.Snapshots is { } snapshots && topicPort.MakeState is { } make
-                ? new(log, snapshots, size, make)
-                : null;
-            Topics = new TopicService(options, topicPort, topics, _node, _link, _responder, replay, clock, logger)
-            {
-                LogBytes = () => log.BytesBetween(log.FirstIndex, log.LastIndex.Next),
-            };
+            _removal = new RemovalWatch(_options.Id, _options.Incarnation, _options.ClusterId, fetch, _logger);
+            _catchUp = new CatchUp(_options, _node, _log, _link, fetch, Snapshots?.Fetch, _counters, _logger);
         }
-        if (ports.Snapshots is not null)
-        {
-            _snapshots = new SnapshotCoordinator(
-                options, ports, _node, log, _link, _applier, () => _hardStateTerms.Count == 0, Counters, logger,
-                Topics);
-        }
-        _membership = new MembershipChangeHandler(options, _node, changes, _link.PeerAddressOf, logger);
-        _forwarding = new Forwarding(_node, _link, clock);
-        _leadershipTransfers = new LeadershipTransferHandler(options, _node, clock);
-        var voters = new VoterResources(options.Id, size is null ? 0 : options.MemoryQuotaBytes, _node, clock);
-        _survey = new MemberSurvey(options, _node, state, _forwarding, clock, logger)
-        {
-            Resources = voters,
-            Learners = size is null ? null : new LearnerQuotas(_node, _applier, size, voters, logger),
-            Topics = Topics,
-            Removals = Topics is null ? null : new RemovalGuard(options, _node, Topics, clock, logger),
-            LacksMessageStore = Topics is null && stateMachine is ITopicState { Topics: not null },
-        };
-        if (size is not null)
-            _quota = new MemoryQuota(_node, log, size, ports.Apply is null, voters, _responder, Counters, logger);
-        (proposals.Quota, proposals.Topics) = (_quota, Topics);
-        if ((stateMachine as IShardedState)?.Shards is { } shards)
-            proposals.Gate = new ShardGate(options.ClusterId, _node, _applier, shards, _responder);
-        if (options.HasFullDiskPolicy)
-        {
-            proposals.Disks = _disks = new FullDiskPolicy(
-                options, _node, log, voters, _snapshots?.Pressure, _leadershipTransfers, proposals, _responder, _time,
-                Counters, logger);
-        }
+
+        (context.Survey.Removals, context.Survey.Unsupported) = (extension.Removals, extension.Unsupported);
+        _membership = new MembershipChangeHandler(_options, _node, _applier.Changes, _link.PeerAddressOf, _logger);
+        _leadershipTransfers = new LeadershipTransferHandler(_options, _node, _clock);
         _operators = new OperatorRequestHandler(
-            _node, _membership, _leadershipTransfers, _forwarding, _survey, _link, ports.Faults);
-        _liveness = new PeerLiveness(clock);
-        if (ports.Fetch is { } asking)
-            _removal = new RemovalWatch(options.Id, options.Incarnation, options.ClusterId, asking, logger);
-        var report = new StatusReport(
-            options, _node, log, _applier, ports, _link, Counters, _removal, _survey, _time, _telemetry.Trips,
-            _liveness)
-        {
-            Topics = Topics,
-        };
-        if (ports.Shown is { } shown)
-            _telemetry.Status = new StatusPublisher(shown, options.Id, _node, log, _applier, report, Counters, clock);
-        _requests = new ClientRequestHandler(
-            options, _node, proposals, Filter, stateMachine, clients, _responder, _applier, _operators, _survey, report,
-            _link, clock, _time, Counters, logger)
-        {
-            Watchers = watchers,
-            Topics = Topics,
-        };
+            _node, _membership, _leadershipTransfers, context.Forwarding, context.Survey, _link, _ports.Faults);
         _joins = new JoinRequestHandler(
-            options, _node, ports.Joins, _forwarding, _membership, _link, new AccessLog(logger, clock));
-        _addresses = new AddressUpdater(options, _node, _membership, _forwarding, _link, logger);
-        _intake = new PeerIntake(options, Processes, _link, _forwarding, Counters, logger);
-        if (ports.Fetch is { } fetch)
-            _catchUp = new CatchUp(options, _node, log, _link, fetch, _snapshots?.Fetch, Counters, logger);
-        _ticks = new TickSchedule(options, clock.MonotonicMicros);
+            _options, _node, _ports.Joins, context.Forwarding, _membership, _link, new AccessLog(_logger, _clock));
+        _addresses = new AddressUpdater(_options, _node, _membership, context.Forwarding, _link, _logger);
+
+        (_quota, _disks) = LimitWrites();
+        _applier.Due = _due = new DueCommands(context, extension);
+        var report = new StatusReport(context, extension, _removal, _telemetry.Trips, _liveness);
+        if (_ports.Shown is { } shown)
+            _telemetry.Status = new(shown, _options.Id, _node, _log, _applier, report, _counters, _clock);
+        _writes = new WriteRequests(context, extension);
+        _requests = new ClientRequestHandler(context, extension, _writes, _operators, report);
+
+        _ticks = new TickSchedule(_options, _clock.MonotonicMicros);
         _log.Flush();
-        foreach (string note in log.RecoveryNotes)
-            logger.RecoveryNote(options.Id, note);
-        logger.Starting(options.Id, options.ClusterId, options.Incarnation, log.LastIndex, recovered.HardState.Term);
+        foreach (string note in _log.RecoveryNotes)
+            _logger.RecoveryNote(_options.Id, note);
+        _logger.Starting(_options.Id, _options.ClusterId, _options.Incarnation, _log.LastIndex, _node.Term);
     }
 
-    /// <summary>The core, for looking at.</summary>
-    public RaftNode Node => _node;
-
-    /// <summary>Last index applied to the state machine.</summary>
-    public LogIndex AppliedIndex => _applier.AppliedIndex;
-
-    /// <summary>Sessions of clients at <see cref="AppliedIndex"/>, and their digest.</summary>
-    public (int Count, ulong Digest) Sessions => _applier.Sessions;
-
-    /// <summary>What a leader lets commands of sessions in by, for looking at.</summary>
-    internal DuplicateFilter Filter { get; }
+    /// <summary>Takes, fetches and installs snapshots; null if there are none.</summary>
+    public SnapshotCoordinator? Snapshots { get; }
 
     /// <summary>Which processes it lets speak for the members, for looking at.</summary>
-    internal ProcessGate Processes { get; }
-
-    /// <summary>Number of this process in its messages, for looking at.</summary>
-    internal ulong ProcessNumber => _link.Process;
+    public ProcessGate Processes { get; }
 
     /// <summary>Whether it was restored from a copy and takes no part yet, for looking at.</summary>
-    internal bool IsRejoining => _rejoin is not null;
+    public bool IsRejoining => _rejoin is not null;
 
     /// <summary>Whether entries wait for others to join their batch, for looking at.</summary>
-    internal bool HoldsBatch => _batch.IsHolding;
+    public bool HoldsBatch => _batch.IsHolding;
 
-    /// <summary>What has been counted.</summary>
-    public ReplicaCounters Counters { get; }
-
-    /// <summary>
-    /// When <see cref="DoWork"/> wants to be called again even if nothing arrives, on the monotonic clock; in the past
-    /// when work is left over.
-    /// </summary>
+    /// <summary>When the next round is due even if nothing arrives, on the monotonic clock.</summary>
     public long NextWorkMicros { get; private set; }
 
-    /// <summary>
-    /// A node that is to stop hands its leadership over first, if it has one and somebody can take it: so nobody waits
-    /// for an election. Go on with <see cref="DoWork"/> while <see cref="IsHandingOver"/>.
-    /// </summary>
+    /// <summary>Whether a transfer of the leadership is under way, or writes wait for its end.</summary>
+    public bool IsHandingOver => _leadershipTransfers.IsUnderWay || _writes.HoldsWrites;
+
+    private LogIndex AppliedIndex => _applier.AppliedIndex;
+
+    /// <summary>Hands the leadership over, if this node has it and another can take it.</summary>
     public void BeginHandOver() => _leadershipTransfers.Begin(NodeId.None, _ => { });
 
-    /// <summary>Whether a transfer of the leadership is under way, or writes wait for its end.</summary>
-    public bool IsHandingOver => _leadershipTransfers.IsUnderWay || _requests.HoldsWrites;
-
-    /// <summary>
-    /// A snapshot of another member that has become durable and stands for more than this node has: the owner ends this
-    /// replica, and makes another one from what is in the directory now. Null as long as there is none.
-    /// </summary>
-    public SnapshotInfo? Installed => _snapshots?.Fetch?.Installed;
-
-    /// <summary>What restores the state of that snapshot already; the caller's. Null: nothing does.</summary>
-    public StateInstallation? TakeInstallation() => _snapshots?.Fetch?.TakeInstallation();
-
-    /// <summary>Takes a new snapshot in place of one whose file was lost.</summary>
-    internal void ReplaceSnapshot(FileLoss loss) => _snapshots?.Taker.Replace(loss);
-
     /// <summary>Queues what was heard from peers for the disk, after the last round.</summary>
-    internal void SaveHeardStarts() => _starts.Finish(_clock.MonotonicMicros);
+    public void SaveHeardStarts() => _starts.Finish(_clock.MonotonicMicros);
 
-    /// <summary>Which slots this replica serves; null unless the store is sharded.</summary>
-    internal ShardTable? Shards => (_applier.State.Machine as IShardedState)?.Shards?.Table;
-
-    /// <summary>Stores and serves the messages of topics; null if this replica does not.</summary>
-    internal TopicService? Topics { get; }
-
-    /// <summary>Where clients reach a member; empty if that is not known.</summary>
-    internal string ClientAddressOf(NodeId member) => _link.ClientAddressOf(member);
-
-    /// <summary>One round of the loop.</summary>
-    /// <returns>Whether anything was done.</returns>
-    /// <exception cref="ReplicaStoppedException">
-    /// The disk failed, or another process speaks for this member; the node must stop.
-    /// </exception>
-    /// <exception cref="LogCorruptionException">The log is not what it must be; the node must stop.</exception>
+    /// <summary>One round; returns whether anything was done.</summary>
     public bool DoWork()
     {
         bool worked = StepConsensus(out bool peersLeft);
-        if (Installed is not null)
+        if (Snapshots?.Fetch?.Installed is not null)
             return true;
         bool served = TakeRequests(out bool clientsLeft);
         Replicate();
@@ -275,6 +145,23 @@ public sealed class Replica
         _telemetry.EndRound(AppliedIndex);
         ScheduleNextRound(peersLeft || clientsLeft);
         return worked;
+    }
+
+    private (MemoryQuota?, FullDiskPolicy?) LimitWrites()
+    {
+        (Proposals proposals, VoterResources voters) = (_context.Proposals, _context.Survey.Resources!);
+        MemoryQuota? quota = _context.Machine.Find<IStateSize>() is { } size
+            ? new(_node, _log, size, _ports.Apply is null, voters, _responder, _counters, _logger)
+            : null;
+        // The quota comes last, because it counts what it admits.
+        proposals.Checks = [.. _extension.AdmissionChecks(room: proposals), .. quota is null ? [] : new[] { quota }];
+        if (_options.HasFullDiskPolicy)
+        {
+            proposals.Disks = new FullDiskPolicy(
+                _options, _node, _log, voters, Snapshots?.Pressure, _leadershipTransfers, proposals, _responder, _time,
+                _counters, _logger);
+        }
+        return (quota, proposals.Disks);
     }
 
     /// <summary>Gives the core what the disk, the peers and the clock have to say.</summary>
@@ -297,7 +184,7 @@ public sealed class Replica
     {
         bool worked = _joins.Receive();
         CarryInTime();
-        Filter.Work();
+        _context.Filter.Work();
         _quota?.Work(AppliedIndex);
         _responder.NowMicros = _clock.MonotonicMicros;
         // Commands enter the log at once, a membership change only with the next effects: so it comes after them.
@@ -305,7 +192,7 @@ public sealed class Replica
         long begin = _telemetry.BeginAppend();
         clientsLeft = _requests.Receive(ref worked);
         _telemetry.Appended(begin, before, _log.LastIndex, isLeader: true);
-        _outcomes.Work(_applier.AppliedTerm);
+        _context.Outcomes.Work(_applier.AppliedTerm);
         _due.Work();
         _disks?.Work(_responder.NowMicros);
         _requests.Operate();
@@ -322,8 +209,7 @@ public sealed class Replica
         Flush();
     }
 
-    // Applying pauses while too many messages wait for the disk.
-    private LogIndex Applicable => Topics is { HasRoom: false } ? AppliedIndex : _node.Commit;
+    private LogIndex Applicable => _extension.HasRoom ? _node.Commit : AppliedIndex;
 
     private bool ApplyAndAnswer()
     {
@@ -331,7 +217,7 @@ public sealed class Replica
         _telemetry.BeginApply(_responder.NowMicros);
         bool worked = _applier.Apply(Applicable, _options.ApplyBytesPerRound, _link.ClientAddressOf(_node.Leader));
         _telemetry.Reached(WriteStage.Applied, AppliedIndex);
-        worked |= Topics?.Work(AppliedIndex) ?? false;
+        worked |= _extension.Work(AppliedIndex);
         _responder.Flush();
         _telemetry.Reached(WriteStage.Answered, AppliedIndex);
         return worked;
@@ -342,7 +228,7 @@ public sealed class Replica
     {
         _lines.NoteDisk(_log.IsDiskFull);
         bool isCatchingUp = _catchUp is { IsActive: true };
-        if (_snapshots?.Work(_clock.MonotonicMicros, _time.NowMicros, AppliedIndex, isCatchingUp) ?? false)
+        if (Snapshots?.Work(_clock.MonotonicMicros, _time.NowMicros, AppliedIndex, isCatchingUp) ?? false)
             ApplyEffects(default);
         ShowExtent();
     }
@@ -350,8 +236,8 @@ public sealed class Replica
     private void ScheduleNextRound(bool messagesLeft)
     {
         bool left = messagesLeft || _catchUp is { HasMore: true } || _feed is { HasMore: true }
-            || _applier.HasWork(Applicable) || _requests.CanReleaseWrites || Topics is { HasWork: true };
-        long due = Math.Min(_snapshots?.NextWorkMicros ?? long.MaxValue, _batch.NextWorkMicros);
+            || _applier.HasWork(Applicable) || _writes.CanRelease || _extension.HasWork;
+        long due = Math.Min(Snapshots?.NextWorkMicros ?? long.MaxValue, _batch.NextWorkMicros);
         // The heartbeat of an idle feed goes with the next round.
         if (!left && IsIdle)
             _ticks.SleepThrough(_node.QuietTicks);
@@ -362,41 +248,6 @@ public sealed class Replica
 
     private bool IsIdle => _ticks.IsIdle(_responder.NowMicros) && _rejoin is null && !_due.HasWork && !_log.IsRemoving
         && _catchUp is not { IsActive: true } && _feed is not { IsPacing: true };
-
-    /// <summary>Says what the node starts from; writes the first configuration where there is none yet.</summary>
-    /// <param name="options">Who the node is.</param>
-    /// <param name="log">Its log, just recovered.</param>
-    /// <param name="snapshots">Its snapshots; null: it has none.</param>
-    /// <param name="hardStates">Hard states queued.</param>
-    private static RecoveredState Recover(
-        ReplicaOptions options, RecordLog log, SnapshotPort? snapshots, out long hardStates)
-    {
-        hardStates = 0;
-        RecoveredState recovered = log.Recovered with
-        {
-            Snapshot = SnapshotCoordinator.Mark(snapshots?.Store.Newest),
-            CommittedUpTo = snapshots?.Store.DamagedIndex ?? LogIndex.Zero,
-        };
-        // Every member of a fixed start writes the same bytes here: term 1, time 0.
-        var first = new Term(1);
-        var state = new HardState(first, NodeId.None, LogIndex.Zero);
-        // Power may have failed between the two writes below: then the term stands there without the entry.
-        bool isNew = recovered.Log.Count == 0 && recovered.Snapshot is null
-            && recovered.CommittedUpTo == LogIndex.Zero
-            && (recovered.HardState == HardState.Empty || recovered.HardState == state);
-        bool isFirstStart = isNew && recovered.HardState == HardState.Empty;
-        if (options.Bootstrap is not { } configuration || !isNew)
-        {
-            // Nothing has changed but its number, by which others tell this process from one on a copy (ProcessGate).
-            hardStates = log.SaveHardState(recovered.HardState);
-            return recovered with { IsFirstStart = isFirstStart };
-        }
-        hardStates = log.SaveHardState(state);
-        LogIndex index = log.Append(first, RecordKind.Configuration, 0, ConfigurationCodec.Encode(configuration));
-        return new RecoveredState(
-            state, new EntryRange(index, index.Next, [new TermRun(index, first)], [new ConfigurationEntry(index,
-                configuration)]), isFirstStart);
-    }
 
     private void FillBatch()
     {
@@ -432,7 +283,7 @@ public sealed class Replica
             {
                 HardState stored = _hardStateTerms.Dequeue().State;
                 _node.HardStateDurable(stored.Term);
-                Topics?.StoredCommit = stored.HasLostEntries ? LogIndex.Zero : stored.Commit;
+                _extension.NoteStoredCommit(stored.HasLostEntries ? LogIndex.Zero : stored.Commit);
             }
             if (completion.LastIndex > LogIndex.Zero)
                 _node.LogDurable(completion.LastIndex, completion.LastTerm);
@@ -466,7 +317,7 @@ public sealed class Replica
     {
         for (int i = 0; i < _options.FramesPerRound; i++)
         {
-            if (!_peers.TryReceive(out PeerFrame frame))
+            if (!_ports.Peers.TryReceive(out PeerFrame frame))
             {
                 left = false;
                 return i > 0;
@@ -495,7 +346,7 @@ public sealed class Replica
             if (message.Message is AppendRequest { Entries.Count: > 0 } && !_log.HasRoomFor(frame.Records))
             {
                 // Taken for a lost message: the leader sends it again, by when there may be room.
-                Counters.PeerFramesWithoutRoom++;
+                _counters.PeerFramesWithoutRoom++;
                 _disks?.NoteDropped();
                 continue;
             }
@@ -541,7 +392,7 @@ public sealed class Replica
                 throw Stop(CopyErrors.Refused(_options.Id, message.Envelope.From, Encoding.UTF8.GetString(body)));
             return;
         }
-        if (_forwarding.TryTakeAnswer(message, body))
+        if (_context.Forwarding.TryTakeAnswer(message, body))
             return;
         if (message.Type == PeerMessageType.ForwardedJoin)
             _joins.TakeForwarded(message, body);
@@ -594,11 +445,11 @@ public sealed class Replica
             return false;
         _membership.CompleteAddresses(_link);
         _addresses.Work(now);
-        _forwarding.Expire();
+        _context.Forwarding.Expire();
         Introduce(now);
         _rejoin?.Work(now);
         _starts.Work(now);
-        _survey.Work();
+        _context.Survey.Work();
         _log.MaintainRoom(now);
         _lines.NoteWait(_log.WaitsFor);
         Flush();
@@ -696,7 +547,7 @@ public sealed class Replica
         {
             _lines.Note(e);
             if (e.Kind is RaftEventKind.LeaderKnown or RaftEventKind.BecameLeader)
-                Counters.LeaderChanges++;
+                _counters.LeaderChanges++;
             if (e.Kind is RaftEventKind.ConfigurationActive or RaftEventKind.ConfigurationRolledBack)
                 UseConfiguration();
         }
@@ -709,28 +560,28 @@ public sealed class Replica
             return false;
         FeedRole role = _node.Role == Role.Leader ? FeedRole.Leader : FeedRole.Follower;
         bool worked = _feed.Work(_log, _node.Commit, _node.Term, role, _clock.MonotonicMicros);
-        Counters.FeedBatches = _feed.Batches;
-        Counters.FeedRecordsSkipped = _feed.Skipped;
-        Counters.FeedWatchesRefused = _feed.SubscriptionsRefused;
+        _counters.FeedBatches = _feed.Batches;
+        _counters.FeedRecordsSkipped = _feed.Skipped;
+        _counters.FeedWatchesRefused = _feed.SubscriptionsRefused;
         return worked;
     }
 
     /// <summary>Shows other threads what they may read by now.</summary>
     private void ShowExtent()
     {
-        if (_view is null)
+        if (_ports.View is not { } view)
             return;
-        _view.IsLeaderless = _node.Leader.IsNone;
+        view.IsLeaderless = _node.Leader.IsNone;
         LogExtent extent = _log.ExtentUpTo(Mutants.TransferBeforeCommit ? _log.LastIndex : _node.Commit);
-        if (!ReferenceEquals(extent, _view.Extent))
-            _view.Show(extent);
+        if (!ReferenceEquals(extent, view.Extent))
+            view.Show(extent);
     }
 
     private void UseConfiguration()
     {
         _link.Use(_node.Configuration);
-        _view?.Show(_node.Configuration);
-        Topics?.Use(_node.Configuration);
+        _ports.View?.Show(_node.Configuration);
+        _extension.Use(_node.Configuration);
         // Who sends reports under many names could fill the table; those who are members must find room in it.
         _ports.Reports?.Retain(_node.Configuration);
         _telemetry.Trips.Retain(_node.Configuration);

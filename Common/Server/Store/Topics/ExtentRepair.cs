@@ -1,9 +1,11 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>
 /// Decides which extent is fetched next: those of a snapshot that waits to be installed, then those that the state
@@ -193,18 +195,13 @@ internal sealed class ExtentRepair(
 }
 
 /// <summary>The extents that must be here before a fetched snapshot is installed.</summary>
-/// <param name="Extents">Those that are still to be fetched.</param>
-/// <param name="Sources">Transfer addresses to ask.</param>
-internal sealed record SnapshotNeeds(Queue<ExtentInfo> Extents, IReadOnlyList<string> Sources)
+internal sealed class SnapshotNeeds(Queue<ExtentInfo> extents, IReadOnlyList<string> sources) : FileFetch
 {
-    /// <summary>Whether all are durable here.</summary>
-    public bool IsReady { get; set; }
+    /// <summary>Those that are still to be fetched.</summary>
+    public Queue<ExtentInfo> Extents => extents;
 
-    /// <summary>Why they could not be fetched; null while they may be.</summary>
-    public string? Failure { get; set; }
-
-    /// <summary>Whether they are no longer fetched.</summary>
-    public bool IsCancelled { get; set; }
+    /// <summary>Transfer addresses to ask.</summary>
+    public IReadOnlyList<string> Sources => sources;
 
     /// <summary>Rounds of all sources without progress.</summary>
     public int Attempts { get; set; }

@@ -1,7 +1,8 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>How the fetch of an extent has ended.</summary>
 internal enum FetchOutcome

@@ -1,7 +1,7 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>Sums up the topics of a replica for its status.</summary>
 internal static class TopicSummaries

@@ -1,6 +1,7 @@
 using Chorus.Common.Log;
+using Chorus.Common.Replica;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>Runs work on the files of topics in order, and reports each result on the loop's thread.</summary>
 internal sealed class TopicDisk(IDiskExecutor executor)

@@ -1,19 +1,19 @@
 using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Common.Snapshots;
+using Chorus.Common.State;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>All that a replica does for topics beside applying their commands. Used by the loop's thread.</summary>
-/// <remarks>
-/// A snapshot stands for the messages that it describes. So none gets its name here, whether taken or fetched, before
-/// those are durable here, and Raft's guarantees for the log extend to the files.
-/// </remarks>
-internal sealed class TopicService : ITopicSource
+internal sealed class TopicService : ITopicSource, ISnapshotFiles
 {
     private const long SummaryMicros = 250_000;
 
@@ -27,6 +27,7 @@ internal sealed class TopicService : ITopicSource
     private readonly TopicPort _port;
     private readonly TopicState _state;
     private readonly RaftNode _node;
+    private readonly RecordLog _log;
     private readonly PeerLink _link;
     private readonly Responder _responder;
     private readonly IClock _clock;
@@ -48,28 +49,28 @@ internal sealed class TopicService : ITopicSource
     private (ByteString Bytes, long UntilMicros) _summary;
 
     /// <summary>Takes over the messages of a state to which no record has been applied yet.</summary>
-    public TopicService(
-        ReplicaOptions options, TopicPort port, TopicState state, RaftNode node, PeerLink link, Responder responder,
-        ReplaySource? replay, IClock clock, ILogger logger)
+    public TopicService(ReplicaContext replica, TopicPort port, TopicState state)
     {
-        (_options, _port, _state, _node, _link, _responder, _clock) =
-            (options, port, state, node, link, responder, clock);
+        (ReplicaOptions options, RaftNode node, IClock clock, ILogger logger) =
+            (replica.Options, replica.Node, replica.Clock, replica.Logger);
+        (_options, _port, _state, _node, _log, _link, _responder, _clock) =
+            (options, port, state, node, replica.Log, replica.Link, replica.Responder, clock);
         (_disk, StoredCommit, _commitAtStart) = (new TopicDisk(port.Executor), node.Commit, node.Commit);
         state.Sink = _store = new MessageStore(options, port, state, _disk, clock, logger);
         TopicTransferClient? client = port.Fetch is { } fetch ? new(fetch, options.ClusterId, options.Seed) : null;
-        _replay = replay is null ? null : new ExtentReplay(options, replay, _store, _disk, clock, logger);
+        if (replica.Ports.Snapshots is { } snapshots && port.MakeState is { } make)
+        {
+            var source = new ReplaySource(_log, snapshots, replica.Machine.Find<IStateSize>(), make);
+            _replay = new ExtentReplay(options, source, _store, _disk, clock, logger);
+        }
         _repair = new ExtentRepair(
             options, state, _store, new ExtentFetch(port, _store, _disk, client, clock), _replay,
             () => SourcesIn(node.Configuration), clock, logger);
         _scrub = new ExtentScrub(port, state, _store, _disk, clock);
-        _reads = new TopicReads(port, state, _store, _disk, responder, IsLagging, clock);
+        _reads = new TopicReads(port, state, _store, _disk, _responder, IsLagging, clock);
         _outlines = new OutlineReads(port, state, _store, _disk);
         _store.Appended = _reads.Wake;
-        Use(node.Configuration);
     }
-
-    /// <summary>The present size of the log.</summary>
-    public Func<long> LogBytes { private get; init; } = () => 0;
 
     /// <summary>The last index that a restart applies without hearing from a leader.</summary>
     public LogIndex StoredCommit { private get; set; }
@@ -80,13 +81,13 @@ internal sealed class TopicService : ITopicSource
     /// <summary>Whether <see cref="Work"/> could go on at once.</summary>
     public bool HasWork { get; private set; }
 
-    /// <summary>Whether the log is being cut, or has just been, to free disk space.</summary>
+    /// <inheritdoc/>
     public bool IsLogShrinking { private get; set; }
 
     /// <summary>Whether the log has no room left, so that it cannot stay for a replay that has not begun.</summary>
     public bool IsLogFull { private get; set; }
 
-    /// <summary>Whether the log and the snapshots may have the only copy of messages, and so must stay.</summary>
+    /// <inheritdoc/>
     public bool NeedsLog
     {
         get
@@ -155,7 +156,7 @@ internal sealed class TopicService : ITopicSource
     }
 
     /// <summary>Takes a TOPIC_FETCH.</summary>
-    public void Fetch(in ReplyTarget target, ReadOnlySpan<byte> query)
+    public void Fetch(in ReplyTarget target, in StoreCommand query)
     {
         lock (_state.Lock)
             _reads.Take(target, query);
@@ -178,7 +179,7 @@ internal sealed class TopicService : ITopicSource
         }
     }
 
-    /// <summary>Whether the messages up to an applied index are durable; if not, they are flushed.</summary>
+    /// <inheritdoc/>
     public bool IsFlushed(LogIndex index)
     {
         lock (_state.Lock)
@@ -195,14 +196,15 @@ internal sealed class TopicService : ITopicSource
         }
     }
 
-    /// <summary>Fetches the extents of another node's snapshot.</summary>
-    /// <param name="extents">What it describes.</param>
-    /// <param name="source">The transfer address of that node.</param>
-    /// <param name="members">The configuration in the snapshot.</param>
-    public SnapshotNeeds Prepare(IEnumerable<ExtentInfo> extents, string source, Configuration members)
+    /// <inheritdoc/>
+    public FetchFiles? FindIn(IStorage storage, string snapshot)
     {
-        lock (_state.Lock)
-            return _repair.Prepare(extents, [source, .. SourcesIn(_node.Configuration), .. SourcesIn(members)]);
+        List<ExtentInfo> extents = SnapshotExtents.Read(storage, snapshot);
+        return extents.Count == 0 || TopicMutants.AdoptedWithoutMessages ? null : (source, members) =>
+        {
+            lock (_state.Lock)
+                return _repair.Prepare(extents, [source, .. SourcesIn(_node.Configuration), .. SourcesIn(members)]);
+        };
     }
 
     /// <summary>Once a round of the loop, after applying.</summary>
@@ -277,9 +279,12 @@ internal sealed class TopicService : ITopicSource
                 : $"Enlarge the disk, or remove other files from it: all topics take only {messageBytes >> 20} MiB");
     }
 
-    private TopicSummary Summary() => TopicSummaries.Of(
-        _state, _store, _repair.FetchedTotal,
-        _port.ReserveBytes + Math.Max(0, _options.Snapshots.KeepBytes - LogBytes()));
+    private TopicSummary Summary()
+    {
+        long logBytes = _log.BytesBetween(_log.FirstIndex, _log.LastIndex.Next);
+        long reservedBytes = _port.ReserveBytes + Math.Max(0, _options.Snapshots.KeepBytes - logBytes);
+        return TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes);
+    }
 
     private bool IsLagging() => _node.Leader.IsNone || _node.LeaderCommit.Value > _applied.Value + LagEntriesMax;
 

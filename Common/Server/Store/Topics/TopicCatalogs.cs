@@ -2,7 +2,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>Tells Loggers which extents a replica has. Needs the lock of the state.</summary>
 internal static class TopicCatalogs

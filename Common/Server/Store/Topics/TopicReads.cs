@@ -1,9 +1,10 @@
 using System.Text;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>
 /// Answers fetches: from the cache at once, from files one at a time, and at the end of a partition when a batch is
@@ -37,9 +38,8 @@ internal sealed class TopicReads(
     public bool HasWork => _ready.Count > 0;
 
     /// <summary>Takes a fetch; <see cref="Work"/> answers it.</summary>
-    public void Take(in ReplyTarget target, ReadOnlySpan<byte> query)
+    public void Take(in ReplyTarget target, in StoreCommand command)
     {
-        var command = new StoreCommand(query);
         if (command.Key.Length is 0 or > TopicLimits.NameLengthMax || command.TopicBody.Length > byte.MaxValue
             || ShardCommand.Parse(TopicFetch.Parser, command.TopicBody) is not { } fetch)
             responder.Fail(target, Code.BadRequest, "the query is not a TopicFetch", "See docs/wire-protocol.md");

@@ -1,9 +1,10 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>
 /// The message files of a replica: writes what is applied, deletes what is trimmed, and knows which extents it holds.

@@ -2,7 +2,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Store;
 
 /// <summary>The part of a replica's status that concerns sharding. Used by the loop's thread.</summary>
 internal sealed class ShardStatus(ShardMachine? shards)

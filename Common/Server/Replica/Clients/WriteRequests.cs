@@ -1,0 +1,87 @@
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+
+namespace Chorus.Common.Replica;
+
+/// <summary>Takes the writes of clients to the leader's log, or holds them while the leadership changes.</summary>
+internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension extension)
+{
+    private readonly RaftNode _node = replica.Node;
+    private readonly Proposals _proposals = replica.Proposals;
+    private readonly Responder _responder = replica.Responder;
+    private readonly HeldWrites _held = new(replica.Options.QueryBytesMax);
+
+    /// <summary>Whether writes wait for the leadership to be handed over.</summary>
+    public bool HoldsWrites => _held.Count > 0;
+
+    /// <summary>Whether writes that waited for a new leader's first entry can go on.</summary>
+    public bool CanRelease =>
+        HoldsWrites && _node.TransferTarget.IsNone && _node.Role == Role.Leader && !extension.DefersWrites;
+
+    /// <summary>Takes up the writes that wait, unless their clients could only be told to ask around.</summary>
+    public void ReleaseHeld()
+    {
+        long patienceMicros = 3 * replica.Options.TickMicros * replica.Options.Raft.ElectionTimeoutTicks;
+        bool isSettled = _node.Role == Role.Leader || !_node.Leader.IsNone
+            || replica.Clock.MonotonicMicros - _held.SinceMicros > patienceMicros;
+        if (!_node.TransferTarget.IsNone || !isSettled || (_node.Role == Role.Leader && extension.DefersWrites))
+            return;
+        while (_held.TryTake(out ReplyTarget target, out SessionEnvelope envelope, out byte[] command))
+            Take(target, envelope, command);
+    }
+
+    /// <summary>Takes a write that its caller may send.</summary>
+    public void Take(in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command)
+    {
+        if (!CheckLeader(target) || !IsValid(target, command, out byte version) || !extension.Accepts(target, command))
+            return;
+        // The filter answers writes in a session at a new leader, and their clients send them again.
+        bool isDeferred = envelope == default && extension.DefersWrites;
+        if (isDeferred && !_proposals.HasRoom(target, RecordHeader.SizeBytes + command.Length))
+            return;
+        if (!_node.TransferTarget.IsNone || isDeferred)
+        {
+            if (!_held.TryAdd(target, envelope, command, replica.Clock.MonotonicMicros))
+                _responder.Fail(target, Code.Overloaded,
+                    "too many writes are waiting for the next leader", Responder.TryLater);
+            return;
+        }
+        if (!extension.TryPrepare(target, ref command, version))
+            return;
+        if (envelope != default)
+            replica.Filter.Write(target, envelope, command, version);
+        else if (_proposals.TryAdmit(target, RecordHeader.SizeBytes + command.Length, command, version))
+            _proposals.Await(_proposals.Append(RecordKind.Command, replica.Time.NowMicros, command, version), target);
+    }
+
+    /// <summary>Whether this node leads; if not, the client is sent to the leader.</summary>
+    public bool CheckLeader(in ReplyTarget target)
+    {
+        if (_node.Role != Role.Leader)
+            RefuseAsNotLeader(target);
+        return _node.Role == Role.Leader;
+    }
+
+    /// <summary>Sends a client to the leader.</summary>
+    public void RefuseAsNotLeader(in ReplyTarget target)
+    {
+        (NodeId self, string leader) = (replica.Options.Id, replica.Link.ClientAddressOf(_node.Leader));
+        if (leader.Length == 0)
+            _responder.Fail(target, Code.NotLeader, "there is no leader at the moment", Responder.TryLater);
+        else
+            _responder.Fail(target, Code.NotLeader, $"{self} is not the leader", $"Send it to {leader}", leader);
+    }
+
+    private bool IsValid(in ReplyTarget target, ReadOnlySpan<byte> command, out byte version)
+    {
+        version = 0;
+        string cure = "";
+        Code code = replica.Machine.Validate(command, out string message);
+        if (code == Code.Ok)
+            code = replica.Survey.Check(version = replica.Machine.VersionOf(command), out message, out cure);
+        if (code != Code.Ok)
+            _responder.Fail(target, code, message, cure);
+        return code == Code.Ok;
+    }
+}

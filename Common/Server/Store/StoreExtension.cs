@@ -1,0 +1,118 @@
+using Chorus.Common.Feed;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Common.Snapshots;
+using Chorus.Common.State;
+using Chorus.Raft;
+
+namespace Chorus.Common.Store;
+
+/// <summary>Connects a replica's loop with the services for keys, shards and topics that its state has.</summary>
+internal sealed class StoreExtension : IReplicaExtension
+{
+    private readonly ShardMachine? _shards;
+    private readonly ShardGate? _gate;
+    private readonly ShardStatus _shardStatus;
+    private readonly TopicAdmission? _topicAdmission;
+    private readonly ClientWatchers? _watchers;
+
+    /// <summary>Starts the services.</summary>
+    /// <param name="replica">No record has been applied yet.</param>
+    /// <param name="topicPort">Stores the messages of topics; null: their commands are refused.</param>
+    public StoreExtension(ReplicaContext replica, TopicPort? topicPort)
+    {
+        Guard = StoreGuard.For(replica.Machine, new AccessLog(replica.Logger, replica.Clock));
+        _shards = replica.Machine.Find<ShardMachine>();
+        _gate = _shards is null ? null : new ShardGate(replica, _shards);
+        _shardStatus = new ShardStatus(_shards);
+        if (replica.Ports.Feed is { } feed)
+        {
+            _watchers = new ClientWatchers(feed, replica.Ports.Clients, replica.Responder, replica.Clock);
+            Feed = new FeedPublisher(_watchers, replica.Options.ClusterId, replica.Outcomes.Recent)
+            {
+                Groups = () => Shards?.Layout.Groups,
+            };
+        }
+        if (replica.Machine.Find<TopicMachine>()?.State is not { } topics)
+            return;
+        if (topicPort is null)
+        {
+            Unsupported = new(CommandVersions.Topics, "this server stores no messages", "Use Kvstore for topics");
+            return;
+        }
+        Topics = new TopicService(replica, topicPort, topics);
+        _topicAdmission = new TopicAdmission(replica, topicPort, topics, Topics);
+        Removals = new RemovalGuard(replica.Options, replica.Node, Topics, replica.Clock, replica.Logger);
+    }
+
+    /// <summary>Which slots this replica serves; null unless the store is sharded.</summary>
+    public ShardTable? Shards => _shards?.Table;
+
+    /// <summary>Stores and serves the messages of topics; null if this replica does not.</summary>
+    public TopicService? Topics { get; }
+
+    public RequestGuard Guard { get; }
+
+    public FeedPublisher? Feed { get; }
+
+    public ISnapshotFiles? Files => Topics;
+
+    public IRemovalCheck? Removals { get; }
+
+    public UnsupportedCommands? Unsupported { get; }
+
+    public bool DefersWrites => _gate is { IsOpen: false };
+
+    public bool HasRoom => Topics is not { HasRoom: false };
+
+    public bool HasWork => Topics is { HasWork: true };
+
+    // A write for another group is redirected even while this one is full.
+    public IEnumerable<IAdmissionCheck> AdmissionChecks(IAdmissionCheck room) =>
+        new[] { _gate, room, _topicAdmission }.OfType<IAdmissionCheck>();
+
+    public bool Accepts(in ReplyTarget target, ReadOnlySpan<byte> command) =>
+        _gate?.IsForThisCluster(target, command) ?? true;
+
+    public bool TryPrepare(in ReplyTarget target, ref ReadOnlySpan<byte> command, byte version)
+    {
+        if (_topicAdmission?.TryAdoptRules(target, command, version) == false)
+            return false;
+        if (target.Text is not null && _gate is not null)
+            command = _gate.WithRoute(command);
+        return !ShardMutants.GateBeforeSessions || _gate is not { IsOpen: true }
+            || _gate.Admits(target, command, version, recordBytes: 0);
+    }
+
+    public bool TryServe(in ReplyTarget target, int field, ReadOnlySpan<byte> body)
+    {
+        if (field == Request.WatchFieldNumber)
+        {
+            _watchers?.Take(target, body);
+            return _watchers is not null;
+        }
+        if (Topics is null || new StoreCommand(body) is not { Operation: KvCommand.Types.Operation.TopicFetch } fetch)
+            return false;
+        if (_gate?.AdmitsFetch(target, fetch) ?? true)
+            Topics.Fetch(target, fetch);
+        return true;
+    }
+
+    public void BeginDue(LogIndex applied) => _topicAdmission?.BeginDue(applied);
+
+    public bool IsOutdated(byte[] due) => _topicAdmission?.IsOutdated(due) ?? false;
+
+    public void NoteStoredCommit(LogIndex commit) => Topics?.StoredCommit = commit;
+
+    public void Use(Configuration members) => Topics?.Use(members);
+
+    public bool Work(LogIndex applied) => Topics?.Work(applied) ?? false;
+
+    public void Describe(Status status)
+    {
+        _shardStatus.AddTo(status);
+        if (Topics is not null)
+            status.Topics = Topics.Summarize();
+    }
+}

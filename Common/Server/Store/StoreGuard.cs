@@ -1,0 +1,35 @@
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Common.State;
+
+namespace Chorus.Common.Store;
+
+/// <summary>Checks the requests to a store, whose commands name their keys and topics.</summary>
+internal sealed class StoreGuard(AccessLog log) : RequestGuard(log)
+{
+    /// <summary>The guard that fits a state machine.</summary>
+    public static RequestGuard For(IStateMachine machine, AccessLog log) =>
+        machine.Find<IKeyValueState>() is null ? new RequestGuard(log) : new StoreGuard(log);
+
+    /// <inheritdoc/>
+    protected override Denial? Authorize(Principal caller, int field, ReadOnlySpan<byte> body, out Rights needed) =>
+        Permissions.Check(caller, field, body, isKeyValue: true, out needed);
+
+    /// <inheritdoc/>
+    protected override Status VisibleTo(Principal caller, Status status) => VisibleTopics.For(status, caller);
+
+    /// <inheritdoc/>
+    protected override void FormatSamples()
+    {
+        base.FormatSamples();
+        _ = new ShardEvent { Version = 1 }.ToString();
+    }
+
+    /// <summary>Null for the versions of the map that only record the progress of a move.</summary>
+    protected override string? ActionOf(ReadOnlySpan<byte> write) =>
+        !ShardCommand.TryReadStep(write, out ShardStep? step, out _) ? null
+        : step.Kind != ShardStep.Types.Kind.SetMap ? $"shards {step.Kind}"
+        : ShardCommand.Parse(ShardMap.Parser, step.Map.Span) is { History: [.., { Slots.Count: 0 } last] } map
+            && last.Version == map.Version ? $"shards {last}"
+        : null;
+}
