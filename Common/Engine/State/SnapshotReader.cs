@@ -10,6 +10,9 @@ namespace Chorus.Common.Snapshots;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SnapshotReader : ISnapshotPieces, IDisposable
 {
+    /// <summary>The highest section that this version knows, apart from the footer.</summary>
+    internal const SnapshotSection NewestSection = SnapshotSection.Retention;
+
     /// <summary>Format of the sessions that this version writes, and the newest that it reads.</summary>
     public const uint SessionsFormat = 1;
 
@@ -179,8 +182,8 @@ public sealed class SnapshotReader : ISnapshotPieces, IDisposable
     // Here, so that nothing is done with a snapshot of which a part is not understood.
     private void RefuseNewer(SnapshotSection section, ReadOnlySpan<byte> piece)
     {
-        if (section is < SnapshotSection.State or > SnapshotSection.Retention)
-            throw NewerVersion.Part(_storage, _name, "a section", (ulong)section, (ulong)SnapshotSection.Retention);
+        if (section is < SnapshotSection.State or > NewestSection)
+            throw NewerVersion.Part(_storage, _name, "a section", (ulong)section, (ulong)NewestSection);
         if (section != SnapshotSection.Sessions || _hasSessions || piece.Length < sizeof(uint))
             return;
         _hasSessions = true;

@@ -27,7 +27,7 @@ public sealed class SnapshotRestore(ISnapshotPieces pieces)
     {
         while (pieces.TryRead(out SnapshotSection section, out piece))
         {
-            if (section is SnapshotSection.State or (>= SnapshotSection.Versions and <= SnapshotSection.Retention))
+            if (section != SnapshotSection.Sessions)
                 return true;
             _sessions.Write(piece);
         }

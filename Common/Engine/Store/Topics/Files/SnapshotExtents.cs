@@ -15,7 +15,7 @@ internal static class SnapshotExtents
         List<ExtentInfo> extents = [];
         using SnapshotReader reader = SnapshotReader.Open(storage, name);
         while (reader.TryRead(out SnapshotSection section, out ReadOnlySpan<byte> piece)
-            && section is SnapshotSection.Sessions or SnapshotSection.Topics or SnapshotSection.Retention)
+            && section is SnapshotSection.Sessions or >= SnapshotSection.Topics)
         {
             while (section != SnapshotSection.Sessions && KvPieces.TryRead(
                 ref piece, out ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, out KvAttributes attributes))
