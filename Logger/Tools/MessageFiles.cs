@@ -31,7 +31,8 @@ internal sealed class MessageFiles(LogFolder folder)
     /// <summary>Counts the files without reading them.</summary>
     public MessageFiles Count()
     {
-        foreach (FileInfo file in Keys().Select(key => new FileInfo(PathOf(key))).Where(file => file.Exists))
+        foreach (FileInfo file in ExtentKey.In(_storage).Select(key => new FileInfo(PathOf(key)))
+            .Where(file => file.Exists))
             (Files, Bytes) = (Files + 1, Bytes + file.Length);
         return this;
     }
@@ -43,7 +44,7 @@ internal sealed class MessageFiles(LogFolder folder)
         bool isLogger = folder.Identity is { IsObserver: true, NodeId: not BackupRun.NodeName };
         // Before the files, which a running process only extends or removes.
         ExtentPrefix[] listed = isLogger ? Archived() : OfSnapshot();
-        ExtentKey[] keys = [.. Keys()];
+        ExtentKey[] keys = [.. ExtentKey.In(_storage)];
         Dictionary<ExtentKey, ExtentPrefix> valid = [];
         foreach ((int at, ExtentKey key) in keys.Index())
         {
@@ -119,15 +120,6 @@ internal sealed class MessageFiles(LogFolder folder)
     }
 
     private string PathOf(ExtentKey key) => Path.Combine(_storage.Location, key.FileName);
-
-    private IEnumerable<ExtentKey> Keys()
-    {
-        foreach (string name in _storage.List())
-        {
-            if (ExtentKey.TryParse(name, out ExtentKey key))
-                yield return key;
-        }
-    }
 
     // Null if a running process has removed the file. The last of a partition may end with an incomplete write.
     private ExtentPrefix? Verify(ExtentKey key, bool isLast)

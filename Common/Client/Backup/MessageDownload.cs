@@ -32,16 +32,17 @@ internal sealed class MessageDownload
     {
         List<(ExtentInfo, bool)> missing = [];
         using var writer = new ExtentWriter(_folder);
-        var copier = new ExtentCopier(_folder, writer, _peers.Call);
+        var copier = new ExtentCopier(writer, _peers.Call);
         // The oldest are the next to be trimmed.
         foreach (ExtentInfo extent in extents.OrderBy(extent => extent.LastMicros))
         {
             // An earlier run may have ended before its sync.
             writer.Adopt(ExtentKey.Of(extent));
-            if (copier.TryComplete(ExtentPrefix.Of(extent), Addresses()))
+            ExtentCopy copy = copier.Repair(ExtentPrefix.Of(extent), Addresses());
+            if (copy.IsWhole)
                 _held[ExtentKey.Of(extent)] = (int)extent.Bytes;
             else
-                missing.Add((extent, copier.WasTrimmed));
+                missing.Add((extent, copy.WasTrimmed));
         }
         writer.Sync();
         Bytes += copier.Bytes;

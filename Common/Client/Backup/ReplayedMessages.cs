@@ -2,7 +2,6 @@ using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
-using Chorus.Common.Recovery;
 using Chorus.Raft;
 
 namespace Chorus.Common.Backup;
@@ -108,7 +107,7 @@ internal sealed class ReplayedMessages(
     private void Copy(ExtentInfo extent, ExtentWriter writer)
     {
         stop.ThrowIfCancellationRequested();
-        ExtentCopier.CopyFile(_source, writer, ExtentKey.Of(extent), (int)extent.Bytes);
+        writer.CopyFrom(_source, ExtentKey.Of(extent), (int)extent.Bytes);
     }
 
     // Writes only what the final state keeps, which may be a small part of a Logger's log.

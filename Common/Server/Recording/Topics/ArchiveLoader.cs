@@ -27,12 +27,7 @@ internal sealed class ArchiveLoader
         (_storage, _hasIndex) = (storage, index is { Version: > 0 });
         foreach (Entry.Partition entry in index?.Partitions ?? [])
             Add(entry);
-        List<ExtentKey> keys = [];
-        foreach (string name in storage.List())
-        {
-            if (ExtentKey.TryParse(name, out ExtentKey key))
-                keys.Add(key);
-        }
+        List<ExtentKey> keys = [.. ExtentKey.In(storage)];
         HashSet<ExtentKey> present = [.. keys];
         Damaged.UnionWith(Partitions.SelectMany(one => one.Extents).Where(extent => !present.Contains(extent.Key)));
         foreach (var files in keys.GroupBy(key => (key.Files, key.Partition)))

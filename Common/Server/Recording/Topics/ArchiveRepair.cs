@@ -1,7 +1,6 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
-using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
 using Microsoft.Extensions.Logging;
 
@@ -106,10 +105,10 @@ internal sealed class ArchiveRepair(
     {
         ExtentKey key = extent.Key;
         ExtentPrefix content =
-            extent.IsUnread ? copier.Complete(key, ArchiveLoader.FileBytesMax, sources) : extent.Content;
-        bool isWhole = extent.IsUnread ? IsAllOf(extent, content) : copier.TryComplete(content, sources);
+            extent.IsUnread ? copier.Repair(key, ArchiveLoader.FileBytesMax, sources).Prefix : extent.Content;
+        bool isWhole = extent.IsUnread ? IsAllOf(extent, content) : copier.Repair(content, sources).IsWhole;
         // Not every file system lets the verification read past the page cache.
-        isWhole = isWhole && ExtentCopier.Rewrite(archive.Storage, archive.Writer, key, content.Bytes) == content;
+        isWhole = isWhole && archive.Writer.Rewrite(key, content.Bytes) == content;
         archive.Writer.SyncFile(key);
         if (!isWhole)
             return;

@@ -1,6 +1,5 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
-using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
 using Microsoft.Extensions.Logging;
 

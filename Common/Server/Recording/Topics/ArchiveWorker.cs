@@ -1,6 +1,6 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
-using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
@@ -57,7 +57,7 @@ internal sealed class ArchiveWorker
         string name, TopicArchive archive, TopicCall call, ArchivePace pace, IClock clock, ILogger logger)
     {
         (_name, _archive, _pace, _clock, _logger) = (name, archive, pace, clock, logger);
-        var copier = new ExtentCopier(archive.Storage, archive.Writer, call);
+        var copier = new ExtentCopier(archive.Writer, call);
         Mirror = new ArchiveMirror(name, archive, copier, clock, logger);
         Repair = new ArchiveRepair(name, archive, copier, clock, logger);
         _scrub = new ArchiveScrub(name, archive, copier, pace, clock, logger);

@@ -89,11 +89,10 @@ internal sealed class ArchivedExtent(ExtentPrefix content)
     {
         if (_firstMicros is not null)
             return _firstMicros;
-        var read = new ExtentRead { Extent = Describe(), BytesMax = BatchFrame.HeaderBytes };
-        if (ExtentReader.ReadPiece(storage, read).Data is not { Length: BatchFrame.HeaderBytes } header)
+        if (ExtentReader.ReadPiece(storage, Key, 0, BatchFrame.HeaderBytes) is not
+            { Length: BatchFrame.HeaderBytes } header)
             return null;
-        read.BytesMax = (uint)new BatchFrame(header.Span).Length;
-        var batch = new BatchFrame(ExtentReader.ReadPiece(storage, read).Data.Span);
+        var batch = new BatchFrame(ExtentReader.ReadPiece(storage, Key, 0, new BatchFrame(header.Span).Length).Span);
         return _firstMicros = batch.IsValid(Key, Key.First) ? batch.TimeMicros : null;
     }
 

@@ -1,7 +1,6 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
-using Chorus.Common.Recovery;
 
 namespace Chorus.Common.Hosting;
 
@@ -182,17 +181,17 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         var key = new ExtentKey(partition.Files, partition.Number, wanted.First);
         ArchivedExtent? extent = partition.Find(key.First);
         ExtentPrefix before = extent?.Content ?? ExtentPrefix.Empty(key);
-        ExtentPrefix after;
+        ExtentCopy copy;
         try
         {
-            after = copier.Copy(before, (int)wanted.Bytes, sources);
+            copy = copier.Continue(before, (int)wanted.Bytes, sources);
         }
         catch (IOException)
         {
             _unsettled.TryAdd(key, false);
             throw;
         }
-        if (after == before)
+        if (copy.Prefix == before)
             return extent;
         _garbage.Remove(key);
         _hasUnflushed = true;
@@ -203,8 +202,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
                 partition.Extents.Insert(
                     partition.CountWhile(other => other.Key.First < key.First), extent = new ArchivedExtent(before));
             }
-            Describe(extent, after);
-            if (copier.WasCut)
+            Describe(extent, copy.Prefix);
+            if (copy.WasCut)
                 NoteDamaged(extent);
         }
         return extent;
@@ -358,8 +357,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             if (Find(key) is not { } extent)
                 Writer.Delete(key);
             else if (!isInDoubt || TopicMutants.ArchiveTrustsPageCache)
-                ExtentCopier.Cut(storage, Writer, key, extent.Bytes);
-            else if (ExtentCopier.Rewrite(storage, Writer, key, extent.Bytes) != extent.Content)
+                Writer.Cut(key, extent.Bytes);
+            else if (Writer.Rewrite(key, extent.Bytes) != extent.Content)
                 NoteDamaged(extent);
             _unsettled.Remove(key);
         }

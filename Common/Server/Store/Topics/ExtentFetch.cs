@@ -24,8 +24,8 @@ internal enum FetchOutcome
 }
 
 /// <summary>
-/// Completes the file of one extent. It verifies what is here, and asks the sources in turn for what follows the last
-/// valid batch. So copies that are damaged in different places add up to a whole one.
+/// Repairs the file of one extent without blocking the loop: it carries the requests of an <see cref="ExtentCopy"/>,
+/// and has the thread of the files take the responses.
 /// </summary>
 internal sealed class ExtentFetch(
     TopicPort port, MessageStore store, TopicDisk disk, TopicTransferClient? client, IClock clock)
@@ -35,20 +35,17 @@ internal sealed class ExtentFetch(
     private readonly HashSet<string> _silent = [];
     private ExtentInfo _extent = new();
     private Action<FetchOutcome>? _done;
-    private Queue<string> _sources = new();
-    private ExtentPrefix _prefix;
+    private ExtentCopy _copy = null!;
     private string _source = "";
     private long _deadlineMicros = long.MaxValue;
     private int _patience = 1;
-    private bool _hasWritten;
     private bool _hasTimedOut;
-    private bool _hasForeign;
 
     /// <summary>Whether an extent is being fetched.</summary>
     public bool IsActive => _done is not null;
 
     /// <summary>After a failure: how much of the file is valid; null if it has batches of another history.</summary>
-    public int? ValidBytes => _hasForeign ? null : _prefix.Bytes;
+    public int? ValidBytes => _copy.WasForeign ? null : _copy.Prefix.Bytes;
 
     /// <summary>Asks the sources again that have timed out. Until then, no other extent waits for them.</summary>
     public void RetrySilentSources() => _silent.Clear();
@@ -59,10 +56,10 @@ internal sealed class ExtentFetch(
     /// <param name="done">Called once.</param>
     public void Begin(ExtentInfo extent, IEnumerable<string> sources, Action<FetchOutcome> done)
     {
-        (_extent, _done, _hasWritten, _hasTimedOut, _hasForeign) = (extent, done, false, false, false);
-        _sources = new(client is null ? [] : sources.Except(_silent).OrderBy(source => source != _source));
-        _source = "";
-        store.AfterWrite(Verify);
+        string[] order = client is null ? [] : [.. sources.Distinct().OrderBy(source => source != _source)];
+        (_extent, _done, _source, _hasTimedOut) = (extent, done, "", false);
+        _copy = new ExtentCopy(store.Writer, ExtentPrefix.Of(extent), order) { ReadsBack = true };
+        store.AfterWrite(() => disk.Run(Verify, Continue));
     }
 
     /// <summary>Takes a response, or gives up on a source.</summary>
@@ -77,7 +74,7 @@ internal sealed class ExtentFetch(
             if (piece is { Trimmed: true })
                 End(FetchOutcome.Trimmed);
             else if (piece is { Data.IsEmpty: false })
-                Change(piece.Data.Memory[..Math.Min(piece.Data.Length, (int)_extent.Bytes - _prefix.Bytes)]);
+                disk.Run(() => _copy.Take(piece), Continue);
             else
                 AskNext();
         }
@@ -90,98 +87,43 @@ internal sealed class ExtentFetch(
         }
     }
 
-    // Finds out how far the file is complete. The page cache may still have what is damaged on the disk.
+    // On the thread of the files.
     private void Verify()
     {
-        (ExtentInfo extent, ExtentPrefix onDisk, ExtentPrefix after) = (_extent, default, default);
-        var key = ExtentKey.Of(extent);
-        disk.Run(
-            () =>
-            {
-                store.Writer.Adopt(key);
-                after = onDisk = ExtentReader.Verify(port.Storage, key, (int)extent.Bytes);
-                for (int before = -1; after.Bytes > before && after.Bytes < extent.Bytes;)
-                {
-                    before = after.Bytes;
-                    after = Write(after, ExtentReader.ReadPiece(port.Storage, RestOf(extent, after)).Data.Span);
-                }
-            },
-            hasRoom =>
-            {
-                _hasWritten = after.Bytes > onDisk.Bytes;
-                TakeChange(hasRoom, after, isProgress: false);
-            });
+        store.Writer.Adopt(ExtentKey.Of(_extent));
+        _copy.Verify();
     }
 
-    // Writes the valid batches of a piece.
-    private void Change(ReadOnlyMemory<byte> piece)
+    private void Continue(bool hasRoom)
     {
-        (ExtentInfo extent, ExtentPrefix before, ExtentPrefix after) = (_extent, _prefix, default);
-        disk.Run(
-            () =>
-            {
-                after = Write(before, piece.Span);
-                // The piece may have closed a gap, after which this file is valid again.
-                if (after.Bytes > before.Bytes && after.Bytes < extent.Bytes)
-                    after = ExtentReader.Verify(port.Storage, before.Key, (int)extent.Bytes);
-            },
-            hasRoom => TakeChange(hasRoom, after, isProgress: after.Bytes > before.Bytes));
-    }
-
-    private ExtentPrefix Write(ExtentPrefix before, ReadOnlySpan<byte> bytes)
-    {
-        ExtentPrefix after = before.Extend(bytes);
-        if (after.Bytes > before.Bytes)
-            store.Writer.Write(before.Key, before.Bytes, bytes[..(after.Bytes - before.Bytes)]);
-        return after;
-    }
-
-    private static ExtentRead RestOf(ExtentInfo extent, ExtentPrefix prefix) => new()
-    {
-        Extent = extent,
-        Position = (uint)prefix.Bytes,
-        BytesMax = Math.Min(extent.Bytes - (uint)prefix.Bytes, TopicLimits.PieceBytesMax),
-    };
-
-    private void TakeChange(bool hasRoom, ExtentPrefix prefix, bool isProgress)
-    {
-        _hasWritten |= isProgress;
-        if (!hasRoom || prefix.Is(_extent))
-        {
-            End(!hasRoom ? FetchOutcome.NoRoom : _hasWritten ? FetchOutcome.Fetched : FetchOutcome.Verified);
-            return;
-        }
-        // Valid batches that do not add up to the extent are of another history, as after a forced recovery.
-        bool isForeign = prefix.Bytes >= _extent.Bytes || prefix.End >= _extent.End;
-        _hasForeign |= isForeign;
-        _prefix = isForeign ? ExtentPrefix.Empty(prefix.Key) : prefix;
-        if (isProgress && !isForeign)
-            Ask();
-        else
+        if (!hasRoom)
+            End(FetchOutcome.NoRoom);
+        else if (_copy.IsWhole)
+            End(_copy.WrittenBytes > 0 ? FetchOutcome.Fetched : FetchOutcome.Verified);
+        else if (_copy.Source is not { } source)
+            End(FetchOutcome.Failed);
+        else if (_silent.Contains(source))
             AskNext();
+        else
+            Ask(source);
     }
 
     private void AskNext()
     {
-        if (_sources.TryDequeue(out string? source))
-        {
-            _source = source;
-            Ask();
-            return;
-        }
-        if (_hasTimedOut)
-            _patience = Math.Min(2 * _patience, PatienceMax);
-        End(FetchOutcome.Failed);
+        _copy.Skip();
+        Continue(hasRoom: true);
     }
 
-    private void Ask()
+    private void Ask(string source)
     {
-        _deadlineMicros = clock.MonotonicMicros + (_patience * port.FetchTimeoutMicros);
-        client!.Send(_source, new TopicTransferRequest { Read = RestOf(_extent, _prefix) });
+        (_source, _deadlineMicros) = (source, clock.MonotonicMicros + (_patience * port.FetchTimeoutMicros));
+        client!.Send(source, _copy.RequestFor(_extent));
     }
 
     private void End(FetchOutcome outcome)
     {
+        if (outcome == FetchOutcome.Failed && _hasTimedOut)
+            _patience = Math.Min(2 * _patience, PatienceMax);
         if (outcome == FetchOutcome.Fetched && !_hasTimedOut && _patience > 1)
             _patience--;
         Action<FetchOutcome> done = _done!;

@@ -44,10 +44,8 @@ internal sealed class MessageStore : IMessageSink
         _flush = new MessageFlush(options.ClusterId, port.Storage, Writer, disk);
         Dictionary<ExtentKey, int> flushed = HeldFile.Load(port.Storage, options.ClusterId);
         _held = [];
-        foreach (string name in port.Storage.List())
+        foreach (ExtentKey key in ExtentKey.In(port.Storage))
         {
-            if (!ExtentKey.TryParse(name, out ExtentKey key))
-                continue;
             if (state.IsTrimmed(key))
                 _garbage.Add(key);
             else if (TopicMutants.FilesTrustedAtStart)

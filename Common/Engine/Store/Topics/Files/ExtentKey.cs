@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.KeyValue;
@@ -18,6 +19,16 @@ internal readonly record struct ExtentKey(ulong Files, int Partition, ulong Firs
     /// <summary>The key of a description.</summary>
     public static ExtentKey Of(ExtentInfo info) => new(info.Files, (int)info.Partition, info.First);
 
+    /// <summary>The extents that have files in a folder, in the order of their names.</summary>
+    public static IEnumerable<ExtentKey> In(IStorage folder)
+    {
+        foreach (string name in folder.List())
+        {
+            if (TryParse(name, out ExtentKey key))
+                yield return key;
+        }
+    }
+
     /// <summary>Reads <see cref="FileName"/>; false for any other name.</summary>
     public static bool TryParse(string name, out ExtentKey key)
     {
@@ -29,6 +40,9 @@ internal readonly record struct ExtentKey(ulong Files, int Partition, ulong Firs
         key = new ExtentKey(files, (int)partition, first);
         return key.FileName == name;
     }
+
+    /// <summary>A description that has only the key.</summary>
+    public ExtentInfo Describe() => new() { Files = Files, Partition = (uint)Partition, First = First };
 
     private static bool TryParseHex(ReadOnlySpan<char> text, out ulong number) =>
         ulong.TryParse(text, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out number);

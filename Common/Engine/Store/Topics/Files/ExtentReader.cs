@@ -18,13 +18,15 @@ internal sealed class ExtentReader(IStorage storage)
     private readonly Dictionary<(ExtentKey, ulong), int> _positions = [];
 
     /// <summary>Answers a peer. The bytes are not verified here: the receiver must do that anyway.</summary>
-    public static ExtentPiece ReadPiece(IStorage storage, ExtentRead request)
+    public static ExtentPiece ReadPiece(IStorage storage, ExtentRead request) =>
+        new() { Data = ReadPiece(storage, ExtentKey.Of(request.Extent), request.Position, request.BytesMax) };
+
+    /// <summary>Reads up to <see cref="TopicLimits.PieceBytesMax"/> of a file, without verifying it.</summary>
+    public static ByteString ReadPiece(IStorage storage, ExtentKey key, long position, long bytesMax)
     {
         byte[] buffer = ArrayPool<byte>.Shared.Rent(TopicLimits.PieceBytesMax);
-        int length = Read(
-            storage, ExtentKey.Of(request.Extent), request.Position,
-            buffer.AsSpan(0, (int)Math.Min(request.BytesMax, TopicLimits.PieceBytesMax)));
-        var piece = new ExtentPiece { Data = ByteString.CopyFrom(buffer, 0, length) };
+        int length = Read(storage, key, position, buffer.AsSpan(0, (int)Math.Min(bytesMax, TopicLimits.PieceBytesMax)));
+        var piece = ByteString.CopyFrom(buffer, 0, length);
         ArrayPool<byte>.Shared.Return(buffer);
         return piece;
     }

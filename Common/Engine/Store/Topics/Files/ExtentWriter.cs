@@ -21,6 +21,9 @@ internal sealed class ExtentWriter(IStorage storage, int openMax = 0) : IDisposa
     private Queue<ExtentKey> _due = new();
     private IOException? _failure;
 
+    /// <summary>The folder.</summary>
+    public IStorage Storage => storage;
+
     /// <summary>Whether a sync has failed.</summary>
     public bool HasFailed => _failure is not null;
 
@@ -43,6 +46,38 @@ internal sealed class ExtentWriter(IStorage storage, int openMax = 0) : IDisposa
         Close(key);
         if (storage.Exists(key.FileName))
             Open(key);
+    }
+
+    /// <summary>Copies the beginning of a file from a folder, without verifying it.</summary>
+    public void CopyFrom(IStorage source, ExtentKey key, int bytes)
+    {
+        for (int at = 0; at < bytes && ExtentReader.ReadPiece(source, key, at, bytes - at) is { IsEmpty: false } piece;
+            at += piece.Length)
+            Write(key, at, piece.Span);
+    }
+
+    /// <summary>
+    /// Writes a file over itself, and cuts it to a length. After a failed sync the page cache may show bytes that the
+    /// disk lacks, and no later sync would write them.
+    /// </summary>
+    /// <returns>What it holds.</returns>
+    public ExtentPrefix Rewrite(ExtentKey key, int bytes)
+    {
+        Cut(key, bytes);
+        CopyFrom(storage, key, bytes);
+        return ExtentReader.Verify(storage, key, bytes);
+    }
+
+    /// <summary>Removes what follows a length of a file, and includes the file in the next sync.</summary>
+    public void Cut(ExtentKey key, int bytes)
+    {
+        if (ExtentReader.LengthOf(storage, key) == 0)
+            return;
+        // Adopting it would close it, and could lose an error of its write-back.
+        Write(key, 0, []);
+        using IStorageFile file = storage.Open(key.FileName, writable: true);
+        if (file.Length > bytes)
+            file.SetLength(bytes);
     }
 
     /// <summary>Deletes a file, if it exists.</summary>

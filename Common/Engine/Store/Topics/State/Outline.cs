@@ -28,8 +28,8 @@ internal sealed record Outline(List<BatchRun> Runs, int Bytes, long UntilMicros)
         (ExtentKey key, ulong next, int left) = (ExtentKey.Of(extent), extent.First, (int)extent.Bytes);
         while (left > 0)
         {
-            var read = new ExtentRead { Extent = extent, Position = extent.Bytes - (uint)left, BytesMax = (uint)left };
-            ReadOnlySpan<byte> rest = ExtentReader.ReadPiece(storage, read).Data.Span;
+            int before = left;
+            ReadOnlySpan<byte> rest = ExtentReader.ReadPiece(storage, key, extent.Bytes - left, left).Span;
             for (; new BatchFrame(rest) is var batch && batch.IsValid(key, next); rest = rest[batch.Length..])
             {
                 (next, left) = (batch.End, left - batch.Length);
@@ -39,7 +39,7 @@ internal sealed record Outline(List<BatchRun> Runs, int Bytes, long UntilMicros)
                 else
                     runs.Add(new(next, batch.Length, batch.TimeMicros, batch.TimeMicros));
             }
-            if (left == read.BytesMax)
+            if (left == before)
                 return null;
         }
         return new Outline(runs, (int)extent.Bytes, untilMicros);

@@ -1,0 +1,120 @@
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.KeyValue;
+
+/// <summary>
+/// Brings the file of an extent up to a length. It asks the sources in turn for what follows the last valid batch, and
+/// writes only valid batches. So copies that are damaged in different places add up to a whole one.
+/// </summary>
+/// <remarks>
+/// The caller carries the requests: <see cref="ExtentCopier"/> waits for each, and a replica's loop does not.
+/// <see cref="Verify"/> and <see cref="Take"/> use the disk. Nothing is durable before the writer's next sync.
+/// </remarks>
+/// <param name="writer">Writes the file.</param>
+/// <param name="prefix">What the file is known to hold.</param>
+/// <param name="bytes">The length that it should have.</param>
+/// <param name="sources">Transfer addresses, in the order in which they are asked.</param>
+internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int bytes, IReadOnlyList<string> sources)
+{
+    private int _turn;
+    private int _failures;
+    private int _restarts;
+    private int _reachedBytes;
+    private bool _isRepair;
+
+    /// <summary>Prepares a copy that is complete only if the file holds exactly this.</summary>
+    public ExtentCopy(ExtentWriter writer, ExtentPrefix whole, IReadOnlyList<string> sources)
+        : this(writer, ExtentPrefix.Empty(whole.Key), whole.Bytes, sources) => Whole = whole;
+
+    /// <summary>Whether a repair verifies the file after each piece, even if nothing follows that piece.</summary>
+    public bool ReadsBack { get; init; }
+
+    /// <summary>What the file holds.</summary>
+    public ExtentPrefix Prefix { get; private set; } = prefix;
+
+    /// <summary>Whether the file holds what it must.</summary>
+    public bool IsWhole => Prefix == Whole;
+
+    /// <summary>Whom to ask next; null when the file has its length, or no source can continue it.</summary>
+    public string? Source => Prefix.Bytes < bytes && _failures < sources.Count ? sources[_turn % sources.Count] : null;
+
+    /// <summary>Bytes written.</summary>
+    public long WrittenBytes { get; private set; }
+
+    /// <summary>Whether the file has had batches of another history.</summary>
+    public bool WasForeign => _restarts > 0;
+
+    /// <summary>Whether a source has said that the extent is trimmed.</summary>
+    public bool WasTrimmed { get; private set; }
+
+    /// <summary>Whether a write has found that the file ended before <see cref="Prefix"/>.</summary>
+    public bool WasCut { get; private set; }
+
+    private ExtentPrefix? Whole { get; }
+
+    private IStorage Storage => writer.Storage;
+
+    private int WantedBytes => Math.Min(bytes - Prefix.Bytes, TopicLimits.PieceBytesMax);
+
+    /// <summary>What to ask of <see cref="Source"/>.</summary>
+    /// <param name="extent">Names the extent.</param>
+    public TopicTransferRequest RequestFor(ExtentInfo extent) =>
+        new() { Read = new() { Extent = extent, Position = (uint)Prefix.Bytes, BytesMax = (uint)WantedBytes } };
+
+    /// <summary>Begins a repair: finds out how far the file is valid.</summary>
+    public void Verify()
+    {
+        _isRepair = true;
+        Prefix = ExtentReader.Verify(Storage, Prefix.Key, bytes);
+        // The page cache may still have what is damaged on the disk.
+        for (int before = -1; Prefix.Bytes > before && Prefix.Bytes < bytes;)
+        {
+            before = Prefix.Bytes;
+            Prefix = Write(ExtentReader.ReadPiece(Storage, Prefix.Key, before, WantedBytes).Span, out _);
+        }
+        RestartIfForeign();
+    }
+
+    /// <summary>Takes the response of <see cref="Source"/>, unchecked.</summary>
+    public void Take(ExtentPiece piece)
+    {
+        WasTrimmed |= piece.Trimmed;
+        ExtentPrefix after = Write(piece.Data.Span[..Math.Min(piece.Data.Length, WantedBytes)], out bool isCut);
+        // The piece may have closed a gap, after which the file is valid again, unless the rest is of another history.
+        if (_isRepair && after != Prefix && (isCut || (after.Bytes < bytes && (ReadsBack || HasMoreThan(after)))))
+            after = ExtentReader.Verify(Storage, Prefix.Key, WasForeign ? after.Bytes : bytes);
+        // Only a new length renews the patience: a disk that loses what is written must not keep this going.
+        if (after.Bytes <= Prefix.Bytes)
+            Skip();
+        else if (after.Bytes > _reachedBytes)
+            (_reachedBytes, _failures) = (after.Bytes, 0);
+        Prefix = after;
+        RestartIfForeign();
+    }
+
+    /// <summary>Turns to the next source, because this one has sent nothing.</summary>
+    public void Skip() => (_turn, _failures) = (_turn + 1, _failures + 1);
+
+    private bool HasMoreThan(ExtentPrefix valid) => ExtentReader.LengthOf(Storage, valid.Key) > valid.Bytes;
+
+    // Writes the valid batches at the beginning of a piece, and returns what the file then holds.
+    private ExtentPrefix Write(ReadOnlySpan<byte> piece, out bool isCut)
+    {
+        ExtentPrefix after = Prefix.Extend(piece);
+        int length = after.Bytes - Prefix.Bytes;
+        WasCut |= isCut = length > 0 && !writer.Write(Prefix.Key, Prefix.Bytes, piece[..length]);
+        WrittenBytes += length;
+        return after;
+    }
+
+    // Valid batches that do not add up to the extent are of another history, as after a forced recovery. They may be
+    // from the file or from any source, so each source gets one turn to send the extent from its beginning.
+    private void RestartIfForeign()
+    {
+        if (Whole is not { } whole || IsWhole || (Prefix.Bytes < whole.Bytes && Prefix.End < whole.End))
+            return;
+        (Prefix, _reachedBytes, _turn) = (ExtentPrefix.Empty(whole.Key), 0, _restarts++);
+        _failures = _restarts > sources.Count ? sources.Count : 0;
+    }
+}
