@@ -37,6 +37,9 @@ public ref struct WireReader(ReadOnlySpan<byte> bytes)
     /// <summary>Whether the input is not a message.</summary>
     public bool IsMalformed { get; private set; }
 
+    /// <summary>Where the field that was read last ends.</summary>
+    internal readonly int Position => _position;
+
     /// <summary>Moves to the next field; false at the end or when malformed.</summary>
     public bool Read()
     {

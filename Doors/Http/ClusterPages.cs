@@ -12,11 +12,11 @@ internal sealed class ClusterPages(TopicRequests requests) : ITopicPages
     public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) =>
         requests.FindAsync(topic, false, cancellation);
 
-    public async ValueTask<TopicPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
+    public async ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
     {
         ClientResult result =
             await requests.Client.ReadAsync(TopicCommand.Fetch(topic, fetch), cancellation).ConfigureAwait(false);
         cancellation.ThrowIfCancellationRequested();
-        return result.IsOk ? TopicPage.Parser.ParseFrom(result.Payload.Span) : throw new ClientException(result);
+        return result.IsOk ? new FetchedPage(result.Payload) : throw new ClientException(result);
     }
 }

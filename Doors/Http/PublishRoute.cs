@@ -107,11 +107,9 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
             throw new ProblemException(TopicProblems.Of(
                 TopicReply.Types.Failure.NoPartition, $"the topic has no partition {highest}"));
         }
-        int keyless = producer.Length > 0
-            ? TopicCommand.PartitionOf(Encoding.ASCII.GetBytes(producer), count)
-            : Random.Shared.Next(count);
+        int any = Random.Shared.Next(count);
         int? PartitionOf(PostedMessage one) =>
-            one.Partition ?? (one.Message.HasKey ? TopicCommand.PartitionOf(one.Message.Key.Span, count) : keyless);
+            one.Partition ?? PartitionChoice.Of(count, one.Message.HasKey, one.Message.Key.Span, producer) ?? any;
         return Enumerable.Range(0, messages.Length).GroupBy(index => PartitionOf(messages[index]));
     }
 

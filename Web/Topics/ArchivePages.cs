@@ -1,3 +1,4 @@
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 
@@ -14,7 +15,7 @@ internal sealed class ArchivePages(LoggerView view) : ITopicPages, IDisposable
     public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) =>
         InTurnAsync(() => view.DescribeTopic(topic), cancellation);
 
-    public ValueTask<TopicPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation) =>
+    public ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation) =>
         InTurnAsync(() => view.FetchTopic(topic, fetch), cancellation);
 
     public void Dispose() => _turn.Dispose();

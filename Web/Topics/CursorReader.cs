@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
@@ -39,7 +40,7 @@ internal sealed class CursorReader
 
     /// <summary>A page with messages, or a trimmed one, and its index in the cursor; null if none has come.</summary>
     /// <exception cref="ProblemException">The topic is gone, or this server cannot deliver.</exception>
-    public async ValueTask<(int Index, TopicPage Page)?> NextAsync(
+    public async ValueTask<(int Index, FetchedPage Page)?> NextAsync(
         uint pageBytes, TimeSpan wait, CancellationToken cancellation)
     {
         for (long start = Stopwatch.GetTimestamp(); ;)
@@ -62,7 +63,7 @@ internal sealed class CursorReader
         }
     }
 
-    private async ValueTask<TopicPage?> TryFetchAsync(int index, uint pageBytes, CancellationToken cancellation)
+    private async ValueTask<FetchedPage?> TryFetchAsync(int index, uint pageBytes, CancellationToken cancellation)
     {
         ulong offset = Cursor.Offsets[index];
         bool hasNews = offset < _ends[index];
@@ -73,11 +74,11 @@ internal sealed class CursorReader
         }
         if (!hasNews)
             return null;
-        TopicPage page =
+        FetchedPage page =
             await _fetches.FetchAsync(_name, FetchOf(index, pageBytes)).WaitAsync(cancellation).ConfigureAwait(false);
         if (page.State == PageState.NoTopic)
             throw TopicProblems.Gone(_name);
-        if (page is { State: PageState.Ok, Batches.Count: 0 })
+        if (page is { State: PageState.Ok, HasMessages: false })
         {
             _ends[index] = offset;
             return null;
@@ -89,7 +90,8 @@ internal sealed class CursorReader
                 $"offset {offset} of partition {Cursor.PartitionAt(index)} is damaged or missing at this server");
     }
 
-    private TopicFetch FetchOf(int index, uint pageBytes) => new()
+    /// <summary>The fetch for what follows one of the offsets of the cursor.</summary>
+    public TopicFetch FetchOf(int index, uint pageBytes) => new()
     {
         TopicId = Cursor.TopicId,
         Partition = (uint)Cursor.PartitionAt(index),

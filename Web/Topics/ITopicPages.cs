@@ -1,10 +1,11 @@
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Web;
 
 /// <summary>
 /// Where <see cref="TopicReadRoute"/> gets messages: the cluster, or the files of a Logger. Thread-safe. A failure is a
-/// <see cref="ProblemException"/> or a <see cref="Common.Client.ClientException"/>.
+/// <see cref="ProblemException"/> or a <see cref="ClientException"/>.
 /// </summary>
 internal interface ITopicPages
 {
@@ -15,5 +16,5 @@ internal interface ITopicPages
     ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation);
 
     /// <summary>Answers a fetch. It may ignore <see cref="TopicFetch.WaitMs"/>, and is then polled.</summary>
-    ValueTask<TopicPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation);
+    ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation);
 }

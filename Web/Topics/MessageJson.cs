@@ -5,24 +5,9 @@ using Google.Protobuf;
 
 namespace Chorus.Web;
 
-/// <summary>The messages of a page as JSON.</summary>
+/// <summary>A message as JSON.</summary>
 internal static class MessageJson
 {
-    /// <summary>The messages from an offset on, one at a time, without copying them.</summary>
-    public static IEnumerable<StoredMessage> Split(TopicPage page, int partition, ulong from)
-    {
-        foreach (TopicBatch batch in page.Batches)
-        {
-            ReadOnlyMemory<byte> rest = batch.Messages.Memory;
-            for (ulong offset = batch.Offset; !rest.IsEmpty; offset++)
-            {
-                ReadOnlyMemory<byte> bytes = TakeFirst(ref rest);
-                if (offset >= from)
-                    yield return new StoredMessage(page.TopicId, partition, (long)offset, batch.TimeMicros, bytes);
-            }
-        }
-    }
-
     /// <summary>One line, with its line break. What a message does not have is left out.</summary>
     public static byte[] Of(StoredMessage stored) => KeyJson.Make(json =>
     {
@@ -50,17 +35,6 @@ internal static class MessageJson
         }
         json.WriteEndObject();
     });
-
-    // A stored batch has only messages, with their lengths in the shortest form.
-    private static ReadOnlyMemory<byte> TakeFirst(ref ReadOnlyMemory<byte> batch)
-    {
-        var fields = new WireReader(batch.Span);
-        fields.Read();
-        int start = 1 + WireWriter.VarintLength((ulong)fields.Bytes.Length);
-        ReadOnlyMemory<byte> first = batch.Slice(start, fields.Bytes.Length);
-        batch = batch[(start + first.Length)..];
-        return first;
-    }
 
     private static void Write(Utf8JsonWriter json, string name, ByteString? bytes)
     {

@@ -125,11 +125,10 @@ internal sealed class MessageResponse(
             SkipGap(reader, index, page.First);
             return true;
         }
-        long heldBytes = page.Batches.Sum(batch => (long)batch.Messages.Length);
-        foreach (StoredMessage message in MessageJson.Split(page, cursor.PartitionAt(index), cursor.Offsets[index]))
+        foreach (StoredMessage message in page.Messages(reader.FetchOf(index, pageBytes)))
         {
             byte[] json = MessageJson.Of(message);
-            budget.Hold(context, heldBytes + json.Length);
+            budget.Hold(context, page.Bytes + json.Length);
             cursor.Offsets[index] = (ulong)message.Offset + 1;
             _writer.Write(_isStream ? $"id: {cursor}\ndata: " : HasBegun ? "," : "{\"messages\":[\n");
             HasBegun = true;

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
@@ -16,11 +17,11 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
     private static readonly TimeSpan WaitTime = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
-    private readonly Dictionary<(string, TopicFetch), Task<TopicPage>> _fetches = [];
+    private readonly Dictionary<(string, TopicFetch), Task<FetchedPage>> _fetches = [];
     private readonly Dictionary<(string, TopicFetch), Task<bool>> _waits = [];
 
-    /// <summary>Fetches a page without waiting. Neither the fetch nor the page may be changed afterwards.</summary>
-    public Task<TopicPage> FetchAsync(string topic, TopicFetch fetch) =>
+    /// <summary>Fetches a page without waiting. The fetch must not be changed afterwards.</summary>
+    public Task<FetchedPage> FetchAsync(string topic, TopicFetch fetch) =>
         Share(_fetches, (topic, fetch), () => pages.FetchAsync(topic, fetch, stop).AsTask());
 
     /// <summary>
@@ -64,10 +65,10 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
             var pause = Task.Delay(Pause, stop);
             try
             {
-                TopicPage page = await pages.FetchAsync(topic, fetch, stop).ConfigureAwait(false);
-                if (page.State != PageState.Ok || page.Batches.Count > 0)
+                FetchedPage page = await pages.FetchAsync(topic, fetch, stop).ConfigureAwait(false);
+                if (page.State != PageState.Ok || page.HasMessages)
                     return true;
-                wasCurrent |= !page.Lagging;
+                wasCurrent |= !page.IsLagging;
             }
             catch (Exception error) when (Problem.Of(error) is { } problem)
             {

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.Client;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
@@ -98,9 +99,9 @@ internal sealed record TopicPlace
         };
         while (NotBeforeMicros > 0 && fetch.Offset < topic.Partitions[partition].End)
         {
-            TopicPage page = await pages.FetchAsync(name, fetch, cancellation).ConfigureAwait(false);
-            if (page.Batches is [var first, ..])
-                return Math.Max(fetch.Offset, first.Offset);
+            FetchedPage page = await pages.FetchAsync(name, fetch, cancellation).ConfigureAwait(false);
+            if (page.HasMessages)
+                return (ulong)page.Messages(fetch).First().Offset;
             ulong next = page.State switch
             {
                 PageState.Ok => page.Next,

@@ -2,21 +2,27 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
 
-/// <summary>A serialized <see cref="TopicPage"/>, whose messages are read in place.</summary>
+/// <summary>A serialized <see cref="TopicPage"/>, whose messages are read in place. Immutable.</summary>
 internal sealed class FetchedPage
 {
-    private readonly ReadOnlyMemory<byte> _payload;
+    private readonly List<(ulong Offset, long TimeMicros, ReadOnlyMemory<byte> Messages)> _batches = [];
 
-    /// <summary>Reads all but the batches.</summary>
+    /// <summary>Reads all but the messages.</summary>
     public FetchedPage(ReadOnlyMemory<byte> payload)
     {
-        _payload = payload;
+        Bytes = payload.Length;
         for (var fields = new WireReader(payload.Span); fields.Read();)
         {
             switch (fields.Field)
             {
                 case TopicPage.StateFieldNumber:
                     State = (TopicPage.Types.State)fields.Number;
+                    break;
+                case TopicPage.TopicIdFieldNumber:
+                    TopicId = fields.Number;
+                    break;
+                case TopicPage.BatchesFieldNumber:
+                    AddBatch(StoredMessage.Slice(payload, fields.Bytes));
                     break;
                 case TopicPage.FirstFieldNumber:
                     First = fields.Number;
@@ -37,6 +43,15 @@ internal sealed class FetchedPage
     /// <summary>See <see cref="TopicPage.State"/>.</summary>
     public TopicPage.Types.State State { get; }
 
+    /// <summary>The id of the topic; 0 if the source does not have it.</summary>
+    public ulong TopicId { get; }
+
+    /// <summary>The memory that it holds.</summary>
+    public int Bytes { get; }
+
+    /// <summary>Whether it has any messages.</summary>
+    public bool HasMessages => _batches.Count > 0;
+
     /// <summary>The first offset that the source keeps.</summary>
     public ulong First { get; }
 
@@ -49,39 +64,41 @@ internal sealed class FetchedPage
     /// <summary>Whether another source may have newer messages.</summary>
     public bool IsLagging { get; }
 
-    /// <summary>The messages at or after the offset of a fetch.</summary>
-    public List<StoredMessage> Messages(TopicFetch fetch)
+    /// <summary>The messages at or after the offset of a fetch, one at a time.</summary>
+    public IEnumerable<StoredMessage> Messages(TopicFetch fetch)
     {
-        List<StoredMessage> found = [];
-        for (var fields = new WireReader(_payload.Span); fields.Read();)
+        foreach ((ulong first, long time, ReadOnlyMemory<byte> messages) in _batches)
         {
-            if (fields.Field == TopicPage.BatchesFieldNumber)
-                Add(fields.Bytes, fetch, found);
-        }
-        return found;
-    }
-
-    private void Add(ReadOnlySpan<byte> batch, TopicFetch fetch, List<StoredMessage> found)
-    {
-        (ulong offset, long time) = (0, 0);
-        ReadOnlySpan<byte> bytes = default;
-        for (var fields = new WireReader(batch); fields.Read();)
-        {
-            if (fields.Field == TopicBatch.OffsetFieldNumber)
-                offset = fields.Number;
-            else if (fields.Field == TopicBatch.TimeMicrosFieldNumber)
-                time = (long)fields.Number;
-            else if (fields.Field == TopicBatch.MessagesFieldNumber)
-                bytes = fields.Bytes;
-        }
-        for (var messages = new WireReader(bytes); messages.Read(); offset++)
-        {
-            if (offset >= fetch.Offset)
+            ReadOnlyMemory<byte> rest = messages;
+            for (ulong offset = first; TryTakeFirst(ref rest, out ReadOnlyMemory<byte> bytes); offset++)
             {
-                found.Add(new StoredMessage(
-                    fetch.TopicId, (int)fetch.Partition, (long)offset, time,
-                    StoredMessage.Slice(_payload, messages.Bytes)));
+                if (offset >= fetch.Offset)
+                    yield return new StoredMessage(fetch.TopicId, (int)fetch.Partition, (long)offset, time, bytes);
             }
         }
+    }
+
+    private static bool TryTakeFirst(ref ReadOnlyMemory<byte> messages, out ReadOnlyMemory<byte> first)
+    {
+        var fields = new WireReader(messages.Span);
+        bool isThere = fields.Read();
+        first = StoredMessage.Slice(messages, fields.Bytes);
+        messages = messages[fields.Position..];
+        return isThere;
+    }
+
+    private void AddBatch(ReadOnlyMemory<byte> batch)
+    {
+        (ulong Offset, long TimeMicros, ReadOnlyMemory<byte> Messages) found = default;
+        for (var fields = new WireReader(batch.Span); fields.Read();)
+        {
+            if (fields.Field == TopicBatch.OffsetFieldNumber)
+                found.Offset = fields.Number;
+            else if (fields.Field == TopicBatch.TimeMicrosFieldNumber)
+                found.TimeMicros = (long)fields.Number;
+            else if (fields.Field == TopicBatch.MessagesFieldNumber)
+                found.Messages = StoredMessage.Slice(batch, fields.Bytes);
+        }
+        _batches.Add(found);
     }
 }

@@ -45,7 +45,7 @@ internal sealed class PartitionReader(
             await FailAsync(cancellation).ConfigureAwait(false);
             return [];
         }
-        List<StoredMessage> messages = page.Messages(fetch);
+        List<StoredMessage> messages = [.. page.Messages(fetch)];
         _hasBacklog = page.Next < page.End && messages is [var first, .., var last]
             && page.End - page.Next > (ulong)(last.Offset - first.Offset);
         (_failingSinceMs, fetch.Offset) = (null, Math.Max(fetch.Offset, page.Next));
@@ -135,7 +135,7 @@ internal sealed class PartitionReader(
         return fetch.NotBeforeMicros > 0
             && await sources.FetchAsync(probe, cancellation).ConfigureAwait(false) is { IsOk: true } result
             && new FetchedPage(result.Payload) is { State: PageState.Ok } page
-            && (page.Messages(probe) is [var found, ..] ? (ulong)found.Offset : page.Next) > offset;
+            && page.Messages(probe).Select(found => (ulong)found.Offset).FirstOrDefault(page.Next) > offset;
     }
 
     private FetchedPage SkipTo(ulong offset)

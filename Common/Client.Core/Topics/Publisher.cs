@@ -1,4 +1,3 @@
-using System.Text;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
@@ -78,12 +77,10 @@ internal sealed class Publisher(TopicRequests requests, string topic)
     {
         (TopicResult opened, PublishOptions options) = (_opened!, publication.Options);
         int count = (int)opened.Partitions;
-        // A message that a named producer repeats must go where it went before.
+        (ByteString? key, string producer) = (publication.Key, options.Producer ?? "");
         int partition = options.Partition
-            ?? (publication.Key is { } key ? TopicCommand.PartitionOf(key.Span, count)
-                : options.Producer is not { } name ? (_turn = (_turn + 1) % count)
-                : (int)((ulong)(TopicCommand.PartitionOf(Encoding.UTF8.GetBytes(name), count) + options.Sequence - 1)
-                    % (ulong)count));
+            ?? PartitionChoice.Of(count, key is not null, (key ?? ByteString.Empty).Span, producer, options.Sequence)
+            ?? (_turn = (_turn + 1) % count);
         if (!_lanes.TryGetValue((partition, options.Producer), out PublishLane? lane))
         {
             Sweep();

@@ -32,9 +32,6 @@ internal static class TopicCommand
     /// <summary>Encodes the query for a <see cref="TopicPage"/>.</summary>
     public static byte[] Fetch(string topic, TopicFetch fetch) => Encode(Operation.TopicFetch, topic, fetch);
 
-    /// <summary>The partition of a message's key, or of a producer's name.</summary>
-    public static int PartitionOf(ReadOnlySpan<byte> key, int partitions) => ShardSlots.Of(key) % partitions;
-
     private static byte[] Encode(Operation operation, string topic, IMessage body) =>
         new KvCommand { Operation = operation, Key = ByteString.CopyFromUtf8(topic), Topic = body.ToByteString() }
             .ToByteArray();

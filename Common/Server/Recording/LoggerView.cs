@@ -1,7 +1,9 @@
 using System.ComponentModel;
+using Chorus.Common.Client;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Google.Protobuf;
 
 namespace Chorus.Common.Hosting;
 
@@ -46,14 +48,14 @@ public sealed class LoggerView
     /// Reads a page of an archived topic from the disk, without waiting for messages. If several clusters have the name
     /// and the fetch has no id, the newest topic is meant.
     /// </summary>
-    internal TopicPage FetchTopic(string name, TopicFetch fetch)
+    internal FetchedPage FetchTopic(string name, TopicFetch fetch)
     {
         var exact =
             new TopicFetch(fetch) { TopicId = fetch.TopicId != 0 ? fetch.TopicId : DescribeTopic(name)?.Id ?? 0 };
         return _records.Select(record => record.Topics).OfType<ArchiveReads>()
-            .Select(topics => TopicPage.Parser.ParseFrom(topics.Fetch(name, exact)))
-            .OrderByDescending(page => (page.TopicId != 0, page.Lagging)).FirstOrDefault()
-            ?? new TopicPage { Lagging = true, Next = fetch.Offset };
+            .Select(topics => new FetchedPage(topics.Fetch(name, exact)))
+            .OrderByDescending(page => (page.TopicId != 0, page.IsLagging)).FirstOrDefault()
+            ?? new FetchedPage(new TopicPage { Lagging = true, Next = fetch.Offset }.ToByteArray());
     }
 
     /// <summary>Shows the clusters of the process.</summary>

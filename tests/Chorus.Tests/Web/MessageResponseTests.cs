@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
 using Chorus.Web;
@@ -47,14 +48,15 @@ public sealed class MessageResponseTests : ITopicPages, IDisposable
     ValueTask<TopicInfo?> ITopicPages.FindAsync(string topic, CancellationToken cancellation) =>
         new(new TopicInfo { Id = 1, Partitions = { Enumerable.Repeat(new PartitionInfo { End = 1_000 }, 8) } });
 
-    ValueTask<TopicPage> ITopicPages.FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
+    ValueTask<FetchedPage> ITopicPages.FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
     {
         Interlocked.Increment(ref _fetches);
         var message = new TopicMessage { Value = ByteString.CopyFromUtf8(new string('x', ValueBytes)) };
         ByteString batch = new TopicMessages { Messages = { message } }.ToByteString();
-        return new(fetch.Offset >= _damagedFrom
+        TopicPage page = fetch.Offset >= _damagedFrom
             ? new TopicPage { State = TopicPage.Types.State.Unavailable }
-            : new TopicPage { End = 1_000, Batches = { new TopicBatch { Offset = fetch.Offset, Messages = batch } } });
+            : new TopicPage { End = 1_000, Batches = { new TopicBatch { Offset = fetch.Offset, Messages = batch } } };
+        return new(new FetchedPage(page.ToByteArray()));
     }
 
     private MessageResponse Respond(Stream body) => new(

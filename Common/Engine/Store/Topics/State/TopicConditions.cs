@@ -35,10 +35,9 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     public static uint PartitionOf(TopicStep step, int partitions, LogIndex index) =>
         step.HasPartition ? step.Partition
         : partitions == 1 ? 0
-        : MessageBatch.TryGetFirstKey(step.Messages.Span, out ReadOnlySpan<byte> key)
-            ? (uint)TopicCommand.PartitionOf(key, partitions)
-        : step.Producer.Length > 0 ? (uint)TopicCommand.PartitionOf(Encoding.UTF8.GetBytes(step.Producer), partitions)
-        : (uint)((index.Value * 0x9E3779B97F4A7C15 >> 32) % (ulong)partitions);
+        : (uint?)PartitionChoice.Of(
+                partitions, MessageBatch.TryGetFirstKey(step.Messages.Span, out var key), key, step.Producer)
+            ?? (uint)((index.Value * 0x9E3779B97F4A7C15 >> 32) % (ulong)partitions);
 
     /// <summary>What every result says.</summary>
     public static TopicResult ResultOf(Topic topic) =>
