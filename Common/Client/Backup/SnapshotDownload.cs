@@ -93,9 +93,7 @@ public sealed class SnapshotDownload(
         if (position == 0)
         {
             _file?.Dispose();
-            if (storage.Exists(SnapshotNames.Fetched))
-                storage.Delete(SnapshotNames.Fetched);
-            _file = storage.Create(SnapshotNames.Fetched);
+            _file = storage.CreateAnew(SnapshotNames.Fetched);
         }
         _file!.Write(position, piece);
     }

@@ -101,16 +101,8 @@ internal sealed class StoreBackupFolder : IDisposable
     /// <summary>Replaces the manifest, durably.</summary>
     public void Write(IEnumerable<(string Name, LogIndex Index)> groups)
     {
-        if (_storage.Exists(TemporaryName))
-            _storage.Delete(TemporaryName);
-        using (IStorageFile file = _storage.Create(TemporaryName))
-        {
-            string lines = string.Concat(groups.Select(group => $"{group.Name} {group.Index.Value}\n"));
-            file.Write(0, Encoding.UTF8.GetBytes($"{Header}\n{lines}"));
-            file.Sync();
-        }
-        _storage.Rename(TemporaryName, ManifestName);
-        _storage.SyncDirectory();
+        string lines = string.Concat(groups.Select(group => $"{group.Name} {group.Index.Value}\n"));
+        _storage.Replace(ManifestName, TemporaryName, Encoding.UTF8.GetBytes($"{Header}\n{lines}"));
     }
 
     /// <inheritdoc/>

@@ -36,26 +36,14 @@ internal sealed record UnfinishedBackup(LogIndex Target, bool HasCompleteRun)
     }
 
     /// <summary>Writes the marker, durably.</summary>
-    public void Write(IStorage storage)
-    {
-        if (storage.Exists(TemporaryName))
-            storage.Delete(TemporaryName);
-        using (IStorageFile file = storage.Create(TemporaryName))
-        {
-            file.Write(0, Encoding.ASCII.GetBytes($"{Target.Value} {(HasCompleteRun ? Continued : "first")}\n"));
-            file.Sync();
-        }
-        storage.Rename(TemporaryName, Name);
-        storage.SyncDirectory();
-    }
+    public void Write(IStorage storage) => storage.Replace(
+        Name, TemporaryName, Encoding.ASCII.GetBytes($"{Target.Value} {(HasCompleteRun ? Continued : "first")}\n"));
 
     private static UnfinishedBackup? Read(IStorage storage)
     {
         if (!storage.Exists(Name))
             return null;
-        using IStorageFile file = storage.Open(Name, writable: false);
-        Span<byte> bytes = stackalloc byte[64];
-        return Encoding.ASCII.GetString(bytes[..file.Read(0, bytes)]).TrimEnd().Split(' ') is [var index, var kind]
+        return Encoding.ASCII.GetString(storage.ReadAll(Name, 64)).TrimEnd().Split(' ') is [var index, var kind]
             && ulong.TryParse(index, NumberStyles.None, CultureInfo.InvariantCulture, out ulong target)
             ? new UnfinishedBackup(new LogIndex(target), kind == Continued)
             : new UnfinishedBackup(new LogIndex(ulong.MaxValue), HasCompleteRun: false);

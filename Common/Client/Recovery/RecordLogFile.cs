@@ -82,8 +82,7 @@ public sealed class RecordLogFile : IDisposable
         _log.Dispose();
         _diskDone.Dispose();
         // The unfinished next segment has its whole size already, which a small backup would carry around.
-        if (_storage.Exists(SegmentHeader.SpareTempName))
-            _storage.Delete(SegmentHeader.SpareTempName);
+        _storage.DeleteIfExists(SegmentHeader.SpareTempName);
     }
 
     private void WaitFor(Func<bool> condition)

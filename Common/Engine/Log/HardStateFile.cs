@@ -153,9 +153,7 @@ internal sealed class HardStateFile : IDisposable
 
     private static void Create(IStorage storage)
     {
-        if (storage.Exists(TempName))
-            storage.Delete(TempName);
-        using (IStorageFile temp = storage.Create(TempName))
+        using (IStorageFile temp = storage.CreateAnew(TempName))
         {
             var file = new HardStateFile(temp);
             file.Save(HardState.Empty);

@@ -87,10 +87,8 @@ public sealed class LogFolder
     {
         if (!Storage.Exists(NodeDirectory.IdentityName))
             return;
-        using IStorageFile file = Storage.Open(NodeDirectory.IdentityName, writable: false);
-        byte[] bytes = new byte[Math.Min(file.Length, NodeDirectory.IdentityBytesMax)];
-        string text = Encoding.UTF8.GetString(bytes.AsSpan(0, file.Read(0, bytes)));
-        if (NodeIdentity.TryDecode(text, out NodeIdentity? identity, out int newer))
+        ReadOnlySpan<byte> bytes = Storage.ReadAll(NodeDirectory.IdentityName, NodeDirectory.IdentityBytesMax);
+        if (NodeIdentity.TryDecode(Encoding.UTF8.GetString(bytes), out NodeIdentity? identity, out int newer))
             Identity = identity;
         else if (newer > 0)
             throw NewerVersion.File(Storage, NodeDirectory.IdentityName, (ulong)newer, NodeIdentity.Format);

@@ -32,8 +32,7 @@ internal static class LogStart
     public static LogRecovery Recover(SegmentCatalog catalog, LogOpening opening, HardStateFile hardState)
     {
         IStorage storage = catalog.Storage;
-        if (storage.Exists(SegmentSalvage.RepairName))
-            storage.Delete(SegmentSalvage.RepairName);
+        storage.DeleteIfExists(SegmentSalvage.RepairName);
         (SegmentInventory inventory, LogRecovery recovery) = Read(catalog, opening, hardState);
         while (recovery.Damaged is { } damaged && opening.Snapshot is { } snapshot
             && new SegmentSalvage(storage).TryBeginBehind(snapshot, inventory.Segments, damaged))

@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
@@ -25,40 +24,15 @@ internal sealed class MembersFile(IStorage storage, IDiskExecutor executor) : ID
     private volatile bool _isBusy;
 
     /// <summary>Reads the file; without one, or with a damaged one, nobody is known.</summary>
-    public static IReadOnlyList<Member> Load(IStorage storage)
-    {
-        if (!storage.Exists(Name))
-            return [];
-
-        byte[] bytes = new byte[BytesMax];
-        using IStorageFile file = storage.Open(Name, writable: false);
-        ReadOnlySpan<byte> read = bytes.AsSpan(0, file.Read(0, bytes));
-        return read.Length > sizeof(uint)
-            && BinaryPrimitives.ReadUInt32LittleEndian(read) == Crc32C.Compute(read[sizeof(uint)..])
-            && ConfigurationCodec.TryDecode(read[sizeof(uint)..], out Configuration? configuration, out _)
+    public static IReadOnlyList<Member> Load(IStorage storage) =>
+        storage.Exists(Name) && SmallFiles.TryCheck(storage.ReadAll(Name, BytesMax), out ReadOnlySpan<byte> content)
+        && !content.IsEmpty && ConfigurationCodec.TryDecode(content, out Configuration? configuration, out _)
             ? configuration.Members
             : [];
-    }
 
     /// <summary>Replaces the file; durable when the call returns.</summary>
-    public static void Store(IStorage storage, Configuration configuration)
-    {
-        byte[] payload = ConfigurationCodec.Encode(configuration);
-        byte[] bytes = new byte[sizeof(uint) + payload.Length];
-        payload.CopyTo(bytes, sizeof(uint));
-        BinaryPrimitives.WriteUInt32LittleEndian(bytes, Crc32C.Compute(payload));
-
-        if (storage.Exists(TempName))
-            storage.Delete(TempName);
-        using (IStorageFile file = storage.Create(TempName))
-        {
-            file.Write(0, bytes);
-            file.Sync();
-        }
-
-        storage.Rename(TempName, Name);
-        storage.SyncDirectory();
-    }
+    public static void Store(IStorage storage, Configuration configuration) =>
+        storage.Replace(Name, TempName, SmallFiles.WithChecksum(ConfigurationCodec.Encode(configuration)));
 
     /// <summary>Writes the configuration of a node beside the loop, if it is committed and not yet written.</summary>
     /// <param name="node">The node.</param>

@@ -210,11 +210,7 @@ public sealed class NodeDirectory : IDisposable
             Store(storage, made);
             return made;
         }
-        byte[] bytes = new byte[IdentityBytesMax];
-        int length;
-        using (IStorageFile file = storage.Open(IdentityName, writable: false))
-            length = file.Read(0, bytes);
-        string text = Encoding.UTF8.GetString(bytes, 0, length);
+        string text = Encoding.UTF8.GetString(storage.ReadAll(IdentityName, IdentityBytesMax));
         if (!NodeIdentity.TryDecode(text, out NodeIdentity? identity, out int newer))
         {
             if (newer > 0)
@@ -242,18 +238,8 @@ public sealed class NodeDirectory : IDisposable
                 "Give the replica another -data; 'Recovery -out' creates a data directory from the recorded log");
     }
 
-    private static void Store(PosixStorage storage, NodeIdentity identity)
-    {
-        if (storage.Exists(IdentityTempName))
-            storage.Delete(IdentityTempName);
-        using (IStorageFile file = storage.Create(IdentityTempName))
-        {
-            file.Write(0, Encoding.UTF8.GetBytes(identity.Encode()));
-            file.Sync();
-        }
-        storage.Rename(IdentityTempName, IdentityName);
-        storage.SyncDirectory();
-    }
+    private static void Store(PosixStorage storage, NodeIdentity identity) =>
+        storage.Replace(IdentityName, IdentityTempName, Encoding.UTF8.GetBytes(identity.Encode()));
 
     // Written only behind the identity.
     private static bool IsOfNode(string name) =>

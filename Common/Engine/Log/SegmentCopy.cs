@@ -23,9 +23,7 @@ internal sealed class SegmentCopy : IDisposable
     public SegmentCopy(IStorage storage, in SegmentHeader header, string name)
     {
         (_storage, _header) = (storage, header);
-        if (storage.Exists(name))
-            storage.Delete(name);
-        _file = storage.Create(name);
+        _file = storage.CreateAnew(name);
         Next = header.First;
         byte[] block = new byte[SegmentHeader.BlockBytes];
         _salt = header.Encode(block);

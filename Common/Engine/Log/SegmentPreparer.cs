@@ -43,8 +43,7 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
     /// <summary>Takes over what an earlier process left ready.</summary>
     public void Adopt()
     {
-        if (storage.Exists(SegmentHeader.SpareTempName))
-            storage.Delete(SegmentHeader.SpareTempName);
+        storage.DeleteIfExists(SegmentHeader.SpareTempName);
         if (!storage.Exists(SegmentHeader.SpareName))
             return;
         long length;
@@ -193,8 +192,7 @@ internal sealed class PrepareJob(IStorage storage) : IDiskJob, IDisposable
         {
             if (storage.FreeBytes < Bytes)
                 throw new DiskFullException($"{storage.Location} has no room for another segment of {Bytes} bytes");
-            if (storage.Exists(SegmentHeader.SpareTempName))
-                storage.Delete(SegmentHeader.SpareTempName);
+            storage.DeleteIfExists(SegmentHeader.SpareTempName);
             _file = Create();
         }
         long stepEnd = Math.Min(_fillEnd, _written + _stepBytes);

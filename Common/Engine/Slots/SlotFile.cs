@@ -264,8 +264,7 @@ public sealed class SlotFile : IDisposable
         long length = FirstSlotAt + owner.Geometry.LengthBytes;
         long room = length + 2 * journalBytes;
         string temp = name + ".tmp";
-        if (storage.Exists(temp))
-            storage.Delete(temp);
+        storage.DeleteIfExists(temp);
         if (storage.FreeBytes < room)
         {
             throw new SlotFileException(

@@ -82,10 +82,7 @@ internal sealed class SlotJournal : IDisposable
     public static void Delete(IStorage storage, string name)
     {
         for (int i = 0; i < 2; i++)
-        {
-            if (storage.Exists(NameOf(name, i)))
-                storage.Delete(NameOf(name, i));
-        }
+            storage.DeleteIfExists(NameOf(name, i));
         storage.SyncDirectory();
     }
 

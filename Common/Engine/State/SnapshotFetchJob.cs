@@ -78,8 +78,7 @@ internal sealed class SnapshotFetchJob(IStorage storage, Func<SnapshotHeader, IS
     public void Abandon() => Prepare(() =>
     {
         Close();
-        if (storage.Exists(SnapshotNames.Fetched))
-            storage.Delete(SnapshotNames.Fetched);
+        storage.DeleteIfExists(SnapshotNames.Fetched);
     });
 
     /// <summary>What restores the state of the snapshot that was adopted: it is the caller's now. Null: nothing.
@@ -140,8 +139,7 @@ internal sealed class SnapshotFetchJob(IStorage storage, Func<SnapshotHeader, IS
     private void Renew()
     {
         Close();
-        if (storage.Exists(SnapshotNames.Fetched))
-            storage.Delete(SnapshotNames.Fetched);
+        storage.DeleteIfExists(SnapshotNames.Fetched);
         _file = new ArrivingFile(storage, SnapshotNames.Fetched);
     }
 }

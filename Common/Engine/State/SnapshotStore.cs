@@ -59,10 +59,7 @@ public sealed class SnapshotStore
     {
         var store = new SnapshotStore(storage);
         foreach (string temp in (string[])[SnapshotNames.Temp, SnapshotNames.Fetched])
-        {
-            if (storage.Exists(temp))
-                storage.Delete(temp);
-        }
+            storage.DeleteIfExists(temp);
         // A killed process may have renamed a file without making that durable: before anything counts on it.
         storage.SyncDirectory();
         foreach (LogIndex index in Indexes(storage))

@@ -22,8 +22,7 @@ public sealed class SnapshotWriter : IDisposable
     private SnapshotWriter(IStorage storage, SnapshotHeader header)
     {
         (_storage, _header) = (storage, header);
-        if (storage.Exists(SnapshotNames.Temp))
-            storage.Delete(SnapshotNames.Temp);
+        storage.DeleteIfExists(SnapshotNames.Temp);
         byte[] bytes = header.Encode();
         _headerCrc = Crc32C.Compute(bytes);
         _file = new SequentialFile(storage, SnapshotNames.Temp);

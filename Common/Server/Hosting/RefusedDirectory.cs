@@ -20,9 +20,7 @@ internal static class RefusedDirectory
     {
         if (!storage.Exists(Name))
             return;
-        byte[] bytes = new byte[BytesMax];
-        using IStorageFile file = storage.Open(Name, writable: false);
-        string[] said = Encoding.UTF8.GetString(bytes, 0, file.Read(0, bytes)).Split('\n');
+        string[] said = Encoding.UTF8.GetString(storage.ReadAll(Name, BytesMax)).Split('\n');
         throw ChorusException.Failed(
             "copied_directory", $"the data directory {storage.Location} was refused by its cluster: {said[0]}",
             said.Length > 1 ? said[1] : "");
@@ -38,8 +36,7 @@ internal static class RefusedDirectory
                 $"-restored: {directory.Storage.Location} holds no log of a cluster",
                 "Name the restored directory with -data, or leave -restored out");
         }
-        if (directory.Storage.Exists(Name))
-            directory.Storage.Delete(Name);
+        directory.Storage.DeleteIfExists(Name);
     }
 
     /// <summary>Writes down that it was refused. Where there is no room for that, it is refused again.</summary>

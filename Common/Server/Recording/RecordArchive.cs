@@ -17,9 +17,7 @@ internal static class RecordArchive
     {
         string folder = ReplayedMessages.EarlierRecordPrefix + next.Value.ToString(CultureInfo.InvariantCulture);
         var archive = new PosixStorage(Path.Combine(storage.Location, folder));
-        if (archive.Exists(NodeDirectory.IdentityName))
-            archive.Delete(NodeDirectory.IdentityName);
-        using (IStorageFile identity = archive.Create(NodeDirectory.IdentityName))
+        using (IStorageFile identity = archive.CreateAnew(NodeDirectory.IdentityName))
         {
             identity.Write(0, File.ReadAllBytes(Path.Combine(storage.Location, NodeDirectory.IdentityName)));
             identity.Sync();

@@ -1,7 +1,6 @@
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
-using static System.Buffers.Binary.BinaryPrimitives;
 
 namespace Chorus.Common.Hosting;
 
@@ -28,12 +27,9 @@ internal static class ArchiveFile
     /// <returns>Its length.</returns>
     public static int Save(IStorage storage, string name, IMessage content)
     {
-        byte[] bytes = [0, 0, 0, 0, .. content.ToByteArray()];
-        WriteUInt32LittleEndian(bytes, Crc32C.Compute(bytes.AsSpan(4)));
+        byte[] bytes = SmallFiles.WithChecksum(content.ToByteArray());
         string temporary = $"{name}.tmp";
-        if (storage.Exists(temporary))
-            storage.Delete(temporary);
-        using (IStorageFile file = storage.Create(temporary))
+        using (IStorageFile file = storage.CreateAnew(temporary))
         {
             file.Write(0, bytes);
             Sync(file.SyncDraft);
@@ -64,14 +60,8 @@ internal static class ArchiveFile
     }
 
     private static T? Load<T>(IStorage storage, string name, MessageParser<T> parser)
-        where T : class, IMessage<T>
-    {
-        using IStorageFile file = storage.Open(name, writable: false);
-        byte[] bytes = new byte[Math.Min(file.Length, 1 << 30)];
-        return file.Read(0, bytes) >= 4 && ReadUInt32LittleEndian(bytes) == Crc32C.Compute(bytes.AsSpan(4))
-            ? ShardCommand.Parse(parser, bytes.AsSpan(4))
-            : null;
-    }
+        where T : class, IMessage<T> =>
+        SmallFiles.TryCheck(storage.ReadAll(name), out var content) ? ShardCommand.Parse(parser, content) : null;
 }
 
 /// <summary>The sync of an <see cref="ArchiveFile"/> has failed.</summary>

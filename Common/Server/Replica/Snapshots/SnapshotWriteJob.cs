@@ -67,8 +67,7 @@ internal sealed class SnapshotWriteJob(IStorage storage) : DiskSteps
         {
             _writer?.Dispose();
             (_writer, _check) = (null, null);
-            if (storage.Exists(SnapshotNames.Temp))
-                storage.Delete(SnapshotNames.Temp);
+            storage.DeleteIfExists(SnapshotNames.Temp);
         });
     }
 

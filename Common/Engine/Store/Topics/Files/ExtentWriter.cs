@@ -84,8 +84,7 @@ internal sealed class ExtentWriter(IStorage storage, int openMax = 0) : IDisposa
     public void Delete(ExtentKey key)
     {
         Close(key);
-        if (storage.Exists(key.FileName))
-            storage.Delete(key.FileName);
+        storage.DeleteIfExists(key.FileName);
     }
 
     /// <summary>Makes everything durable that was written.</summary>

@@ -41,18 +41,8 @@ internal static class HeldFile
     }
 
     /// <summary>Replaces the file. What it lists must be durable.</summary>
-    public static void Save(IStorage storage, byte[] content)
-    {
-        if (storage.Exists(TempName))
-            storage.Delete(TempName);
-        using (IStorageFile file = storage.Create(TempName))
-        {
-            file.Write(0, content);
-            file.SyncDraft();
-        }
-        storage.Rename(TempName, Name);
-        storage.SyncDirectory();
-    }
+    public static void Save(IStorage storage, byte[] content) =>
+        storage.Replace(Name, TempName, content, isDraft: true);
 
     /// <summary>Deletes the file, durably.</summary>
     public static void Delete(IStorage storage)
@@ -68,7 +58,7 @@ internal static class HeldFile
     {
         Dictionary<ExtentKey, int> held = [];
         ReadOnlySpan<byte> bytes = Read(storage);
-        if (bytes.Length < HeaderBytes || ReadUInt32LittleEndian(bytes) != Crc32C.Compute(bytes[4..])
+        if (bytes.Length < HeaderBytes || !SmallFiles.TryCheck(bytes, out _)
             || ReadUInt32LittleEndian(bytes[4..]) != Version || new Guid(bytes.Slice(8, 16)) != clusterId)
             return held;
         for (bytes = bytes[HeaderBytes..]; bytes.Length >= EntryBytes; bytes = bytes[EntryBytes..])
@@ -80,15 +70,11 @@ internal static class HeldFile
         return held;
     }
 
-    private static byte[] Read(IStorage storage)
+    private static ReadOnlySpan<byte> Read(IStorage storage)
     {
         try
         {
-            if (!storage.Exists(Name))
-                return [];
-            using IStorageFile file = storage.Open(Name, writable: false);
-            byte[] bytes = new byte[Math.Min(file.Length, 1 << 30)];
-            return file.Read(0, bytes) == bytes.Length ? bytes : [];
+            return storage.Exists(Name) ? storage.ReadAll(Name) : [];
         }
         catch (IOException)
         {
