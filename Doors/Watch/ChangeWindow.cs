@@ -1,5 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
+using Chorus.Common.Log;
 using Chorus.Common.Storage;
 
 namespace Chorus.Doors;
@@ -266,16 +267,7 @@ internal sealed class ChangeWindow(FeedCursor origin, long bytesMax, long graceM
             : null;
     }
 
-    private int FirstAfter(ulong index)
-    {
-        (int low, int high) = (0, _commands.Count);
-        while (low < high)
-        {
-            int middle = (low + high) / 2;
-            (low, high) = _commands[middle].Index <= index ? (middle + 1, high) : (low, middle);
-        }
-        return low;
-    }
+    private int FirstAfter(ulong index) => _commands.CountWhile(index, (command, last) => command.Index <= last);
 
     private void WakeAll()
     {

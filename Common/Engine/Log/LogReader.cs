@@ -92,19 +92,8 @@ public sealed class LogReader(IStorage storage) : IDisposable
     }
 
     /// <summary>The segment, by its number, in which an index counts.</summary>
-    private static int Find(IReadOnlyList<SegmentPlace> segments, ulong index)
-    {
-        int low = 0, high = segments.Count - 1;
-        while (low < high)
-        {
-            int middle = low + (high - low + 1) / 2;
-            if (segments[middle].First <= index)
-                low = middle;
-            else
-                high = middle - 1;
-        }
-        return low;
-    }
+    private static int Find(IReadOnlyList<SegmentPlace> segments, ulong index) =>
+        segments.FindFloor(index, segment => segment.First);
 
     private RecordCursor? Cursor(in SegmentPlace place, ulong from, Guid clusterId)
     {

@@ -56,21 +56,8 @@ internal sealed class MemoryTail
     }
 
     /// <summary>Finds the chunk of an index in <c>[First, Next)</c>.</summary>
-    public TailChunk Find(ulong index)
-    {
-        int low = 0, high = _chunks.Count - 1;
-        if (index >= _chunks[high].First)
-            return _chunks[high];
-        while (low < high)
-        {
-            int middle = low + (high - low + 1) / 2;
-            if (_chunks[middle].First <= index)
-                low = middle;
-            else
-                high = middle - 1;
-        }
-        return _chunks[low];
-    }
+    public TailChunk Find(ulong index) =>
+        index >= _chunks[^1].First ? _chunks[^1] : _chunks[_chunks.FindFloor(index, chunk => chunk.First)];
 
     /// <summary>Bytes of the records <c>[from, until)</c>, all of them in memory.</summary>
     public long BytesBetween(ulong from, ulong until)

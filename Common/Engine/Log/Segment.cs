@@ -34,7 +34,7 @@ internal sealed class Segment(SegmentHeader header, uint salt, long capacity) : 
     /// <summary>Takes note of where a record, or the mark before it, stands.</summary>
     public void AddPoint(ulong index, long position)
     {
-        if (_points.Count == 0 || position - _points[^1].Position >= PointDistanceBytes)
+        if (WantsPoint(position))
             _points.Add((index, position));
     }
 
@@ -62,17 +62,5 @@ internal sealed class Segment(SegmentHeader header, uint salt, long capacity) : 
 
     public void Dispose() => _file?.Dispose();
 
-    private int Find(ulong index)
-    {
-        int low = 0, high = _points.Count - 1;
-        while (low < high)
-        {
-            int middle = low + (high - low + 1) / 2;
-            if (_points[middle].Index <= index)
-                low = middle;
-            else
-                high = middle - 1;
-        }
-        return low;
-    }
+    private int Find(ulong index) => _points.FindFloor(index, point => point.Index);
 }

@@ -96,19 +96,7 @@ internal sealed class SegmentCatalog(IStorage storage, Guid clusterId) : IDispos
     }
 
     /// <summary>Finds the segment of an index that is on disk.</summary>
-    public Segment Find(ulong index)
-    {
-        int low = 0, high = _segments.Count - 1;
-        while (low < high)
-        {
-            int middle = low + (high - low + 1) / 2;
-            if (_segments[middle].Header.First <= index)
-                low = middle;
-            else
-                high = middle - 1;
-        }
-        return _segments[low];
-    }
+    public Segment Find(ulong index) => _segments[_segments.FindFloor(index, segment => segment.Header.First)];
 
     /// <summary>Bytes that records take in the files, marks included; off by 64 KiB or so at either end.</summary>
     /// <param name="from">First index.</param>

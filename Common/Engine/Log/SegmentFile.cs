@@ -91,19 +91,7 @@ internal sealed class SegmentFile : IDisposable
     }
 
     /// <summary>The nearest known place at or before a record, and the index that stands there.</summary>
-    public (ulong Index, long Position) Locate(ulong index)
-    {
-        int low = 0, high = _points.Count - 1;
-        while (low < high)
-        {
-            int middle = low + (high - low + 1) / 2;
-            if (_points[middle].Index <= index)
-                low = middle;
-            else
-                high = middle - 1;
-        }
-        return _points[low];
-    }
+    public (ulong Index, long Position) Locate(ulong index) => _points[_points.FindFloor(index, point => point.Index)];
 
     /// <summary>The words for a damaged record.</summary>
     public LogCorruptionException Damage(long position, ulong index, string what) =>

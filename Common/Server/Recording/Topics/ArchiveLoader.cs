@@ -122,7 +122,7 @@ internal sealed class ArchiveLoader
             if (extent is not null)
                 extent.Content = content;
             else if (content.Bytes > 0)
-                partition.Extents.Insert(partition.CountWhile(one => one.Key.First < key.First), extent = new(content));
+                partition.Insert(extent = new(content));
             if (isDamaged)
                 Damaged.Add(extent!);
         }

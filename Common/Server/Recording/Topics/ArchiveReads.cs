@@ -1,4 +1,5 @@
 using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 using Google.Protobuf;
@@ -75,8 +76,8 @@ internal sealed class ArchiveReads(TopicArchive archive)
         List<ArchivedExtent> extents = partition.Extents;
         int at = partition.IndexOf(fetch.Offset);
         if (fetch.NotBeforeMicros > 0
-            && partition.CountWhile(one => one.FirstMicros(archive.Storage) < fetch.NotBeforeMicros) - 1 is var last
-            && last >= at)
+            && extents.CountWhile(fetch.NotBeforeMicros, (one, time) => one.FirstMicros(archive.Storage) < time) - 1
+                is var last && last >= at)
             (at, _page.Next) = (last, Math.Max(fetch.Offset, extents[last].Key.First));
         // Where a damaged last file ends is not known.
         bool isEndKnown = extents is not [.., { IsUnread: true } newest] || !archive.Damaged.Contains(newest);

@@ -44,27 +44,19 @@ internal sealed class ArchivedPartition(ulong files, int number)
     public ulong Lag => SourceEnd - Math.Min(Next, SourceEnd);
 
     /// <summary>The position of the last extent that begins at or before an offset; otherwise 0.</summary>
-    public int IndexOf(ulong offset) => Math.Max(0, CountWhile(extent => extent.Key.First <= offset) - 1);
+    public int IndexOf(ulong offset) => Extents.FindFloor(offset, extent => extent.Key.First);
 
     /// <summary>The extent that begins at an offset; null if none does.</summary>
     public ArchivedExtent? Find(ulong first) =>
         Extents.ElementAtOrDefault(IndexOf(first)) is { } extent && extent.Key.First == first ? extent : null;
 
     /// <summary>Where the first extent after an offset begins, or will begin.</summary>
-    public ulong FirstAfter(ulong offset) =>
-        Extents.ElementAtOrDefault(CountWhile(extent => extent.Key.First <= offset))?.Key.First ?? Next;
+    public ulong FirstAfter(ulong offset) => Extents.ElementAtOrDefault(CountUpTo(offset))?.Key.First ?? Next;
 
-    /// <summary>The number of extents that meet a condition which, once false, stays false for later ones.</summary>
-    public int CountWhile(Func<ArchivedExtent, bool> condition)
-    {
-        (int low, int high) = (0, Extents.Count);
-        while (low < high)
-        {
-            int middle = (low + high) / 2;
-            (low, high) = condition(Extents[middle]) ? (middle + 1, high) : (low, middle);
-        }
-        return low;
-    }
+    /// <summary>Adds an extent at its place.</summary>
+    public void Insert(ArchivedExtent extent) => Extents.Insert(CountUpTo(extent.Key.First), extent);
+
+    private int CountUpTo(ulong offset) => Extents.CountWhile(offset, (extent, last) => extent.Key.First <= last);
 }
 
 /// <summary>One file of a Logger's archive.</summary>

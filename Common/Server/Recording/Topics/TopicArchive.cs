@@ -198,10 +198,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         lock (Lock)
         {
             if (extent is null)
-            {
-                partition.Extents.Insert(
-                    partition.CountWhile(other => other.Key.First < key.First), extent = new ArchivedExtent(before));
-            }
+                partition.Insert(extent = new ArchivedExtent(before));
             Describe(extent, copy.Prefix);
             if (copy.WasCut)
                 NoteDamaged(extent);

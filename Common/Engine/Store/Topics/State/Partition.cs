@@ -1,3 +1,4 @@
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.KeyValue;
@@ -26,16 +27,9 @@ internal sealed class Partition(Topic topic, int number) : TopicEntry
     /// <summary>The first extent with a message at or after an offset and a time; null if there is none.</summary>
     public Extent? Find(ulong offset, long notBeforeMicros = 0)
     {
-        (int low, int high) = (0, Extents.Count);
-        while (low < high)
-        {
-            int middle = (low + high) / 2;
-            if (Extents[middle].End <= offset || Extents[middle].LastMicros < notBeforeMicros)
-                low = middle + 1;
-            else
-                high = middle;
-        }
-        return low < Extents.Count ? Extents[low] : null;
+        int before = Extents.CountWhile(
+            (offset, notBeforeMicros), (one, from) => one.End <= from.offset || one.LastMicros < from.notBeforeMicros);
+        return before < Extents.Count ? Extents[before] : null;
     }
 
     /// <summary>Whether the topic has consumers, and all have committed the messages before an offset.</summary>
