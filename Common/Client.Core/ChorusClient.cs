@@ -219,15 +219,6 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     {
         ClientResult result =
             await _loop.Submit(OperationKind.Status, default, endpoint, cancellation).ConfigureAwait(false);
-        if (result.Code != Code.Ok)
-            return null;
-        try
-        {
-            return Status.Parser.ParseFrom(result.Payload.Span);
-        }
-        catch (InvalidProtocolBufferException)
-        {
-            return null;
-        }
+        return result.Code == Code.Ok ? Status.Parser.ParseOrNull(result.Payload.Span) : null;
     }
 }

@@ -94,19 +94,10 @@ public sealed record KeyEntry(
     /// Decodes the entry in the result of <c>KvClient.ReadAsync</c>, or of an edit whose condition failed. Null if the
     /// result has no entry.
     /// </summary>
-    public static KeyEntry? Of(in ClientResult result)
-    {
-        if (result.Code is not (Code.Ok or Code.ConditionFailed))
-            return null;
-        try
-        {
-            return From(KvEntry.Parser.ParseFrom(result.Payload.Span));
-        }
-        catch (InvalidProtocolBufferException)
-        {
-            return null;
-        }
-    }
+    public static KeyEntry? Of(in ClientResult result) =>
+        result.Code is Code.Ok or Code.ConditionFailed && KvEntry.Parser.ParseOrNull(result.Payload.Span) is { } entry
+            ? From(entry)
+            : null;
 
     internal static KeyEntry From(KvEntry entry) => new(
         entry.Key.Memory, entry.Value.Memory, entry.Version, entry.Flags,

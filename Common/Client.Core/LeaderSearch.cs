@@ -1,7 +1,6 @@
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
-using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Client;
@@ -186,15 +185,8 @@ internal sealed class LeaderSearch(
     /// </returns>
     internal Connection? Told(Connection connection, ReadOnlySpan<byte> answer)
     {
-        Status status;
-        try
-        {
-            status = Status.Parser.ParseFrom(answer);
-        }
-        catch (InvalidProtocolBufferException)
-        {
+        if (Status.Parser.ParseOrNull(answer) is not { } status)
             return null;
-        }
 
         (connection.Store, connection.KnowsLeader) = (ShardSummaries.StoreOf(status), status.Leader.Length > 0);
         cluster.Told(connection, status.ClusterId);

@@ -28,19 +28,12 @@ internal sealed class ClientPortWatch(byte[] prefix)
     /// <exception cref="ClientException">The replica refuses the watch for good.</exception>
     public static WatchEvent? Read(ReadOnlySpan<byte> frame)
     {
-        try
-        {
-            if (Responses.Parser.ParseFrom(frame).Responses_ is not [var response, ..])
-                return null;
-            if (response.Code == Code.BadRequest)
-                throw new ClientException(new ClientResult(response.Code, default, 0, response.Message, response.Cure));
-            return response is { Code: Code.Ok, Payload.IsEmpty: false }
-                ? WatchEvent.Parser.ParseFrom(response.Payload)
-                : null;
-        }
-        catch (InvalidProtocolBufferException)
-        {
+        if (Responses.Parser.ParseOrNull(frame)?.Responses_ is not [var response, ..])
             return null;
-        }
+        if (response.Code == Code.BadRequest)
+            throw new ClientException(new ClientResult(response.Code, default, 0, response.Message, response.Cure));
+        return response is { Code: Code.Ok, Payload.IsEmpty: false }
+            ? WatchEvent.Parser.ParseOrNull(response.Payload.Span)
+            : null;
     }
 }

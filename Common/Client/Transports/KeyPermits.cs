@@ -1,7 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Text;
 using Chorus.Common.Protocol;
-using Google.Protobuf;
 
 namespace Chorus.Common.Messaging;
 
@@ -22,7 +21,7 @@ internal static class KeyPermits
     /// <returns>The response; null: it may, or asks nothing that is understood here.</returns>
     internal static JoinReply? RefuseJoin(this TrustedKey key, ReadOnlySpan<byte> frame)
     {
-        if (JoinRequestOf(frame)?.Member is not { } member || member.Kind == Member.Types.Kind.Observer)
+        if (JoinRequest.Parser.ParseOrNull(frame)?.Member is not { Kind: not Member.Types.Kind.Observer } member)
             return null;
         if (key.Role == KeyRole.Member && key.Name == member.Id)
             return null;
@@ -36,17 +35,5 @@ internal static class KeyPermits
                     + $"{role} only",
             Cure = $"Give {member.Id} its own CURVE key, and trust it here: Client access trust FILE -role member",
         };
-    }
-
-    private static JoinRequest? JoinRequestOf(ReadOnlySpan<byte> frame)
-    {
-        try
-        {
-            return JoinRequest.Parser.ParseFrom(frame);
-        }
-        catch (InvalidProtocolBufferException)
-        {
-            return null;
-        }
     }
 }

@@ -83,24 +83,11 @@ public sealed class Signpost(
             return PortUse.Transfer;
         if (TextCommand.IsText(frame) || IdsOf(frame).Count > 0)
             return PortUse.Clients;
-        return TryParse(JoinRequest.Parser, frame) is { Member: not null } ? PortUse.Joins : null;
+        return JoinRequest.Parser.ParseOrNull(frame) is { Member: not null } ? PortUse.Joins : null;
     }
 
     private static List<ulong> IdsOf(ReadOnlySpan<byte> frame) =>
-        [.. (TryParse(Requests.Parser, frame)?.Requests_ ?? []).Take(AnswersMax).Select(request => request.Id)];
-
-    private static T? TryParse<T>(MessageParser<T> parser, ReadOnlySpan<byte> frame)
-        where T : class, IMessage<T>
-    {
-        try
-        {
-            return parser.ParseFrom(frame);
-        }
-        catch (InvalidProtocolBufferException)
-        {
-            return null;
-        }
-    }
+        [.. (Requests.Parser.ParseOrNull(frame)?.Requests_ ?? []).Take(AnswersMax).Select(request => request.Id)];
 
     private static byte[][] Answer(PortUse meant, ReadOnlySpan<byte> frame, string message, string cure)
     {

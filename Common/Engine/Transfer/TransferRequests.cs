@@ -3,7 +3,6 @@ using System.Text;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
-using Google.Protobuf;
 
 namespace Chorus.Common.Transfer;
 
@@ -31,15 +30,8 @@ public static class TransferRequests
         if (!TransferHeader.TryDecode(header, out TransferHeader message)
             || message.Type != TransferMessageType.Description)
             return false;
-        try
-        {
-            description = LogDescription.Parser.ParseFrom(body);
-            return description.ClusterId.Length == 16;
-        }
-        catch (InvalidProtocolBufferException)
-        {
-            return false;
-        }
+        description = LogDescription.Parser.ParseOrNull(body)!;
+        return description is { ClusterId.Length: 16 };
     }
 
     /// <summary>Says how far an observer's record is durable. Not answered; said again with the next report.</summary>

@@ -57,17 +57,7 @@ internal static class ShardCommand
 
     /// <summary>Parses a message; null if the bytes are malformed.</summary>
     public static T? Parse<T>(MessageParser<T> parser, ReadOnlySpan<byte> bytes)
-        where T : class, IMessage<T>
-    {
-        try
-        {
-            return parser.ParseFrom(bytes);
-        }
-        catch (InvalidProtocolBufferException)
-        {
-            return null;
-        }
-    }
+        where T : class, IMessage<T> => parser.ParseOrNull(bytes);
 
     // Access control goes by the operation, so a step of a move must not pass as an operator's.
     private static Operation OperationOf(Kind kind) =>

@@ -13,15 +13,8 @@ public static class FaultControl
     /// <param name="request">A serialized <see cref="ChangeFaults"/>.</param>
     public static Response Take(FaultSwitch faults, ReadOnlySpan<byte> request)
     {
-        ChangeFaults change;
-        try
-        {
-            change = ChangeFaults.Parser.ParseFrom(request);
-        }
-        catch (InvalidProtocolBufferException)
-        {
+        if (ChangeFaults.Parser.ParseOrNull(request) is not { } change)
             return Refused("the request is malformed");
-        }
         if (change.Faults is { } wanted)
         {
             if (FaultSwitch.Objection(wanted) is { } objection)

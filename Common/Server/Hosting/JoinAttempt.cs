@@ -1,6 +1,5 @@
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
-using Google.Protobuf;
 
 namespace Chorus.Common.Hosting;
 
@@ -97,20 +96,12 @@ internal sealed class JoinAttempt : IDisposable
         _socket.Dispose();
     }
 
-    private JoinReply Read(ZmqMessage answer)
-    {
-        try
-        {
-            JoinReply reply = JoinReply.Parser.ParseFrom(answer.Span);
-            // What else answers there, such as the port for clients of an older version, knows of no cluster.
-            if (reply.Code != Code.Ok || reply.ClusterId.Length == ClusterIdBytes)
-                return reply;
-        }
-        catch (InvalidProtocolBufferException)
-        {
-        }
-        throw NotJoinSocket(_target);
-    }
+    // What else answers there, such as the port for clients of an older version, knows of no cluster.
+    private JoinReply Read(ZmqMessage answer) =>
+        JoinReply.Parser.ParseOrNull(answer.Span) is { } reply
+        && (reply.Code != Code.Ok || reply.ClusterId.Length == ClusterIdBytes)
+            ? reply
+            : throw NotJoinSocket(_target);
 
     private static ChorusException NotJoinSocket(Endpoint target, bool mayWantKey = false) => ChorusException.Failed(
         "join_refused",

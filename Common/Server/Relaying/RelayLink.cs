@@ -3,7 +3,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
-using Google.Protobuf;
 
 namespace Chorus.Common.Relaying;
 
@@ -162,18 +161,13 @@ internal sealed class RelayLink : IDisposable
 
     private void Verify(ReadOnlySpan<byte> response)
     {
-        try
-        {
-            Response answer = Response.Parser.ParseFrom(response);
-            if (answer.Code != Code.Ok)
-                EndReason ??= answer.Message;
-            else if (!Status.Parser.ParseFrom(answer.Payload).ClusterId.Span.SequenceEqual(_cluster.ToByteArray()))
-                EndReason ??= "it belongs to another cluster";
-        }
-        catch (InvalidProtocolBufferException)
-        {
+        Response? answer = Response.Parser.ParseOrNull(response);
+        if (answer is { Code: not Code.Ok })
+            EndReason ??= answer.Message;
+        else if (answer is null || Status.Parser.ParseOrNull(answer.Payload.Span) is not { } status)
             EndReason ??= "it is not a replica";
-        }
+        else if (!status.ClusterId.Span.SequenceEqual(_cluster.ToByteArray()))
+            EndReason ??= "it belongs to another cluster";
         _isVerified = EndReason is null;
     }
 

@@ -37,12 +37,7 @@ public class RepairRequestHandler(ReplicaOptions options, DamagedLog damaged, IC
 
     private void Answer(ClientConnection connection, ReadOnlySpan<byte> frame, string repair)
     {
-        Requests requests;
-        try
-        {
-            requests = Requests.Parser.ParseFrom(frame);
-        }
-        catch (InvalidProtocolBufferException)
+        if (Requests.Parser.ParseOrNull(frame) is not { } requests)
         {
             _responder.Take(connection);
             _responder.Fail(

@@ -59,20 +59,12 @@ internal sealed class SessionProofs(byte[] serverSecret)
     /// </summary>
     public ReadOnlySpan<byte> Replace(ReadOnlySpan<byte> response, Guid cluster)
     {
-        try
-        {
-            Response parsed = Response.Parser.ParseFrom(response);
-            if (parsed.Code != Code.Ok || parsed.Payload.IsEmpty)
-                return response;
-            SessionOpened opened = SessionOpened.Parser.ParseFrom(parsed.Payload);
-            opened.Proof = Of(cluster, opened.Session);
-            parsed.Payload = opened.ToByteString();
-            return parsed.ToByteArray();
-        }
-        catch (InvalidProtocolBufferException)
-        {
+        if (Response.Parser.ParseOrNull(response) is not { Code: Code.Ok, Payload.IsEmpty: false } parsed
+            || SessionOpened.Parser.ParseOrNull(parsed.Payload.Span) is not { } opened)
             return response;
-        }
+        opened.Proof = Of(cluster, opened.Session);
+        parsed.Payload = opened.ToByteString();
+        return parsed.ToByteArray();
     }
 
     /// <summary>Why a caller may not use the session that a serialized request names; null if it may.</summary>

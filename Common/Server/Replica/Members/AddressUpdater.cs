@@ -71,17 +71,9 @@ internal sealed class AddressUpdater(
 
     private void Hear(Member moved, ReadOnlySpan<byte> answer)
     {
-        if (answer.IsEmpty)
-            return;
-        try
-        {
-            JoinReply reply = JoinReply.Parser.ParseFrom(answer);
+        // Without a reply it is asked again.
+        if (!answer.IsEmpty && JoinReply.Parser.ParseOrNull(answer) is { } reply)
             Say(moved, reply.Code, reply.Message, reply.Cure);
-        }
-        catch (InvalidProtocolBufferException)
-        {
-            // It is asked again.
-        }
     }
 
     private void Say(Member moved, Code code, string message, string cure)

@@ -138,7 +138,7 @@ internal sealed class Bootstrap
     // Another node that has no cluster.
     private void Meet(PeerEnvelope from, ReadOnlySpan<byte> body, long now)
     {
-        if (JoinRequestHandler.Parse(body) is not { } other || !_options.Founders.Any(one => one.Id == from.From))
+        if (JoinRequest.Parser.ParseOrNull(body) is not { } other || !_options.Founders.Any(one => one.Id == from.From))
             return;
         if (!other.Founders.SequenceEqual(_options.Founders.Select(Text)))
         {
@@ -160,15 +160,8 @@ internal sealed class Bootstrap
     // The answer of a member.
     private void Hear(PeerEnvelope from, ReadOnlySpan<byte> body)
     {
-        JoinReply reply;
-        try
-        {
-            reply = JoinReply.Parser.ParseFrom(body);
-        }
-        catch (InvalidProtocolBufferException)
-        {
+        if (JoinReply.Parser.ParseOrNull(body) is not { } reply)
             return;
-        }
         if (reply.Code == Code.Ok && reply.ClusterId.Length == ClusterIdBytes && (!reply.Founding || IsFounder))
         {
             Result = new FoundingResult(

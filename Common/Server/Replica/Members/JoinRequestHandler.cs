@@ -112,18 +112,7 @@ internal sealed class JoinRequestHandler(
         }
     }
 
-    /// <summary>Reads a join request; null when it is none.</summary>
-    internal static JoinRequest? Parse(ReadOnlySpan<byte> frame)
-    {
-        try
-        {
-            return JoinRequest.Parser.ParseFrom(frame);
-        }
-        catch (InvalidProtocolBufferException)
-        {
-            return null;
-        }
-    }
+    private static JoinRequest? Parse(ReadOnlySpan<byte> frame) => JoinRequest.Parser.ParseOrNull(frame);
 
     private void Decide(ReadOnlySpan<byte> frame, Action<byte[]> answer)
     {

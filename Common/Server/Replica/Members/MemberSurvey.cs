@@ -162,17 +162,9 @@ internal sealed class MemberSurvey(
     private static bool TryRead(ReadOnlySpan<byte> answer, out Status? said)
     {
         said = null;
-        try
-        {
-            Response response = Response.Parser.ParseFrom(answer);
-            if (response.Code == Code.Ok)
-                said = Status.Parser.ParseFrom(response.Payload);
-            return true;
-        }
-        catch (InvalidProtocolBufferException)
-        {
+        if (Response.Parser.ParseOrNull(answer) is not { } response)
             return false;
-        }
+        return response.Code != Code.Ok || (said = Status.Parser.ParseOrNull(response.Payload.Span)) is not null;
     }
 
     private void Compare(NodeId member, Status said)

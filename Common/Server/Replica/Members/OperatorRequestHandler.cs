@@ -123,52 +123,24 @@ internal sealed class OperatorRequestHandler(
             ? request.ChangeMembers.Changes
             : [new MemberChange { Action = MemberChange.Types.Action.Remove, Id = request.RemoveMember.Id }];
 
-    private static Forwarding.Answered Answer(Action<Response> done) => bytes =>
+    private static Forwarding.Answered Answer(Action<Response> done) =>
+        bytes => done(bytes.IsEmpty ? Unanswered : Response.Parser.ParseOrNull(bytes) ?? Unanswered);
+
+    private static Request? Parse(ReadOnlySpan<byte> bytes) =>
+        Request.Parser.ParseOrNull(bytes) is { } request
+        && request.BodyCase is Request.BodyOneofCase.RemoveMember or Request.BodyOneofCase.ChangeMembers
+            or Request.BodyOneofCase.TransferLeadership or Request.BodyOneofCase.Status ? request : null;
+
+    private static Request? Parse(int field, ReadOnlySpan<byte> body) => field switch
     {
-        try
-        {
-            done(bytes.IsEmpty ? Unanswered : Response.Parser.ParseFrom(bytes));
-        }
-        catch (InvalidProtocolBufferException)
-        {
-            done(Unanswered);
-        }
+        Request.RemoveMemberFieldNumber when RemoveMember.Parser.ParseOrNull(body) is { } removal =>
+            new Request { RemoveMember = removal },
+        Request.ChangeMembersFieldNumber when ChangeMembers.Parser.ParseOrNull(body) is { } change =>
+            new Request { ChangeMembers = change },
+        Request.TransferLeadershipFieldNumber when TransferLeadership.Parser.ParseOrNull(body) is { } transfer =>
+            new Request { TransferLeadership = transfer },
+        _ => null,
     };
-
-    private static Request? Parse(ReadOnlySpan<byte> bytes)
-    {
-        try
-        {
-            Request request = Request.Parser.ParseFrom(bytes);
-            return request.BodyCase is Request.BodyOneofCase.RemoveMember or Request.BodyOneofCase.ChangeMembers
-                or Request.BodyOneofCase.TransferLeadership or Request.BodyOneofCase.Status ? request : null;
-        }
-        catch (InvalidProtocolBufferException)
-        {
-            return null;
-        }
-    }
-
-    private static Request? Parse(int field, ReadOnlySpan<byte> body)
-    {
-        try
-        {
-            return field switch
-            {
-                Request.RemoveMemberFieldNumber =>
-                    new Request { RemoveMember = RemoveMember.Parser.ParseFrom(body) },
-                Request.ChangeMembersFieldNumber =>
-                    new Request { ChangeMembers = ChangeMembers.Parser.ParseFrom(body) },
-                Request.TransferLeadershipFieldNumber =>
-                    new Request { TransferLeadership = TransferLeadership.Parser.ParseFrom(body) },
-                _ => null,
-            };
-        }
-        catch (InvalidProtocolBufferException)
-        {
-            return null;
-        }
-    }
 }
 
 /// <summary>What became of an operator's request.</summary>

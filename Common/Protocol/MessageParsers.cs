@@ -1,0 +1,21 @@
+using Google.Protobuf;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>Parses bytes that anybody may have sent.</summary>
+internal static class MessageParsers
+{
+    /// <summary>Parses a message; null if the bytes are malformed.</summary>
+    public static T? ParseOrNull<T>(this MessageParser<T> parser, ReadOnlySpan<byte> bytes)
+        where T : class, IMessage<T>
+    {
+        try
+        {
+            return parser.ParseFrom(bytes);
+        }
+        catch (InvalidProtocolBufferException)
+        {
+            return null;
+        }
+    }
+}
