@@ -193,27 +193,13 @@ public sealed class WebServer : IDisposable
 
     private sealed class Forward(ILoggerFactory loggers) : ILoggerProvider
     {
-        public ILogger CreateLogger(string categoryName) => new WithoutTimeouts(loggers.CreateLogger(categoryName));
+        // Kestrel warns with a stack trace when TCP gives up a client that has vanished, which is routine.
+        public ILogger CreateLogger(string categoryName) => new FilteredLogger(
+            loggers.CreateLogger(categoryName),
+            (_, error) => error is SocketException { SocketErrorCode: SocketError.TimedOut });
 
         public void Dispose()
         {
-        }
-    }
-
-    // Kestrel warns with a stack trace when TCP gives up a client that has vanished, which is routine.
-    private sealed class WithoutTimeouts(ILogger inner) : ILogger
-    {
-        public IDisposable? BeginScope<TState>(TState state)
-            where TState : notnull => inner.BeginScope(state);
-
-        public bool IsEnabled(LogLevel logLevel) => inner.IsEnabled(logLevel);
-
-        public void Log<TState>(
-            LogLevel logLevel, EventId eventId, TState state, Exception? exception,
-            Func<TState, Exception?, string> formatter)
-        {
-            if (exception is not SocketException { SocketErrorCode: SocketError.TimedOut })
-                inner.Log(logLevel, eventId, state, exception, formatter);
         }
     }
 }

@@ -250,7 +250,10 @@ public sealed class LogSubscription : ILogSink, IDisposable
         _changes = new KeyChangeReader(_clusterId) { Begin = FeedCursor.Behind(_clusterId, position) };
         _follower = new LogFollower(
             _options.Limits?.Invoke(options) ?? options, isChainKnown ? position : default, inlet, probe, _clock, this,
-            new FollowerLogFilter(_logger, () => _follower?.State == FollowerState.Gap));
+            // The follower knows only the sources that answer. The subscription reports a gap itself, once it knows
+            // that no stopped logger may keep the records.
+            new FilteredLogger(
+                _logger, (level, _) => level >= LogLevel.Error && _follower?.State == FollowerState.Gap));
         _follower.Use(_sources);
         _follower.SkipTo(LogIndex.Max(_options.From, position.Index.Next));
         var diagnosis = new SubscriptionDiagnosis(_clusterId, _follower, probe, _options.IsClusterUp);

@@ -49,9 +49,6 @@ internal sealed class SourceTable(
     /// <summary>Finds who sent a message.</summary>
     public FeedSource? Find(string feedAddress) => _byAddress.GetValueOrDefault(feedAddress);
 
-    /// <summary>Finds who answered a request.</summary>
-    public FeedSource? FindByTransfer(string address) => _sources.Find(s => s.Who.TransferAddress == address);
-
     /// <summary>Takes a new list. What is known about those who stay is kept.</summary>
     public void Use(IReadOnlyList<FollowSource> named, long nowMicros)
     {

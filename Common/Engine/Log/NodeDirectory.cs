@@ -264,7 +264,8 @@ public sealed class NodeDirectory : IDisposable
         return RecordCodec.CrcMatches(cursor.Peek((int)length)[..(int)length]);
     }
 
-    private static ulong NewIncarnation()
+    /// <summary>A random number other than 0.</summary>
+    internal static ulong NewIncarnation()
     {
         ulong incarnation;
         do

@@ -137,7 +137,8 @@ public sealed class ReplicaHost(
         Announce();
 
         var node = new Identity(
-            directory?.Incarnation ?? NewIncarnation(), directory?.ClusterId ?? Guid.Empty, directory?.StateBase);
+            directory?.Incarnation ?? NodeDirectory.NewIncarnation(), directory?.ClusterId ?? Guid.Empty,
+            directory?.StateBase);
         CheckStateBase(node);
         Configuration? bootstrap = null;
         bool isNew = node.ClusterId == Guid.Empty;
@@ -568,13 +569,4 @@ public sealed class ReplicaHost(
     }
 
     private static Endpoint At(HostEndpoint endpoint) => new(endpoint.Host, endpoint.Port);
-
-    private static ulong NewIncarnation()
-    {
-        ulong incarnation;
-        do
-            incarnation = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
-        while (incarnation == 0);
-        return incarnation;
-    }
 }

@@ -2,13 +2,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>
-/// Drops the error of a follower that records are lost. It knows only the sources that answer; the subscription says so
-/// itself, once it knows that no stopped logger may keep them.
-/// </summary>
-/// <param name="logger">Takes all other lines.</param>
-/// <param name="isInGap">Whether the follower is in that state.</param>
-internal sealed class FollowerLogFilter(ILogger logger, Func<bool> isInGap) : ILogger
+/// <summary>Passes on all lines but some.</summary>
+/// <param name="logger">Takes them.</param>
+/// <param name="isDropped">Says which are left out, by their level and exception.</param>
+internal sealed class FilteredLogger(ILogger logger, Func<LogLevel, Exception?, bool> isDropped) : ILogger
 {
     public IDisposable? BeginScope<TState>(TState state)
         where TState : notnull => logger.BeginScope(state);
@@ -19,7 +16,7 @@ internal sealed class FollowerLogFilter(ILogger logger, Func<bool> isInGap) : IL
         LogLevel logLevel, EventId eventId, TState state, Exception? exception,
         Func<TState, Exception?, string> formatter)
     {
-        if (logLevel < LogLevel.Error || !isInGap())
+        if (!isDropped(logLevel, exception))
             logger.Log(logLevel, eventId, state, exception, formatter);
     }
 }
