@@ -63,7 +63,7 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
         var command = new StoreCommand(query);
         if (command.Operation == Operation.TopicFetch)
         {
-            bool waits = ShardCommand.Parse(TopicFetch.Parser, command.TopicBody) is { WaitMs: > 0 };
+            bool waits = TopicFetch.Parser.ParseOrNull(command.TopicBody) is { WaitMs: > 0 };
             return waits ? null : Lane.Fetch;
         }
         return command.Part == StorePart.Shards ? null

@@ -146,7 +146,7 @@ internal readonly ref struct StoreCommand
 
     /// <summary>Whether it lists keys or topics, and so concerns all slots.</summary>
     public bool IsListing => Operation is Operation.List or Operation.Scan
-        || (Operation == Operation.TopicQuery && ShardCommand.Parse(TopicQuery.Parser, TopicBody) is { Prefix: true });
+        || (Operation == Operation.TopicQuery && TopicQuery.Parser.ParseOrNull(TopicBody) is { Prefix: true });
 
     /// <summary>Whether it is an EDIT that also publishes or commits.</summary>
     public bool IsTransaction => Operation == Operation.Edit && !TopicBody.IsEmpty;
@@ -167,7 +167,7 @@ internal readonly ref struct StoreCommand
 
     /// <summary>Parses the topic steps of a TOPIC_WRITE or an EDIT; null if they are absent or malformed.</summary>
     public TopicSteps? ReadTopicSteps() => Operation is Operation.TopicWrite or Operation.Edit && !TopicBody.IsEmpty
-        && ShardCommand.Parse(TopicSteps.Parser, TopicBody) is { Steps.Count: > 0 } steps
+        && TopicSteps.Parser.ParseOrNull(TopicBody) is { Steps.Count: > 0 } steps
             ? steps
             : null;
 

@@ -41,7 +41,7 @@ internal static class StoreFacts
         ClientResult report = await store.Client.ReadAsync(ShardCommand.Report(), ReadMode.Index).ConfigureAwait(false);
         if (!report.IsAnswer && report.Code != Code.BadRequest)
             throw new ClientException(report);
-        return report.IsOk && ShardCommand.Parse(ShardReport.Parser, report.Payload.Span)?.State is not null
+        return report.IsOk && ShardReport.Parser.ParseOrNull(report.Payload.Span)?.State is not null
             ? ulong.MaxValue
             : written;
     }

@@ -52,7 +52,7 @@ internal static class TopicStepText
     private static string Plain(string name) => ToolText.OneLine(Encoding.UTF8.GetBytes(name), NameWidth);
 
     private static IReadOnlyList<TopicMessage> MessagesOf(TopicStep step) =>
-        ShardCommand.Parse(TopicMessages.Parser, step.Messages.Span)?.Messages ?? [];
+        TopicMessages.Parser.ParseOrNull(step.Messages.Span)?.Messages ?? [];
 
     private static IEnumerable<(string Name, string Text)> NamesOf(TopicStep step) =>
         new (string Name, string Text)[]

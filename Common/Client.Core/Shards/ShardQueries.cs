@@ -16,7 +16,7 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
     {
         if (routes.Layout is not { } layout)
             return Incomplete;
-        if (ShardCommand.Parse(KvCommand.Parser, bytes.Span) is not { } query)
+        if (KvCommand.Parser.ParseOrNull(bytes.Span) is not { } query)
             return await network.ReadAsync(null, bytes, call).ConfigureAwait(false);
         return query.Operation == KvCommand.Types.Operation.List
             ? await ListAsync(query, layout, call).ConfigureAwait(false)

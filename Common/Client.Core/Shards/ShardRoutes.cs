@@ -86,7 +86,7 @@ internal sealed class ShardRoutes(IShardNetwork network)
         ClientResult result =
             await network.ReadAsync(group, ShardCommand.Report(), new ShardCall(ReadMode.Stale)).ConfigureAwait(false);
         if (!result.IsOk
-            || ShardCommand.Parse(ShardReport.Parser, result.Payload.Span)?.State is not { Unbound: false } state
+            || ShardReport.Parser.ParseOrNull(result.Payload.Span)?.State is not { Unbound: false } state
             || (group is not null && state.ClusterId != group.ClusterId)
             || ShardLayout.Parse(state.Map) is not { } layout)
             return false;

@@ -130,7 +130,7 @@ internal sealed class KeyListener : IDisposable
         _heardTimestamp = Stopwatch.GetTimestamp();
         if (groups.SequenceEqual(_groups))
             return null;
-        if (ShardCommand.Parse(ShardMap.Parser, groups) is not { Groups: [{ Gone: false }, ..] } map
+        if (ShardMap.Parser.ParseOrNull(groups) is not { Groups: [{ Gone: false }, ..] } map
             || !map.Groups.All(group => group is { ClusterId.Length: ShardLayout.ClusterIdBytes, Members.Count: > 0 }))
             return Garbage();
         (Map, _groups) = (map, groups.ToArray());

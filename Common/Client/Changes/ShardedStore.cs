@@ -80,7 +80,7 @@ internal sealed record ShardedStore(ShardLayout Layout, FeedCursor End, ulong Sp
                 ? new ClientException(result)
                 : new ChangesUnavailableException($"group {group.Name}: {result.Message}", Cure);
         }
-        if (ShardCommand.Parse(ShardReport.Parser, result.Payload.Span)?.State is not { } state
+        if (ShardReport.Parser.ParseOrNull(result.Payload.Span)?.State is not { } state
             || ShardLayout.Parse(state.Map) is not { } layout)
             return null;
         return state.Unbound

@@ -9,7 +9,7 @@ internal static class TopicStatus
 {
     /// <summary>The summary; null if the cluster has never had a topic.</summary>
     public static TopicSummary? Of(Status? status) =>
-        status is { Topics.IsEmpty: false } ? ShardCommand.Parse(TopicSummary.Parser, status.Topics.Span) : null;
+        status is { Topics.IsEmpty: false } ? TopicSummary.Parser.ParseOrNull(status.Topics.Span) : null;
 
     /// <summary>The summary of the replica that has applied most.</summary>
     public static TopicSummary? Of(ClusterStatus status) =>

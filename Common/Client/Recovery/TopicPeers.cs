@@ -33,7 +33,7 @@ internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
             return null;
         if (!_withTopics.Contains(address)
             && (Exchange(address, TransferMessageType.Describe, [], TimeoutMicros) is not { } description
-                || ShardCommand.Parse(LogDescription.Parser, description) is not { HasTopics: true }))
+                || LogDescription.Parser.ParseOrNull(description) is not { HasTopics: true }))
             return null;
         _withTopics.Add(address);
         return Exchange(

@@ -180,7 +180,7 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
         }
         if (!result.IsAnswer)
             throw new ShardException($"{NameOf(group)}: {result.Message}", result.Cure) { Result = result };
-        return ShardCommand.Parse(parser, result.Payload.Span)
+        return parser.ParseOrNull(result.Payload.Span)
             ?? throw new ShardException($"{NameOf(group)} sent a malformed response", "Check that it is a Kvstore");
     }
 }

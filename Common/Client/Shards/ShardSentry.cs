@@ -77,7 +77,7 @@ internal sealed partial class ShardSentry(
             at, ShardCommand.Check(own.Self!, map.Generation),
             new ShardCall(ReadMode.Index, network.NowMs + PatienceMs, cancellation)).ConfigureAwait(false);
         if (!result.IsOk
-            || ShardCommand.Parse(ShardReport.Parser, result.Payload.Span)?.State is not { Unbound: false } state)
+            || ShardReport.Parser.ParseOrNull(result.Payload.Span)?.State is not { Unbound: false } state)
             return false;
         if (ShardLayout.Parse(state.Map) is { } theirs && theirs.Replaces(own.Layout, own.State.ClusterId))
         {

@@ -17,7 +17,7 @@ internal sealed class FeedGroups(Func<Guid> clusterId, Action<string> hasOthers)
     public void Note(ReadOnlySpan<byte> headerBytes, ReadOnlySpan<byte> groups)
     {
         if (groups.SequenceEqual(Bytes) || !FeedHeader.TryDecode(headerBytes, out FeedHeader header)
-            || header.ClusterId != clusterId() || ShardCommand.Parse(ShardMap.Parser, groups) is not { } map)
+            || header.ClusterId != clusterId() || ShardMap.Parser.ParseOrNull(groups) is not { } map)
             return;
         Bytes = groups.ToArray();
         if (_wasTold || map.Groups.Count < 2)

@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 using Google.Protobuf;
@@ -268,7 +269,7 @@ public sealed class TransferServer : IDisposable
         Guid cluster = _source.View.Extent?.ClusterId ?? Guid.Empty;
         if (cluster != Guid.Empty && asked.ClusterId != Guid.Empty && asked.ClusterId != cluster)
             Refuse(connection, asked, Refusal.WrongCluster(_source.Id, cluster, asked.ClusterId));
-        else if (Protocol.ShardCommand.Parse(Protocol.TopicTransferRequest.Parser, body) is { } request
+        else if (TopicTransferRequest.Parser.ParseOrNull(body) is { } request
             && _source.Topics?.Answer(request) is { } reply)
             Send(connection, asked with { Type = TransferMessageType.TopicReply }, reply.ToByteArray());
         else if (_source.Topics is not null)

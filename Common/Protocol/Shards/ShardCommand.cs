@@ -34,7 +34,7 @@ internal static class ShardCommand
         ReadOnlySpan<byte> command, [NotNullWhen(true)] out ShardStep? step, out ReadOnlySpan<byte> entries)
     {
         step = TrySplit(command, out Operation operation, out ReadOnlySpan<byte> body, out entries)
-            && operation is Operation.ShardChange or Operation.ShardStep ? Parse(ShardStep.Parser, body) : null;
+            && operation is Operation.ShardChange or Operation.ShardStep ? ShardStep.Parser.ParseOrNull(body) : null;
         return step is { Kind: not Kind.Unknown } && Enum.IsDefined(step.Kind) && OperationOf(step.Kind) == operation;
     }
 
@@ -43,21 +43,17 @@ internal static class ShardCommand
         ReadOnlySpan<byte> command, out Operation operation, [NotNullWhen(true)] out ShardQuery? query)
     {
         query = TrySplit(command, out operation, out ReadOnlySpan<byte> body, out _)
-            && operation is Operation.ShardReport or Operation.ShardExport ? Parse(ShardQuery.Parser, body) : null;
+            && operation is Operation.ShardReport or Operation.ShardExport ? ShardQuery.Parser.ParseOrNull(body) : null;
         return query is not null;
     }
 
     /// <summary>The route that a response names; null if it names none.</summary>
     public static ShardRoute? MovedOf(Code code, ReadOnlySpan<byte> payload) =>
         RefusalReason.IsMoved(code, payload)
-        && Parse(ShardRoute.Parser, payload[RefusalReason.Moved.Length..])
+        && ShardRoute.Parser.ParseOrNull(payload[RefusalReason.Moved.Length..])
             is { Slot: < ShardSlots.Count, Group.ClusterId.Length: ShardLayout.ClusterIdBytes } route
             ? route
             : null;
-
-    /// <summary>Parses a message; null if the bytes are malformed.</summary>
-    public static T? Parse<T>(MessageParser<T> parser, ReadOnlySpan<byte> bytes)
-        where T : class, IMessage<T> => parser.ParseOrNull(bytes);
 
     // Access control goes by the operation, so a step of a move must not pass as an operator's.
     private static Operation OperationOf(Kind kind) =>

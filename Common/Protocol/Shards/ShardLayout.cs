@@ -40,7 +40,7 @@ internal sealed class ShardLayout
     /// <summary>Reads a map; null if it is malformed or inconsistent.</summary>
     public static ShardLayout? Parse(ByteString bytes)
     {
-        if (bytes.Length > BytesMax || ShardCommand.Parse(ShardMap.Parser, bytes.Span) is not { } map
+        if (bytes.Length > BytesMax || ShardMap.Parser.ParseOrNull(bytes.Span) is not { } map
             || map.Groups.Count == 0 || map.Ranges.Sum(range => (long)range.Count) != ShardSlots.Count)
             return null;
         HashSet<uint> numbers = [];

@@ -20,7 +20,7 @@ internal static class ShardSummaries
 
     /// <summary>The summary; null unless the replica belongs to a sharded store.</summary>
     public static ShardSummary? Of(Status? status) =>
-        status is { Shards.IsEmpty: false } ? ShardCommand.Parse(ShardSummary.Parser, status.Shards.Span) : null;
+        status is { Shards.IsEmpty: false } ? ShardSummary.Parser.ParseOrNull(status.Shards.Span) : null;
 
     /// <summary>Identifies the sharded store of a replica by its home; empty if there is none.</summary>
     public static Guid StoreOf(Status? status) =>

@@ -30,7 +30,7 @@ internal sealed class GroupSurvey(Keyring? keys) : IDisposable
             ClientResult result = await _client.ReadAsync(ShardCommand.Report(), ReadMode.Stale).ConfigureAwait(false);
             if (!result.IsOk)
                 return new Findings(null, [], $"the shard map cannot be read: {result.Message}");
-            if (ShardCommand.Parse(ShardReport.Parser, result.Payload.Span)?.State is not { Unbound: false } state
+            if (ShardReport.Parser.ParseOrNull(result.Payload.Span)?.State is not { Unbound: false } state
                 || ShardLayout.Parse(state.Map) is not { } layout)
                 return new Findings(null, [], "");
             ShardGroup[] missing = [.. layout.Present.Where(group => !recorded.Contains(IdOf(group)))];
@@ -74,7 +74,7 @@ internal sealed class GroupSurvey(Keyring? keys) : IDisposable
         foreach (ClientResult answer in
             await Task.WhenAll(servers.Select(server => client.AskStatusAsync(server).AsTask())).ConfigureAwait(false))
         {
-            if (answer.IsOk && ShardCommand.Parse(Status.Parser, answer.Payload.Span) is { } status
+            if (answer.IsOk && Status.Parser.ParseOrNull(answer.Payload.Span) is { } status
                 && status.ClusterId == group.ClusterId
                 && HostEndpoint.TryParse(status.JoinAddress, out HostEndpoint join, out _))
                 return join;

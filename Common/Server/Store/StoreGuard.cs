@@ -29,7 +29,7 @@ internal sealed class StoreGuard(AccessLog log) : RequestGuard(log)
     protected override string? ActionOf(ReadOnlySpan<byte> write) =>
         !ShardCommand.TryReadStep(write, out ShardStep? step, out _) ? null
         : step.Kind != ShardStep.Types.Kind.SetMap ? $"shards {step.Kind}"
-        : ShardCommand.Parse(ShardMap.Parser, step.Map.Span) is { History: [.., { Slots.Count: 0 } last] } map
+        : ShardMap.Parser.ParseOrNull(step.Map.Span) is { History: [.., { Slots.Count: 0 } last] } map
             && last.Version == map.Version ? $"shards {last}"
         : null;
 }

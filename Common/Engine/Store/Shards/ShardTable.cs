@@ -87,7 +87,7 @@ internal sealed class ShardTable
 
     /// <summary>Reads <see cref="Bytes"/>; null if they are malformed.</summary>
     public static ShardTable? Parse(ReadOnlySpan<byte> bytes) =>
-        ShardCommand.Parse(ShardState.Parser, bytes) is { } state ? Of(state) : null;
+        ShardState.Parser.ParseOrNull(bytes) is { } state ? Of(state) : null;
 
     /// <summary>The table of a state; null if that is malformed.</summary>
     public static ShardTable? Of(ShardState state) =>

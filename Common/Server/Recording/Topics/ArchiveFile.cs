@@ -61,7 +61,7 @@ internal static class ArchiveFile
 
     private static T? Load<T>(IStorage storage, string name, MessageParser<T> parser)
         where T : class, IMessage<T> =>
-        SmallFiles.TryCheck(storage.ReadAll(name), out var content) ? ShardCommand.Parse(parser, content) : null;
+        SmallFiles.TryCheck(storage.ReadAll(name), out var content) ? parser.ParseOrNull(content) : null;
 }
 
 /// <summary>The sync of an <see cref="ArchiveFile"/> has failed.</summary>

@@ -18,7 +18,7 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access)
     /// <param name="address">The address of its sender; null: unknown.</param>
     public byte[]? Answer(ReadOnlySpan<byte> frame, Principal? caller, string? address)
     {
-        if (frame is not [RequestsTag, ..] || ShardCommand.Parse(Requests.Parser, frame) is not { } requests
+        if (frame is not [RequestsTag, ..] || Requests.Parser.ParseOrNull(frame) is not { } requests
             || !requests.Requests_.Any(IsFetch))
             return null;
         var responses = new Responses();
@@ -55,7 +55,7 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access)
         }
         var command = new StoreCommand(request.Read.Span);
         return command.Key.Length is > 0 and <= TopicLimits.NameLengthMax
-            && ShardCommand.Parse(TopicFetch.Parser, command.TopicBody) is { } fetch
+            && TopicFetch.Parser.ParseOrNull(command.TopicBody) is { } fetch
             ? new Response
             {
                 Payload = UnsafeByteOperations.UnsafeWrap(reads.Fetch(Encoding.UTF8.GetString(command.Key), fetch)),

@@ -70,7 +70,7 @@ internal sealed class ExtentFetch(
         if (client!.TryReceive(out ReadOnlySpan<byte> body, out bool isRefused))
         {
             _deadlineMicros = long.MaxValue;
-            ExtentPiece? piece = isRefused ? null : ShardCommand.Parse(ExtentPiece.Parser, body);
+            ExtentPiece? piece = isRefused ? null : ExtentPiece.Parser.ParseOrNull(body);
             if (piece is { Trimmed: true })
                 End(FetchOutcome.Trimmed);
             else if (piece is { Data.IsEmpty: false })

@@ -41,7 +41,7 @@ internal sealed class RemovalGuard(
         if (_request is not { } request || !_voters.ContainsKey(member))
             return null;
         question.VerifyFiles = request.ToByteString();
-        return answer => Take(member, request, ShardCommand.Parse(TopicSummary.Parser, answer.Topics.Span)?.Verified);
+        return answer => Take(member, request, TopicSummary.Parser.ParseOrNull(answer.Topics.Span)?.Verified);
     }
 
     /// <inheritdoc/>
@@ -49,7 +49,7 @@ internal sealed class RemovalGuard(
     {
         // A leader of 0.3.0 takes any summary for missing messages.
         if (!question.VerifyFiles.IsEmpty
-            && ShardCommand.Parse(VerifyFiles.Parser, question.VerifyFiles.Span) is { } request)
+            && VerifyFiles.Parser.ParseOrNull(question.VerifyFiles.Span) is { } request)
             answer.Topics = new TopicSummary { Verified = topics.Verify(request) }.ToByteString();
         else if (topics.MissingBytes is > 0 and ulong missing)
             answer.Topics = new TopicSummary { MissingBytes = missing }.ToByteString();

@@ -41,7 +41,7 @@ internal sealed class TopicReads(
     public void Take(in ReplyTarget target, in StoreCommand command)
     {
         if (command.Key.Length is 0 or > TopicLimits.NameLengthMax || command.TopicBody.Length > byte.MaxValue
-            || ShardCommand.Parse(TopicFetch.Parser, command.TopicBody) is not { } fetch)
+            || TopicFetch.Parser.ParseOrNull(command.TopicBody) is not { } fetch)
             responder.Fail(target, Code.BadRequest, "the query is not a TopicFetch", "See docs/wire-protocol.md");
         else if (Count >= WaitingMax)
             responder.Fail(target, Code.Overloaded, $"{WaitingMax} fetches are waiting here", "Use another replica");

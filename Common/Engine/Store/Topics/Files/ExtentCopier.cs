@@ -51,5 +51,5 @@ internal sealed class ExtentCopier(ExtentWriter writer, TopicCall call)
 
     private T? Ask<T>(string source, TopicTransferRequest request, MessageParser<T> parser)
         where T : class, IMessage<T> =>
-        call(source, request) is { } response ? ShardCommand.Parse(parser, response) : null;
+        call(source, request) is { } response ? parser.ParseOrNull(response) : null;
 }

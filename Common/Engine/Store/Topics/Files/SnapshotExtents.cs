@@ -23,7 +23,7 @@ internal static class SnapshotExtents
                 if (!key.IsEmpty)
                     return extents;
                 if (attributes.Flags == (uint)StorePart.Topics
-                    && ShardCommand.Parse(TopicRecord.Parser, value)?.Extent is { } one)
+                    && TopicRecord.Parser.ParseOrNull(value)?.Extent is { } one)
                     extents.Add(one);
             }
         }

@@ -90,7 +90,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     public Code Query(in StoreCommand command, IBufferWriter<byte> response, out string message)
     {
         if (command.Operation != Operation.TopicQuery
-            || ShardCommand.Parse(TopicQuery.Parser, command.TopicBody) is not { } query)
+            || TopicQuery.Parser.ParseOrNull(command.TopicBody) is not { } query)
         {
             message = command.Operation switch
             {

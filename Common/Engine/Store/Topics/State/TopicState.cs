@@ -246,7 +246,7 @@ internal sealed class TopicState
     /// <summary>Takes an entry of a snapshot; false if it does not fit.</summary>
     public bool TryLoad(ReadOnlySpan<byte> bytes)
     {
-        switch (ShardCommand.Parse(TopicRecord.Parser, bytes))
+        switch (TopicRecord.Parser.ParseOrNull(bytes))
         {
             case { Rules: CommandVersions.Retention }:
                 KeepOldestExtents();
