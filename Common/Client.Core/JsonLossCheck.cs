@@ -15,17 +15,14 @@ internal static class JsonLossCheck
     private const BindingFlags Hidden = BindingFlags.Instance | BindingFlags.NonPublic;
 
     /// <summary>Options that write the same bytes, or throw an <see cref="ArgumentException"/>.</summary>
-    public static JsonSerializerOptions AddTo(JsonSerializerOptions plain) => new(plain)
-    {
-        TypeInfoResolver = (plain.TypeInfoResolver ?? new DefaultJsonTypeInfoResolver())
-            .WithAddedModifier(type => Guard(type, plain)),
-    };
+    public static JsonSerializerOptions AddTo(JsonSerializerOptions plain) =>
+        new(plain) { TypeInfoResolver = plain.TypeInfoResolver!.WithAddedModifier(type => Guard(type, plain)) };
 
     private static void Guard(JsonTypeInfo type, JsonSerializerOptions plain)
     {
         if (type.Kind != JsonTypeInfoKind.Object || Nullable.GetUnderlyingType(type.Type) is not null)
             return;
-        (string Name, Func<object, object?> Get, string Cure)[] doubtful = [.. DoubtfulMembers(type)];
+        Member[] doubtful = [.. DoubtfulMembers(type)];
         bool allowsDerived = AllowsDerived(type);
         Action<object>? own = type.OnSerializing;
         type.OnSerializing = value =>
@@ -40,35 +37,54 @@ internal static class JsonLossCheck
             if (doubtful.Length == 0)
                 return;
             // A constant, or a value that the constructor derives from the others, comes back by itself.
-            object copy = JsonSerializer.Deserialize(
-                JsonSerializer.SerializeToUtf8Bytes(value, type.Type, plain), type.Type, plain)!;
-            foreach ((string name, Func<object, object?> get, string cure) in doubtful)
+            JsonTypeInfo unguarded = plain.GetTypeInfo(type.Type);
+            object copy = JsonSerializer.Deserialize(JsonSerializer.SerializeToUtf8Bytes(value, unguarded), unguarded)!;
+            foreach ((string name, Type declared, Func<object, object?> get, string cure) in doubtful)
             {
-                if (!AreEqual(get(value), get(copy), plain))
+                // A context knows only the declared types.
+                Type compared = type.OriginatingResolver is JsonSerializerContext ? declared : typeof(object);
+                if (!AreEqual(get(value), get(copy), compared, plain))
                     throw new ArgumentException($"JSON would lose the value of {type.Type.Name}.{name}. {cure}.");
             }
         };
     }
 
-    private static IEnumerable<(string Name, Func<object, object?> Get, string Cure)> DoubtfulMembers(JsonTypeInfo type)
+    private static IEnumerable<Member> DoubtfulMembers(JsonTypeInfo type)
     {
         foreach (JsonPropertyInfo member in type.Properties)
         {
             if (member is { Get: { } get, Set: null, AssociatedParameter: null, AttributeProvider: MemberInfo source }
                 && HoldsData(source))
-                yield return (source.Name, get, "Give it a public setter, or a constructor parameter of the same name");
+            {
+                yield return new(
+                    source.Name, member.PropertyType, get,
+                    "Give it a public setter, or a constructor parameter of the same name");
+            }
         }
-        foreach (FieldInfo field in type.Type.GetFields(Public))
+        foreach (FieldInfo field in PublicFields(type))
         {
             if (!field.IsDefined(typeof(JsonIgnoreAttribute)) && !type.Properties.Any(
                 member => member.AttributeProvider is MemberInfo source && source.Name == field.Name))
-                yield return (field.Name, field.GetValue, "Mark the field [JsonInclude], or [JsonIgnore] if unused");
+            {
+                yield return new(
+                    field.Name, field.FieldType, field.GetValue,
+                    "Mark the field [JsonInclude], or [JsonIgnore] if unused");
+            }
         }
     }
 
-    // A computed property has nothing to lose.
+    private static IEnumerable<FieldInfo> PublicFields(JsonTypeInfo type)
+    {
+        if (JsonStateSerializer.CanReflect && type.OriginatingResolver is not JsonSerializerContext)
+            return type.Type.GetFields(Public);
+        var withFields = new JsonSerializerOptions(type.Options) { IncludeFields = true };
+        return type.OriginatingResolver?.GetTypeInfo(type.Type, withFields)?.Properties
+            .Select(member => member.AttributeProvider).OfType<FieldInfo>() ?? [];
+    }
+
+    // A computed property has nothing to lose. Without reflection it cannot be told from one with a value.
     private static bool HoldsData(MemberInfo member) =>
-        member is FieldInfo or PropertyInfo { SetMethod: not null }
+        !JsonStateSerializer.CanReflect || member is FieldInfo or PropertyInfo { SetMethod: not null }
         || member.DeclaringType?.GetField($"<{member.Name}>k__BackingField", Hidden) is not null;
 
     private static bool AllowsDerived(JsonTypeInfo type)
@@ -82,7 +98,9 @@ internal static class JsonLossCheck
         return type.PolymorphismOptions is { UnknownDerivedTypeHandling: not Fail };
     }
 
-    private static bool AreEqual(object? one, object? other, JsonSerializerOptions plain) =>
-        Equals(one, other) || JsonElement.DeepEquals(
-            JsonSerializer.SerializeToElement(one, plain), JsonSerializer.SerializeToElement(other, plain));
+    private static bool AreEqual(object? one, object? other, Type type, JsonSerializerOptions plain) =>
+        Equals(one, other) || (plain.TryGetTypeInfo(type, out JsonTypeInfo? known) && JsonElement.DeepEquals(
+            JsonSerializer.SerializeToElement(one, known), JsonSerializer.SerializeToElement(other, known)));
+
+    private sealed record Member(string Name, Type Declared, Func<object, object?> Get, string Cure);
 }

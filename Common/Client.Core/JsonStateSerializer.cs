@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Text.Json;
 using System.Text.Json.Serialization;
@@ -6,35 +7,70 @@ using System.Text.Json.Serialization.Metadata;
 namespace Chorus.Common.Client;
 
 /// <summary>JSON, by System.Text.Json.</summary>
+/// <remarks>
+/// A native or trimmed program cannot use reflection: it passes its types to <see cref="For"/>. Any other type but
+/// <c>string</c>, <c>bool</c>, <c>int</c>, <c>long</c> and <c>double</c> throws <see cref="NotSupportedException"/>.
+/// </remarks>
 /// <param name="options">
 /// Options of the serializer. Null: its defaults, plus the fields of tuples and other types without properties.
 /// </param>
 public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) : IStateSerializer
 {
-    private readonly JsonSerializerOptions _options = options ?? new JsonSerializerOptions
-    {
-        IncludeFields = true,
-        TypeInfoResolver = new DefaultJsonTypeInfoResolver { Modifiers = { DropFieldsBesideProperties } },
-    };
+    private readonly JsonSerializerOptions _options = options ?? WithFields(
+        new JsonSerializerOptions(), CanReflect ? new DefaultJsonTypeInfoResolver() : PlainJson.Default);
 
     private JsonSerializerOptions? _checked;
+
+    /// <summary>True, until the trimmer replaces it with the switch, which trimmed programs have off.</summary>
+    [FeatureSwitchDefinition("System.Text.Json.JsonSerializer.IsReflectionEnabledByDefault")]
+    [FeatureGuard(typeof(RequiresUnreferencedCodeAttribute))]
+    [FeatureGuard(typeof(RequiresDynamicCodeAttribute))]
+    internal static bool CanReflect { get; } = true; // before Default, which reads it
 
     /// <summary>With the default options.</summary>
     public static JsonStateSerializer Default { get; } = new();
 
+    /// <summary>A serializer that needs no reflection, for a native or trimmed program.</summary>
+    /// <param name="context">
+    /// The source-generated types. Unless it sets options of its own, the bytes are those of <see cref="Default"/>.
+    /// </param>
+    public static JsonStateSerializer For(JsonSerializerContext context)
+    {
+        ArgumentNullException.ThrowIfNull(context);
+        return new(WithFields(context.Options, JsonTypeInfoResolver.Combine(context, PlainJson.Default)));
+    }
+
     /// <inheritdoc/>
-    public byte[] Write<T>(T value) => JsonSerializer.SerializeToUtf8Bytes(value, _options);
+    public byte[] Write<T>(T value) => JsonSerializer.SerializeToUtf8Bytes(value, TypeOf<T>(_options));
 
     /// <inheritdoc/>
     /// <exception cref="JsonException">The bytes are not valid JSON for the type, or are <c>null</c>.</exception>
     public T Read<T>(ReadOnlySpan<byte> bytes) =>
-        JsonSerializer.Deserialize<T>(bytes, _options) ?? throw new JsonException(
+        JsonSerializer.Deserialize(bytes, TypeOf<T>(_options)) ?? throw new JsonException(
             $"null is not a valid {typeof(T).Name}");
 
     /// <summary>The same bytes as <see cref="Write"/>, for a value that must arrive whole.</summary>
     /// <exception cref="ArgumentException">Reading the bytes would lose a part of the value.</exception>
-    internal byte[] WriteWhole<T>(T value) =>
-        JsonSerializer.SerializeToUtf8Bytes(value, _checked ??= JsonLossCheck.AddTo(_options));
+    internal byte[] WriteWhole<T>(T value) => JsonSerializer.SerializeToUtf8Bytes(
+        value, TypeOf<T>(_checked ??= JsonLossCheck.AddTo(TypeOf<T>(_options).Options)));
+
+    private static JsonTypeInfo<T> TypeOf<T>(JsonSerializerOptions options)
+    {
+        if (CanReflect && options.TypeInfoResolver is null)
+            options.MakeReadOnly(populateMissingResolver: true);
+        else if (options is { IsReadOnly: false, TypeInfoResolver: not null })
+            options.MakeReadOnly();
+        return options.TryGetTypeInfo(typeof(T), out JsonTypeInfo? type)
+            ? (JsonTypeInfo<T>)type
+            : throw new MissingJsonTypeException(typeof(T));
+    }
+
+    private static JsonSerializerOptions WithFields(JsonSerializerOptions given, IJsonTypeInfoResolver types) =>
+        new(given)
+        {
+            IncludeFields = true,
+            TypeInfoResolver = given.IncludeFields ? types : types.WithAddedModifier(DropFieldsBesideProperties),
+        };
 
     // Such types keep the bytes they had in 0.2.0, because replicas of both versions compare their answers.
     private static void DropFieldsBesideProperties(JsonTypeInfo type)
@@ -50,3 +86,17 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
             type.Properties.Remove(field);
     }
 }
+
+/// <summary>The program lacks the generated JSON code of a type. That is no fault of the bytes.</summary>
+internal sealed class MissingJsonTypeException(Type type) : NotSupportedException(
+    $"JSON for {type} is not compiled into this program: add it as [JsonSerializable] to a JsonSerializerContext, "
+        + "and set Serializer to JsonStateSerializer.For(YourContext.Default).");
+
+/// <summary>The types that need no context of the program, such as those of counters.</summary>
+[JsonSourceGenerationOptions(GenerationMode = JsonSourceGenerationMode.Metadata)]
+[JsonSerializable(typeof(string))]
+[JsonSerializable(typeof(bool?))]
+[JsonSerializable(typeof(int?))]
+[JsonSerializable(typeof(long?))]
+[JsonSerializable(typeof(double?))]
+internal sealed partial class PlainJson : JsonSerializerContext;

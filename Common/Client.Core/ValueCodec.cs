@@ -47,7 +47,7 @@ internal static class ValueCodec
                 : type == typeof(ArraySegment<byte>) ? (T)(object)new ArraySegment<byte>(bytes.ToArray())
                 : StateBytes.Read<T>(serializer, bytes);
         }
-        catch (Exception error) when (error is not OutOfMemoryException)
+        catch (Exception error) when (error is not (OutOfMemoryException or MissingJsonTypeException))
         {
             throw new ValueFormatException(
                 key, $"has a value that is not of type {type.Name}. Read it as byte[] to see what is stored", error);

@@ -65,18 +65,29 @@ internal static class SettingsReader
     }
 
     // No public member leads from a section to its sources.
-    [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "A section uses the field, so it is kept.")]
-    private static IConfigurationRoot? RootOf(IConfiguration section) => section as IConfigurationRoot
-        ?? section.GetType().GetFields(BindingFlags.NonPublic | BindingFlags.Instance)
-            .Select(field => field.GetValue(section)).OfType<IConfigurationRoot>().FirstOrDefault();
+    private static IConfigurationRoot? RootOf(IConfiguration section)
+    {
+        // By a constant name, so that the trimmer keeps the fields.
+        var type = Type.GetType(
+            "Microsoft.Extensions.Configuration.ConfigurationSection, Microsoft.Extensions.Configuration");
+        return type?.IsInstanceOfType(section) is true
+            ? type.GetFields(BindingFlags.NonPublic | BindingFlags.Instance)
+                .Select(field => field.GetValue(section)).OfType<IConfigurationRoot>().FirstOrDefault()
+            : section as IConfigurationRoot;
+    }
 
     private static object ValueOf(IConfigurationSection setting, Type type)
     {
         if (type == typeof(TimeSpan) && TimeText.Duration(setting.Value ?? "") is { } duration)
             return duration;
+        TypeConverter converter = type.IsEnum ? new EnumConverter(type)
+            : type == typeof(TimeSpan) ? new TimeSpanConverter()
+            : type == typeof(bool) ? new BooleanConverter()
+            : type == typeof(int) ? new Int32Converter()
+            : new StringConverter();
         try
         {
-            return TypeDescriptor.GetConverter(type).ConvertFromInvariantString(setting.Value ?? "")!;
+            return converter.ConvertFromInvariantString(setting.Value ?? "")!;
         }
         catch (Exception error) when (error is FormatException or ArgumentException or NotSupportedException)
         {

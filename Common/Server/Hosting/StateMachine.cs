@@ -153,6 +153,11 @@ public abstract class StateMachine : IStateMachine
         {
             answer = ApplyBytes(entry, command);
         }
+        catch (MissingJsonTypeException) when (!JsonStateSerializer.CanReflect)
+        {
+            // Only this build of the program fails, so it must not pass over an entry that others apply.
+            throw;
+        }
 #pragma warning disable CA1031 // it is thrown on every replica: a node that stopped would stop again at each start
         catch (Exception error) when (error is not OutOfMemoryException)
 #pragma warning restore CA1031

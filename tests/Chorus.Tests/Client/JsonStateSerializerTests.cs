@@ -4,7 +4,7 @@ using Chorus.Common.Client;
 
 namespace Chorus.Tests.Client;
 
-public sealed class JsonStateSerializerTests
+public sealed partial class JsonStateSerializerTests
 {
     [Fact]
     public void Tuples_fields_and_named_derived_types_arrive_as_they_were_sent()
@@ -30,11 +30,52 @@ public sealed class JsonStateSerializerTests
     public void A_type_with_properties_keeps_the_bytes_of_earlier_versions() => Assert.Equal(
         """{"Name":"a"}""", Encoding.UTF8.GetString(JsonStateSerializer.Default.Write(new Mixed { Amount = 5 })));
 
+    [Fact]
+    public void A_generated_context_gives_the_bytes_and_the_refusals_of_reflection()
+    {
+        JsonStateSerializer generated = JsonStateSerializer.For(Generated.Default);
+        void Same<T>(T value)
+        {
+            byte[] bytes = StateBytes.WriteRequest(generated, value);
+            Assert.Equal(StateBytes.WriteRequest(JsonStateSerializer.Default, value), bytes);
+            Assert.Equal(bytes, generated.Write(generated.Read<T>(bytes)));
+        }
+        Same((7, 500L));
+        Same(new Fields { Amount = 500 });
+        Same<Command>(new Deposit(5));
+        Same(new Derivable(4));
+        Same(new Mixed());
+        Same(new Closed());
+        Same(5L);
+        Expect("JsonDerivedType(typeof(Reset)", () => StateBytes.WriteRequest<Unnamed>(generated, new Reset()));
+        Expect("Mixed.Amount", () => StateBytes.WriteRequest(generated, new Mixed { Amount = 5 }));
+        Expect("Closed.Items", () => StateBytes.WriteRequest(generated, new Closed { Items = { 1 } }));
+    }
+
+    [Fact]
+    public void A_type_that_the_context_lacks_is_named_and_not_taken_for_a_bad_value()
+    {
+        JsonStateSerializer generated = JsonStateSerializer.For(Generated.Default);
+        Func<object>[] uses =
+            [() => ValueCodec.Encode(generated, new Reset()), () => ValueCodec.Decode<Reset>(generated, "k", "{}"u8)];
+        Assert.All(uses, use => Assert.Contains(
+            "Reset is not compiled into this program", Assert.ThrowsAny<NotSupportedException>(use).Message));
+    }
+
     private static T Travel<T>(T value) =>
         JsonStateSerializer.Default.Read<T>(StateBytes.WriteRequest(JsonStateSerializer.Default, value));
 
     private static void Expect(string words, Func<object> send) =>
         Assert.Contains(words, Assert.Throws<ArgumentException>(send).Message, StringComparison.Ordinal);
+
+    [JsonSerializable(typeof((int, long)))]
+    [JsonSerializable(typeof(Fields))]
+    [JsonSerializable(typeof(Command))]
+    [JsonSerializable(typeof(Derivable))]
+    [JsonSerializable(typeof(Unnamed))]
+    [JsonSerializable(typeof(Mixed))]
+    [JsonSerializable(typeof(Closed))]
+    private sealed partial class Generated : JsonSerializerContext;
 
     [JsonDerivedType(typeof(Deposit), "deposit")]
     private abstract record Command;
