@@ -91,7 +91,7 @@ internal static class RecoveryReport
         var sources = new JsonArray();
         foreach (FetchSourceReport source in result.Sources)
         {
-            sources.Add(new JsonObject
+            sources.Add((JsonNode)new JsonObject
             {
                 ["address"] = source.Address,
                 ["bytes"] = source.Bytes,

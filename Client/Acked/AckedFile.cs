@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using Chorus.Client.Commands;
 
 namespace Chorus.Client.Acked;
@@ -23,7 +24,7 @@ internal static class AckedFile
         using (StreamWriter writer = new(WholeFile.Create(path, temporary)))
         {
             writer.NewLine = "\n";
-            writer.WriteLine(JsonSerializer.Serialize(Head.Of(run)));
+            writer.WriteLine(JsonSerializer.Serialize(Head.Of(run), AckedJson.Default.Head));
             foreach (AckedKey key in run.Keys)
                 writer.WriteLine(string.Create(
                     CultureInfo.InvariantCulture, $"{key.Key} {key.Caller} {key.Acked} {key.Unknown}"));
@@ -63,7 +64,8 @@ internal static class AckedFile
     {
         try
         {
-            if (line is not null && JsonSerializer.Deserialize<Head>(line) is { ChorusAcked: Version } head)
+            if (line is not null
+                && JsonSerializer.Deserialize(line, AckedJson.Default.Head) is { ChorusAcked: Version } head)
                 return head;
         }
         catch (JsonException)
@@ -73,7 +75,7 @@ internal static class AckedFile
         throw new InvalidDataException($"{path} was not written by 'Client load -acked FILE'");
     }
 
-    private sealed record Head(
+    internal sealed record Head(
         int ChorusAcked, uint Run, string KeyPrefix, int KeyDigits, int ValueBytes, IReadOnlyList<string> Servers)
     {
         public static Head Of(AckedRun run) =>
@@ -90,3 +92,6 @@ internal static class AckedFile
         };
     }
 }
+
+[JsonSerializable(typeof(AckedFile.Head))]
+internal sealed partial class AckedJson : JsonSerializerContext;

@@ -114,7 +114,7 @@ internal sealed partial class KubernetesManifests
         {
             string path = $"{Container}/command/{FirstPeerIndex + peer}";
             nodes.Add(Change("test", path, $"-peer=$(SET)-{peer}=$(SET)-{peer}.$(SET).$(POD_NAMESPACE).svc:12000"));
-            nodes.Add(new JsonObject { ["op"] = "remove", ["path"] = path });
+            nodes.Add((JsonNode)new JsonObject { ["op"] = "remove", ["path"] = path });
         }
         JsonArray patches = [Patch(NodeSet, nodes)];
         if (Components(group).Contains("loggers"))
@@ -157,10 +157,10 @@ internal sealed partial class KubernetesManifests
         return changes;
     }
 
-    private static JsonObject Change(string operation, string path, JsonNode value) =>
-        new() { ["op"] = operation, ["path"] = path, ["value"] = value };
+    private static JsonNode Change(string operation, string path, JsonNode value) =>
+        new JsonObject { ["op"] = operation, ["path"] = path, ["value"] = value };
 
-    private static JsonObject Patch(string set, JsonArray changes) => new()
+    private static JsonNode Patch(string set, JsonArray changes) => new JsonObject
     {
         ["target"] = new JsonObject { ["kind"] = "StatefulSet", ["name"] = set },
         ["patch"] = changes.ToJsonString(),

@@ -22,13 +22,13 @@ internal sealed class ServerPrograms(string namedFolder, string? searchPath)
         namedFolder.Length > 0 ? $"{name} is not in {namedFolder}" : $"{name} is neither beside Client nor on the PATH",
         namedFolder.Length > 0
             ? "Name the folder that holds the programs with -programs"
-            : $"Install it where Client is: dotnet tool install Chorus.Tools.{name}");
+            : $"Put it where Client is, from the release archive or by dotnet tool install Chorus.Tools.{name}");
 
     /// <summary>A folder <c>bin</c> for another machine, with all programs that are installed here.</summary>
     /// <param name="required">The programs that must be in it.</param>
     public (string Fingerprint, FileArchive Files) Pack(IEnumerable<string> required)
     {
-        foreach (string name in required.Where(name => FolderOf(PathOf(name), name) is null))
+        foreach (string name in required.Where(name => FolderOf(PathOf(name), name) is null && !IsNative(PathOf(name))))
         {
             throw ChorusException.Failed(
                 "no_program", $"cannot copy {PathOf(name)} to other machines: {name}.dll was not found",
@@ -38,22 +38,31 @@ internal sealed class ServerPrograms(string namedFolder, string? searchPath)
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         foreach (string name in Names)
         {
-            if (Find(name) is not { } executable || FolderOf(executable, name) is not { } folder)
+            if (Find(name) is not { } executable)
                 continue;
-            foreach (string file in Directory.GetFiles(folder, "*", SearchOption.AllDirectories)
-                .Order(StringComparer.Ordinal))
+            if (FolderOf(executable, name) is { } folder)
             {
-                string entry = $"lib/{name}/{Path.GetRelativePath(folder, file)}";
-                using FileStream content = File.OpenRead(file);
-                hash.AppendData(Encoding.UTF8.GetBytes(entry));
-                hash.AppendData(SHA256.HashData(content));
-                archive.AddFile(entry, file);
+                foreach (string file in Directory.GetFiles(folder, "*", SearchOption.AllDirectories)
+                    .Order(StringComparer.Ordinal))
+                    Add($"lib/{name}/{Path.GetRelativePath(folder, file)}", file);
+                archive.AddScript(name, Launcher(name));
             }
-            archive.AddScript(name, Launcher(name));
+            else if (IsNative(executable))
+            {
+                Add(name, executable);
+            }
         }
         string fingerprint = Convert.ToHexStringLower(hash.GetHashAndReset());
         archive.AddScript(FingerprintFile, fingerprint + "\n");
         return (fingerprint, archive);
+
+        void Add(string entry, string file)
+        {
+            using FileStream content = File.OpenRead(file);
+            hash.AppendData(Encoding.UTF8.GetBytes(entry));
+            hash.AppendData(SHA256.HashData(content));
+            archive.AddFile(entry, file);
+        }
     }
 
     private string? Find(string name)
@@ -64,12 +73,21 @@ internal sealed class ServerPrograms(string namedFolder, string? searchPath)
         string[] build = [.. Path.TrimEndingDirectorySeparator(own).Split(Path.DirectorySeparatorChar).TakeLast(3)];
         string[] folders =
         [
-            own, // the container image
+            own, // the release archive and the container image
             Path.Combine(own, "..", name), // bin/lib of scripts/build
-            Path.GetDirectoryName(Environment.ProcessPath) ?? own, // .NET tools
+            Path.GetDirectoryName(Environment.ProcessPath) ?? own, // portable .NET tools
+            own.Split("/.store/chorus.tools.")[0], // native .NET tools, which are links into that folder
             Path.Combine([own, "..", "..", "..", "..", name, .. build]), // dotnet build
         ];
         return ExternalProgram.FindIn(folders, name) ?? ExternalProgram.Find(name, searchPath);
+    }
+
+    // Asked only about programs without assemblies, since the launcher of .NET is such a file too.
+    private static bool IsNative(string executable)
+    {
+        Span<byte> magic = stackalloc byte[4];
+        using FileStream file = File.OpenRead(executable);
+        return magic[..file.Read(magic)].SequenceEqual("\u007fELF"u8);
     }
 
     // The folder with the assemblies that an executable runs.
@@ -97,7 +115,7 @@ internal sealed class ServerPrograms(string namedFolder, string? searchPath)
         fi
         [ ! -x "$program" ] || exec "$program" "$@"
         command -v dotnet >/dev/null 2>&1 && exec dotnet "$program.dll" "$@"
-        echo "dotnet is not installed on this machine: install the ASP.NET Core runtime 10" >&2
+        echo "dotnet is not installed on this machine: install the ASP.NET Core runtime 10, or use native programs" >&2
         exit 1
 
         """;

@@ -123,7 +123,7 @@ internal sealed class KeyringCommands
                 bool isTrusted = Path.GetDirectoryName(file) == Keyring.TrustFolder;
                 Grant? grant = isTrusted ? key.Grant ?? Grant.Default : null;
                 table.Add(key.Name, file, key.PublicKey[..LettersShown] + "...", grant?.ToString() ?? "-");
-                all.Add(new JsonObject
+                all.Add((JsonNode)new JsonObject
                 {
                     ["name"] = key.Name,
                     ["file"] = file,
@@ -139,7 +139,7 @@ internal sealed class KeyringCommands
                 TokenFile? token = KeyringFolder.ReadToken(path);
                 string owner = token?.Name ?? Path.GetFileNameWithoutExtension(path);
                 table.Add(owner, file, "token", token?.Grant.ToString() ?? "- (invalid file)");
-                tokens.Add(new JsonObject
+                tokens.Add((JsonNode)new JsonObject
                 {
                     ["name"] = owner,
                     ["file"] = file,

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using System.Text.Json.Serialization;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Shards;
 using Chorus.Common.Hosting;
@@ -19,11 +20,6 @@ internal static class TopCommand
     private const string Home = "\u001b[H";
     private const string ClearLine = "\u001b[K\n";
     private const string ClearBelow = "\u001b[J";
-
-    private static readonly JsonSerializerOptions Names = new()
-    {
-        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
-    };
 
     /// <summary>Makes the command.</summary>
     public static Command Create(CommandContext context)
@@ -76,7 +72,7 @@ internal static class TopCommand
                 ClusterPicture told = picture;
                 answer.Tell(text, () =>
                 {
-                    JsonNode node = JsonSerializer.SerializeToNode(told, Names) ?? new JsonObject();
+                    JsonNode node = JsonSerializer.SerializeToNode(told, TopJson.Default.ClusterPicture)!;
                     if (shards is not null)
                         node["shards"] = ShardText.Json(shards);
                     if (topics is not null)
@@ -124,3 +120,7 @@ internal static class TopCommand
         return status with { Loggers = loggers };
     }
 }
+
+[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower)]
+[JsonSerializable(typeof(ClusterPicture))]
+internal sealed partial class TopJson : JsonSerializerContext;

@@ -1,5 +1,6 @@
 using System.Diagnostics.Tracing;
 using System.Globalization;
+using System.Runtime.CompilerServices;
 using Microsoft.Diagnostics.NETCore.Client;
 
 namespace Chorus.Common.Hosting;
@@ -26,6 +27,12 @@ public sealed class Profiler : IDisposable
         if (cpuFile is null)
             return;
         _session = StartSession();
+        if (!RuntimeFeature.IsDynamicCodeCompiled)
+        {
+            Console.Error.WriteLine(
+                "warning: -cpuprofile: the trace of a native program has the runtime's events but no CPU samples; "
+                + $"for those, run: perf record -g -p {Environment.ProcessId}");
+        }
         _copier = new Thread(Copy) { IsBackground = true, Name = "cpuprofile" };
         _copier.Start();
     }

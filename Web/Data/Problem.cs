@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Microsoft.AspNetCore.Http;
@@ -93,7 +92,7 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
             json["version"] = Version;
         foreach ((string name, JsonNode? value) in Fields ?? [])
             json[name] = value?.DeepClone();
-        return json.ToJsonString(JsonSerializerOptions.Default);
+        return json.ToJsonString();
     }
 
     /// <summary>Sends it.</summary>

@@ -1,4 +1,6 @@
 using System.Text.Json;
+using System.Text.Json.Nodes;
+using System.Text.Json.Serialization;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
@@ -20,11 +22,6 @@ internal sealed class ClusterWatch : IAsyncDisposable
 
     private static readonly TimeSpan Watched = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Unwatched = TimeSpan.FromSeconds(5);
-
-    private static readonly JsonSerializerOptions Names = new()
-    {
-        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
-    };
 
     private readonly string _self;
     private readonly Func<Task<ClusterStatus>> _ask;
@@ -51,8 +48,12 @@ internal sealed class ClusterWatch : IAsyncDisposable
         _looking = Task.Run(LookAsync);
     }
 
-    private sealed record Point(
+    internal sealed record Point(
         long At, double? Rate, double? Median, double? P99, string Leader, Dictionary<string, double?> Lags);
+
+    internal sealed record Past(string Self, List<Point> Points, List<PictureEvent> Events, ClusterPicture? Now);
+
+    internal sealed record Shards(string Own, JsonObject Store, string Progress, IEnumerable<string> Problems);
 
     /// <summary>Asks all groups of a sharded store. That takes a connection to each, so only for an open page.
     /// </summary>
@@ -72,7 +73,7 @@ internal sealed class ClusterWatch : IAsyncDisposable
         lock (_gate)
         {
             // A thousand pages that open again at once get the same bytes.
-            _past ??= Message("past", new { self = _self, points = _points, events = _events, now = _newest });
+            _past ??= Message("past", new Past(_self, _points, _events, _newest));
             return (_past, _next.Task);
         }
     }
@@ -94,9 +95,9 @@ internal sealed class ClusterWatch : IAsyncDisposable
 
     private static TaskCompletionSource<byte[]> NewTurn() => new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    private static byte[] Message(string name, object data) =>
+    private static byte[] Message<T>(string name, T data) =>
         [.. "event: "u8, .. System.Text.Encoding.ASCII.GetBytes(name), .. "\ndata: "u8,
-            .. JsonSerializer.SerializeToUtf8Bytes(data, Names), .. "\n\n"u8];
+            .. JsonSerializer.SerializeToUtf8Bytes(data, typeof(T), PageJson.Default), .. "\n\n"u8];
 
     private static byte[] Topics(ClusterStatus status) =>
         TopicStatus.Of(status) is { } topics ? Message("topics", TopicStatus.Json(topics)) : [];
@@ -131,13 +132,8 @@ internal sealed class ClusterWatch : IAsyncDisposable
     private async Task<byte[]> ShardsAsync(ShardSummary? own) =>
         own is not null && Volatile.Read(ref _watching) > 0 && AskShards is { } ask
         && await ask().ConfigureAwait(false) is { } overview
-            ? Message("shards", new
-            {
-                own = own.Group,
-                store = ShardText.Json(overview),
-                progress = ShardText.Progress(overview),
-                problems = ShardText.Problems(overview),
-            })
+            ? Message("shards", new Shards(
+                own.Group, ShardText.Json(overview), ShardText.Progress(overview), ShardText.Problems(overview)))
             : [];
 
     private void Take(ClusterPicture picture, byte[] further)
@@ -165,3 +161,8 @@ internal sealed class ClusterWatch : IAsyncDisposable
         public void Dispose() => Interlocked.Decrement(ref watch._watching);
     }
 }
+
+[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower)]
+[JsonSerializable(typeof(ClusterWatch.Past))]
+[JsonSerializable(typeof(ClusterWatch.Shards))]
+internal sealed partial class PageJson : JsonSerializerContext;

@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Globalization;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 
 namespace Chorus.Common.History;
 
@@ -242,7 +243,7 @@ public sealed class HistoryReader
     {
         JsonValueKind.Null or JsonValueKind.Undefined => null,
         JsonValueKind.String => value.GetString(),
-        JsonValueKind.Object or JsonValueKind.Array => JsonSerializer.Serialize(value),
+        JsonValueKind.Object or JsonValueKind.Array => JsonNode.Parse(value.GetRawText())!.ToJsonString(),
         JsonValueKind.Number => PlainNumber(value.GetRawText()),
         _ => value.GetRawText(),
     };
