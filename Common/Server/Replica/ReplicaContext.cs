@@ -39,8 +39,10 @@ internal sealed record ReplicaContext(
         var writes = new PendingWrites(responder);
         var proposals = new Proposals(node, log, writes, responder, counters);
         var filter = new DuplicateFilter(options, node, log, proposals, responder, time);
-        var applier = Applier.Create(
-            ports.Apply, log, state, writes, reads, new PendingChanges(), filter, responder, counters, clock);
+        var changes = new PendingChanges();
+        Applier applier = ports.Apply is { } executor
+            ? new BatchApplier(log, executor, state, writes, reads, changes, filter, responder, counters, clock)
+            : new InlineApplier(log, state, writes, reads, changes, filter, responder, counters, clock);
         applier.Outcomes = new OutcomeNotes(node, log, proposals, clock, time, state.RestoredIndex);
         if (options.SessionProofs is { } proofs)
             applier.ProveSession = (opened, session) => proofs.AddTo(opened, options.ClusterId, session);

@@ -76,7 +76,7 @@ internal sealed class ReplicaLoop
         if (_ports.Fetch is { } fetch)
         {
             _removal = new RemovalWatch(_options.Id, _options.Incarnation, _options.ClusterId, fetch, _logger);
-            _catchUp = new CatchUp(_options, _node, _log, _link, fetch, Snapshots?.Fetch, _counters, _logger);
+            _catchUp = new CatchUp(context, fetch, Snapshots?.Fetch);
         }
 
         (context.Survey.Removals, context.Survey.Unsupported) = (extension.Removals, extension.Unsupported);

@@ -55,24 +55,6 @@ internal abstract class Applier(
     /// <summary>What a leader lets in by.</summary>
     protected DuplicateFilter? Filter => filter;
 
-    /// <summary>Makes the one that is wanted.</summary>
-    /// <param name="executor">Where committed entries are applied; null: by the loop itself.</param>
-    /// <param name="log">Where they stand.</param>
-    /// <param name="state">What they are applied to.</param>
-    /// <param name="writes">Writes waiting for their entry.</param>
-    /// <param name="reads">Reads waiting for their index.</param>
-    /// <param name="changes">Configuration changes waiting for their entry.</param>
-    /// <param name="filter">Learns what came of commands of sessions.</param>
-    /// <param name="responder">Where answers go.</param>
-    /// <param name="counters">Counts what is applied.</param>
-    /// <param name="clock">Time, for snapshots.</param>
-    public static Applier Create(
-        IDiskExecutor? executor, RecordLog log, ReplicatedState state, PendingWrites writes, PendingReads reads,
-        PendingChanges changes, DuplicateFilter filter, Responder responder, ReplicaCounters counters,
-        IClock clock) => executor is null
-        ? new InlineApplier(log, state, writes, reads, changes, filter, responder, counters, clock)
-        : new BatchApplier(log, executor, state, writes, reads, changes, filter, responder, counters, clock);
-
     /// <summary>Applies what is committed, up to a limit, and serves the reads that waited for it.</summary>
     /// <param name="commit">Last committed index.</param>
     /// <param name="bytesMax">Most bytes of records in one call; one record may be larger.</param>

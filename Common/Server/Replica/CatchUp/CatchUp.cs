@@ -45,29 +45,17 @@ internal sealed class CatchUp
     private ulong _records;
 
     /// <summary>Makes it idle.</summary>
-    /// <param name="options">Who this node is, and its limits.</param>
-    /// <param name="node">The core.</param>
-    /// <param name="log">Its log.</param>
-    /// <param name="link">Knows where the leader is.</param>
+    /// <param name="replica">The node.</param>
     /// <param name="transport">Asks sources; used by nobody else but <paramref name="snapshot"/>.</param>
     /// <param name="snapshot">Fetches a snapshot where nobody has the log any more; null: nobody does.</param>
-    /// <param name="counters">Counts what is fetched.</param>
-    /// <param name="logger">Hears when it begins, fails and ends.</param>
-    public CatchUp(
-        ReplicaOptions options, RaftNode node, RecordLog log, PeerLink link, ITransferClientTransport transport,
-        SnapshotFetch? snapshot, ReplicaCounters counters, ILogger logger)
+    public CatchUp(ReplicaContext replica, ITransferClientTransport transport, SnapshotFetch? snapshot)
     {
-        _options = options;
-        _node = node;
-        _log = log;
-        _transport = transport;
-        _snapshot = snapshot;
-        _counters = counters;
-        _logger = logger;
-        _sources = new CatchUpSources(options, node, link);
+        (_options, _node, _log, _transport) = (replica.Options, replica.Node, replica.Log, transport);
+        (_snapshot, _counters, _logger) = (snapshot, replica.Counters, replica.Logger);
+        _sources = new CatchUpSources(_options, _node, replica.Link);
         _watch = new LagWatch(
-            options.CatchUpLagEntries, WindowHeartbeats * options.Raft.HeartbeatTicks * options.TickMicros);
-        _stream = new LogStream(transport, lane: 0, options.CatchUpStream);
+            _options.CatchUpLagEntries, WindowHeartbeats * _options.Raft.HeartbeatTicks * _options.TickMicros);
+        _stream = new LogStream(transport, lane: 0, _options.CatchUpStream);
     }
 
     /// <summary>Whether the node is far behind and gets what is committed from others.</summary>

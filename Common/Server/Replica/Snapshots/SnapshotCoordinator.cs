@@ -32,10 +32,7 @@ internal sealed class SnapshotCoordinator
         (_counters, _logger, _files) = (replica.Counters, replica.Logger, files);
         _options.Snapshots.Validate();
         SnapshotPort port = replica.Ports.Snapshots!;
-        Taker = new SnapshotTaker(_options, port, _node, _log, replica.Applier.State, isTermDurable, _counters, _logger)
-        {
-            Files = files,
-        };
+        Taker = new SnapshotTaker(replica, isTermDurable) { Files = files };
         replica.Applier.Snapshots = Taker;
         _store = port.Store;
         _retention = new LogRetention(_log, _options.Snapshots.KeepBytes, port.LowestPinned, replica.Ports.Reports);

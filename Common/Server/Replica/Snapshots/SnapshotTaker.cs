@@ -51,27 +51,19 @@ internal sealed class SnapshotTaker
     private bool _isReplacement;
 
     /// <summary>Makes it idle.</summary>
-    /// <param name="options">Who this node is, and when it takes snapshots.</param>
-    /// <param name="port">Where they go.</param>
-    /// <param name="node">The core.</param>
-    /// <param name="log">Its log.</param>
-    /// <param name="state">What is replicated.</param>
+    /// <param name="replica">Has a port for snapshots.</param>
     /// <param name="isTermDurable">
     /// Whether the disk knows the node's term: what it applies was named committed in it, and a snapshot outlives a
     /// crash that forgets the term.
     /// </param>
-    /// <param name="counters">Counts snapshots.</param>
-    /// <param name="logger">Hears of each.</param>
-    public SnapshotTaker(
-        ReplicaOptions options, SnapshotPort port, RaftNode node, RecordLog log, ReplicatedState state,
-        Func<bool> isTermDurable, ReplicaCounters counters, ILogger logger)
+    public SnapshotTaker(ReplicaContext replica, Func<bool> isTermDurable)
     {
-        (_options, _port, _node, _log, _counters, _logger) = (options, port, node, log, counters, logger);
-        _isTermDurable = isTermDurable;
-        _job = port.Files.Add(new SnapshotWriteJob(port.Store.Storage));
-        Step = new SnapshotStep(state, options.Snapshots.PieceBytes);
-        if (options.IsDurable)
-            port.View?.BeginTaking();
+        (_options, _port, _node, _log) = (replica.Options, replica.Ports.Snapshots!, replica.Node, replica.Log);
+        (_counters, _logger, _isTermDurable) = (replica.Counters, replica.Logger, isTermDurable);
+        _job = _port.Files.Add(new SnapshotWriteJob(_port.Store.Storage));
+        Step = new SnapshotStep(replica.Applier.State, _options.Snapshots.PieceBytes);
+        if (_options.IsDurable)
+            _port.View?.BeginTaking();
     }
 
     private enum Stage
