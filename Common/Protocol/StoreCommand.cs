@@ -139,7 +139,7 @@ internal readonly ref struct StoreCommand
     public ReadOnlySpan<byte> Key => View.Key;
 
     /// <summary>Whether a sharded store routes it by its <see cref="Slot"/>, unless it is a listing.</summary>
-    public bool IsRouted => Part is StorePart.Keys or StorePart.Topics;
+    public bool IsRouted => Part is not (StorePart.None or StorePart.Shards);
 
     /// <summary>The slot of its <see cref="Key"/>.</summary>
     public int Slot => ShardSlots.Of(Key);
@@ -150,6 +150,9 @@ internal readonly ref struct StoreCommand
 
     /// <summary>Whether it is an EDIT that also publishes or commits.</summary>
     public bool IsTransaction => Operation == Operation.Edit && !TopicBody.IsEmpty;
+
+    /// <summary>Whether it changes topics, alone or in a transaction.</summary>
+    public bool ChangesTopics => Operation == Operation.TopicWrite || IsTransaction;
 
     /// <summary>Whether it is an EDIT that removes expired keys.</summary>
     public bool IsExpiry =>

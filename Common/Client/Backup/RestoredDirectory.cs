@@ -35,8 +35,7 @@ public static class RestoredDirectory
         string unfinished = isInPlace ? Path.Combine(full, "restore" + UnfinishedSuffix) : full + UnfinishedSuffix;
         DataDirectoryWriter.RefuseUsed(unfinished, "-data");
         state.Messages?.Check();
-        state.Store.Shards.Unbind(state.Last.Index);
-        state.Store.Topics.Renumber(state.RestoredAtMicros);
+        state.Store.BeginNewCluster(state.Last.Index, state.RestoredAtMicros);
         var clusterId = Guid.NewGuid();
         RecordHeader last = SnapshotHeader.Mark(state.Last);
         last = last with { Index = FirstIndex(last.Index, new SystemClock().UnixMicros) };

@@ -20,7 +20,7 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
     private readonly ShardMachine _shards;
     private readonly TopicMachine _topics;
 
-    // In the order of their due commands, and of their records in a snapshot.
+    // In the order of their due commands.
     private readonly IStorePart[] _parts;
     private SessionTable _sessions = new();
     private LogIndex _restored;
@@ -202,6 +202,13 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
 
     /// <inheritdoc/>
     public SessionTable RestoredSessions() => _sessions;
+
+    /// <summary>See <see cref="IStorePart.BeginNewCluster"/>.</summary>
+    internal void BeginNewCluster(LogIndex last, long timeMicros)
+    {
+        foreach (IStorePart part in _parts)
+            part.BeginNewCluster(last, timeMicros);
+    }
 
     /// <summary>Digest of keys and values alone, computed over all: for who makes them of changes of keys.</summary>
     internal ulong DigestOfValues()

@@ -92,8 +92,9 @@ internal sealed class StoreExtension : IReplicaExtension
             _watchers?.Take(target, body);
             return _watchers is not null;
         }
-        if (Topics is null || new StoreCommand(body) is not { Operation: KvCommand.Types.Operation.TopicFetch } fetch)
+        if (Topics is null || KvCommandView.OperationOf(body) != KvCommand.Types.Operation.TopicFetch)
             return false;
+        var fetch = new StoreCommand(body);
         if (_gate?.AdmitsFetch(target, fetch) ?? true)
             Topics.Fetch(target, fetch);
         return true;

@@ -58,7 +58,7 @@ internal sealed class SimulatedGroup
     {
         foreach ((ulong index, long timeMicros, byte[] command) in Commands)
             state.Apply(new LogIndex(index), timeMicros, command, new ArrayBufferWriter<byte>());
-        state.Shards.Unbind(new LogIndex(Commands[^1].Index));
+        state.Shards.BeginNewCluster(new LogIndex(Commands[^1].Index), timeMicros: 0);
     });
 
     /// <summary>Starts the nodes that do not run.</summary>

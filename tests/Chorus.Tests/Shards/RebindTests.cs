@@ -476,7 +476,7 @@ public sealed class RebindTests
                 restored.Apply(command, timeMs);
                 continue;
             }
-            restored.Machine.Shards.Unbind(new LogIndex(restored.Index));
+            restored.Machine.Shards.BeginNewCluster(new LogIndex(restored.Index), timeMicros: 0);
             restored.Log.Add((0, 0, []));
         }
         restored.Index = RestoredDirectory.FirstIndex(new LogIndex(restored.Index), _groups.NowMs * 1_000).Value;

@@ -26,6 +26,9 @@ internal sealed class KeyMachine(KvStore store, ISlots slots, KvStateMachineOpti
     /// <inheritdoc/>
     public long UsedBytes => _size.UsedBytes;
 
+    /// <summary>None: keys move with their slots.</summary>
+    public IEnumerable<SlotPin> Pins => [];
+
     /// <inheritdoc/>
     public long GrowthBytes(in StoreCommand command, bool looksUp) => _size.Growth(command, looksUp);
 

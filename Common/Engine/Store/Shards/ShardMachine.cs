@@ -40,6 +40,9 @@ internal sealed class ShardMachine(
     public ulong Digest => Table?.Digest ?? 0;
 
     /// <inheritdoc/>
+    public IEnumerable<SlotPin> Pins => [];
+
+    /// <inheritdoc/>
     public Code Validate(in StoreCommand command, out string message)
     {
         bool isStep = ShardCommand.TryReadStep(command.Bytes, out _, out _);
@@ -176,9 +179,8 @@ internal sealed class ShardMachine(
             commands.Add(ShardCommand.Encode(new ShardStep { Kind = Kind.Purge }, keys));
     }
 
-    /// <summary>The state becomes that of another cluster, which must serve nothing until it is rebound.</summary>
-    /// <param name="last">The last index that was applied.</param>
-    public void Unbind(LogIndex last)
+    /// <summary>The new cluster must serve nothing until it is rebound.</summary>
+    public void BeginNewCluster(LogIndex last, long timeMicros)
     {
         if (Table is { } table && !ShardMutants.RestoredGroupsServe)
             slots.Use(table.Unbound(last.Value));

@@ -10,14 +10,17 @@ namespace Chorus.Common.KeyValue;
 /// </summary>
 internal interface IStorePart
 {
-    /// <summary>Its term of the store's digest: 0 while it is unused, then the sum of its records' hashes.</summary>
+    /// <summary>The sum of <see cref="KvDigest.OfEntry"/>, without a key, over its records; 0 while unused.</summary>
     ulong Digest { get; }
 
     /// <summary>The memory that counts against the quota; 0 for a part with a fixed limit. Any thread.</summary>
     long UsedBytes => 0;
 
-    /// <summary>What it keeps in slots and cannot hand to another group. Those slots do not move.</summary>
-    IEnumerable<SlotPin> Pins => [];
+    /// <summary>
+    /// What it keeps in slots and cannot hand to another group. Those slots do not move. They are checked when a move
+    /// begins, so the part must create nothing in a slot that <see cref="ISlots.IsLeaving"/>.
+    /// </summary>
+    IEnumerable<SlotPin> Pins { get; }
 
     /// <summary>See <see cref="Replica.IStateMachine.Validate"/>. Any thread.</summary>
     Code Validate(in StoreCommand command, out string message);
@@ -38,6 +41,13 @@ internal interface IStorePart
 
     /// <summary>Adds its present state to a snapshot; nothing while it is unused.</summary>
     void Save(StoreSnapshot snapshot);
+
+    /// <summary>The state was read from a backup, and begins another cluster, with other indexes and clients.</summary>
+    /// <param name="last">The last index that was applied in the old one.</param>
+    /// <param name="timeMicros">The time of the restore.</param>
+    void BeginNewCluster(LogIndex last, long timeMicros)
+    {
+    }
 
     /// <summary>Forgets everything, before a snapshot is loaded.</summary>
     void Clear();

@@ -65,13 +65,11 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
         LogIndex applied = replica.Applier.AppliedIndex;
         ShardTable? table = shards.Table;
         bool isPermitted = shards.Permit is not { } permit || (IsOpen && permit.Allows(table)) || table is null;
-        if (version == CommandVersions.Shards)
-            return AdmitsStep(target, command);
-        if (table is null && _lastFence <= applied)
+        if (table is null && _lastFence <= applied && version < CommandVersions.Shards)
             return true;
         var read = new StoreCommand(command);
-        if (!read.IsRouted)
-            return true;
+        if (read.Part == StorePart.Shards)
+            return AdmitsStep(target, command);
         if (!isPermitted && !table!.State.Unbound)
             return Refuse(target, ShardRefusal.Unconfirmed);
         if (_lastFence > applied && read.Slot is var slot && _fences[slot] > applied
@@ -97,7 +95,7 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
     /// <summary>Notes the steps that take slots away.</summary>
     public void NoteAppend(LogIndex index, ReadOnlySpan<byte> command, byte version)
     {
-        if (version != CommandVersions.Shards || !ShardCommand.TryReadStep(command, out ShardStep? step, out _))
+        if (version < CommandVersions.Shards || !ShardCommand.TryReadStep(command, out ShardStep? step, out _))
             return;
         if (step.Kind == Kind.Release)
         {

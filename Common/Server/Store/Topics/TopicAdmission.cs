@@ -17,12 +17,12 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicPort port, Top
 
     /// <inheritdoc/>
     public bool Admits(in ReplyTarget target, ReadOnlySpan<byte> command, byte version, int recordBytes) =>
-        version != CommandVersions.Topics || service.Admits(target, command);
+        !ChangesTopics(command, version) || service.Admits(target, command);
 
     /// <inheritdoc/>
     public void NoteAppend(LogIndex index, ReadOnlySpan<byte> command, byte version)
     {
-        if (version == CommandVersions.Topics)
+        if (ChangesTopics(command, version))
             _pending.Add(replica.Node.Term, index, command);
     }
 
@@ -39,7 +39,7 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicPort port, Top
     /// <returns>False if the command is refused.</returns>
     public bool TryAdoptRules(in ReplyTarget target, ReadOnlySpan<byte> command, byte version)
     {
-        RulesNeed need = version == CommandVersions.Topics ? NeedOf(new StoreCommand(command)) : RulesNeed.None;
+        RulesNeed need = ChangesTopics(command, version) ? NeedOf(new StoreCommand(command)) : RulesNeed.None;
         if (need == RulesNeed.None || (need == RulesNeed.Useful && !port.AdoptsRulesEarly))
             return true;
         // The rules would lock out a member of 0.3.0 that is down, although nobody has asked for a new feature.
@@ -60,6 +60,10 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicPort port, Top
         replica.Proposals.Append(RecordKind.Command, replica.Time.NowMicros, rules, CommandVersions.Retention);
         return true;
     }
+
+    // The version spares most commands another parse.
+    private static bool ChangesTopics(ReadOnlySpan<byte> command, byte version) =>
+        version >= CommandVersions.Topics && new StoreCommand(command).ChangesTopics;
 
     private RulesNeed NeedOf(in StoreCommand command)
     {

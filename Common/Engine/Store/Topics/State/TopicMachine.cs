@@ -141,6 +141,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     }
 
     /// <inheritdoc/>
+    public void BeginNewCluster(LogIndex last, long timeMicros) => _state.Renumber(timeMicros);
+
+    /// <inheritdoc/>
     public void Clear() => _state.Clear();
 
     /// <inheritdoc/>
