@@ -13,7 +13,7 @@ public sealed class ExtentCopyTests : IDisposable
     private static readonly byte[] Good = Extent(timeMicros: 1);
     private static readonly byte[] Foreign = Extent(timeMicros: 2);
 
-    private readonly ExtentWriter _writer = new(new MemoryStorage());
+    private readonly ExtentWriter _writer = new(new MessageDisk(new MemoryStorage()));
 
     public void Dispose() => _writer.Dispose();
 
@@ -26,6 +26,16 @@ public sealed class ExtentCopyTests : IDisposable
 
         Assert.True(copy.IsWhole);
         Assert.Equal(3 * BatchBytes, copy.WrittenBytes);
+        Assert.Equal(Good, Stored());
+    }
+
+    [Fact]
+    public void A_file_that_is_unreadable_in_several_places_is_repaired_in_one_pass()
+    {
+        _writer.Write(Key, 0, Good);
+        ((MessageDisk)_writer.Storage).BadSectors.UnionWith([BatchBytes, 3 * BatchBytes]);
+
+        Assert.True(Repair(Good).IsWhole);
         Assert.Equal(Good, Stored());
     }
 

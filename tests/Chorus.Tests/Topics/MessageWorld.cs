@@ -134,6 +134,9 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
     /// <summary>Files that are empty on the disk until they are written again, while the page cache has them.</summary>
     public HashSet<string> LostOnDisk { get; } = [];
 
+    /// <summary>Positions at which any file is unreadable until they are written.</summary>
+    public HashSet<long> BadSectors { get; } = [];
+
     public string[] Files => [.. List().Where(name => ExtentKey.TryParse(name, out _))];
 
     public long FreeBytes => storage.FreeBytes;
@@ -203,9 +206,11 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
             file.Write(offset, bytes);
             if (offset == 0)
                 disk.LostOnDisk.Remove(Name);
+            disk.BadSectors.ExceptWith(BadIn(offset, bytes.Length));
         }
 
-        public int Read(long offset, Span<byte> into) => file.Read(offset, into);
+        public int Read(long offset, Span<byte> into) =>
+            BadIn(offset, into.Length).Length > 0 ? throw new IOException("bad sector") : file.Read(offset, into);
 
         public void SetLength(long length) => file.SetLength(length);
 
@@ -221,5 +226,7 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
         }
 
         public void Dispose() => file.Dispose();
+
+        private long[] BadIn(long from, int count) => [.. disk.BadSectors.Where(at => at >= from && at < from + count)];
     }
 }

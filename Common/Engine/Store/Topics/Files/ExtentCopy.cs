@@ -83,7 +83,7 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
         ExtentPrefix after = Write(piece.Data.Span[..Math.Min(piece.Data.Length, WantedBytes)], out bool isCut);
         // The piece may have closed a gap, after which the file is valid again, unless the rest is of another history.
         if (_isRepair && after != Prefix && (isCut || (after.Bytes < bytes && (ReadsBack || HasMoreThan(after)))))
-            after = ExtentReader.Verify(Storage, Prefix.Key, WasForeign ? after.Bytes : bytes);
+            after = VerifyFrom(after);
         // Only a new length renews the patience: a disk that loses what is written must not keep this going.
         if (after.Bytes <= Prefix.Bytes)
             Skip();
@@ -95,6 +95,12 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
 
     /// <summary>Turns to the next source, because this one has sent nothing.</summary>
     public void Skip() => (_turn, _failures) = (_turn + 1, _failures + 1);
+
+    // One bad sector fails a whole read, so what was written is also tried without the rest.
+    private ExtentPrefix VerifyFrom(ExtentPrefix written) =>
+        !WasForeign && ExtentReader.Verify(Storage, written.Key, bytes) is var all && all.Bytes >= written.Bytes
+            ? all
+            : ExtentReader.Verify(Storage, written.Key, written.Bytes);
 
     private bool HasMoreThan(ExtentPrefix valid) => ExtentReader.LengthOf(Storage, valid.Key) > valid.Bytes;
 
