@@ -1,7 +1,6 @@
 using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 

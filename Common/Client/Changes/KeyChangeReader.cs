@@ -1,6 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
 using Chorus.Common.Feed;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Raft;

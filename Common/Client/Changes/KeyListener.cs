@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using Chorus.Common.Feed;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;

@@ -1,6 +1,4 @@
 using Chorus.Common.Log;
-using Chorus.Common.Protocol;
-using Chorus.Common.Snapshots;
 using Chorus.Common.State;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;

@@ -1,5 +1,4 @@
 using Chorus.Common.Log;
-using Chorus.Common.Replica;
 using Chorus.Common.Store;
 using Chorus.Common.Transfer;
 using Chorus.Simulation.World;

@@ -2,7 +2,6 @@ using System.Buffers;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
-using Chorus.Common.Replica;
 using Chorus.Common.Store;
 using Chorus.Raft;
 using Google.Protobuf;
