@@ -1,14 +1,21 @@
 using System.Globalization;
+using System.Runtime.InteropServices;
 using Chorus.SystemTest;
 
-// scripts/system-test checks the arguments: ROOT FOLDER SEED SECONDS FAULTS PYTHON KIND.
+// scripts/system-test checks the arguments: ROOT FOLDER SEED SECONDS FAULTS PYTHON KIND [SETTING=VALUE...].
 var run = new Run(
-    root: args[0], folder: args[1], seed: int.Parse(args[2], CultureInfo.InvariantCulture),
-    time: TimeSpan.FromSeconds(int.Parse(args[3], CultureInfo.InvariantCulture)),
+    root: args[0], folder: args[1], seed: (int)long.Parse(args[2], CultureInfo.InvariantCulture),
+    time: TimeSpan.FromSeconds(double.Parse(args[3], CultureInfo.InvariantCulture)),
     onlyFaults: args[4].Split(',', StringSplitOptions.RemoveEmptyEntries), python: args[5])
 {
     IsSharded = args[6] == "sharded",
     HasTopics = args[6] == "topics",
     IsIsolationOnly = args[6] == "isolation",
+    Soak = args[6] == "soak" ? new Soak(args[7..]) : null,
 };
-return await Scenario.RunAsync(run) ? 0 : 4;
+using var termination = PosixSignalRegistration.Create(PosixSignal.SIGTERM, signal =>
+{
+    signal.Cancel = true;
+    run.Fail(new ViolationException("it was interrupted", Run.Failed));
+});
+return await Scenario.RunAsync(run);

@@ -4,18 +4,24 @@ using System.Diagnostics;
 namespace Chorus.SystemTest;
 
 /// <summary>The product broke a promise, or did not reach a state in time.</summary>
-internal sealed class ViolationException(string message) : Exception(message);
+internal sealed class ViolationException(string message, int exitCode = Run.Wrong) : Exception(message)
+{
+    public int ExitCode => exitCode;
+}
 
 /// <summary>One run: its settings, its clock, what it has counted, and its first violation.</summary>
 internal sealed class Run(string root, string folder, int seed, TimeSpan time, string[] onlyFaults, string python)
 {
+    /// <summary>Exit codes: something did not work; a write is lost, or an answer, a state or a log is wrong.</summary>
+    public const int Failed = 1, Wrong = 4;
+
     /// <summary>Limit of every wait. It is long so that a loaded machine fails no run.</summary>
     public static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
     private readonly Stopwatch _clock = Stopwatch.StartNew();
     private readonly CancellationTokenSource _stop = new();
     private readonly ConcurrentDictionary<string, long> _counts = new();
-    private string? _violation;
+    private ViolationException? _violation;
 
     public string Root => root;
 
@@ -41,12 +47,15 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether <see cref="IsolationScenario"/> runs alone.</summary>
     public bool IsIsolationOnly { get; init; }
 
+    /// <summary>Null unless <see cref="SoakScenario"/> runs.</summary>
+    public Soak? Soak { get; init; }
+
     public TimeSpan Now => _clock.Elapsed;
 
     /// <summary>Cancelled at the first violation and at the end.</summary>
     public CancellationToken Stop => _stop.Token;
 
-    public string? Violation => _violation;
+    public ViolationException? Violation => _violation;
 
     public IReadOnlyDictionary<string, long> Counts => _counts;
 
@@ -54,7 +63,7 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
 
     public void Count(string what) => _counts.AddOrUpdate(what, 1, (_, count) => count + 1);
 
-    public void Fail(string violation)
+    public void Fail(ViolationException violation)
     {
         if (!_stop.IsCancellationRequested)
             Interlocked.CompareExchange(ref _violation, violation, null);
@@ -75,13 +84,13 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
         UntilClearAsync(what, async () => await holds() ? null : "it does not hold");
 
     /// <summary>Waits until a function names no obstacle. The last obstacle explains a timeout.</summary>
-    public async Task UntilClearAsync(string what, Func<Task<string?>> obstacle)
+    public async Task UntilClearAsync(string what, Func<Task<string?>> obstacle, int exitCode = Failed)
     {
         TimeSpan end = Now + Deadline;
         while (await obstacle() is { } reason)
         {
             if (Now > end)
-                throw new ViolationException($"waited {Deadline.TotalSeconds} s until {what}: {reason}");
+                throw new ViolationException($"waited {Deadline.TotalSeconds} s until {what}: {reason}", exitCode);
             await PauseAsync(150);
         }
     }
@@ -95,7 +104,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
         }
         catch (Exception error)
         {
-            Fail($"{name}: {(error is ViolationException ? error.Message : error)}");
+            Fail(error is ViolationException known
+                ? new($"{name}: {known.Message}", known.ExitCode)
+                : new($"{name}: {error}", Failed));
         }
     });
 
@@ -106,9 +117,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
         Stop.ThrowIfCancellationRequested();
     }
 
-    public static void Expect(bool holds, string violation)
+    public static void Expect(bool holds, string violation, int exitCode = Wrong)
     {
         if (!holds)
-            throw new ViolationException(violation);
+            throw new ViolationException(violation, exitCode);
     }
 }

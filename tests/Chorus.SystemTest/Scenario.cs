@@ -22,21 +22,22 @@ internal sealed class Scenario(Run run, World world)
     private readonly Pipeline? _pipeline =
         run.OnlyFaults is [] or ["all"] ? new(run, world.Programs, world.Kv) { LagMax = 50 } : null;
 
-    public static async Task<bool> RunAsync(Run run)
+    public static async Task<int> RunAsync(Run run)
     {
         using (var world = new World(run))
         {
             await run.Spawn(
                 "the scenario",
-                run.IsSharded ? new ShardedScenario(run, world).PlayAsync
+                run.Soak is { } soak ? new SoakScenario(run, world.Programs, soak).PlayAsync
+                : run.IsSharded ? new ShardedScenario(run, world).PlayAsync
                 : run.HasTopics ? new TopicScenario(run, world).PlayAsync
                 : run.IsIsolationOnly ? new IsolationScenario(run, world.Programs).PlayAsync
                 : new Scenario(run, world).PlayAsync);
             run.End();
         }
         run.Say(string.Join(", ", run.Counts.OrderBy(count => count.Key).Select(c => $"{c.Value} {c.Key}")));
-        run.Say(run.Violation is null ? $"seed {run.Seed} passed" : $"seed {run.Seed} FAILED: {run.Violation}");
-        return run.Violation is null;
+        run.Say($"seed {run.Seed} {(run.Violation is null ? "passed" : $"FAILED: {run.Violation.Message}")}");
+        return run.Violation?.ExitCode ?? 0;
     }
 
     private Task PlayAsync() => _pipeline is null
@@ -114,11 +115,9 @@ internal sealed class Scenario(Run run, World world)
     private Callers StartCallers()
     {
         var callers = new Callers(run);
-        callers.Add(world.KvModel, () => new Library(world.Kv, isKvstore: true, world.Kv.Nodes[2]));
+        callers.AddForEachProtocol(world.KvModel, world.Kv, readFrom: world.Kv.Nodes[2]);
         callers.Add(world.KvModel, () => new Library(world.Kv, isKvstore: true, relay: world.Kv.Nodes[1]));
         callers.Add(world.SlotModel, () => new Library(world.Slots, isKvstore: false));
-        callers.Add(world.KvModel, () => new Http(world.Kv, run.RandomFor("HTTP")));
-        callers.Add(world.KvModel, () => new Memcached(world.Kv, run.RandomFor("memcached")));
         var lister = new Http(world.Kv, run.RandomFor("listings"));
         callers.Repeat("a listing", 700, async () =>
         {
@@ -144,19 +143,9 @@ internal sealed class Scenario(Run run, World world)
     {
         await run.UntilAsync("all values have expired", () => !world.KvModel.Registers.Any(one => one.MayExpire));
         await run.AllAsync(
-            ReadAllAsync(world.Kv, world.KvModel), ReadAllAsync(world.Slots, world.SlotModel),
+            world.KvModel.ReadAllAsync(world.Kv), world.SlotModel.ReadAllAsync(world.Slots),
             VerifyOrdersAsync(), watchers.CaughtUpAsync(), world.KvModel.CheckListingAsync(
                 "Client export", isAtomic: true, async () => (await Export.TakeAsync(world)).Entries));
-    }
-
-    private async Task ReadAllAsync(Cluster cluster, Store model)
-    {
-        foreach (Node node in cluster.Nodes)
-        {
-            using var reader = new Library(cluster, cluster == world.Kv, node);
-            foreach (Register register in model.Registers)
-                await run.UntilAsync($"{node.Name} answers a read", () => Callers.CheckAsync(register, reader));
-        }
     }
 
     private async Task RestoreAsync(Watchers watchers)

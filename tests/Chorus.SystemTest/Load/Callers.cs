@@ -16,6 +16,14 @@ internal sealed class Callers(Run run) : IAsyncDisposable
         _tasks.Add(run.Spawn("a change reader", () => ReadAsync(store, connect())));
     }
 
+    /// <summary>The same for the .NET client, HTTP and memcached.</summary>
+    public void AddForEachProtocol(Store store, Cluster cluster, Node? readFrom = null)
+    {
+        Add(store, () => new Library(cluster, isKvstore: true, readFrom));
+        Add(store, () => new Http(cluster, run.RandomFor("HTTP")));
+        Add(store, () => new Memcached(cluster, run.RandomFor("memcached")));
+    }
+
     public void Repeat(string name, int pauseMs, Func<Task> work) => _tasks.Add(run.Spawn(name, async () =>
     {
         while (!_isStopping)

@@ -3,34 +3,33 @@ using Chorus.Common.Client;
 namespace Chorus.SystemTest;
 
 /// <summary>Counters that several callers increment. A lost or repeated increment shows in their sums.</summary>
-internal sealed class Counters(Run run)
+internal sealed class Counters(Run run, int count = 32)
 {
     public const string Prefix = "counter/";
 
-    private const int Count = 32;
-
-    private readonly Counter[] _all = [.. Enumerable.Range(0, Count).Select(i => new Counter($"{Prefix}{i}"))];
+    private readonly Counter[] _all = [.. Enumerable.Range(0, count).Select(i => new Counter($"{Prefix}{i}"))];
 
     public async Task IncrementAsync(KvClient kv, Random random)
     {
-        Counter counter = _all[random.Next(Count)];
+        Counter counter = _all[random.Next(count)];
         (long floor, ulong version) = counter.Newest;
         ClientResult result = await kv.IncrementAsync(counter.Key);
-        lock (counter)
-        {
-            if (result.IsOutcomeUnknown)
-                counter.Unknown++;
-            if (result is not { IsOk: true, Number: { } sum })
-            {
-                run.Count($"increments: {result.Code}");
-                return;
-            }
-            Run.Expect(counter.Sums.Add(sum) && sum > floor, $"{counter.Key} returns {sum} after {floor}, or twice");
-            Run.Expect(result.Index > version, $"{counter.Key} has version {result.Index} after {version}");
-            if (sum > counter.Newest.Sum)
-                counter.Newest = (sum, result.Index);
-        }
-        run.Count("increments");
+        Outcome outcome = result.IsOutcomeUnknown ? Outcome.Unknown
+            : result is { IsOk: true, Number: not null } ? Outcome.Acknowledged
+            : Outcome.Refused;
+        Run.Expect(
+            outcome != Outcome.Acknowledged || result.Index > version,
+            $"{counter.Key} has version {result.Index} after {version}");
+        Note("increments", counter, floor, outcome, result.Number ?? 0, result.Index);
+    }
+
+    /// <summary>The same through a protocol that returns the new sum, and no version.</summary>
+    public async Task IncrementAsync(string name, Random random, Func<string, Task<(Outcome, long)>> increment)
+    {
+        Counter counter = _all[random.Next(count)];
+        (long floor, ulong version) = counter.Newest;
+        (Outcome outcome, long sum) = await increment(counter.Key);
+        Note(name, counter, floor, outcome, sum, version);
     }
 
     /// <summary>With no increment under way. Returns the total.</summary>
@@ -46,6 +45,21 @@ internal sealed class Counters(Run run)
             total += sum;
         }
         return total;
+    }
+
+    private void Note(string name, Counter counter, long floor, Outcome outcome, long sum, ulong version)
+    {
+        run.Count(outcome == Outcome.Acknowledged ? name : $"increments: {outcome}");
+        lock (counter)
+        {
+            if (outcome == Outcome.Unknown)
+                counter.Unknown++;
+            if (outcome != Outcome.Acknowledged)
+                return;
+            Run.Expect(counter.Sums.Add(sum) && sum > floor, $"{counter.Key} returns {sum} after {floor}, or twice");
+            if (sum > counter.Newest.Sum)
+                counter.Newest = (sum, version);
+        }
     }
 
     private sealed class Counter(string key)

@@ -26,14 +26,16 @@ internal sealed class Http(Cluster cluster, Random random) : IProtocol
             { Lifetime: { } time } => Web.SendAsync(HttpMethod.Put, $"{Url}/{key}?ttl={time.Seconds}", write.Value),
             _ => Web.SendAsync(HttpMethod.Put, $"{Url}/{key}", write.Value),
         });
-        return status switch
-        {
-            HttpStatusCode.OK => Outcome.Acknowledged,
-            HttpStatusCode.GatewayTimeout => Outcome.Unknown,
-            0 or HttpStatusCode.ServiceUnavailable or HttpStatusCode.InsufficientStorage => Outcome.Refused,
-            _ => throw new ViolationException($"HTTP answers a write of {write.Keys[0]} with {status}: {body}"),
-        };
+        return OutcomeOf(write.Keys[0], status, body);
     }
+
+    public static Outcome OutcomeOf(string key, HttpStatusCode status, string body = "") => status switch
+    {
+        HttpStatusCode.OK => Outcome.Acknowledged,
+        HttpStatusCode.GatewayTimeout => Outcome.Unknown,
+        0 or HttpStatusCode.ServiceUnavailable or HttpStatusCode.InsufficientStorage => Outcome.Refused,
+        _ => throw new ViolationException($"HTTP answers a write of {key} with {status}: {body}"),
+    };
 
     public async Task<Values?> ReadAsync(string[] keys)
     {

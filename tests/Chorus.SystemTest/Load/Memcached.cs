@@ -24,14 +24,13 @@ internal sealed class Memcached(Cluster cluster, Random random) : IProtocol
         string? answer = await AskAsync(write.Value is null
             ? $"delete {write.Keys[0]}\r\n"
             : $"set {write.Keys[0]} 0 {seconds} {write.Value.Length}\r\n{write.Value}\r\n");
-        return answer switch
-        {
-            "STORED" or "DELETED" => Outcome.Acknowledged,
-            null => Outcome.Unknown,
-            _ when answer.StartsWith("SERVER_ERROR outcome unknown", StringComparison.Ordinal) => Outcome.Unknown,
-            _ when answer.StartsWith("SERVER_ERROR", StringComparison.Ordinal) => Outcome.Refused,
-            _ => throw new ViolationException($"memcached answers a write of {write.Keys[0]} with {answer}"),
-        };
+        return answer is "STORED" or "DELETED" ? Outcome.Acknowledged : FailureOf(write.Keys[0], answer);
+    }
+
+    public async Task<(Outcome, long)> IncrementAsync(string key)
+    {
+        string? answer = await AskAsync($"incr {key} 1\r\n");
+        return long.TryParse(answer, out long sum) ? (Outcome.Acknowledged, sum) : (FailureOf(key, answer), 0);
     }
 
     public async Task<Values?> ReadAsync(string[] keys)
@@ -53,6 +52,11 @@ internal sealed class Memcached(Cluster cluster, Random random) : IProtocol
         _connection?.Dispose();
         _connection = null;
     }
+
+    private static Outcome FailureOf(string key, string? answer) =>
+        answer is null || answer.StartsWith("SERVER_ERROR outcome unknown", StringComparison.Ordinal) ? Outcome.Unknown
+        : answer.StartsWith("SERVER_ERROR", StringComparison.Ordinal) ? Outcome.Refused
+        : throw new ViolationException($"memcached answers a write of {key} with {answer}");
 
     // Sends a request and returns the next line; null if the connection breaks or is silent.
     private async Task<string?> AskAsync(string request)

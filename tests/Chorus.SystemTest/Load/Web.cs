@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Http.Headers;
 using System.Net.Sockets;
 
 namespace Chorus.SystemTest;
@@ -17,12 +18,14 @@ internal static class Web
 
     /// <summary>The status is 0 where there was no connection, and 504 where there was no answer.</summary>
     public static async Task<(HttpStatusCode Status, string Body)> SendAsync(
-        HttpMethod method, string url, string? body = null)
+        HttpMethod method, string url, string? body = null, EntityTagHeaderValue? ifMatch = null)
     {
         using var request = new HttpRequestMessage(method, url);
         // HttpClient repeats a request without a body on another connection, which would be a second write.
         if (method != HttpMethod.Get)
             request.Content = new StringContent(body ?? "");
+        if (ifMatch is not null)
+            request.Headers.IfMatch.Add(ifMatch);
         request.Headers.ConnectionClose = method != HttpMethod.Get;
         try
         {

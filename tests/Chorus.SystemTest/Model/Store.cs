@@ -59,6 +59,17 @@ internal sealed class Store(Run run, bool hasSlots)
         }
     }
 
+    /// <summary>Reads every register at every replica.</summary>
+    public async Task ReadAllAsync(Cluster cluster)
+    {
+        foreach (Node node in cluster.Nodes)
+        {
+            using var reader = new Library(cluster, isKvstore: !hasSlots, node);
+            foreach (Register register in Registers)
+                await run.UntilAsync($"{node.Name} answers a read", () => Callers.CheckAsync(register, reader));
+        }
+    }
+
     /// <summary>Checks a listing of all keys.</summary>
     /// <param name="reader">For messages.</param>
     /// <param name="isAtomic">Whether it must show the state at one index.</param>

@@ -9,21 +9,25 @@ internal sealed class Cluster : IDisposable
     private readonly Run _run;
     private readonly Programs _programs;
     private readonly ChorusClient _probe;
+    private readonly Queue<Node> _spares;
 
     public Cluster(
         Run run, Programs programs, string name, string program, int replicas = 3, params string[] flags)
     {
         (_run, _programs, Name) = (run, programs, name);
-        Nodes =
-            [.. Enumerable.Range(0, replicas).Select(i => new Node(run, programs, $"{name}{i}", program, flags))];
+        int count = run.Soak is { ChangesMembers: true } ? 2 * replicas : replicas;
+        Node[] all = [.. Enumerable.Range(0, count).Select(i => new Node(run, programs, $"{name}{i}", program, flags))];
+        (Nodes, _spares, Servers) = (all[..replicas], new(all[replicas..]), string.Join(',', all.Select(n => n.Port)));
         _probe = new ChorusClient(Options with { Timeout = TimeSpan.FromSeconds(1) });
     }
 
     public string Name { get; }
 
-    public Node[] Nodes { get; }
+    /// <summary>The members, the oldest first.</summary>
+    public Node[] Nodes { get; private set; }
 
-    public string Servers => string.Join(',', Nodes.Select(node => node.Port));
+    /// <summary>The client ports of all nodes, also of those that join later.</summary>
+    public string Servers { get; }
 
     public ChorusClientOptions Options => new() { Servers = [Servers], Keys = _programs.Keys };
 
@@ -88,6 +92,36 @@ internal sealed class Cluster : IDisposable
             }
             return null;
         });
+    }
+
+    /// <summary>With no writes under way: all reach one index, with the same state and sessions.</summary>
+    public async Task EqualAsync()
+    {
+        Status?[] all = [];
+        await _run.UntilClearAsync(
+            $"the replicas of {Name} have applied the same index",
+            async () => (all = await StatusesAsync()).All(one => one?.AppliedIndex == (all[0]?.AppliedIndex ?? 0))
+                ? null : string.Join(", ", all.Select(one => one?.AppliedIndex)),
+            Run.Wrong);
+        string[] states = [.. all.Select(one => $"state {one!.Digest} and sessions {one.SessionDigest}").Distinct()];
+        Run.Expect(states.Length == 1, $"the replicas of {Name} differ: {string.Join("; ", states)}");
+        _run.Say($"all replicas of {Name} have {states[0]} at index {all[0]!.AppliedIndex}");
+    }
+
+    /// <summary>Starts a node that has never been a member.</summary>
+    public Node Add()
+    {
+        Node node = _spares.Dequeue();
+        node.Start("-join", Nodes[^1].Join);
+        Nodes = [.. Nodes, node];
+        return node;
+    }
+
+    public async Task RemoveAsync(Node node)
+    {
+        await ClientAsync("members", "remove", node.Name);
+        Nodes = [.. Nodes.Where(other => other != node)];
+        await node.Server.StopAsync();
     }
 
     public async Task ReplaceAsync(Node node)

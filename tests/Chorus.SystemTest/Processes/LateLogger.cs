@@ -2,26 +2,40 @@ using System.Text.Json;
 
 namespace Chorus.SystemTest;
 
-/// <summary>One Logger on both clusters. It is attached after they have cut their logs.</summary>
-internal sealed class LateLogger(Run run, Programs programs, Cluster[] clusters)
+/// <summary>One Logger on several clusters. Except in a soak, it is attached after they have cut their logs.</summary>
+internal sealed class LateLogger(Run run, Programs programs, Cluster[] clusters, int? number = null)
 {
     private readonly string[] _raft = [.. clusters.Select(_ => programs.NewAddress())];
     private readonly string[] _transfer = [.. clusters.Select(_ => programs.NewAddress())];
     private readonly string[] _feed = [.. clusters.Select(_ => programs.NewAddress())];
     private readonly string _http = programs.NewAddress();
 
-    public Server Server { get; } = new(run, programs, "logger", "Logger", Node.HeapBytes);
+    public Server Server { get; } = new(run, programs, $"logger{number}", "Logger", Node.HeapBytes);
 
-    public string Folder => Path.Combine(run.Folder, "logger");
+    public string Folder => Path.Combine(run.Folder, Server.Name);
+
+    public string FolderOf(Cluster cluster) => Path.Combine(Folder, NameIn(cluster));
 
     public void Start() => Server.Start(
     [
-        "-id", string.Join(',', clusters.Select(NameIn)), "-as", "log", "-raft", string.Join(',', _raft),
+        "-id", string.Join(',', clusters.Select(NameIn)), "-raft", string.Join(',', _raft),
         "-hrecov", string.Join(',', _transfer), "-feed", string.Join(',', _feed),
         "-join", string.Join(',', clusters.Select(cluster => cluster.Nodes[0].Join)),
         "-logfolder", Folder, "-format", "text", "-http", _http, "-chaos", .. PortAccess.Flags,
+        .. programs.Keys is null ? [] : (string[])["-as", "log"],
         "-flushpause", (run.Seed % 3) switch { 1 => "auto", 2 => "0", _ => "100ms" },
     ]);
+
+    /// <summary>Waits until the leaders know that it has flushed what they have committed so far.</summary>
+    public Task CaughtUpAsync(int exitCode = Run.Failed) => Task.WhenAll(clusters.Select(async cluster =>
+    {
+        ulong end = (await cluster.LeaderStatusAsync()).CommitIndex;
+        await run.UntilClearAsync(
+            $"{Server.Name} has the log of {cluster.Name}",
+            async () => (await cluster.LeaderStatusAsync()).Members.Any(one =>
+                one.Member.Id == NameIn(cluster) && one.MatchIndex >= end) ? null : Server.Tail(),
+            exitCode);
+    }));
 
     /// <summary>With no writes under way: it is ready, and what it recorded gives the state of the replicas.</summary>
     public async Task VerifyAsync()
@@ -37,9 +51,8 @@ internal sealed class LateLogger(Run run, Programs programs, Cluster[] clusters)
                 report.RootElement.GetProperty("equal").ValueKind == JsonValueKind.True,
                 $"Recovery from the Logger of {cluster.Name} says {text}");
         }));
-        await programs.RunAsync(
-            "Logger", ["verify", .. clusters.Select(cluster => Path.Combine(Folder, NameIn(cluster)))]);
+        await programs.RunAsync("Logger", ["verify", .. clusters.Select(FolderOf)]);
     }
 
-    private static string NameIn(Cluster cluster) => $"{cluster.Name}log";
+    private string NameIn(Cluster cluster) => $"{cluster.Name}log{number}";
 }

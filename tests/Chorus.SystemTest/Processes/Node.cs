@@ -10,23 +10,27 @@ internal sealed class Node
     public Node(Run run, Programs programs, string name, string program, string[] flags)
     {
         Name = name;
-        Server = new Server(run, programs, name, program, HeapBytes);
+        Server = new Server(run, programs, name, program, run.Soak is null ? HeapBytes : 0);
         Disk = Path.Combine(run.Folder, name);
         (Port, Join, Transfer, Feed, Http, Memcached) = (
             programs.NewAddress(), programs.NewAddress(), programs.NewAddress(), programs.NewAddress(),
             programs.NewAddress(), programs.NewAddress());
+        Cs733 = run.Soak is null ? "" : programs.NewAddress();
         Identity =
         [
             "-id", name, "-data", Data, "-port", Port, "-raft", programs.NewAddress(), "-hrecov", Transfer,
             "-feed", Feed,
         ];
-        _flags =
+        string[] tuning = run.Soak?.ServerFlags ??
         [
-            .. Identity, "-hjoin", Join, "-http", Http, "-chaos", "-election", "500", "-heartbeat", "100",
+            "-chaos", "-election", "500", "-heartbeat", "100",
             // A sharded run keeps its logs, so that watchers must see every change instead of starting over.
-            "-snapshot", "1M", "-keep", run.IsSharded ? "2G" : "1M", "-keepfor", "0", .. PortAccess.Flags, .. flags,
-            .. program == "Kvstore" ? ["-memcached", Memcached] : Array.Empty<string>(),
+            "-snapshot", "1M", "-keep", run.IsSharded ? "2G" : "1M", "-keepfor", "0",
         ];
+        string[] doors = program != "Kvstore" ? []
+            : run.Soak is null ? ["-memcached", Memcached]
+            : ["-memcached", Memcached, "-cs733", Cs733];
+        _flags = [.. Identity, "-hjoin", Join, "-http", Http, .. tuning, .. PortAccess.Flags, .. flags, .. doors];
     }
 
     public string Name { get; }
@@ -49,6 +53,9 @@ internal sealed class Node
     public string Http { get; }
 
     public string Memcached { get; }
+
+    /// <summary>Only in a soak: the protocol has no authentication.</summary>
+    public string Cs733 { get; }
 
     /// <summary>The flags that the server and <c>Client restore</c> share.</summary>
     public string[] Identity { get; }

@@ -83,7 +83,7 @@ internal sealed class Programs(Run run) : IDisposable
         }
         catch (TimeoutException)
         {
-            throw new ViolationException($"{program} {string.Join(' ', arguments)} does not end");
+            throw new ViolationException($"{program} {string.Join(' ', arguments)} does not end", Run.Failed);
         }
         return new Output(process.ExitCode, await text, await errors);
     }

@@ -15,11 +15,16 @@ internal sealed class Server(Run run, Programs programs, string name, string pro
     private volatile bool _mayExit;
     private long _outputStart;
 
+    public string Name => name;
+
     public bool IsRunning => !_ended.IsCompleted;
 
     public int Id => _process!.Id;
 
     public int ExitCode => _process!.ExitCode;
+
+    /// <summary>What the last process has written to standard output, once it has ended.</summary>
+    public Task<string> Text { get; private set; } = Task.FromResult("");
 
     /// <summary>What the last process has written to standard error.</summary>
     public string Output
@@ -41,12 +46,13 @@ internal sealed class Server(Run run, Programs programs, string name, string pro
         var file = new FileStream(OutputFile, FileMode.Append, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0);
         _outputStart = file.Position;
         Process process = _process = programs.Start(programs.PathOf(program), arguments, heapBytes);
+        Text = process.StandardOutput.ReadToEndAsync();
         _ended = run.Spawn(name, async () =>
         {
             await using (file)
                 await process.StandardError.BaseStream.CopyToAsync(file);
             await process.WaitForExitAsync();
-            Run.Expect(_mayExit, $"ended with exit code {process.ExitCode}:\n{Tail()}");
+            Run.Expect(_mayExit, $"ended with exit code {process.ExitCode}:\n{Tail()}", Run.Failed);
         });
     }
 
@@ -59,12 +65,12 @@ internal sealed class Server(Run run, Programs programs, string name, string pro
         return _ended;
     }
 
-    public async Task StopAsync()
+    public async Task StopAsync(int exitCode = 0)
     {
         AllowExit();
         Signal(Terminate);
         await run.UntilAsync($"{name} stops at SIGTERM", () => !IsRunning);
-        Run.Expect(ExitCode == 0, $"{name} ended with exit code {ExitCode} at SIGTERM:\n{Tail()}");
+        Run.Expect(ExitCode == exitCode, $"{name} ended with exit code {ExitCode} at SIGTERM:\n{Tail()}", Run.Failed);
     }
 
     public void Freeze() => Signal(Signals.Stop);
