@@ -94,16 +94,19 @@ internal sealed class LoggerCommand
 
     private LoggerOptions Read(ParseResult parsed) => new()
     {
-        Attachments = Attachments(parsed),
+        Host = new LoggerHostOptions
+        {
+            Clusters = ClustersOf(parsed),
+            KeepBytes = parsed.GetValue(_keep),
+            BeginsAnewAtGap = parsed.GetValue(_newRecord),
+            FlushPauseMicros = parsed.GetValue(_flushPause) is not AutomaticPauseMicros and var pause ? pause : null,
+            FollowsShards = parsed.GetValue(_shards),
+            AdvertisedHost = parsed.GetValue(_advertise),
+            Chaos = parsed.GetValue(_chaos),
+        },
         Format = parsed.GetValue(_format),
-        KeepBytes = parsed.GetValue(_keep),
-        NewRecord = parsed.GetValue(_newRecord),
-        FlushPauseMicros = parsed.GetValue(_flushPause) is not AutomaticPauseMicros and var pause ? pause : null,
-        FollowsShards = parsed.GetValue(_shards),
-        AdvertisedHost = parsed.GetValue(_advertise),
         Insecure = parsed.GetValue(_insecure),
         Nice = parsed.GetValue(_nice),
-        Chaos = parsed.GetValue(_chaos),
         Http = parsed.GetValue(_http),
         Tls = _tls.Read(parsed),
         RequiresTokens = TrustedTokens.IsRequired(parsed, _auth),
@@ -114,7 +117,7 @@ internal sealed class LoggerCommand
         Quiet = parsed.IsOnUnless(_quiet, _verbose),
     };
 
-    private LoggerAttachment[] Attachments(ParseResult parsed)
+    private LoggerCluster[] ClustersOf(ParseResult parsed)
     {
         IReadOnlyList<string> ids = parsed.GetValue(_id)!;
         IReadOnlyList<HostEndpoint> raft = OfEach(parsed, _raft, ids.Count);
@@ -127,7 +130,7 @@ internal sealed class LoggerCommand
             CheckCount(_logFolder.Name, folders.Count, ids.Count);
         return
         [
-            .. ids.Select((id, i) => new LoggerAttachment
+            .. ids.Select((id, i) => new LoggerCluster
             {
                 Id = id,
                 PeerEndpoint = raft[i],
@@ -139,7 +142,7 @@ internal sealed class LoggerCommand
                     ? feed[i]
                     : Shifted(raft[i], MemberAddresses.FeedPortOffset, _feed.Name),
                 Folder = RecordFolder.Find(folders[folders.Count > 1 ? i : 0], id, isBase: folders.Count == 1),
-                Upstream = upstream.Count > 0 && upstream[i].Length > 0 ? upstream[i] : null,
+                Upstream = upstream.Count > 0 ? upstream[i] : "",
             }),
         ];
     }

@@ -8,39 +8,16 @@ namespace Chorus.Logger;
 internal sealed record LoggerOptions
 {
     /// <summary>Most clusters that one process observes.</summary>
-    public const int AttachmentsMax = 64;
+    public const int ClustersMax = 64;
 
-    /// <summary>The clusters, in the order of the flags.</summary>
-    public required IReadOnlyList<LoggerAttachment> Attachments { get; init; }
+    /// <summary>The clusters, in the order of the flags, and how they are recorded.</summary>
+    public required LoggerHostOptions Host { get; init; }
 
     /// <summary>What is written.</summary>
     public LoggerFormat Format { get; init; }
 
-    /// <summary>
-    /// How much of each record is kept, in bytes, counted in whole segment files; null: all of it.
-    /// </summary>
-    public long? KeepBytes { get; init; }
-
-    /// <summary>Whether a record that has a gap is kept in a subfolder, and a new one begins.</summary>
-    public bool NewRecord { get; init; }
-
-    /// <summary>The least time from one flush to the next; null: it follows the disk's speed.</summary>
-    public long? FlushPauseMicros { get; init; }
-
-    /// <summary>Whether the other groups of the cluster's sharded store are recorded too.</summary>
-    public bool FollowsShards { get; init; }
-
-    /// <summary>
-    /// Host name by which others reach this machine; null: the hosts of the endpoints. Needed where those stand for
-    /// every interface.
-    /// </summary>
-    public string? AdvertisedHost { get; init; }
-
     /// <summary>Whether listening beyond loopback, where anybody may connect, is wanted.</summary>
     public bool Insecure { get; init; }
-
-    /// <summary>Whether the faults that the replicas make up count for it too.</summary>
-    public bool Chaos { get; init; }
 
     /// <summary>
     /// How far the process stands back while the processors are busy: a nice value, 0 to 19; 0: not at all.
@@ -77,33 +54,32 @@ internal sealed record LoggerOptions
     {
         Require(!(Verbose && Quiet), "-v and -quiet cannot be used together");
         Require(
-            Attachments.Count <= AttachmentsMax,
-            $"-id: {Attachments.Count} clusters are too many for one process",
-            $"One Logger observes at most {AttachmentsMax}; start another for the rest");
+            Host.Clusters.Count <= ClustersMax,
+            $"-id: {Host.Clusters.Count} clusters are too many for one process",
+            $"One Logger observes at most {ClustersMax}; start another for the rest");
         Require(
-            !FollowsShards || Attachments.Count == 1, "-shards needs exactly one name in -id",
+            !Host.FollowsShards || Host.Clusters.Count == 1, "-shards needs exactly one name in -id",
             "Name only the home of the store; the other groups are found through its map");
-        foreach (LoggerAttachment attachment in Attachments)
-            ValidateNames(attachment);
-        Distinct("-id", attachment => attachment.Id, "Each cluster needs a different observer name");
-        Distinct(
-            "-logfolder", attachment => Path.GetFullPath(attachment.Folder), "Each cluster needs its own folder");
+        foreach (LoggerCluster cluster in Host.Clusters)
+            ValidateNames(cluster);
+        Distinct("-id", cluster => cluster.Id, "Each cluster needs a different observer name");
+        Distinct("-logfolder", cluster => Path.GetFullPath(cluster.Folder), "Each cluster needs its own folder");
         ValidateEndpoints();
         ValidateAdvertisedHost();
     }
 
-    private void Distinct(string flag, Func<LoggerAttachment, string> value, string cure)
+    private void Distinct(string flag, Func<LoggerCluster, string> value, string cure)
     {
-        foreach (IGrouping<string, LoggerAttachment> same in Attachments.GroupBy(value))
+        foreach (IGrouping<string, LoggerCluster> same in Host.Clusters.GroupBy(value))
             Require(same.Count() == 1, $"{flag}: '{same.Key}' is given for {same.Count()} clusters", cure);
     }
 
-    private static void ValidateNames(LoggerAttachment attachment)
+    private static void ValidateNames(LoggerCluster cluster)
     {
         const string rule = ReplicaHostOptions.NameRule;
-        string id = attachment.Id;
-        Require(ReplicaHostOptions.IsName(id, attachment.Folder), $"-id: '{id}' is not a valid node name", rule);
-        if (attachment.Upstream is not { } upstream)
+        string id = cluster.Id;
+        Require(ReplicaHostOptions.IsName(id, cluster.Folder), $"-id: '{id}' is not a valid node name", rule);
+        if (cluster.Upstream is not { Length: > 0 } upstream)
             return;
         Require(NodeId.IsValid(upstream), $"-upstream: '{upstream}' is not a valid node name", rule);
         Require(
@@ -116,9 +92,9 @@ internal sealed record LoggerOptions
     {
         (string Flag, HostEndpoint Endpoint)[] listeners =
         [
-            .. Attachments.Select(attachment => ("-raft", attachment.PeerEndpoint)),
-            .. Attachments.Select(attachment => ("-hrecov", attachment.TransferEndpoint)),
-            .. Attachments.Select(attachment => ("-feed", attachment.FeedEndpoint)),
+            .. Host.Clusters.Select(cluster => ("-raft", cluster.PeerEndpoint)),
+            .. Host.Clusters.Select(cluster => ("-hrecov", cluster.TransferEndpoint)),
+            .. Host.Clusters.Select(cluster => ("-feed", cluster.FeedEndpoint)),
         ];
         foreach ((string flag, HostEndpoint endpoint) in listeners)
         {
@@ -129,7 +105,7 @@ internal sealed record LoggerOptions
                 "Use CURVE keys (-keyring), add -insecure if the network is trusted, or listen on this machine only, "
                     + $"as in {flag} :{endpoint.Port}");
             Require(
-                !endpoint.IsWildcard || AdvertisedHost is not null,
+                !endpoint.IsWildcard || Host.AdvertisedHost is not null,
                 $"{flag}: {endpoint} means every interface, so other machines cannot tell where to connect",
                 "Add -advertise with the host name by which others reach this machine");
         }
@@ -148,7 +124,7 @@ internal sealed record LoggerOptions
 
     private void ValidateAdvertisedHost()
     {
-        if (AdvertisedHost is not { } host)
+        if (Host.AdvertisedHost is not { } host)
             return;
         bool isHost = HostEndpoint.TryParse($"{host}:1", out HostEndpoint advertised, out _)
             || HostEndpoint.TryParse($"[{host}]:1", out advertised, out _);

@@ -8,21 +8,21 @@ public sealed class LoggerCommandTests
 {
     [Fact]
     public void The_default_pause_between_flushes_can_be_named() =>
-        Assert.Null(Accept("-id", "a", "-raft", ":1", "-join", ":2", "-flushpause", "auto").FlushPauseMicros);
+        Assert.Null(Accept("-id", "a", "-raft", ":1", "-join", ":2", "-flushpause", "auto").Host.FlushPauseMicros);
 
     [Fact]
     public void One_process_takes_a_list_of_clusters()
     {
         LoggerOptions options = Accept("-id", "log0,log1", "-raft", ":12003,:12004", "-join", ":13000,:13001");
-        Assert.Equal(["log0", "log1"], options.Attachments.Select(cluster => cluster.Id));
-        LoggerAttachment second = options.Attachments[1];
+        Assert.Equal(["log0", "log1"], options.Host.Clusters.Select(cluster => cluster.Id));
+        LoggerCluster second = options.Host.Clusters[1];
         Assert.Equal("127.0.0.1:12004", second.PeerEndpoint.ToString());
         Assert.Equal("127.0.0.1:13001", second.JoinEndpoint.ToString());
         Assert.Equal("127.0.0.1:14004", second.TransferEndpoint.ToString());
         Assert.Equal("127.0.0.1:16004", second.FeedEndpoint.ToString());
         Assert.Equal(Path.Combine("data", "log1"), second.Folder);
-        Assert.Null(second.Upstream);
-        Assert.Equal((LoggerFormat.Records, null, 0), (options.Format, options.KeepBytes, options.Nice));
+        Assert.Empty(second.Upstream);
+        Assert.Equal((LoggerFormat.Records, null, 0), (options.Format, options.Host.KeepBytes, options.Nice));
     }
 
     [Fact]
@@ -32,15 +32,15 @@ public sealed class LoggerCommandTests
             "-id=a,b", "--raft", "h:1,:2", "-hrecov=:3,:4", "-feed=h:5,:6", "-logfolder", "x,y", "-format", "text",
             "-keep=20G", "-upstream", ",log9", "-advertise=me", "-insecure", "-nice", "3", "-cpuprofile", "c",
             "-memprofile=m", "-v", "-flushpause", "40ms");
-        Assert.Equal(["h:1", "127.0.0.1:2"], options.Attachments.Select(cluster => cluster.PeerEndpoint.ToString()));
-        Assert.Equal([3, 4], options.Attachments.Select(cluster => cluster.TransferEndpoint.Port));
-        Assert.Equal([5, 6], options.Attachments.Select(cluster => cluster.FeedEndpoint.Port));
-        Assert.Equal(["x", "y"], options.Attachments.Select(cluster => cluster.Folder));
-        Assert.Equal([null, "log9"], options.Attachments.Select(cluster => cluster.Upstream));
-        Assert.All(options.Attachments, cluster => Assert.Null(cluster.JoinEndpoint));
-        Assert.Equal((LoggerFormat.Text, 20L << 30), (options.Format, options.KeepBytes));
-        Assert.Equal((3, 40_000), (options.Nice, options.FlushPauseMicros));
-        Assert.Equal(("me", "c", "m"), (options.AdvertisedHost, options.CpuProfile, options.MemoryProfile));
+        Assert.Equal(["h:1", "127.0.0.1:2"], options.Host.Clusters.Select(cluster => cluster.PeerEndpoint.ToString()));
+        Assert.Equal([3, 4], options.Host.Clusters.Select(cluster => cluster.TransferEndpoint.Port));
+        Assert.Equal([5, 6], options.Host.Clusters.Select(cluster => cluster.FeedEndpoint.Port));
+        Assert.Equal(["x", "y"], options.Host.Clusters.Select(cluster => cluster.Folder));
+        Assert.Equal(["", "log9"], options.Host.Clusters.Select(cluster => cluster.Upstream));
+        Assert.All(options.Host.Clusters, cluster => Assert.Null(cluster.JoinEndpoint));
+        Assert.Equal((LoggerFormat.Text, 20L << 30), (options.Format, options.Host.KeepBytes));
+        Assert.Equal((3, 40_000), (options.Nice, options.Host.FlushPauseMicros));
+        Assert.Equal(("me", "c", "m"), (options.Host.AdvertisedHost, options.CpuProfile, options.MemoryProfile));
         Assert.True(options.Insecure && options.Verbose);
     }
 
@@ -50,7 +50,7 @@ public sealed class LoggerCommandTests
         LoggerOptions options = Accept("-id", "a,b", "-raft", ":1,:2", "-logfolder", "logs");
         Assert.Equal(
             [Path.Combine("logs", "a"), Path.Combine("logs", "b")],
-            options.Attachments.Select(cluster => cluster.Folder));
+            options.Host.Clusters.Select(cluster => cluster.Folder));
     }
 
     [Theory]
