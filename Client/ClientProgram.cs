@@ -45,7 +45,7 @@ internal static class ClientProgram
             new("Client status", "all members: role, indexes, lag, digest"),
             new("Client -config=client-config.toml", "run the load in the file, the same as 'Client load'"));
         var load = new LoadCommand(context);
-        Add(["get", "set", "put", "delete", "del", "cas", "incr", "ls"], () => KeyCommands.All(context));
+        Add(["get", "set", "put", "delete", "del", "cas", "incr", "ls"], () => new KeyCommands(context).All());
         AddOne("txn", () => TransactionCommand.Create(context));
         AddOne("export", () => new ExportCommand(context).Create());
         AddOne("import", () => new ImportCommand(context).Create());
@@ -60,18 +60,18 @@ internal static class ClientProgram
         AddOne("members", () => MemberCommands.Create(context));
         AddOne("shards", () => ShardCommands.Create(context));
         AddOne("access", () => KeyringCommands.Create(context));
-        AddOne("keys", () => KeyCommands.WithListing(context, KeyringCommands.CreateAlias(context)));
+        AddOne("keys", () => new KeyCommands(context).WithListing(KeyringCommands.CreateAlias(context)));
         AddOne("backup", () => BackupCommand.Create(context));
-        Add(["restore", "force-recovery"], () => RestoreCommands.All(context));
+        Add(["restore", "force-recovery"], () => new RestoreCommands(context).All());
         AddOne("watch", () => WatchCommand.Create(context));
         AddOne("repl", () => ReplCommand.Create(context));
         AddOne("load", load.Create);
         AddOne("verify", () => VerifyCommand.Create(context));
-        AddOne("history", () => HistoryCommand.Create(context));
+        AddOne("history", () => new HistoryCommand(context).Create());
         AddOne("check-history", () => CheckHistoryCommand.Create(context));
-        AddOne("cluster", () => LaunchCommands.Create(context));
-        AddOne("chaos", () => ChaosCommands.Create(context));
-        AddOne("bench", () => BenchCommand.Create(context));
+        AddOne("cluster", () => new LaunchCommands(context).Create());
+        AddOne("chaos", () => new ChaosCommands(context).Create());
+        AddOne("bench", () => new BenchCommand(context).Create());
         AddOne("init", () => InitCommand.Create(context));
         // It lists all the others.
         if (only is null)

@@ -20,10 +20,10 @@ internal static class LoggerProgram
             new("Logger stat data/log0", "show its statistics"),
             new("Logger dump data/log0 -from 1000", "print its records"),
             new("Logger diff data/log0 data/node0", "compare two logs of one cluster"));
-        root.Subcommands.Add(DumpCommand.Create(context));
-        root.Subcommands.Add(VerifyCommand.Create(context));
-        root.Subcommands.Add(StatCommand.Create(context));
-        root.Subcommands.Add(DiffCommand.Create(context));
+        root.Subcommands.Add(new DumpCommand(context).Create());
+        root.Subcommands.Add(new VerifyCommand(context).Create());
+        root.Subcommands.Add(new StatCommand(context).Create());
+        root.Subcommands.Add(new DiffCommand(context).Create());
         LoggerCommand.AddTo(root, run);
         return root;
     }

@@ -11,14 +11,13 @@ using Chorus.Common.Hosting;
 namespace Chorus.Client.Chaos;
 
 /// <summary>The command line of <c>chaos test</c>.</summary>
-internal sealed class ChaosTestCommand
+internal sealed class ChaosTestCommand(CommandContext commands)
 {
     private const int SecondsDefault = 20;
     private const int SecondsMax = 1_000_000;
     private const int ServersDefault = 3;
     private const string PageDefault = "chaos-test.html";
 
-    private readonly CommandContext _context;
     private readonly Argument<string> _kind = new("KIND") { Description = "static: no faults; dynamic: with faults" };
     private readonly FlagOption<string?> _clients = Flag.Text("clients", "N", "concurrent callers (default 1)");
     private readonly FlagOption<string?> _time = Flag.Text(
@@ -35,31 +34,23 @@ internal sealed class ChaosTestCommand
     private readonly FlagOption<string?> _page = Flag.Text("out", "PAGE", $"the report (default {PageDefault})");
     private readonly FlagOption<bool> _keep = Flag.Switch("keep-data", "keep the history, data and logs of the test");
 
-    private ChaosTestCommand(CommandContext context) => _context = context;
-
-    public static Command Create(CommandContext context)
+    public Command Create() => new Command(
+        "test", "Starts a cluster, runs a load with or without faults, and checks every response. A page shows "
+            + "throughput, latency and the faults. The exit code is 4 if a response was wrong. The flags from "
+            + "-clients to -out have no environment variables.")
     {
-        var test = new ChaosTestCommand(context);
-        return new Command(
-            "test", "Starts a cluster, runs a load with or without faults, and checks every response. A page shows "
-                + "throughput, latency and the faults. The exit code is 4 if a response was wrong. The flags from "
-                + "-clients to -out have no environment variables.")
-        {
-            test._kind,
-        }
-            .WithFlags(
-                test._clients, test._time, test._count, test._servers, test._cluster, test._config, test._seed,
-                test._page, test._keep, context.Output)
-            .WithExamples(
-                new("Client chaos test static", "one client, three servers, 20 s, no faults"),
-                new("Client chaos test dynamic -clients 10 -time 60 -servers 5", "crashes, partitions and loss"),
-                new("Client chaos test dynamic -cluster :11000,:11001", "a running cluster whose servers have -chaos"))
-            .Does(test.RunAsync);
+        _kind,
     }
+        .WithFlags(_clients, _time, _count, _servers, _cluster, _config, _seed, _page, _keep, commands.Output)
+        .WithExamples(
+            new("Client chaos test static", "one client, three servers, 20 s, no faults"),
+            new("Client chaos test dynamic -clients 10 -time 60 -servers 5", "crashes, partitions and loss"),
+            new("Client chaos test dynamic -cluster :11000,:11001", "a running cluster whose servers have -chaos"))
+        .Does(RunAsync);
 
     private async Task<int> RunAsync(ParseResult parsed, CancellationToken stop)
     {
-        Answer answer = _context.AnswerFor(parsed);
+        Answer answer = commands.AnswerFor(parsed);
         ChaosTestOptions options = OptionsOf(parsed, answer);
         // The servers would outlive a closed terminal.
         using var end = CancellationTokenSource.CreateLinkedTokenSource(stop);
@@ -69,10 +60,10 @@ internal sealed class ChaosTestCommand
             end.Cancel();
         });
         string folder = Directory.CreateTempSubdirectory("chorus.").FullName;
-        LaunchContext context = LaunchCommands.ContextOf(_context.Terminal, answer, folder, end.Token);
+        LaunchContext context = LaunchCommands.ContextOf(commands.Terminal, answer, folder, end.Token);
         try
         {
-            return await new ChaosTest(_context, context, answer, options).RunAsync().ConfigureAwait(false);
+            return await new ChaosTest(commands, context, answer, options).RunAsync().ConfigureAwait(false);
         }
         finally
         {
@@ -96,14 +87,14 @@ internal sealed class ChaosTestCommand
             : null;
         int? servers = parsed.Given(_servers, 1, ChaosConfig.ServersMax);
         if (running is not null && servers is not null)
-            _context.Terminal.Error.WriteLine("-servers does not apply: -cluster names a running cluster");
+            commands.Terminal.Error.WriteLine("-servers does not apply: -cluster names a running cluster");
         string page = parsed.Given(_page) ?? PageDefault;
-        string pagePath = Path.Combine(_context.Terminal.Folder, page);
+        string pagePath = Path.Combine(commands.Terminal.Folder, page);
         if (!Directory.Exists(Path.GetDirectoryName(pagePath)) || Directory.Exists(pagePath))
             throw ChorusException.Failed("no_file", $"-out: cannot write {page}", "Name a file in an existing folder");
         ChaosConfig config = parsed.Given(_config) is { } file
             ? ChaosConfig.Parse(
-                SettingsFile.Read(Path.Combine(_context.Terminal.Folder, file)), file, running is null, NoteOf(answer))
+                SettingsFile.Read(Path.Combine(commands.Terminal.Folder, file)), file, running is null, NoteOf(answer))
             : new ChaosConfig();
         return new ChaosTestOptions
         {
@@ -117,7 +108,7 @@ internal sealed class ChaosTestCommand
     }
 
     private Action<string> NoteOf(Answer answer) =>
-        answer.IsJson ? _context.Terminal.Error.WriteLine : line => answer.Tell(line, () => line);
+        answer.IsJson ? commands.Terminal.Error.WriteLine : line => answer.Tell(line, () => line);
 
     private HistoryPlan LoadOf(ParseResult parsed)
     {

@@ -7,11 +7,10 @@ using Chorus.Common.Hosting;
 namespace Chorus.Client.Cluster;
 
 /// <summary><c>cluster</c>: starts a cluster and controls each of its nodes.</summary>
-internal sealed class LaunchCommands
+internal sealed class LaunchCommands(CommandContext commands)
 {
     private const string FolderDefault = "data/launch";
 
-    private readonly CommandContext _context;
     private readonly FlagOption<string?> _folder = Flag.Path(
         "dir", "FOLDER", $"holds the plan, and the data and output of local nodes (default {FolderDefault})");
     private readonly FlagOption<string?> _group = Flag.Text(
@@ -20,22 +19,15 @@ internal sealed class LaunchCommands
         "wait", "how long to wait for servers that run but are not ready",
         LaunchContext.WaitSecondsDefault, 0, 1e6);
 
-    private LaunchCommands(CommandContext context) => _context = context;
-
-    public static Command Create(CommandContext context)
+    public Command Create() => new Command(
+        "cluster", "Starts a cluster and controls its nodes: on this machine, by ssh, or on Kubernetes. It stops "
+            + "only processes that it started.")
     {
-        var commands = new LaunchCommands(context);
-        return new Command(
-            "cluster", "Starts a cluster and controls its nodes: on this machine, by ssh, or on Kubernetes. It stops "
-                + "only processes that it started.")
-        {
-            commands.Boot(), commands.List(), commands.Kill(), commands.Launch(), commands.Remove(),
-            commands.AddGroup(), commands.Upgrade(), commands.ClientUrl(), commands.Shutdown(),
-        }.WithExamples(
-            new("Client cluster boot 3", "three nodes on this machine"),
-            new("Client cluster kill 2", "crash node2"),
-            new("Client cluster shutdown", "stop all nodes and keep their data"));
-    }
+        Boot(), List(), Kill(), Launch(), Remove(), AddGroup(), Upgrade(), ClientUrl(), Shutdown(),
+    }.WithExamples(
+        new("Client cluster boot 3", "three nodes on this machine"),
+        new("Client cluster kill 2", "crash node2"),
+        new("Client cluster shutdown", "stop all nodes and keep their data"));
 
     /// <summary>The context of a command. Steps are left out of JSON output.</summary>
     public static LaunchContext ContextOf(Terminal terminal, Answer answer, string folder, CancellationToken stop) =>
@@ -62,7 +54,7 @@ internal sealed class LaunchCommands
             },
             async (parsed, context, answer) =>
             {
-                BootRequest request = flags.Read(parsed, _context.Terminal.Folder, context);
+                BootRequest request = flags.Read(parsed, commands.Terminal.Folder, context);
                 await using Launcher launcher = await Launcher.BootAsync(context, request).ConfigureAwait(false);
                 return await ShowAsync(launcher, context, answer).ConfigureAwait(false);
             },
@@ -175,7 +167,7 @@ internal sealed class LaunchCommands
                     ? ExplicitFlags.Integer(text, "N", 1, ClusterPlan.GroupPorts)
                     : null;
                 List<ClusterHost> machines =
-                    parsed.Given(hosts) is { } file ? HostFile.Read(file, _context.Terminal.Folder, context.Warn) : [];
+                    parsed.Given(hosts) is { } file ? HostFile.Read(file, commands.Terminal.Folder, context.Warn) : [];
                 await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
                 int group = await new GroupLauncher(context, launcher).AddAsync(nodes, machines).ConfigureAwait(false);
                 string name = GroupPlan.NameOf(group);
@@ -206,7 +198,7 @@ internal sealed class LaunchCommands
             },
             async (parsed, context, answer) =>
             {
-                UpgradeRequest request = flags.Read(parsed, _context.Terminal.Folder);
+                UpgradeRequest request = flags.Read(parsed, commands.Terminal.Folder);
                 IReadOnlyList<RestartedProcess> restarted;
                 if (flags.ReadPlace(parsed, context) is { } place)
                 {
@@ -270,12 +262,12 @@ internal sealed class LaunchCommands
 
     private Command Define(
         Command command, Func<ParseResult, LaunchContext, Answer, Task<int>> run, params Option[] flags) => command
-        .WithFlags([.. flags, _folder, _context.Output])
+        .WithFlags([.. flags, _folder, commands.Output])
         .Does((parsed, stop) =>
         {
-            Answer answer = _context.AnswerFor(parsed);
-            string folder = Path.Combine(_context.Terminal.Folder, parsed.GetValue(_folder) ?? FolderDefault);
-            LaunchContext context = ContextOf(_context.Terminal, answer, folder, stop);
+            Answer answer = commands.AnswerFor(parsed);
+            string folder = Path.Combine(commands.Terminal.Folder, parsed.GetValue(_folder) ?? FolderDefault);
+            LaunchContext context = ContextOf(commands.Terminal, answer, folder, stop);
             if (flags.Contains(_wait))
                 context = context with { Wait = TimeSpan.FromSeconds(parsed.GetValue(_wait)) };
             return run(parsed, context, answer);

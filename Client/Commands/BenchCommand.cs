@@ -13,7 +13,7 @@ namespace Chorus.Client.Commands;
 /// <c>bench</c>: a closed loop for comparisons with other systems. Prints BEGIN and END at the edges of the measured
 /// window, where the comparing harness samples the processes, then one line of JSON.
 /// </summary>
-internal sealed class BenchCommand
+internal sealed class BenchCommand(CommandContext context)
 {
     private const int ConnectionsMaxByDefault = 16;
     private const long PreloadedSets = 3000;
@@ -21,7 +21,6 @@ internal sealed class BenchCommand
     private const double TimeoutSec = 5;
     private const string SessionsOn = "on";
 
-    private readonly CommandContext _context;
     private readonly FlagOption<int> _callers = Flag.Number(
         "c", "N", "callers, each with one operation outstanding", 64, 1, LoadSettingSpecs.ClientsMax);
     private readonly FlagOption<int?> _connections = Flag.Value<int?>(
@@ -40,23 +39,17 @@ internal sealed class BenchCommand
     private readonly FlagOption<string?> _servers = Flag.Text("addrs", "LIST", "client addresses", ":11000")
         .WithAlias("servers");
 
-    private BenchCommand(CommandContext context) => _context = context;
-
-    public static Command Create(CommandContext context)
-    {
-        var bench = new BenchCommand(context);
-        return new Command(
-            "bench", "Measures throughput and latency for comparisons with other systems: prints BEGIN and END at the "
-                + "start and end of the measurement, then one line of JSON. 'load' prints a readable report.")
-            .WithFlags(
-            [
-                bench._callers, bench._connections, bench._size, bench._keys, bench._readShare,
-                .. context.Reads.All, bench._warm, bench._time, bench._sessions, bench._servers,
-            ])
-            .WithExamples(new CommandExample(
-                "Client bench -c 64 -size 128 -mode put -warm 2 -dur 10 -addrs :11000,:11001,:11002", "ten seconds"))
-            .Does(bench.RunAsync);
-    }
+    public Command Create() => new Command(
+        "bench", "Measures throughput and latency for comparisons with other systems: prints BEGIN and END at the "
+            + "start and end of the measurement, then one line of JSON. 'load' prints a readable report.")
+        .WithFlags(
+        [
+            _callers, _connections, _size, _keys, _readShare,
+            .. context.Reads.All, _warm, _time, _sessions, _servers,
+        ])
+        .WithExamples(new CommandExample(
+            "Client bench -c 64 -size 128 -mode put -warm 2 -dur 10 -addrs :11000,:11001,:11002", "ten seconds"))
+        .Does(RunAsync);
 
     private static string ParseSessions(string text) => text is SessionsOn or "off"
         ? text
@@ -88,12 +81,12 @@ internal sealed class BenchCommand
         int count = parsed.GetValue(_connections) ?? ConnectionsMaxByDefault;
         List<ClusterAccess> connections = [];
         for (int i = 0; i < Math.Min(count, plan.Clients); i++)
-            connections.Add(_context.Connect(
+            connections.Add(context.Connect(
                 addresses, TimeSpan.FromSeconds(TimeoutSec), true, parsed.GetValue(_sessions) == SessionsOn,
-                _context.Reads.ChoiceOf(parsed), default));
-        LoadResult result = await MeasureAsync(_context.Terminal, plan, connections, stop).ConfigureAwait(false);
-        _context.Terminal.Out.WriteLine(Answer.Line(Node(result)));
-        _context.Terminal.Out.Flush();
+                context.Reads.ChoiceOf(parsed), default));
+        LoadResult result = await MeasureAsync(context.Terminal, plan, connections, stop).ConfigureAwait(false);
+        context.Terminal.Out.WriteLine(Answer.Line(Node(result)));
+        context.Terminal.Out.Flush();
         foreach (ClusterAccess connection in connections)
             await connection.DisposeAsync().ConfigureAwait(false);
         return ExitCodes.Ok;

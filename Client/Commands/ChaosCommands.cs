@@ -8,33 +8,21 @@ using Chorus.Common.Messaging;
 namespace Chorus.Client.Commands;
 
 /// <summary><c>chaos</c>: breaks the network between the members of a cluster that was started for it.</summary>
-internal sealed class ChaosCommands
+internal sealed class ChaosCommands(CommandContext context)
 {
     private static readonly TimeSpan PatienceMax = TimeSpan.FromSeconds(2);
 
-    private readonly CommandContext _context;
-
-    private ChaosCommands(CommandContext context) => _context = context;
-
-    public static Command Create(CommandContext context)
+    public Command Create() => new Command(
+        "chaos", "Drops and delays messages between the members of a cluster whose replicas run with -chaos. "
+            + "Members have names, or numbers from 0 in the order of 'Client chaos get'. Clients still reach all "
+            + "members that are not killed.")
     {
-        var commands = new ChaosCommands(context);
-        var chaos = new Command(
-            "chaos", "Drops and delays messages between the members of a cluster whose replicas run with -chaos. "
-                + "Members have names, or numbers from 0 in the order of 'Client chaos get'. Clients still reach all "
-                + "members that are not killed.")
-            .WithExamples(
-                new("Client chaos partition 2", "the leader and one other on one side"),
-                new("Client chaos edit node0 node1 0.5", "drop half of the messages from node0 to node1"),
-                new("Client chaos heal", "deliver all messages again"));
-        foreach (Command command in (Command[])
-            [
-                commands.Upload(), commands.Edit(), commands.Get(), commands.Kill(), commands.Revive(),
-                commands.KillRandom(), commands.Partition(), commands.Heal(), ChaosTestCommand.Create(context),
-            ])
-            chaos.Subcommands.Add(command);
-        return chaos;
-    }
+        Upload(), Edit(), Get(), Kill(), Revive(), KillRandom(), Partition(), Heal(),
+        new ChaosTestCommand(context).Create(),
+    }.WithExamples(
+        new("Client chaos partition 2", "the leader and one other on one side"),
+        new("Client chaos edit node0 node1 0.5", "drop half of the messages from node0 to node1"),
+        new("Client chaos heal", "deliver all messages again"));
 
     private Command Upload()
     {
@@ -87,15 +75,15 @@ internal sealed class ChaosCommands
             Arity = ArgumentArity.ZeroOrOne,
         };
         return new Command("get", "Shows the current matrix.") { node }
-            .WithFlags(_context.ClusterFlags)
+            .WithFlags(context.ClusterFlags)
             .WithExamples(new CommandExample("Client chaos get", "loss rates between all members"))
             .Does(async (parsed, stop) =>
             {
                 string[] named = parsed.GetValue(node) is { } one ? [one] : [];
-                IReadOnlyList<string> servers = named.Length > 0 ? named : _context.ServersOf(parsed);
+                IReadOnlyList<string> servers = named.Length > 0 ? named : context.ServersOf(parsed);
                 await using ClusterAccess cluster = Open(parsed, servers, stop);
                 FaultOperator faults = await FaultOperator.OpenAsync(cluster, servers).ConfigureAwait(false);
-                _context.AnswerFor(parsed).Tell(faults.Faults.ToString(), faults.Faults.ToJson);
+                context.AnswerFor(parsed).Tell(faults.Faults.ToString(), faults.Faults.ToJson);
                 return ExitCodes.Ok;
             });
     }
@@ -157,11 +145,11 @@ internal sealed class ChaosCommands
         .WithExamples(new CommandExample("Client chaos heal", "restore normal operation"));
 
     private Command Change(Command command, Action<FaultOperator, ParseResult> change, params Option[] flags) => command
-        .WithFlags([.. flags, .. _context.ClusterFlags])
+        .WithFlags([.. flags, .. context.ClusterFlags])
         .Does(async (parsed, stop) =>
         {
-            Answer answer = _context.AnswerFor(parsed);
-            IReadOnlyList<string> servers = _context.ServersOf(parsed);
+            Answer answer = context.AnswerFor(parsed);
+            IReadOnlyList<string> servers = context.ServersOf(parsed);
             await using ClusterAccess cluster = Open(parsed, servers, stop);
             FaultOperator faults = await FaultOperator.OpenAsync(cluster, servers).ConfigureAwait(false);
             change(faults, parsed);
@@ -174,15 +162,15 @@ internal sealed class ChaosCommands
 
     private ClusterAccess Open(ParseResult parsed, IReadOnlyList<string> servers, CancellationToken stop)
     {
-        TimeSpan timeout = _context.TimeoutOf(parsed);
-        return _context.Connect(
+        TimeSpan timeout = context.TimeoutOf(parsed);
+        return context.Connect(
             servers, timeout < PatienceMax ? timeout : PatienceMax, completeInline: false, session: false, default,
             stop);
     }
 
     private double[] Read(string name, int[] sizes, double max)
     {
-        string path = Path.Combine(_context.Terminal.Folder, name);
+        string path = Path.Combine(context.Terminal.Folder, name);
         try
         {
             return MatrixText.Parse(UserText.Read(path), name, sizes, max);

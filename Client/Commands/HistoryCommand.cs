@@ -12,9 +12,8 @@ using Chorus.Common.Protocol;
 namespace Chorus.Client.Commands;
 
 /// <summary><c>history</c>: notes what contending callers ask and are told, for a check of linearizability.</summary>
-internal sealed class HistoryCommand
+internal sealed class HistoryCommand(CommandContext context)
 {
-    private readonly CommandContext _context;
     private readonly FlagOption<string?> _out = Flag.Path("out", "FILE", "file to write the history to").AsRequired();
     private readonly FlagOption<double> _time = Flag.Seconds("time", "length", 10, 0, 1e6);
     private readonly FlagOption<int> _clients = Flag.Number(
@@ -33,33 +32,27 @@ internal sealed class HistoryCommand
     private readonly FlagOption<ulong> _seed = Flag.Number<ulong>(
         "seed", "N", "seed of the random choices", 1, 0, 1_000_000_000_000_000);
 
-    private HistoryCommand(CommandContext context) => _context = context;
-
-    public static Command Create(CommandContext context)
-    {
-        var history = new HistoryCommand(context);
-        return new Command(
-            "history", "Several callers read, set, compare-and-set, delete and increment a few keys at once. The "
-                + "requests and responses go to a file; 'Client check-history FILE' checks that they are linearizable. "
-                + "At the end every key is read once more, to detect lost writes. Ctrl-C ends the run early, in the "
-                + "same way. Exit code 1 if an operation failed.")
-            .WithFlags(
-            [
-                history._out, history._time, history._clients, history._connections, history._keys, history._perKey,
-                history._rate, history._count, history._seed, .. context.Reads.All, .. context.ClusterFlags,
-            ])
-            .WithExamples(
-                new("Client history -out history.txt -time 30", "contend for 30 s"),
-                new("Client check-history history.txt", "check it"))
-            .Does(history.RunAsync);
-    }
+    public Command Create() => new Command(
+        "history", "Several callers read, set, compare-and-set, delete and increment a few keys at once. The "
+            + "requests and responses go to a file; 'Client check-history FILE' checks that they are linearizable. "
+            + "At the end every key is read once more, to detect lost writes. Ctrl-C ends the run early, in the "
+            + "same way. Exit code 1 if an operation failed.")
+        .WithFlags(
+        [
+            _out, _time, _clients, _connections, _keys, _perKey,
+            _rate, _count, _seed, .. context.Reads.All, .. context.ClusterFlags,
+        ])
+        .WithExamples(
+            new("Client history -out history.txt -time 30", "contend for 30 s"),
+            new("Client check-history history.txt", "check it"))
+        .Does(RunAsync);
 
     private async Task<int> RunAsync(ParseResult parsed, CancellationToken stop)
     {
-        Answer answer = _context.AnswerFor(parsed);
-        string path = _context.Terminal.PathOfFile(parsed.GetRequiredValue(_out)!);
+        Answer answer = context.AnswerFor(parsed);
+        string path = context.Terminal.PathOfFile(parsed.GetRequiredValue(_out)!);
         HistoryPlan plan = PlanOf(parsed);
-        ReadChoice choice = _context.Reads.ChoiceOf(parsed);
+        ReadChoice choice = context.Reads.ChoiceOf(parsed);
         if (choice.Mode == ReadMode.Stale)
         {
             throw ChorusException.Usage(
@@ -69,8 +62,8 @@ internal sealed class HistoryCommand
         for (int i = 0; i < Math.Min(parsed.GetValue(_connections), plan.Callers); i++)
         {
             // What is under way when it is told to end is waited for.
-            connections.Add(_context.Connect(
-                _context.ServersOf(parsed), _context.TimeoutOf(parsed), false, true, choice, default));
+            connections.Add(context.Connect(
+                context.ServersOf(parsed), context.TimeoutOf(parsed), false, true, choice, default));
         }
         var run = new HistoryRun(plan, connections);
         await run.RunAsync(stop).ConfigureAwait(false);
@@ -78,7 +71,7 @@ internal sealed class HistoryCommand
         if (new FileInfo(path) is { Exists: true, LinkTarget: null, Length: > 0 })
         {
             File.Copy(path, path + ".old", overwrite: true);
-            _context.Terminal.Error.WriteLine($"note: the earlier history is now in {parsed.GetValue(_out)}.old");
+            context.Terminal.Error.WriteLine($"note: the earlier history is now in {parsed.GetValue(_out)}.old");
         }
         if (path.EndsWith(HistoryLines.Extension, StringComparison.OrdinalIgnoreCase))
             HistoryLines.Write(path, run.Entries, HistoryRun.EpochMicros());

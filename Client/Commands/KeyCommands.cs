@@ -6,25 +6,14 @@ using Chorus.Common.Toml;
 namespace Chorus.Client.Commands;
 
 /// <summary><c>get</c>, <c>set</c>, <c>delete</c>, <c>cas</c>, <c>incr</c> and <c>ls</c>.</summary>
-internal sealed class KeyCommands
+internal sealed class KeyCommands(CommandContext context)
 {
-    private readonly CommandContext _context;
     private readonly Argument<string> _key = new("KEY") { Description = "text, or hexadecimal with -hex" };
 
-    private KeyCommands(CommandContext context) => _context = context;
-
-    public static IEnumerable<Command> All(CommandContext context)
-    {
-        var commands = new KeyCommands(context);
-        return
-        [
-            commands.Get(), commands.Set(), commands.Delete(), commands.CompareAndSet(), commands.Increment(),
-            commands.List(),
-        ];
-    }
+    public IEnumerable<Command> All() => [Get(), Set(), Delete(), CompareAndSet(), Increment(), List()];
 
     /// <summary>Lets <c>keys</c>, the command of the keyring, also do what users of redis-cli expect of it.</summary>
-    public static Command WithListing(CommandContext context, Command keyring)
+    public Command WithListing(Command keyring)
     {
         var prefix = new Argument<string?>("PREFIX")
         {
@@ -59,7 +48,7 @@ internal sealed class KeyCommands
         {
             if (NearestName.Find(pattern, names) is { } nearest)
                 context.Terminal.Error.WriteLine($"This lists keys of the store. Did you mean 'keys {nearest}'?");
-            return new KeyCommands(context).RunAsync(parsed, stop, keys => keys.MatchAsync(pattern));
+            return RunAsync(parsed, stop, keys => keys.MatchAsync(pattern));
         }
     }
 
@@ -75,7 +64,7 @@ internal sealed class KeyCommands
         {
             key,
         }
-        .WithFlags([.. _context.ClusterFlags, .. _context.Reads.All, _context.Hex, prefix, details])
+        .WithFlags([.. context.ClusterFlags, .. context.Reads.All, context.Hex, prefix, details])
         .WithExamples(
             new("Client get greeting", "print it"),
             new("Client get greeting -details", "with its version, for use in a txn condition"),
@@ -107,7 +96,7 @@ internal sealed class KeyCommands
         {
             prefix,
         }
-            .WithFlags([.. _context.ClusterFlags, .. _context.Reads.All, _context.Hex])
+            .WithFlags([.. context.ClusterFlags, .. context.Reads.All, context.Hex])
             .WithExamples(
                 new("Client ls", "all keys"),
                 new("Client ls user/ -o json", "with version, flags and expiry"))
@@ -133,7 +122,7 @@ internal sealed class KeyCommands
         {
             _key, value,
         }
-            .WithFlags([.. _context.ClusterFlags, _context.Hex, file, lifetime])
+            .WithFlags([.. context.ClusterFlags, context.Hex, file, lifetime])
             .WithExamples(
                 new("Client set greeting hello", "write it"),
                 new("Client set picture -file cat.png", "the bytes of a file"),
@@ -142,7 +131,7 @@ internal sealed class KeyCommands
                 new("Client set -- -key -value", "after --, nothing is a flag"))
             .Does((parsed, stop) =>
             {
-                KeyText text = _context.KeyTextFor(parsed);
+                KeyText text = context.KeyTextFor(parsed);
                 byte[] key = text.ReadKey(parsed.GetRequiredValue(_key));
                 byte[] bytes = ValueOf(parsed.GetValue(value), parsed.GetValue(file), text);
                 return RunAsync(parsed, stop, keys => keys.SetAsync(key, bytes, parsed.GetValue(lifetime)));
@@ -158,12 +147,12 @@ internal sealed class KeyCommands
         if (value is not null)
             return text.Read(value, "value");
         if (file is not null)
-            return File.ReadAllBytes(_context.Terminal.PathOfFile(file));
-        if (_context.Terminal.IsInputTerminal)
+            return File.ReadAllBytes(context.Terminal.PathOfFile(file));
+        if (context.Terminal.IsInputTerminal)
             throw ChorusException.Usage("VALUE is missing",
                 "Pass it as an argument, with -file, or on standard input.");
         using var bytes = new MemoryStream();
-        _context.Terminal.InBytes.CopyTo(bytes);
+        context.Terminal.InBytes.CopyTo(bytes);
         return bytes.ToArray();
     }
 
@@ -173,7 +162,7 @@ internal sealed class KeyCommands
         {
             _key,
         }
-            .WithFlags([.. _context.ClusterFlags, _context.Hex])
+            .WithFlags([.. context.ClusterFlags, context.Hex])
             .WithExamples(new CommandExample("Client delete greeting", "remove it"))
             .Does((parsed, stop) => RunAsync(parsed, stop, keys => keys.DeleteAsync(parsed.GetRequiredValue(_key))));
         command.Aliases.Add("del");
@@ -191,7 +180,7 @@ internal sealed class KeyCommands
         {
             _key, expected, value,
         }
-            .WithFlags([.. _context.ClusterFlags, _context.Hex, isNew])
+            .WithFlags([.. context.ClusterFlags, context.Hex, isNew])
             .WithExamples(
                 new("Client cas leader alice bob", "replace alice with bob, unless the value has changed"),
                 new("Client cas leader '' alice -new", "set it only if it does not exist"))
@@ -213,7 +202,7 @@ internal sealed class KeyCommands
         {
             _key, delta,
         }
-            .WithFlags([.. _context.ClusterFlags, _context.Hex])
+            .WithFlags([.. context.ClusterFlags, context.Hex])
             .WithExamples(
                 new("Client incr visits", "add 1"),
                 new("Client incr stock 10", "add 10"),
@@ -224,9 +213,9 @@ internal sealed class KeyCommands
 
     private async Task<int> RunAsync(ParseResult parsed, CancellationToken stop, Func<KeyOperations, Task<int>> run)
     {
-        Answer answer = _context.AnswerFor(parsed);
-        await using ClusterAccess cluster = _context.Open(parsed, stop);
+        Answer answer = context.AnswerFor(parsed);
+        await using ClusterAccess cluster = context.Open(parsed, stop);
         return await run(new KeyOperations(
-            _context.Terminal, cluster, answer, _context.KeyTextFor(parsed))).ConfigureAwait(false);
+            context.Terminal, cluster, answer, context.KeyTextFor(parsed))).ConfigureAwait(false);
     }
 }

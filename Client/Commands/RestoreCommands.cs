@@ -14,11 +14,10 @@ using Plural = Chorus.Common.Protocol.Plural;
 namespace Chorus.Client.Commands;
 
 /// <summary><c>restore</c>, and the one for when a majority is lost: <c>force-recovery</c>.</summary>
-internal sealed class RestoreCommands
+internal sealed class RestoreCommands(CommandContext context)
 {
     private const string Consent = "i-accept-data-loss";
 
-    private readonly CommandContext _context;
     private readonly FlagOption<string?> _data = Flag.Path(
         "data", "DIR", "data directory to create; must be new or empty").AsRequired();
     private readonly FlagOption<string?> _id = Flag.Value<string?>(
@@ -41,16 +40,10 @@ internal sealed class RestoreCommands
     private readonly FlagOption<bool> _consent = Flag.Switch(
         Consent, "confirm that acknowledged writes may be lost");
 
-    private RestoreCommands(CommandContext context) => _context = context;
-
-    public static IEnumerable<Command> All(CommandContext context)
-    {
-        var commands = new RestoreCommands(context);
-        return [commands.Restore(), commands.ForceRecovery()];
-    }
+    public IEnumerable<Command> All() => [Restore(), ForceRecovery()];
 
     private IEnumerable<Option> Flags =>
-        [_data, _id, _port, _raft, _hrecov, _feed, _dryRun, _allowMissing, _context.Output];
+        [_data, _id, _port, _raft, _hrecov, _feed, _dryRun, _allowMissing, context.Output];
 
     private Command Restore()
     {
@@ -116,18 +109,18 @@ internal sealed class RestoreCommands
     }
 
     private string FolderOf(ParseResult parsed, Argument<string> source) =>
-        Path.Combine(_context.Terminal.Folder, parsed.GetRequiredValue(source));
+        Path.Combine(context.Terminal.Folder, parsed.GetRequiredValue(source));
 
     private string DataOf(ParseResult parsed)
     {
-        string data = Path.Combine(_context.Terminal.Folder, parsed.GetRequiredValue(_data)!);
+        string data = Path.Combine(context.Terminal.Folder, parsed.GetRequiredValue(_data)!);
         DataDirectoryWriter.RefuseUsed(data, "-data");
         return data;
     }
 
     private int Run(ParseResult parsed, string source, string data, LogIndex? to, bool isForced, CancellationToken stop)
     {
-        Answer answer = _context.AnswerFor(parsed);
+        Answer answer = context.AnswerFor(parsed);
         Member founder = Founder(parsed);
         ReplayedState state = StateReplay.Run(source, to, withUncommitted: isForced, stop);
         ShardPart? part = ShardPart.Of(state.Store);
@@ -140,16 +133,16 @@ internal sealed class RestoreCommands
         ulong digest = state.Store.Digest;
         Guid? clusterId = parsed.GetValue(_dryRun) ? null : RestoredDirectory.Create(data, founder, state);
         if (state.Warning is { } warning)
-            _context.Terminal.Error.WriteLine($"warning: {warning}");
+            context.Terminal.Error.WriteLine($"warning: {warning}");
         if (messages.Lack is { } lack)
         {
-            _context.Terminal.Error.WriteLine(
+            context.Terminal.Error.WriteLine(
                 $"warning: {lack}. Readers stop there, and no node can join, until Client topic trim gives them up");
         }
         foreach (Topic topic in Expiring(state))
         {
             string age = TopicWords.AgeText(TimeSpan.FromMicroseconds(topic.AgeMicros));
-            _context.Terminal.Error.WriteLine(
+            context.Terminal.Error.WriteLine(
                 $"warning: topic {topic.Name} loses its messages older than {age} at {GraceEnd(state)}, or sooner if "
                     + $"it grows much. To keep them, run Client topic set {topic.Name} -age none");
         }

@@ -8,25 +8,21 @@ using Chorus.Raft;
 namespace Chorus.Logger.Tools;
 
 /// <summary><c>diff</c>: finds the first record in which two logs differ.</summary>
-internal sealed class DiffCommand
+internal sealed class DiffCommand(ToolContext context)
 {
-    private readonly ToolContext _context;
     private readonly Argument<string> _a = ToolFlags.Folder("A");
     private readonly Argument<string> _b = ToolFlags.Folder("B");
 
-    private DiffCommand(ToolContext context) => _context = context;
-
     /// <summary>Builds the command.</summary>
-    public static Command Create(ToolContext context)
+    public Command Create()
     {
-        var diff = new DiffCommand(context);
         var command = new Command(
             "diff", "Compares two logs byte for byte over the range that both hold. Exit code 0 if they are equal; 4 "
                 + "if not, with the first record that differs.")
         {
-            diff._a, diff._b, ToolFlags.Format,
+            _a, _b, ToolFlags.Format,
         };
-        command.SetAction(diff.Run);
+        command.SetAction(Run);
         return command.WithExamples(
             new("Logger diff data/log0 backup/log0", "two loggers of one cluster"),
             new("Logger diff data/node0 data/log0", "a replica and a logger"));
@@ -53,9 +49,9 @@ internal sealed class DiffCommand
         if (asJson)
             WriteJson(a, b, from, until, difference, left, right);
         else if (difference is { } index)
-            _context.Tell(Different(a, b, index, left, right));
+            context.Tell(Different(a, b, index, left, right));
         else
-            _context.Tell(Equal(a, b, from, until));
+            context.Tell(Equal(a, b, from, until));
         if (difference is not null)
             return ExitCodes.CheckFailed;
         ToolReading.ThrowDamage(a);
@@ -103,7 +99,7 @@ internal sealed class DiffCommand
 
     private string Different(LogFolder a, LogFolder b, LogIndex index, Side left, Side right)
     {
-        var table = new RecordTable(index, null, _context.Width);
+        var table = new RecordTable(index, null, context.Width);
         string text = $"they differ from record {index} on\n{table.Head}\n{table.Row(left.Header, left.Payload)}\n"
             + table.Row(right.Header, right.Payload);
         return IsKnown(a, index) || IsKnown(b, index)
@@ -117,7 +113,7 @@ internal sealed class DiffCommand
     private void WriteJson(
         LogFolder a, LogFolder b, LogIndex from, LogIndex until, LogIndex? difference, Side left, Side right)
     {
-        using (var json = new Utf8JsonWriter(_context.Output, RecordJson.Options))
+        using (var json = new Utf8JsonWriter(context.Output, RecordJson.Options))
         {
             json.WriteStartObject();
             json.WriteBoolean("equal", difference is null);
@@ -136,7 +132,7 @@ internal sealed class DiffCommand
             }
             json.WriteEndObject();
         }
-        _context.Tell("");
+        context.Tell("");
     }
 
     /// <summary>One of two records that differ.</summary>

@@ -9,11 +9,10 @@ using Chorus.Raft;
 namespace Chorus.Logger.Tools;
 
 /// <summary><c>dump</c>: gives out the records of a folder.</summary>
-internal sealed class DumpCommand
+internal sealed class DumpCommand(ToolContext context)
 {
     private const int BufferBytes = 64 << 10;
 
-    private readonly ToolContext _context;
     private readonly Argument<string> _folder = ToolFlags.Folder("DIR");
     private readonly FlagOption<LogIndex?> _from = ToolFlags.Index("from", "first index (default: the first kept)");
     private readonly FlagOption<LogIndex?> _to = ToolFlags.Index("to", "last index (default: the last)");
@@ -23,19 +22,16 @@ internal sealed class DumpCommand
         "key", "PREFIX", "only commands on keys or topics with this prefix")
         .WithVariableIf(text => !Flag.IsNumber(text));
 
-    private DumpCommand(ToolContext context) => _context = context;
-
     /// <summary>Builds the command.</summary>
-    public static Command Create(ToolContext context)
+    public Command Create()
     {
-        var dump = new DumpCommand(context);
         var command = new Command(
             "dump", "Prints records, one per line. Binary data is in base64. Entries that a replica does not know to "
                 + "be committed are marked: a leader may still replace them.")
         {
-            dump._folder, dump._from, dump._to, dump._kind, dump._key, ToolFlags.StreamFormat,
+            _folder, _from, _to, _kind, _key, ToolFlags.StreamFormat,
         };
-        command.SetAction(dump.Run);
+        command.SetAction(Run);
         return command.WithExamples(
             new("Logger dump data/log0 -from 1000 -to 1010", "eleven records"),
             new("Logger dump data/log0 -key user/ -o ndjson", "every command on keys that begin with user/"),
@@ -46,11 +42,11 @@ internal sealed class DumpCommand
     {
         var filter = new RecordFilter(parsed.GetValue(_kind), parsed.GetValue(_key));
         ToolFormat format = parsed.GetValue(ToolFlags.StreamFormat);
-        bool asTable = format == ToolFormat.Table || (format == ToolFormat.Any && _context.IsTerminal);
+        bool asTable = format == ToolFormat.Table || (format == ToolFormat.Any && context.IsTerminal);
         LogIndex to = parsed.GetValue(_to) ?? new LogIndex(ulong.MaxValue - 1);
         if (AppliedLogReader.FindOne(parsed.GetValue(_folder)!) is { } file)
         {
-            new AppliedLogTool(_context, file, stop).Dump(
+            new AppliedLogTool(context, file, stop).Dump(
                 parsed.GetValue(_from) ?? new LogIndex(1), to, filter, asTable);
             return ExitCodes.Ok;
         }
@@ -60,7 +56,7 @@ internal sealed class DumpCommand
         CheckRange(folder, from, to);
         LogIndex last = LogIndex.Min(to, extent.Limit.Index);
         using var reader = new LogReader(folder.Storage);
-        using var output = new BufferedStream(_context.Output, BufferBytes);
+        using var output = new BufferedStream(context.Output, BufferBytes);
         var walk = new LogWalk(reader, extent, from, last.Next);
         try
         {
@@ -116,7 +112,7 @@ internal sealed class DumpCommand
     private void WriteTable(
         ref LogWalk walk, RecordFilter filter, LogFolder folder, Stream output, CancellationToken stop)
     {
-        var table = new RecordTable(folder.Extent.Limit.Index, folder.Commit, _context.Width);
+        var table = new RecordTable(folder.Extent.Limit.Index, folder.Commit, context.Width);
         output.Write(Encoding.UTF8.GetBytes(table.Head + "\n"));
         while (walk.Read())
         {

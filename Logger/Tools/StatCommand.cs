@@ -8,25 +8,21 @@ using Chorus.Common.Log;
 namespace Chorus.Logger.Tools;
 
 /// <summary><c>stat</c>: counts what a folder holds.</summary>
-internal sealed class StatCommand
+internal sealed class StatCommand(ToolContext context)
 {
     private const int TermsShownMax = 10;
 
-    private readonly ToolContext _context;
     private readonly Argument<string> _folder = ToolFlags.Folder("DIR");
 
-    private StatCommand(ToolContext context) => _context = context;
-
     /// <summary>Builds the command.</summary>
-    public static Command Create(ToolContext context)
+    public Command Create()
     {
-        var stat = new StatCommand(context);
         var command = new Command(
             "stat", "Shows statistics of a log: records, bytes, kinds, terms, and the rate by the leader's clock.")
         {
-            stat._folder, ToolFlags.Format,
+            _folder, ToolFlags.Format,
         };
-        command.SetAction(stat.Run);
+        command.SetAction(Run);
         return command.WithExamples(new("Logger stat data/log0", "as a table"), new(
             "Logger stat data/log0 -o json", "machine-readable output"));
     }
@@ -35,7 +31,7 @@ internal sealed class StatCommand
     {
         if (AppliedLogReader.FindOne(parsed.GetValue(_folder)!) is { } file)
         {
-            new AppliedLogTool(_context, file, stop).Stat(parsed.GetValue(ToolFlags.Format) == ToolFormat.Json);
+            new AppliedLogTool(context, file, stop).Stat(parsed.GetValue(ToolFlags.Format) == ToolFormat.Json);
             return ExitCodes.Ok;
         }
         LogFolder folder = LogFolder.Open(parsed.GetValue(_folder)!);
@@ -51,7 +47,7 @@ internal sealed class StatCommand
         if (parsed.GetValue(ToolFlags.Format) == ToolFormat.Json)
             WriteJson(folder, statistics);
         else
-            _context.Tell(Text(folder, statistics));
+            context.Tell(Text(folder, statistics));
         ToolReading.ThrowDamage(folder);
         return ExitCodes.Ok;
     }
@@ -98,7 +94,7 @@ internal sealed class StatCommand
 
     private void WriteJson(LogFolder folder, LogStatistics statistics)
     {
-        using (var json = new Utf8JsonWriter(_context.Output, RecordJson.Options))
+        using (var json = new Utf8JsonWriter(context.Output, RecordJson.Options))
         {
             json.WriteStartObject();
             json.WriteString("folder", folder.Location);
@@ -134,7 +130,7 @@ internal sealed class StatCommand
             json.WriteEndArray();
             json.WriteEndObject();
         }
-        _context.Tell("");
+        context.Tell("");
     }
 
     private static void WriteEnds(Utf8JsonWriter json, LogFolder folder, LogStatistics statistics)

@@ -7,9 +7,8 @@ using Chorus.Common.Snapshots;
 namespace Chorus.Logger.Tools;
 
 /// <summary><c>verify</c>: reads every record of folders, and says whether all is as it was written.</summary>
-internal sealed class VerifyCommand
+internal sealed class VerifyCommand(ToolContext context)
 {
-    private readonly ToolContext _context;
     private readonly Argument<string[]> _folders = new("DIR")
     {
         Description =
@@ -17,19 +16,16 @@ internal sealed class VerifyCommand
         Arity = ArgumentArity.OneOrMore,
     };
 
-    private VerifyCommand(ToolContext context) => _context = context;
-
     /// <summary>Builds the command.</summary>
-    public static Command Create(ToolContext context)
+    public Command Create()
     {
-        var verify = new VerifyCommand(context);
         var command = new Command(
             "verify", "Reads every record and checks checksum, index, chain, and the order of terms and times; then "
                 + "the message files of topics. Exit code 5 if something is damaged or missing, with file and offset.")
         {
-            verify._folders, ToolFlags.Format,
+            _folders, ToolFlags.Format,
         };
-        command.SetAction(verify.Run);
+        command.SetAction(Run);
         return command.WithExamples(
             new("Logger verify data/log0", "one folder"),
             new("Logger verify data/* -o json", "all folders, as JSON"));
@@ -45,7 +41,7 @@ internal sealed class VerifyCommand
                 "applied_log", $"{string.Join(", ", parsed.GetValue(_folders)!)}: not a log, so nothing was verified",
                 "Name a folder, or a file that -logfolder wrote");
         }
-        using var json = new Utf8JsonWriter(_context.Output, RecordJson.Options);
+        using var json = new Utf8JsonWriter(context.Output, RecordJson.Options);
         if (asJson)
             json.WriteStartArray();
         bool damaged = false;
@@ -53,7 +49,7 @@ internal sealed class VerifyCommand
         {
             IReadOnlyList<string> files = AppliedLogReader.Find(path);
             foreach (string file in files)
-                damaged |= !new AppliedLogTool(_context, file, stop).Verify(asJson ? json : null);
+                damaged |= !new AppliedLogTool(context, file, stop).Verify(asJson ? json : null);
             if (files.Count > 0)
                 continue;
             try
@@ -63,7 +59,7 @@ internal sealed class VerifyCommand
                 if (asJson)
                     verdict.Write(json);
                 else
-                    _context.Tell(verdict.Text());
+                    context.Tell(verdict.Text());
             }
             catch (LogCorruptionException damage)
             {
@@ -72,14 +68,14 @@ internal sealed class VerifyCommand
                 if (asJson)
                     WriteUnreadable(json, path, damage);
                 else
-                    _context.Tell($"{Path.GetFullPath(path)}: DAMAGED\n  {damage.Message}");
+                    context.Tell($"{Path.GetFullPath(path)}: DAMAGED\n  {damage.Message}");
             }
         }
         if (asJson)
         {
             json.WriteEndArray();
             json.Flush();
-            _context.Tell("");
+            context.Tell("");
         }
         return damaged ? ExitCodes.Corruption : ExitCodes.Ok;
     }
