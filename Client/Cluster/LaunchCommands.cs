@@ -147,11 +147,8 @@ internal sealed class LaunchCommands(CommandContext commands)
 
     private Command AddGroup()
     {
-        var count = new Argument<string?>("N")
-        {
-            Description = "number of nodes (default: as many as the first group has)",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
+        Argument<string?> count = CommandParts.Optional(
+            "N", "number of nodes (default: as many as the first group has)");
         FlagOption<string?> hosts = Flag.Text(
             "hosts", "FILE", "the machines of the new group, by ssh (default: those of the first group)");
         return Define(

@@ -6,6 +6,10 @@ namespace Chorus.Client.CommandLine;
 /// <summary>Puts a command together.</summary>
 internal static class CommandParts
 {
+    /// <summary>An argument that may be left out; its value is null then.</summary>
+    public static Argument<string?> Optional(string name, string help) =>
+        new(name) { Description = help, Arity = ArgumentArity.ZeroOrOne };
+
     /// <summary>Gives a command flags, in the order of its help.</summary>
     public static TCommand WithFlags<TCommand>(this TCommand command, params IEnumerable<Option> flags)
         where TCommand : Command

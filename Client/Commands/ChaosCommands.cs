@@ -69,11 +69,8 @@ internal sealed class ChaosCommands(CommandContext context)
 
     private Command Get()
     {
-        var node = new Argument<string?>("NODE")
-        {
-            Description = "client address of one replica, to show the matrix that it uses",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
+        Argument<string?> node = CommandParts.Optional(
+            "NODE", "client address of one replica, to show the matrix that it uses");
         return new Command("get", "Shows the current matrix.") { node }
             .WithFlags(context.ClusterFlags)
             .WithExamples(new CommandExample("Client chaos get", "loss rates between all members"))

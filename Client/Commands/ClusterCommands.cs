@@ -50,11 +50,8 @@ internal static class ClusterCommands
 
     private static Command Transfer(CommandContext context)
     {
-        var id = new Argument<string?>("ID")
-        {
-            Description = "name of the new leader (default: the voter with the longest log)",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
+        Argument<string?> id = CommandParts.Optional(
+            "ID", "name of the new leader (default: the voter with the longest log)");
         return new Command(
             "transfer-leader", "Transfers leadership to another voter without waiting for an election timeout. Writes "
                 + "pause briefly; none is lost.")

@@ -16,11 +16,7 @@ internal sealed class ExportCommand(CommandContext context)
 
     public Command Create()
     {
-        var prefix = new Argument<string?>("PREFIX")
-        {
-            Description = "key prefix (default: all keys)",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
+        Argument<string?> prefix = CommandParts.Optional("PREFIX", "key prefix (default: all keys)");
         return new Command(
             "export", "Prints keys and values as JSON, one per line, each key once and in order: key, value, version, "
                 + "flags, expires. It reads page by page while writes continue; -consistent prints a point-in-time "

@@ -15,11 +15,8 @@ internal sealed class KeyCommands(CommandContext context)
     /// <summary>Lets <c>keys</c>, the command of the keyring, also do what users of redis-cli expect of it.</summary>
     public Command WithListing(Command keyring)
     {
-        var prefix = new Argument<string?>("PREFIX")
-        {
-            Description = "instead of a command: list stored keys, like ls; a trailing * is ignored",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
+        Argument<string?> prefix = CommandParts.Optional(
+            "PREFIX", "instead of a command: list stored keys, like ls; a trailing * is ignored");
         // With further words the first one is a mistyped command, and the error should name that one.
         var further = new Argument<string[]>("WORD") { Hidden = true, Arity = ArgumentArity.ZeroOrMore };
         string[] names = [.. keyring.Subcommands.Select(command => command.Name)];
@@ -54,7 +51,7 @@ internal sealed class KeyCommands(CommandContext context)
 
     private Command Get()
     {
-        var key = new Argument<string?>("KEY") { Description = _key.Description, Arity = ArgumentArity.ZeroOrOne };
+        Argument<string?> key = CommandParts.Optional("KEY", _key.Description!);
         FlagOption<string?> prefix = Flag.Text(
             "prefix", "TEXT", "instead of KEY: print all keys with this prefix and their values, one per line");
         FlagOption<bool> details = Flag.Switch("details", "also print the version, flags and expiry of KEY");
@@ -87,11 +84,7 @@ internal sealed class KeyCommands(CommandContext context)
 
     private Command List()
     {
-        var prefix = new Argument<string?>("PREFIX")
-        {
-            Description = "key prefix (default: all keys)",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
+        Argument<string?> prefix = CommandParts.Optional("PREFIX", "key prefix (default: all keys)");
         return new Command("ls", "Prints the keys that begin with PREFIX, one per line, in byte order.")
         {
             prefix,
@@ -106,11 +99,8 @@ internal sealed class KeyCommands(CommandContext context)
 
     private Command Set()
     {
-        var value = new Argument<string?>("VALUE")
-        {
-            Description = "text, or hexadecimal with -hex (default: standard input)",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
+        Argument<string?> value = CommandParts.Optional(
+            "VALUE", "text, or hexadecimal with -hex (default: standard input)");
         FlagOption<string?> file = Flag.Path("file", "FILE", "read the value from this file, unchanged")
             .WithoutVariable();
         FlagOption<TimeSpan?> lifetime = Flag.Value<TimeSpan?>(
@@ -191,11 +181,7 @@ internal sealed class KeyCommands(CommandContext context)
 
     private Command Increment()
     {
-        var delta = new Argument<string?>("DELTA")
-        {
-            Description = "number to add (default 1)",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
+        Argument<string?> delta = CommandParts.Optional("DELTA", "number to add (default 1)");
         return new Command(
             "incr", "Adds DELTA to a 64-bit decimal integer and prints the sum. A missing key counts as 0. The "
                 + "increment is applied once, even if the client has to send it again.")

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using System.Text.Json.Nodes;
+using Chorus.Client.CommandLine;
 using Chorus.Client.Commands;
 using Chorus.Client.Report;
 using Chorus.Common.Hosting;
@@ -37,11 +38,8 @@ internal static class ShardViews
 
     public static Command Query(CommandContext context)
     {
-        var version = new Argument<string?>("VERSION")
-        {
-            Description = $"one of the last {ShardPlanner.HistoryVersions} versions (default: the newest)",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
+        Argument<string?> version = CommandParts.Optional(
+            "VERSION", $"one of the last {ShardPlanner.HistoryVersions} versions (default: the newest)");
         return ShardCommands.Does(
             new Command("query", "Shows the shard map: which group owns which slots.") { version }, context, [],
             [

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Chorus.Client.CommandLine;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -18,11 +19,7 @@ internal sealed class ConsumerCommands(CommandContext context)
 
     private Command List()
     {
-        var topic = new Argument<string?>("TOPIC")
-        {
-            Description = "name of the topic (default: all topics)",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
+        Argument<string?> topic = CommandParts.Optional("TOPIC", "name of the topic (default: all topics)");
         return new Command("list", "Shows offset, lag and owner for each partition of each consumer.") { topic }.Does(
             context, [], [new("Client consumer list orders", "LAG counts the messages that are not committed")],
             (parsed, topics) => topics.ListConsumersAsync(parsed.GetValue(topic)));

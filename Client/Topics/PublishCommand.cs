@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Chorus.Client.CommandLine;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -11,11 +12,8 @@ internal sealed class PublishCommand(CommandContext context)
 {
     private readonly Argument<string> _topic = TopicCommandParts.TopicArgument();
 
-    private readonly Argument<string?> _value = new("VALUE")
-    {
-        Description = "text, or hexadecimal with -hex (default: each line of standard input)",
-        Arity = ArgumentArity.ZeroOrOne,
-    };
+    private readonly Argument<string?> _value = CommandParts.Optional(
+        "VALUE", "text, or hexadecimal with -hex (default: each line of standard input)");
 
     private readonly FlagOption<string?> _key =
         Flag.Text("key", "KEY", "messages with the same key go to the same partition").WithoutVariable();

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Chorus.Client.CommandLine;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -82,11 +83,7 @@ internal sealed class TopicCommands(CommandContext context)
 
     private Command List()
     {
-        var prefix = new Argument<string?>("PREFIX")
-        {
-            Description = "beginning of the names (default: all topics)",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
+        Argument<string?> prefix = CommandParts.Optional("PREFIX", "beginning of the names (default: all topics)");
         return new Command("list", "Shows the topics with their sizes and limits.") { prefix }.Does(
             context, [], [new("Client topic list", "all topics")],
             (parsed, topics) => topics.ListAsync(parsed.GetValue(prefix) ?? ""));
