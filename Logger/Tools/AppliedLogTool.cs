@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text;
 using System.Text.Json;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
@@ -11,8 +10,6 @@ namespace Chorus.Logger.Tools;
 /// <summary>The tools on a file that a replica wrote with <c>-logfolder</c>: commands, with gaps between.</summary>
 internal sealed class AppliedLogTool(ToolContext context, string path, CancellationToken stop)
 {
-    private const int BufferBytes = 64 << 10;
-
     /// <summary>Prints the records of a range.</summary>
     /// <param name="from">First index.</param>
     /// <param name="to">Last index.</param>
@@ -25,23 +22,11 @@ internal sealed class AppliedLogTool(ToolContext context, string path, Cancellat
         // The column of the indexes is as wide as the last one.
         RecordTable? table = asTable ? new RecordTable(Count().Last.Index, null, context.Width) : null;
         using AppliedLogReader reader = AppliedLogReader.Open(path);
-        using var output = new BufferedStream(context.Output, BufferBytes);
-        using var json = new Utf8JsonWriter(output, RecordJson.Options);
-        if (table is not null)
-            output.Write(Encoding.UTF8.GetBytes(table.Head + "\n"));
+        using var printer = new RecordPrinter(context.Output, table, commit: null);
         while (Next(reader) && reader.Header.Index <= to)
         {
-            if (reader.Header.Index < from || !filter.Accepts(reader.Header, reader.Payload))
-                continue;
-            if (table is not null)
-            {
-                output.Write(Encoding.UTF8.GetBytes(table.Row(reader.Header, reader.Payload) + "\n"));
-                continue;
-            }
-            RecordJson.Write(json, reader.Header, reader.Payload, null);
-            json.Flush();
-            json.Reset();
-            output.WriteByte((byte)'\n');
+            if (reader.Header.Index >= from && filter.Accepts(reader.Header, reader.Payload))
+                printer.Print(reader.Header, reader.Payload);
         }
     }
 

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Text;
-using System.Text.Json;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -11,8 +10,6 @@ namespace Chorus.Logger.Tools;
 /// <summary><c>dump</c>: gives out the records of a folder.</summary>
 internal sealed class DumpCommand(ToolContext context)
 {
-    private const int BufferBytes = 64 << 10;
-
     private readonly Argument<string> _folder = ToolFlags.Folder("DIR");
     private readonly FlagOption<LogIndex?> _from = ToolFlags.Index("from", "first index (default: the first kept)");
     private readonly FlagOption<LogIndex?> _to = ToolFlags.Index("to", "last index (default: the last)");
@@ -56,19 +53,14 @@ internal sealed class DumpCommand(ToolContext context)
         CheckRange(folder, from, to);
         LogIndex last = LogIndex.Min(to, extent.Limit.Index);
         using var reader = new LogReader(folder.Storage);
-        using var output = new BufferedStream(context.Output, BufferBytes);
+        RecordTable? table = asTable ? new RecordTable(extent.Limit.Index, folder.Commit, context.Width) : null;
+        using var printer = new RecordPrinter(context.Output, table, folder.Commit);
         var walk = new LogWalk(reader, extent, from, last.Next);
-        try
+        while (walk.Read())
         {
-            if (asTable)
-                WriteTable(ref walk, filter, folder, output, stop);
-            else
-                WriteLines(ref walk, filter, folder, output, stop);
-        }
-        finally
-        {
-            // What stands before a damage is what one wants to see.
-            output.Flush();
+            ToolReading.CheckStop(walk.Header.Index, stop);
+            if (filter.Accepts(walk.Header, walk.Payload))
+                printer.Print(walk.Header, walk.Payload);
         }
         ToolReading.CheckComplete(walk, folder);
         if (to > last)
@@ -91,35 +83,6 @@ internal sealed class DumpCommand(ToolContext context)
                 "not_there",
                 $"record {from} is not there: {folder.Location} ends with record {extent.Limit.Index}",
                 "Use a smaller -from");
-    }
-
-    private static void WriteLines(
-        ref LogWalk walk, RecordFilter filter, LogFolder folder, Stream output, CancellationToken stop)
-    {
-        using var json = new Utf8JsonWriter(output, RecordJson.Options);
-        while (walk.Read())
-        {
-            ToolReading.CheckStop(walk.Header.Index, stop);
-            if (!filter.Accepts(walk.Header, walk.Payload))
-                continue;
-            RecordJson.Write(json, walk.Header, walk.Payload, folder.Commit);
-            json.Flush();
-            json.Reset();
-            output.WriteByte((byte)'\n');
-        }
-    }
-
-    private void WriteTable(
-        ref LogWalk walk, RecordFilter filter, LogFolder folder, Stream output, CancellationToken stop)
-    {
-        var table = new RecordTable(folder.Extent.Limit.Index, folder.Commit, context.Width);
-        output.Write(Encoding.UTF8.GetBytes(table.Head + "\n"));
-        while (walk.Read())
-        {
-            ToolReading.CheckStop(walk.Header.Index, stop);
-            if (filter.Accepts(walk.Header, walk.Payload))
-                output.Write(Encoding.UTF8.GetBytes(table.Row(walk.Header, walk.Payload) + "\n"));
-        }
     }
 }
 
