@@ -159,11 +159,9 @@ internal sealed class LoggerCommand
     {
         if (count != ids)
             throw ChorusException.Usage(
-                $"{flag} has {Values(count)}, -id has {Values(ids)}",
+                $"{flag} has {Plural.Of(count, "value")}, -id has {Plural.Of(ids, "value")}",
                 "Give each cluster one value in every list, in the same order, with commas between them");
     }
-
-    private static string Values(int count) => count == 1 ? "1 value" : $"{count} values";
 
     private static HostEndpoint Shifted(HostEndpoint raft, int offset, string flag) =>
         raft.Port + offset <= ushort.MaxValue

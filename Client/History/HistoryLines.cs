@@ -1,6 +1,4 @@
 using System.Globalization;
-using System.Text.Encodings.Web;
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Chorus.Client.Commands;
 using Chorus.Client.Measure;
@@ -15,9 +13,6 @@ internal static class HistoryLines
     public const string Extension = ".ndjson";
 
     private const long NanosecondsPerMicro = 1000;
-
-    private static readonly JsonSerializerOptions Plain =
-        new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     /// <summary>Writes a file, whole or not at all.</summary>
     /// <param name="path">Where to; overwritten.</param>
@@ -36,7 +31,7 @@ internal static class HistoryLines
         {
             JsonObject line = isEnd ? End(entry) : Call(entry);
             line["time"] = (at + epochMicros) * NanosecondsPerMicro;
-            file.Writer.WriteLine(line.ToJsonString(Plain));
+            file.Writer.WriteLine(Answer.Line(line));
         }
         file.Complete();
     }

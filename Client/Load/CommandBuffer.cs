@@ -27,7 +27,7 @@ internal sealed class CommandBuffer
         _digitsMin = Math.Min(keyDigits, LongestNumber);
         _keyEnd = 2 + 1 + 5 + _prefix.Length + LongestNumber;
         Span<byte> length = stackalloc byte[5];
-        int lengthBytes = WriteVarint(length, (uint)valueBytes);
+        int lengthBytes = WireWriter.WriteVarint(length, (uint)valueBytes);
         _valueStart = _keyEnd + 1 + lengthBytes;
         _bytes = new byte[_valueStart + valueBytes];
         _bytes[_keyEnd] = ValueTag;
@@ -73,22 +73,10 @@ internal sealed class CommandBuffer
         at -= _prefix.Length;
         _prefix.CopyTo(_bytes, at);
         Span<byte> length = stackalloc byte[5];
-        int lengthBytes = WriteVarint(length, (uint)(_keyEnd - at));
+        int lengthBytes = WireWriter.WriteVarint(length, (uint)(_keyEnd - at));
         at -= lengthBytes;
         length[..lengthBytes].CopyTo(_bytes.AsSpan(at));
         _bytes[--at] = KeyTag;
         return at;
-    }
-
-    private static int WriteVarint(Span<byte> to, uint value)
-    {
-        int count = 0;
-        while (value >= 0x80)
-        {
-            to[count++] = (byte)(value | 0x80);
-            value >>= 7;
-        }
-        to[count++] = (byte)value;
-        return count;
     }
 }

@@ -1,4 +1,4 @@
-using System.Text;
+using System.Text.Json;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Measure;
@@ -10,17 +10,7 @@ internal static class CodeNames
     public static IReadOnlyList<Code> Failures { get; } =
         [.. Enum.GetValues<Code>().Where(code => code is not (Code.Ok or Code.NotFound))];
 
-    public static string Of(Code code)
-    {
-        StringBuilder name = new();
-        foreach (char letter in code.ToString())
-        {
-            if (char.IsUpper(letter) && name.Length > 0)
-                name.Append('_');
-            name.Append(char.ToUpperInvariant(letter));
-        }
-        return name.ToString();
-    }
+    public static string Of(Code code) => JsonNamingPolicy.SnakeCaseUpper.ConvertName(code.ToString());
 
     /// <summary>Finds a code by its name; null when there is none such.</summary>
     public static Code? Find(string name)

@@ -1,5 +1,4 @@
-using System.Text;
-using System.Text.Json;
+using System.Text.Json.Nodes;
 using Chorus.Common.Protocol;
 using Chorus.Common.Toml;
 
@@ -35,16 +34,13 @@ public static class CommandErrors
             output.WriteLine($"error: {Printable(Sentences(error))}");
             return;
         }
-        using var buffer = new MemoryStream();
-        using (var json = new Utf8JsonWriter(buffer))
+        var json = new JsonObject
         {
-            json.WriteStartObject();
-            json.WriteString("code", error.Code);
-            json.WriteString("message", ByteText.Show(error.Message));
-            json.WriteString("cure", ByteText.Show(error.Cure));
-            json.WriteEndObject();
-        }
-        output.WriteLine(Encoding.UTF8.GetString(buffer.ToArray()));
+            ["code"] = error.Code,
+            ["message"] = ByteText.Show(error.Message),
+            ["cure"] = ByteText.Show(error.Cure),
+        };
+        output.WriteLine(json.ToJsonString());
     }
 
     /// <summary>Replaces control characters: messages quote keys, values and files, and terminals obey them.</summary>

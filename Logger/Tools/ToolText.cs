@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using System.Text.Unicode;
 using Chorus.Raft;
 
 namespace Chorus.Logger.Tools;
@@ -9,8 +10,6 @@ internal static class ToolText
 {
     // The last microsecond of the year 9999, behind which .NET has no dates.
     private const long TimeMax = 253_402_300_799_999_999;
-
-    private static readonly UTF8Encoding Strict = new(false, throwOnInvalidBytes: true);
 
     /// <summary>12,345.</summary>
     public static string Number(ulong number) => number.ToString("N0", CultureInfo.InvariantCulture);
@@ -42,16 +41,9 @@ internal static class ToolText
     /// <summary>The text of bytes, if they are text: UTF-8 without control characters.</summary>
     public static bool TryText(ReadOnlySpan<byte> bytes, out string text)
     {
-        text = "";
-        try
-        {
-            text = Strict.GetString(bytes);
-        }
-        catch (DecoderFallbackException)
-        {
-            return false;
-        }
-        return !text.Any(c => char.IsControl(c) && c is not ('\n' or '\r' or '\t'));
+        bool isUtf8 = Utf8.IsValid(bytes);
+        text = isUtf8 ? Encoding.UTF8.GetString(bytes) : "";
+        return isUtf8 && !text.Any(c => char.IsControl(c) && c is not ('\n' or '\r' or '\t'));
     }
 
     /// <summary>Bytes in one line: their text, shortened, or what they are in hexadecimal.</summary>
