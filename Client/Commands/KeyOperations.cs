@@ -74,7 +74,7 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
             : cluster.EditAsync(new KeyEdit(key) { Value = value, Lifetime = lifetime })).ConfigureAwait(false);
         if (after is not null)
             await after.ConfigureAwait(false);
-        return result.IsSuccess ? TellIndex("OK", key, result) : answer.Fail(result);
+        return result.IsSuccess ? TellWritten("OK", key, result) : answer.Fail(result);
     }
 
     /// <summary>Prints the keys that begin with a text, in order; with their values on request.</summary>
@@ -111,14 +111,7 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         if (!result.IsSuccess)
             return answer.Fail(result);
         bool existed = result.Code == Code.Ok;
-        answer.Tell(existed ? "OK" : "OK (there was no such key)", () =>
-        {
-            JsonObject node = NodeOf(keyBytes);
-            node["existed"] = existed;
-            node["index"] = result.Index;
-            return node;
-        });
-        return ExitCodes.Ok;
+        return TellWritten(existed ? "OK" : "OK (there was no such key)", keyBytes, result, ("existed", existed));
     }
 
     /// <summary>Sets a key if its value is the expected one; with null, if there is no such key.</summary>
@@ -129,7 +122,7 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         ClientResult result = await cluster.CompareAndSetAsync(keyBytes, expectedBytes, text.Read(value, "value"))
             .ConfigureAwait(false);
         if (result.Code != Code.ConditionFailed)
-            return result.IsSuccess ? TellIndex("OK", keyBytes, result) : answer.Fail(result);
+            return result.IsSuccess ? TellWritten("OK", keyBytes, result) : answer.Fail(result);
         // An answer without a value does not say whether there is none or an empty one. What was expected does, for
         // that was not there; else the key is read again.
         bool exists = !result.Payload.IsEmpty || expectedBytes is null
@@ -156,14 +149,7 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         if (!result.IsSuccess)
             return answer.Fail(result);
         string sum = System.Text.Encoding.UTF8.GetString(result.Payload.Span);
-        answer.Tell(sum, () =>
-        {
-            JsonObject node = NodeOf(keyBytes);
-            node["value"] = sum;
-            node["index"] = result.Index;
-            return node;
-        });
-        return ExitCodes.Ok;
+        return TellWritten(sum, keyBytes, result, ("value", sum));
     }
 
     /// <summary>Checks and writes several keys, publishes and commits; all or none.</summary>
@@ -202,11 +188,13 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         return ExitCodes.Ok;
     }
 
-    private int TellIndex(string words, byte[] key, ClientResult result)
+    private int TellWritten(string words, byte[] key, ClientResult result, (string Name, JsonNode Value)? extra = null)
     {
         answer.Tell(words, () =>
         {
             JsonObject node = NodeOf(key);
+            if (extra is { } field)
+                node[field.Name] = field.Value;
             node["index"] = result.Index;
             return node;
         });
