@@ -33,7 +33,7 @@ internal static class DiskStorageProcess
         var defaults = new SlotStateMachineOptions();
         SlotFile file = SlotFile.Open(storage, name, owner, defaults.JournalBytes(options.Geometry));
         // The state machine looks for its checkpoint whenever it has applied something.
-        var checkpoints = new DiskThread("checkpoint", WakeNobody);
+        var checkpoints = new DiskThread("checkpoint", () => { });
         try
         {
             var slots = new SlotStateMachine(
@@ -55,9 +55,5 @@ internal static class DiskStorageProcess
             file.Dispose();
             throw;
         }
-    }
-
-    private static void WakeNobody()
-    {
     }
 }

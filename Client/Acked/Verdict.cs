@@ -26,6 +26,4 @@ internal sealed record Verdict
 
     /// <summary>The first failures, for people.</summary>
     public List<string> Examples { get; } = [];
-
-    public bool IsGood => Lost == 0 && Wrong == 0 && Unread == 0;
 }

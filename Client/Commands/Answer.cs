@@ -4,9 +4,7 @@ using System.Text.Json.Nodes;
 using Chorus.Client.Measure;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
-using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
-using Google.Protobuf;
 
 namespace Chorus.Client.Commands;
 
@@ -75,10 +73,6 @@ internal sealed class Answer(Terminal terminal, bool json)
         Code.NotLeader => ExitCodes.Unreachable,
         _ => ExitCodes.Failed,
     };
-
-    /// <summary>A cluster's id as logs and files write it.</summary>
-    public static string ClusterIdText(ByteString id) =>
-        StatusJson.ClusterIdText(id);
 
     /// <summary>One line of JSON, letters of every script as they are.</summary>
     public static string Line(JsonNode node) => node.ToJsonString(OneLine);

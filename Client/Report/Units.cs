@@ -8,7 +8,7 @@ internal static class Units
     /// <summary>A duration with three digits: <c>312 µs</c>, <c>1.24 ms</c>, <c>2.30 s</c>.</summary>
     public static string Duration(double us) => us switch
     {
-        < 999.5 => $"{Text(us, "0.###", 3)} µs",
+        < 999.5 => Math.Round(us, 2).ToString(us >= 10 ? "0" : "0.###", CultureInfo.InvariantCulture) + " µs",
         < 999_500 => $"{Digits(us / 1e3)} ms",
         _ => $"{Digits(us / 1e6)} s",
     };
@@ -46,7 +46,4 @@ internal static class Units
         < 99.95 => value.ToString("0.0", CultureInfo.InvariantCulture),
         _ => value.ToString("0", CultureInfo.InvariantCulture),
     };
-
-    private static string Text(double value, string format, int digits) =>
-        Math.Round(value, digits - 1).ToString(value >= 10 ? "0" : format, CultureInfo.InvariantCulture);
 }

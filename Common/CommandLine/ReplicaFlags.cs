@@ -91,24 +91,16 @@ public sealed class ReplicaFlags
     public RootCommand Declare(string name, string description, params ReadOnlySpan<Option> own)
     {
         _id.Required = true;
-        var root = new RootCommand(description)
-        {
+        Option[] options =
+        [
             _id, _port, _raft, _hjoin, _join, _hrecov, _feed, _peers, _data, _inMemory, _restored, _logFolder,
-            _logBatch,
-        };
-        foreach (Option option in own)
+            _logBatch, .. own, _reads, _snapshot, _keep, _keepSeconds, _priority, _election, _heartbeat, _batchWait,
+            _advertise, _insecure, _http, _chaos, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet,
+            .. _tls.Options, _auth,
+        ];
+        var root = new RootCommand(description);
+        foreach (Option option in options)
             root.Add(option);
-        foreach (Option option in new Option[]
-            {
-                _reads, _snapshot, _keep, _keepSeconds, _priority, _election, _heartbeat, _batchWait, _advertise,
-                _insecure, _http, _chaos, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet,
-            })
-        {
-            root.Add(option);
-        }
-        foreach (Option option in _tls.Options)
-            root.Add(option);
-        root.Add(_auth);
         return root.WithExamples(
             new($"{name} -id node0 -hjoin :13000", "start a new cluster that others can join at port 13000"),
             new($"{name} -id node1 -port :11001 -raft :12001 -join :13000", "join it from the same machine"),

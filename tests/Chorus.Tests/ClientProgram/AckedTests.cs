@@ -29,7 +29,7 @@ public sealed class AckedTests : IDisposable
         Assert.Equal(0, result.WrongReads);
         Assert.InRange(run.Keys.Count, 8, 40);
         Verdict verdict = await VerifyAsync(cluster, run);
-        Assert.True(verdict.IsGood);
+        Assert.Equal((0, 0, 0), (verdict.Lost, verdict.Wrong, verdict.Unread));
         Assert.Equal(run.Keys.Count, verdict.Confirmed);
     }
 
@@ -50,7 +50,8 @@ public sealed class AckedTests : IDisposable
         Assert.Equal(0, result.WrongReads);
         Assert.Equal(run.Keys.Count, run.Keys.Select(key => key.Key).Distinct().Count());
         Verdict verdict = await VerifyAsync(cluster, run);
-        Assert.True(verdict.IsGood, string.Join('\n', verdict.Examples));
+        Assert.Empty(verdict.Examples);
+        Assert.Equal((0, 0, 0), (verdict.Lost, verdict.Wrong, verdict.Unread));
         Assert.Equal(unknown, applied ? verdict.UnknownApplied : verdict.UnknownNotApplied);
     }
 
@@ -65,7 +66,8 @@ public sealed class AckedTests : IDisposable
         (_, AckedRun run) = await LoadAsync(cluster, Plan with { ReadShare = 0 });
         AckedKey late = Assert.Single(run.Keys, key => key.Unknown > 0);
         cluster.Values[run.NameOf(late)] = run.ValueOf(late, late.Unknown);
-        Assert.True((await VerifyAsync(cluster, run)).IsGood);
+        Verdict verdict = await VerifyAsync(cluster, run);
+        Assert.Equal((0, 0, 0), (verdict.Lost, verdict.Wrong, verdict.Unread));
     }
 
     [Fact]
@@ -81,7 +83,6 @@ public sealed class AckedTests : IDisposable
         cluster.Values[run.NameOf(keys[4])] = run.ValueOf(keys[4] with { Caller = 17 }, 1);
         Verdict verdict = await VerifyAsync(cluster, run);
         Assert.Equal((3, 2, keys.Length - 5), (verdict.Lost, verdict.Wrong, verdict.Confirmed));
-        Assert.False(verdict.IsGood);
         Assert.Equal(5, verdict.Examples.Count);
     }
 
