@@ -6,7 +6,8 @@ from typing import Any
 
 import bar_panels
 from comparison import RATIOS, SETUPS, SHARED_CONNECTIONS, Load, Ratio, Setup
-from page import Page, spread
+from page import Page
+from runner import spread
 from store import Store
 
 SUMMARY_HEAD = ["comparison", "callers:", "ratio:", "peer", "target:"]

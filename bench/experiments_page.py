@@ -3,7 +3,8 @@ import os
 import statistics
 
 import plot
-from page import Page, spread
+from page import Page
+from runner import spread
 
 # As published: commands/s with the most clients, and one recovery.
 ORIGINAL = {"kvstore": 2500, "diskstorage": 280, "consensus": 3200, "routine": 46_000, "loggers": 14_000}

@@ -30,13 +30,22 @@ def machine_cpu():
     return (v[0] + v[1] + v[2] + v[5] + v[6]) / TICKS, v[7] / TICKS
 
 
-def peak_rss_mb(pid):
-    """Largest resident size since the last reset."""
+def memory_kib(pid, field):
+    """A figure of /proc/PID/status; 0 if the process has ended."""
     try:
         with open(f"/proc/{pid}/status") as f:
-            return next(int(line.split()[1]) // 1024 for line in f if line.startswith("VmHWM"))
-    except (OSError, StopIteration):
+            return next((int(line.split()[1]) for line in f if line.startswith(field)), 0)
+    except OSError:
         return 0
+
+
+def rss_mb(pid):
+    return memory_kib(pid, "VmRSS") // 1024
+
+
+def peak_rss_mb(pid):
+    """Largest resident size since the last reset."""
+    return memory_kib(pid, "VmHWM") // 1024
 
 
 class Cluster:
@@ -46,6 +55,12 @@ class Cluster:
         self.name, self.procs, self.dir = name, [], f"{B}/data/{name}"
         shutil.rmtree(self.dir, ignore_errors=True)
         os.makedirs(self.dir)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.stop()
 
     def sp(self, *cmd, **kw):
         log = open(f"{self.dir}/p{len(self.procs)}.log", "wb")
@@ -64,6 +79,9 @@ class Cluster:
                 p.kill()
                 p.wait()
         shutil.rmtree(self.dir, ignore_errors=True)
+
+    def cpu(self):
+        return sum(cpu(p.pid) for p in self.procs)
 
     def complaint(self):
         """The last line that a server wrote, which mostly says why."""

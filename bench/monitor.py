@@ -60,7 +60,7 @@ class Monitor:
         processes = {**self.processes, **clients()}
         network = sockets(set(processes.values()))
         return {
-            "processes": {name: (harness.cpu(pid), resident_mb(pid), *disk_of(pid), *network.get(pid, ({}, {})))
+            "processes": {name: (harness.cpu(pid), harness.rss_mb(pid), *disk_of(pid), *network.get(pid, ({}, {})))
                           for name, pid in processes.items()},
             "machine": (*harness.machine_cpu(), *disk_of_machine()),
             "interfaces": interfaces(),
@@ -138,14 +138,6 @@ def sockets(pids):
             value = re.search(rf"\b{name}:(\d+)", details)
             into[ends] = int(value[1]) if value else 0
     return found
-
-
-def resident_mb(pid):
-    try:
-        with open(f"/proc/{pid}/status") as f:
-            return next((int(line.split()[1]) // 1024 for line in f if line.startswith("VmRSS")), 0)
-    except OSError:
-        return 0
 
 
 def disk_of(pid):

@@ -1,9 +1,12 @@
-"""A page that is written twice from the same blocks: as Markdown with charts beside it, and as one HTML file with all inside."""
+"""A page of figures: Markdown with its charts and tables beside it, from which one HTML file with all inside is made."""
 import csv
 import html
 import os
 import re
-import statistics
+import textwrap
+from pathlib import Path
+
+from runner import parse_table, table
 
 STYLE = """
 body { font: 15px/1.5 system-ui, "Segoe UI", "DejaVu Sans", sans-serif; color: #1f2937; max-width: 1000px;
@@ -24,41 +27,26 @@ class Page:
     """Collects headings, paragraphs, tables and charts. In text, words between backquotes are code."""
 
     def __init__(self, title):
-        self.title, self.markdown, self.body, self.files = title, [f"# {title}", GENERATED], [f"<h1>{html.escape(title)}</h1>"], {}
+        self.markdown, self.files = [f"# {title}", GENERATED], {}
 
     def heading(self, text):
         self.markdown.append(f"## {text}")
-        self.body.append(f"<h2>{html.escape(text)}</h2>")
 
     def text(self, text):
         self.markdown.append(wrapped(text))
-        self.body.append(f"<p>{inline(text)}</p>")
 
     def code(self, text):
         self.markdown.append("\n".join("    " + line for line in text.splitlines()))
-        self.body.append(f"<pre>{html.escape(text)}</pre>")
 
     def table(self, head, rows, name=None, linked=False):
-        """Columns whose heading ends with a colon have numbers. name: also a CSV file of that name. linked: the Markdown only links to it."""
-        heads = [h.rstrip(":") for h in head]
-        numbers = [h.endswith(":") for h in head]
-        rows = [[str(cell) for cell in row] for row in rows]
-        rule = "|".join("--:" if n else "---" for n in numbers)
-        self.markdown.append(f"Figures: [{name}.csv]({name}.csv)" if linked else "\n".join(
-            ["| " + " | ".join(heads) + " |", f"|{rule}|"]
-            + ["| " + " | ".join(cell.replace("|", "\\|") for cell in row) + " |" for row in rows]))
-        classes = [' class="number"' if n else "" for n in numbers]
-        self.body.append(
-            "<table><tr>" + "".join(f"<th{c}>{html.escape(h)}</th>" for c, h in zip(classes, heads)) + "</tr>"
-            + "".join("<tr>" + "".join(f"<td{c}>{inline(cell)}</td>" for c, cell in zip(classes, row)) + "</tr>" for row in rows)
-            + "</table>")
+        """name: also a CSV file of that name. linked: the Markdown only links to it."""
+        self.markdown.append(f"Figures: [{name}.csv]({name}.csv)" if linked else table(head, rows))
         if name:
-            self.files[name + ".csv"] = (heads, rows)
+            self.files[name + ".csv"] = ([h.rstrip(":") for h in head], rows)
 
     def chart(self, name, description, svg):
         self.files[name + ".svg"] = svg
         self.markdown.append(f"![{description}]({name}.svg)")
-        self.body.append(svg)
 
     def tables(self, heading=None):
         """The tables as Markdown, for who reads along; heading: only those behind that heading."""
@@ -81,9 +69,39 @@ class Page:
                     f.write(content)
         with open(os.path.join(folder, "README.md"), "w") as f:
             f.write("\n\n".join(self.markdown) + "\n")
-        with open(os.path.join(folder, "index.html"), "w") as f:
-            f.write(f'<!doctype html>\n<html lang="en">\n<head>\n<meta charset="utf-8">\n<title>{html.escape(self.title)}</title>\n'
-                    f"<style>{STYLE}</style>\n</head>\n<body>\n" + "\n".join(self.body) + "\n</body>\n</html>\n")
+        write_html(folder)
+
+
+def write_html(folder):
+    """Makes index.html from the README.md of a page and the files that it names. Returns its path."""
+    def read(name):
+        return Path(folder, name).read_text(encoding="utf-8")
+
+    def element(block):
+        if found := re.fullmatch(r"(#+) (.*)", block):
+            return f"<h{len(found[1])}>{inline(found[2])}</h{len(found[1])}>"
+        if found := re.fullmatch(r"!\[.*\]\((.*)\)", block):
+            return read(found[1])
+        if found := re.fullmatch(r"Figures: \[.*\]\((.*)\)", block):
+            return html_table(list(csv.reader(read(found[1]).splitlines())))
+        if block.startswith("| "):
+            return html_table(parse_table(block))
+        if block.startswith("    "):
+            return f"<pre>{html.escape(textwrap.dedent(block))}</pre>"
+        return f"<p>{inline(block)}</p>"
+
+    blocks = [block for block in read("README.md").strip().split("\n\n") if block != GENERATED]
+    path = Path(folder, "index.html")
+    path.write_text(f'<!doctype html>\n<html lang="en">\n<head>\n<meta charset="utf-8">\n<title>{html.escape(blocks[0][2:])}</title>\n'
+                    f"<style>{STYLE}</style>\n</head>\n<body>\n" + "\n".join(map(element, blocks)) + "\n</body>\n</html>\n", encoding="utf-8")
+    return path
+
+
+def html_table(rows):
+    classes = [' class="number"' if all(re.fullmatch(r"[\d,.\[\]–—/ ]*", cell) for cell in cells) else "" for _, *cells in zip(*rows)]
+    return "<table>" + "".join(
+        "<tr>" + "".join(f"<{tag}{c}>{inline(cell)}</{tag}>" for c, cell in zip(classes, row)) + "</tr>"
+        for tag, row in zip(["th"] + ["td"] * len(rows), rows)) + "</table>"
 
 
 def inline(text):
@@ -93,32 +111,4 @@ def inline(text):
 
 
 def wrapped(text, columns=140):
-    lines, line = [], ""
-    for word in text.split():
-        if line and len(line) + 1 + len(word) > columns:
-            lines.append(line)
-            line = word
-        else:
-            line = f"{line} {word}".strip()
-    return "\n".join([*lines, line])
-
-
-def print_versions(rows, names):
-    """Prints a Markdown table. rows: (what, digits, values by version). With two versions, also the ratio within each repeat."""
-    names = list(names)
-    head = [*names, "ratio"] if len(names) == 2 else names
-    print("| | " + " | ".join(head) + " |\n|---|" + "--:|" * len(head))
-    for what, digits, values in rows:
-        cells = [spread(values[name], digits) for name in names]
-        if len(names) == 2:
-            cells.append(spread([new / old for new, old in zip(*(values[name] for name in names)) if old], 2))
-        print(f"| {what} | " + " | ".join(cells) + " |")
-
-
-def spread(values, digits=0, scale=1):
-    """Median [min–max]; only the median where there is one value, or all are alike."""
-    values = [v * scale for v in values]
-    if not values:
-        return "—"
-    low, middle, high = (f"{v:,.{digits}f}" for v in (min(values), statistics.median(values), max(values)))
-    return middle if low == high else f"{middle} [{low}–{high}]"
+    return textwrap.fill(" ".join(text.split()), columns, break_long_words=False, break_on_hyphens=False)

@@ -20,7 +20,7 @@ import harness
 from replicas import PORT, ROOT, Replicas, wait
 
 UNPACKED = Path(harness.B, "peers")
-LOADGEN = str(UNPACKED / "bin/loadgen")
+LOADGEN, NATS = str(UNPACKED / "bin/loadgen"), str(UNPACKED / "bin/nats-server")
 SERVERS = range(3)
 CLIENT_PORT, PEER_PORT, THIRD_PORT = PORT + 400, PORT + 410, PORT + 420  # of server 0; the others have the next ones
 TIMEOUT_S = 90
@@ -44,7 +44,7 @@ def prepare(part: str) -> None:
 def nats_server() -> str:
     """The path of nats-server, which is unpacked if needed."""
     prepare("nats")
-    return str(UNPACKED / "bin/nats-server")
+    return NATS
 
 
 def loopback(port: int) -> str:
@@ -265,9 +265,9 @@ class Nats(Peer):
 
     protocol = "nats"
 
-    def __init__(self, sync: bool = False) -> None:
+    def __init__(self, sync: bool = False, program: str = NATS, subjects: str = "bench.>") -> None:
         super().__init__()
-        self.sync = sync
+        self.sync, self.program, self.subjects = sync, program, subjects
 
     def command(self, number: int, data: Path) -> list[object]:
         settings = data.with_suffix(".conf")
@@ -278,7 +278,7 @@ class Nats(Peer):
             "cluster": {"name": "bench", "listen": loopback(PEER_PORT + number),
                         "routes": [f"nats-route://{loopback(PEER_PORT + n)}" for n in SERVERS]},
         }, indent=2))
-        return [UNPACKED / "bin/nats-server", "-c", settings]
+        return [self.program, "-c", settings]
 
     def stream_request(self, number: int, verb: str, body: str = "", timeout_s: float = 3) -> Any:
         with connect(CLIENT_PORT + number, timeout_s) as connection, connection.makefile("rb") as lines:
@@ -288,7 +288,7 @@ class Nats(Peer):
 
     def leads(self, number: int) -> bool:
         # Creating the stream is idempotent. There is no response until JetStream has a leader of its own.
-        stream = json.dumps({"name": "bench", "subjects": ["bench.>"], "storage": "file", "num_replicas": len(SERVERS)})
+        stream = json.dumps({"name": "bench", "subjects": [self.subjects], "storage": "file", "num_replicas": len(SERVERS)})
         return bool(self.stream_request(number, "CREATE", stream, timeout_s=0.5)["cluster"]["leader"] == f"n{number}")
 
     def stored(self) -> int:

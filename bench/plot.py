@@ -53,7 +53,7 @@ def short(value):
 
 
 class Canvas:
-    """What all charts have: titles, a legend, a y axis with its grid, dashed marks."""
+    """What all charts have: titles, a legend, a y axis with its grid."""
 
     def __init__(self, title, subtitle, y):
         self.out, self.y, self.legend_end = [], y, LEFT
@@ -84,18 +84,8 @@ class Canvas:
         self.text(self.legend_end + 22, 73, name)
         self.legend_end += 22 + width(name) + 24
 
-    def finish(self, x_name, y_name, marks=(), x=None):
+    def finish(self, x_name, y_name):
         """The SVG."""
-        dashed = f"stroke='{GREY}' stroke-dasharray='5 4'"
-        for axis, value, words in marks:
-            if axis == "x":
-                at = x.place(value)
-                left = at < (LEFT + RIGHT) / 2
-                self.line(at, TOP, at, BOTTOM, dashed)
-                self.text(at + (6 if left else -6), TOP + 14, words, f"fill='{GREY}' text-anchor='{'start' if left else 'end'}'")
-            else:
-                self.line(LEFT, self.y.place(value), RIGHT, self.y.place(value), dashed)
-                self.text(RIGHT, self.y.place(value) - 6, words, f"fill='{GREY}' text-anchor='end'")
         self.line(LEFT, BOTTOM, RIGHT, BOTTOM, f"stroke='{GREY}'")
         self.line(LEFT, TOP, LEFT, BOTTOM, f"stroke='{GREY}'")
         self.text((LEFT + RIGHT) / 2, HEIGHT - 16, x_name, "text-anchor='middle'")
@@ -112,14 +102,14 @@ def repeats(value):
     return value if isinstance(value, list) else [value]
 
 
-def chart(title, subtitle, x_name, y_name, lines, marks=(), log_x=False, log_y=False):
-    """lines: (name, [(x, y, label), ...]), drawn in the order of the points. marks: ("x" or "y", value, text).
+def chart(title, subtitle, x_name, y_name, lines, log_x=False, log_y=False):
+    """lines: (name, [(x, y, label), ...]), drawn in the order of the points.
 
     A coordinate that is a list is drawn at its median, with an error bar from its minimum to its maximum.
     """
     points = [point for _, series in lines for point in series]
-    x = Axis([v for p in points for v in repeats(p[0])] + [value for axis, value, _ in marks if axis == "x"], LEFT, RIGHT, log_x)
-    y = Axis([v for p in points for v in repeats(p[1])] + [value for axis, value, _ in marks if axis == "y"], BOTTOM, TOP, log_y)
+    x = Axis([v for p in points for v in repeats(p[0])], LEFT, RIGHT, log_x)
+    y = Axis([v for p in points for v in repeats(p[1])], BOTTOM, TOP, log_y)
     canvas = Canvas(title, subtitle, y)
     for tick in x.ticks:
         canvas.line(x.place(tick), TOP, x.place(tick), BOTTOM, "stroke='#f3f4f6'")
@@ -140,7 +130,7 @@ def chart(title, subtitle, x_name, y_name, lines, marks=(), log_x=False, log_y=F
             if len(point) > 2 and point[2]:
                 canvas.text(a, y.place(max(ys)) - (9 if len(ys) == 1 else 6), point[2], f"text-anchor='middle' font-size='11' fill='{color}'")
         canvas.legend(name, color)
-    return canvas.finish(x_name, y_name, marks, x)
+    return canvas.finish(x_name, y_name)
 
 
 def bars(title, subtitle, x_name, y_name, series):

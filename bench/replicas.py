@@ -3,20 +3,20 @@ import json
 import os
 import signal
 import subprocess
+import sys
 import time
-from contextlib import contextmanager
+import urllib.request
+from contextlib import contextmanager, suppress
+from pathlib import Path
 
 import harness
 import zmtp
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BIN = os.environ.get("CHORUS_BIN") or os.path.join(ROOT, "bin")
-PORT = int(os.environ.get("CHORUS_BENCH_PORT") or 21000)
-PORTS_PER_CLUSTER, VOTERS_MAX, OBSERVERS = 32, 7, 300
-
-
-def program(name):
-    return os.path.join(BIN, name)
+PORT = int(os.environ.get("CHORUS_BENCH_PORT") or os.environ.get("BENCH_PORT") or 21000) + int(os.environ.get("PORT_SHIFT") or 0)
+PORTS_PER_CLUSTER, VOTERS_MAX, OBSERVERS, DOORS = 32, 7, 300, 500
+HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def build():
@@ -25,17 +25,12 @@ def build():
         subprocess.run([os.path.join(ROOT, "scripts", "build")], check=True, stdout=subprocess.DEVNULL, timeout=1800)
 
 
-def versions(old):
-    """The folders of programs to measure, by name: this version, and the one that --old names."""
-    if old and not os.path.exists(os.path.join(old, "Kvstore")):
-        raise SystemExit(f"--old: {old} has no Kvstore; name the bin folder of another build")
-    return {"this version": BIN, **({"old version": os.path.abspath(old)} if old else {})}
-
-
-def in_turn(names, repeat):
-    """The order of a repeat: each begins with another name, so that drift favours none."""
-    names = list(names)
-    return names[repeat % len(names):] + names[:repeat % len(names)]
+def build_project(name, builds=True):
+    """Builds a .NET project of bench/, and returns the command that runs it."""
+    folder = os.path.join(ROOT, "bench", name)
+    if builds:
+        subprocess.run(["dotnet", "build", folder, "-c", "Release", "-v", "quiet", "--nologo"], check=True, stdout=sys.stderr)
+    return ["dotnet", f"{folder}/bin/Release/net10.0/{name}Bench.dll"]
 
 
 class Late(Exception):
@@ -68,21 +63,16 @@ class Replicas(harness.Cluster):
     """Voters, and what follows them. Clusters with different numbers can run side by side."""
 
     def __init__(self, name, voters=3, kind="Kvstore", number=0, programs=BIN):
-        super().__init__(name)
-        self.voters, self.kind, self.programs = voters, kind, programs
         self.base = PORT + PORTS_PER_CLUSTER * number
+        super().__init__(f"{name}-{self.base}")
+        self.voters, self.kind, self.programs = voters, kind, programs
+        self.env = None  # of the replicas, if it is not ours
         self.addresses = [f"127.0.0.1:{self.base + i}" for i in range(voters)]
         self.join = f"127.0.0.1:{self.base + VOTERS_MAX}"
         self.raft, self.transfer, self.feed = (self.base + VOTERS_MAX + 1 + i * VOTERS_MAX for i in range(3))
         self.names = {}  # of the processes: name to process
         self.leader_address = self.addresses[0]
         self.keyring = []  # flags that every program needs after use_keys()
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.stop()
 
     def program(self, name):
         return os.path.join(self.programs, name)
@@ -95,17 +85,45 @@ class Replicas(harness.Cluster):
             subprocess.run([self.program("Client"), "keys", "new", *names, *self.keyring],
                            check=True, stdout=subprocess.DEVNULL, timeout=60)
 
-    def start(self, *flags, own=lambda i: ()):
-        """flags: of every replica. own: further ones of replica i."""
-        for i, address in enumerate(self.addresses):
-            self.names[f"node{i}"] = self.sp(
-                self.program(self.kind), "-id", f"node{i}", "-port", address, "-raft", f":{self.raft + i}",
-                "-hrecov", f":{self.transfer + i}", "-feed", f":{self.feed + i}", "-data", f"{self.dir}/node{i}",
-                "-join" if i else "-hjoin", self.join, "-quiet", *self.keyring, *flags, *own(i))
+    def start(self, *flags, doors=()):
+        """flags: of every replica. doors: flags such as -http, for which each gets a port."""
+        for i in range(self.voters):
+            self.add(i, *flags, *(word for flag in doors for word in (flag, f":{self.door(flag, i)}")))
             if i == 0:
                 wait(self.answers, f"the first replica does not answer: {self.complaint()}", 120)
         wait(self.has_leader, f"{self.voters} replicas did not choose a leader: {self.complaint()}", 120)
         return self
+
+    def add(self, i, *flags, nice=0):
+        """Starts replica i without waiting for it."""
+        port = self.addresses[i] if i < self.voters else f"127.0.0.1:{self.base + i}"
+        self.names[f"node{i}"] = self.sp(
+            *(["nice", "-n", nice] if nice else []), self.program(self.kind), "-id", f"node{i}", "-port", port, *self.identity(i),
+            "-join" if i else "-hjoin", self.join, "-quiet", *self.keyring, *flags, env=self.env)
+
+    def identity(self, i):
+        return ["-raft", f":{self.raft + i}", "-hrecov", f":{self.transfer + i}", "-feed", f":{self.feed + i}", "-data", f"{self.dir}/node{i}"]
+
+    def door(self, flag, i=0):
+        return self.base + DOORS + VOTERS_MAX * ["-http", "-memcached"].index(flag) + i
+
+    def get(self, path, i=0):
+        """The body of a response of replica i by HTTP. Any status but 200 is an OSError."""
+        with HTTP.open(f"http://127.0.0.1:{self.door('-http', i)}{path}", timeout=5) as response:
+            return response.read().decode()
+
+    def wait_until_ready(self):
+        """Until the first replica, which has the door -http, serves."""
+        def is_ready():
+            self.check_alive()
+            with suppress(OSError):
+                return self.get("/readyz") is not None
+        wait(lambda: is_ready() and self.has_leader(), "the replica does not become ready", 120, 0.05)
+
+    def log(self, i):
+        """The lines that replica i has logged."""
+        return [line for path in sorted(Path(self.dir, f"node{i}", "log").glob("*"))
+                for line in path.read_text(errors="replace").splitlines()]
 
     def kill(self, i):
         self.procs[i].kill()
@@ -115,13 +133,26 @@ class Replicas(harness.Cluster):
         """Starts a replica that has ended, with the same command."""
         with open(f"{self.dir}/p{i}.log", "ab") as log:
             self.procs[i] = self.names[f"node{i}"] = subprocess.Popen(
-                self.procs[i].args, stdout=log, stderr=log, stdin=subprocess.DEVNULL, cwd=self.dir)
+                self.procs[i].args, stdout=log, stderr=log, stdin=subprocess.DEVNULL, cwd=self.dir, env=self.env)
+
+    def time_restart(self, i):
+        """Kills a follower and starts it. Returns the seconds until it has applied all that was committed."""
+        commit = self.status()["commit"]
+        self.kill(i)
+        begin = time.monotonic()
+        self.restart(i)
+        wait(lambda: self.applied(i) >= commit, "the replica does not catch up", 300, 0.01)
+        return time.monotonic() - begin
 
     def settle(self):
         """Waits until every replica has applied what is committed. Returns the number of the leader."""
         wait(self.has_leader, "no leader")
         commit = self.status()["commit"]
         wait(lambda: all(self.applied(i) >= commit for i in range(self.voters)), "a replica does not catch up")
+        return self.leading()
+
+    def leading(self):
+        """The number of the replica that led when has_leader last held."""
         return self.addresses.index(self.leader_address)
 
     def applied(self, i):
@@ -170,32 +201,58 @@ class Replicas(harness.Cluster):
             return -1
         return sum(m["kind"] == "observer" and m["active"] and m["lag"] == 0 for m in node["members"])
 
-    def rss_mb(self):
-        return sum(harness.peak_rss_mb(p.pid) for p in self.procs)
+    def command(self, *words):
+        """A command of Client for this cluster."""
+        return [self.program("Client"), *map(str, words), "-servers", ",".join(self.addresses), *self.keyring]
+
+    def run(self, *words, text="", limit=900):
+        """Runs a command of Client with a text as its input, and returns its output."""
+        done = subprocess.run(self.command(*words), cwd=self.dir, input=text, capture_output=True, text=True, timeout=limit)
+        if done.returncode != 0:
+            raise RuntimeError(f"Client {words[0]} ended with exit code {done.returncode}: {done.stderr.strip()[-300:]}")
+        return done.stdout
+
+    @contextmanager
+    def loading(self, *flags):
+        """Runs `Client load` during the body. Yields the folder that has its report afterwards."""
+        folder = f"{self.dir}/load{time.monotonic_ns()}"
+        with subprocess.Popen(self.command("load", "-time", 3600, "-out", folder, *flags), cwd=self.dir,
+                              stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as load:
+            try:
+                yield folder
+            finally:
+                load.terminate()
 
     def load(self, folder, seconds, *flags, warm=1.0, limit=60):
         """One run of `Client load`: writes its report to a folder and returns the results, rates and latencies."""
-        self.client(folder, "-time", f"{seconds:g}", "-warm", f"{warm:g}", *flags, limit=seconds + warm + limit)
+        self.run("load", "-out", os.path.abspath(folder), "-time", f"{seconds:g}", "-warm", f"{warm:g}", *flags, limit=seconds + warm + limit)
         return results(folder)
 
-    def bench_command(self):
+    def bench_command(self, keys=10_000):
         """`Client bench` for this cluster, without the flags of the load."""
-        return [self.program("Client"), "bench", "-addrs", ",".join(self.addresses), "-keys", "10000", *self.keyring]
+        return [self.program("Client"), "bench", "-addrs", ",".join(self.addresses), "-keys", str(keys), *self.keyring]
 
-    def measure_writes(self, callers, size, seconds, warm):
-        """Writes with `Client bench`. Returns the fields of harness.measure."""
-        return harness.measure(self, self.bench_command(), callers, size, seconds, warm)
+    def measure(self, callers, size, seconds, warm, *flags, mode="put", keys=10_000, **more):
+        """Writes or reads with `Client bench`. Returns the fields of harness.measure."""
+        return harness.measure(self, [*self.bench_command(keys), *flags], callers, size, seconds, warm, mode, **more)
 
     def fill(self, commands, *flags, limit=900):
         """Writes a number of commands as fast as it goes."""
-        self.client(f"{self.dir}/fill", "-time", "0", "-req", str(commands), "-clients", "256", "-conns", "4", *flags, limit=limit)
+        self.run("load", "-out", f"{self.dir}/fill", "-time", 0, "-req", commands, "-clients", 256, "-conns", 4, *flags, limit=limit)
 
-    def client(self, folder, *flags, limit):
+    def fill_records(self, commands, record_bytes, keys):
+        """The same, with records of an exact size."""
+        overhead = 48 + 24 + 2 + 12 + 3  # header, session, and the fields of a set with a key of ten bytes
+        self.fill(commands, "-key", keys, "-prefix", "key", "-digits", 7, "-size", record_bytes - overhead)
+
+    def recover(self, sources, *flags):
+        """Runs Recovery from some transfer addresses, and returns its report."""
         done = subprocess.run(
-            [self.program("Client"), "load", "-servers", ",".join(self.addresses), "-out", os.path.abspath(folder), *flags],
-            cwd=self.dir, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, timeout=limit)
+            [self.program("Recovery"), "-recov", ",".join(sources), "-servers", ",".join(self.addresses), "-o", "json", "-quiet", *flags],
+            stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=600, cwd=self.dir)
         if done.returncode != 0:
-            raise RuntimeError(f"Client load ended with exit code {done.returncode}: {done.stderr.strip()[-300:]}")
+            raise RuntimeError(f"Recovery ended with exit code {done.returncode}: {(done.stderr or done.stdout).strip()[-300:]}")
+        return json.loads(done.stdout)
 
 
 def observe_all(clusters):
@@ -239,4 +296,4 @@ def results(folder):
         raise RuntimeError("no operation succeeded: " + str(found.get("last_error")))
     times = found["service_us"]
     return {"ops_s": found["ops_s"], "p50_us": times["p50"], "p90_us": times["p90"], "p99_us": times["p99"],
-            "operations": found["operations"], "errors": found["errors"]}
+            "max_us": times["max"], "operations": found["operations"], "errors": found["errors"]}
