@@ -1,7 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Examples.ChatRoom;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
 
 namespace Chorus.ExampleTests;
 
@@ -11,7 +10,7 @@ public sealed class ChatRoomTests
     public async Task Everybody_hears_every_line_once_and_in_the_same_order()
     {
         using var folder = new TemporaryDirectory();
-        using var cluster = new RunningCluster(folder.Path);
+        using var cluster = new RunningReplica("a", folder.Path);
         await using var rooms = new Rooms(cluster.ClientAddress);
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(30));
         Task<Line[]> first = HearAsync(rooms, 0, 3, deadline.Token);

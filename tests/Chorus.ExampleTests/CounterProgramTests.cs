@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Net.Sockets;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
 
 namespace Chorus.ExampleTests;
 
@@ -12,9 +11,9 @@ public sealed class CounterProgramTests : IDisposable
     private const int Nodes = 3;
 
     private readonly TemporaryDirectory _folder = new();
-    private readonly int[] _peers = RunningCluster.FreePorts(Nodes);
-    private readonly int[] _clients = RunningCluster.FreePorts(Nodes);
-    private readonly int[] _web = RunningCluster.FreePorts(Nodes);
+    private readonly int[] _peers = FreePorts.Take(Nodes);
+    private readonly int[] _clients = FreePorts.Take(Nodes);
+    private readonly int[] _web = FreePorts.Take(Nodes);
     private readonly List<Process> _running = [];
     private readonly HttpClient _http = new() { Timeout = TimeSpan.FromSeconds(10) };
 

@@ -5,7 +5,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Feed;
 using Chorus.Tests;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
 using Microsoft.Data.Sqlite;
 
 namespace Chorus.ExampleTests;
@@ -14,14 +13,14 @@ namespace Chorus.ExampleTests;
 public sealed class FollowingTests : IDisposable
 {
     private readonly TemporaryDirectory _folder = new();
-    private readonly RunningCluster _cluster;
+    private readonly RunningReplica _cluster;
     private readonly KvClient _kv;
     private readonly KeyChangeLog _log;
 
     public FollowingTests()
     {
-        _cluster = new RunningCluster(Path.Combine(_folder.Path, "a"));
-        _kv = new KvClient(_cluster.Client);
+        _cluster = new RunningReplica("a", Path.Combine(_folder.Path, "a"));
+        _kv = new KvClient(_cluster.Caller);
         _log = new KeyChangeLog(_cluster.ClientAddress);
     }
 
@@ -47,7 +46,7 @@ public sealed class FollowingTests : IDisposable
     [Fact]
     public async Task The_cache_holds_a_write_once_it_was_waited_for()
     {
-        var store = new KeyValueStore(_cluster.Client);
+        var store = new KeyValueStore(_cluster.Caller);
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         ulong written = await store.SetAsync("greeting", "hello");
         using var cache = new FollowingCache(new KeyValueWatcher(_cluster.ClientAddress), store);
@@ -65,7 +64,7 @@ public sealed class FollowingTests : IDisposable
     {
         var changes = Channel.CreateUnbounded<KeyValueChange<string>>();
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(60));
-        var store = new KeyValueStore(_cluster.Client);
+        var store = new KeyValueStore(_cluster.Caller);
         await store.SetAsync("other", "x");
         using var cache = new FollowingCache(new ShardedWatcher(changes.Reader), store);
         await cache.StartAsync(default);

@@ -1,16 +1,46 @@
+using System.Diagnostics;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+
 namespace Chorus.Tests;
 
 internal static class Waiting
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+    internal static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
+    /// <summary>Tests a cheap condition every millisecond, so that it may also drive what it waits for.</summary>
     internal static void Until(Func<bool> condition, string what) =>
         Assert.True(SpinWait.SpinUntil(condition, Patience), $"waited in vain for: {what}");
 
-    internal static async Task UntilAsync(Func<Task<bool>> condition, string what)
+    /// <summary>For a condition that asks a server.</summary>
+    internal static void Poll(Func<bool> condition, string what)
     {
-        using var patience = new CancellationTokenSource(Patience);
-        while (!await condition())
-            Assert.False(patience.IsCancellationRequested, $"waited in vain for: {what}");
+        for (var waited = Stopwatch.StartNew(); !condition(); Thread.Sleep(PauseMs(waited)))
+            Assert.True(waited.Elapsed < Patience, $"waited in vain for: {what}");
     }
+
+    internal static Task UntilAsync(Func<Task<bool>> condition, string what) => UntilAsync(condition, () => what);
+
+    /// <summary>Waits until the status of the replica at an address is as it should be, and returns it.</summary>
+    internal static async Task<Status> UntilStatusAsync(
+        this ChorusClient client, string address, Func<Status, bool> condition, string what)
+    {
+        Status? status = null;
+        await UntilAsync(
+            async () => (status = await client.StatusAsync(address)) is not null && condition(status),
+            () => $"{what}: {status}");
+        return status!;
+    }
+
+    private static async Task UntilAsync(Func<Task<bool>> condition, Func<string> what)
+    {
+        for (var waited = Stopwatch.StartNew(); !await condition(); await Task.Delay(PauseMs(waited)))
+        {
+            if (waited.Elapsed > Patience)
+                Assert.Fail($"waited in vain for: {what()}");
+        }
+    }
+
+    // Polls take the processor from the servers that they wait for, so they get rarer as the wait goes on.
+    private static int PauseMs(Stopwatch waited) => (int)Math.Clamp(waited.ElapsedMilliseconds / 8, 1, 25);
 }

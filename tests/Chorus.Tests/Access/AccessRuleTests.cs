@@ -9,7 +9,6 @@ using Chorus.Tests.Hosting;
 using Chorus.Tests.Keys;
 using Chorus.Tests.Log;
 using Chorus.Tests.Recovery;
-using Chorus.Tests.Web;
 using Chorus.Web;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Http;

@@ -10,7 +10,6 @@ using Chorus.Common.Transfer;
 using Chorus.Doors;
 using Chorus.Kvstore;
 using Chorus.Tests.Doors;
-using Chorus.Tests.LoggerProgram;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -260,7 +259,7 @@ public sealed class AccessTableTests(GuardedServer server)
     // Opens Kvstore's HTTP port without a replica, and finds the application among the objects that it owns.
     private static string[] Routes()
     {
-        int[] ports = RunningCluster.FreePorts(2);
+        int[] ports = FreePorts.Take(2);
         KvstoreOptions options = null!;
         KvstoreCommand.Create((read, _) =>
         {

@@ -6,8 +6,6 @@ using Chorus.Common.Transfer;
 using Chorus.Tests.Doors;
 using Chorus.Tests.Keys;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
-using Chorus.Tests.Recovery;
 using Google.Protobuf;
 
 namespace Chorus.Tests.Access;
@@ -21,7 +19,7 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
     public const string Collection = "access";
 
     private readonly TemporaryDirectory _folder = new();
-    private readonly int[] _ports = RunningCluster.FreePorts(2);
+    private readonly int[] _ports = FreePorts.Take(2);
     private readonly List<User> _users = [];
     private readonly HttpClient _http;
 

@@ -76,7 +76,7 @@ public sealed class GuardedServerTests(GuardedServer server)
             "remove_member { \"id\": \"gone\" }",
         ];
         foreach (string expected in lines)
-            Waiting.Until(() => server.Log.Contains(expected, StringComparison.Ordinal), expected);
+            Waiting.Poll(() => server.Log.Contains(expected, StringComparison.Ordinal), expected);
         Assert.DoesNotMatch("chorus_[A-Za-z0-9_-]{43}|private-name", server.Log);
     }
 
@@ -89,7 +89,7 @@ public sealed class GuardedServerTests(GuardedServer server)
         using var context = new ZmqContext(other.Open("client"));
         using var socket = new DealerSocket(context);
         socket.Connect(Endpoint.Parse(server.Process.Join));
-        Waiting.Until(() => server.Process.HasWarnedOf("refused 127.0.0.1: the ZeroMQ handshake"), "the log line");
+        Waiting.Poll(() => server.Process.HasWarnedOf("refused 127.0.0.1: the ZeroMQ handshake"), "the log line");
     }
 
     [Fact]
@@ -116,7 +116,7 @@ public sealed class GuardedServerTests(GuardedServer server)
         ];
         foreach (Func<User, Task<string>> view in views)
         {
-            Waiting.Until(() => view(server["limited-reader"]).Result.Contains("shown-topic"), "the topic is shown");
+            Waiting.Poll(() => view(server["limited-reader"]).Result.Contains("shown-topic"), "the topic is shown");
             Assert.DoesNotContain("hidden-topic", await view(server["limited-reader"]));
             Assert.Contains("hidden-topic", await view(server["monitor"]));
         }
@@ -145,7 +145,7 @@ public sealed class GuardedServerTests(GuardedServer server)
         Guid cluster = server.Store.Client.ClusterId!.Value;
         using KeyWatch watch =
             KeyWatch.AtClientPorts(cluster, [server.Process.Client], "own/t"u8, server.Keys.Open(user.Name));
-        Waiting.Until(() => !watch.TryReceive(TimeSpan.FromMilliseconds(20), out _) && watch.IsHeard, "a heartbeat");
+        Waiting.Poll(() => !watch.TryReceive(TimeSpan.FromMilliseconds(20), out _) && watch.IsHeard, "a heartbeat");
         ZmqSocket raw = user.Connect(server.Process.Client).Socket;
         byte[] request = new Requests { Requests_ = { new Request { Watch = ByteString.CopyFromUtf8("own/t") } } }
             .ToByteArray();
@@ -212,7 +212,7 @@ public sealed class GuardedServerTests(GuardedServer server)
 
         foreach (SocketMonitor events in connections)
         {
-            Waiting.Until(
+            Waiting.Poll(
                 () => events.TryReceive(out SocketEvent happened) && happened.Kind == SocketEventKind.Disconnected,
                 "a ZeroMQ connection to end");
         }

@@ -11,7 +11,6 @@ using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Chorus.Tests.Log;
-using Chorus.Tests.Recovery;
 using Member = Chorus.Raft.Member;
 
 namespace Chorus.Tests.Backup;
@@ -21,7 +20,7 @@ public sealed class BackupTests : IDisposable
 {
     private static readonly SnapshotOptions Often = new() { EveryBytes = 300_000, KeepBytes = 0, KeepMicros = 0 };
     private static readonly byte[] Value = [.. Enumerable.Repeat((byte)'v', 20_000)];
-    private static readonly HostEndpoint[] Endpoints = RunningReplica.FreeEndpoints(5);
+    private static readonly HostEndpoint[] Endpoints = FreePorts.Endpoints(5);
     private static readonly Member Founder = new(
         new NodeId("new0"), 0, MemberKind.Voter, Endpoints[1].ToString(), Endpoints[0].ToString(),
         TransferAddress: Endpoints[2].ToString(), FeedAddress: Endpoints[3].ToString());
@@ -50,11 +49,11 @@ public sealed class BackupTests : IDisposable
         Guid cluster = RestoredDirectory.Create(Folder("new0"), Founder, second.State);
         Assert.NotEqual(second.ClusterId, cluster);
         using RunningReplica restored = Start("new0", onDisk, endpoints: Endpoints);
-        Status status = await UntilAsync(restored, status => status.Role == "leader", "it leads");
+        Status status = await restored.UntilAsync(status => status.Role == "leader", "it leads");
         Assert.Equal(cluster, new Guid(status.ClusterId.Span));
         Assert.Equal(second.Digest, status.Digest);
         using RunningReplica other = Start("new1", onDisk, restored);
-        await UntilAsync(other, status => status.Digest == second.Digest, "another one joins and has the state");
+        await other.UntilAsync(status => status.Digest == second.Digest, "another one joins and has the state");
         await WriteAsync(restored, 40, 41);
     }
 
@@ -80,7 +79,7 @@ public sealed class BackupTests : IDisposable
     public async Task Sessions_go_into_the_backup_and_into_the_new_cluster()
     {
         using RunningReplica a = Start("a", onDisk: false);
-        await using var client = new ChorusClient(new ChorusClientOptions { Servers = [a.Client.ToString()] });
+        await using var client = new ChorusClient(new ChorusClientOptions { Servers = [a.ClientAddress] });
         Assert.True((await new KvClient(client).IncrementAsync(Key(0), 1)).IsSuccess);
         ReplayedState state = BackUp(a).State;
         Assert.Equal(1, state.Sessions.Count);
@@ -242,7 +241,7 @@ public sealed class BackupTests : IDisposable
 
     /// <summary>Waits until a replica leads.</summary>
     internal static void WaitForLeader(RunningReplica replica) =>
-        UntilAsync(replica, status => status.Role == "leader", "it leads").GetAwaiter().GetResult();
+        replica.UntilAsync(status => status.Role == "leader", "it leads").GetAwaiter().GetResult();
 
     private static void FlipLastByte(string path)
     {
@@ -286,7 +285,7 @@ public sealed class BackupTests : IDisposable
         var store = new KvClient(client);
         Status? status;
         long deadline = Environment.TickCount64 + 60_000;
-        for (int i = 0; (status = await StatusOf(client, replica))?.Counters["chorus_log_cuts_total"] is not { } count
+        for (int i = 0; (status = await replica.StatusAsync())?.Counters["chorus_log_cuts_total"] is not { } count
             || count < (ulong)cuts; i++)
         {
             Assert.True(Environment.TickCount64 < deadline, $"{status}");
@@ -294,23 +293,8 @@ public sealed class BackupTests : IDisposable
         }
     }
 
-    private static async Task<Status> UntilAsync(RunningReplica replica, Func<Status, bool> condition, string what)
-    {
-        await using ChorusClient client = ClientOf(replica);
-        long end = Environment.TickCount64 + 30_000;
-        while (true)
-        {
-            if (await StatusOf(client, replica) is { } status && condition(status))
-                return status;
-            Assert.True(Environment.TickCount64 < end, $"waited thirty seconds for: {what}");
-        }
-    }
-
     private static byte[] Key(int i) => Encoding.ASCII.GetBytes(i.ToString(CultureInfo.InvariantCulture));
 
     private static ChorusClient ClientOf(RunningReplica replica) =>
-        new(new ChorusClientOptions { Servers = [replica.Client.ToString()], UseSession = false });
-
-    private static Task<Status?> StatusOf(ChorusClient client, RunningReplica replica) =>
-        client.StatusAsync(replica.Client.ToString());
+        new(new ChorusClientOptions { Servers = [replica.ClientAddress], UseSession = false });
 }

@@ -2,7 +2,6 @@ using System.Text.Json.Nodes;
 using Chorus.Client.Commands;
 using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Log;
-using Chorus.Tests.Recovery;
 
 namespace Chorus.Tests.Chaos;
 
@@ -50,12 +49,12 @@ public sealed class ChaosCommandTests : IDisposable
     {
         using RunningReplica a = Start("a", null, chaos: false);
         Await(() => Leader(a) == "a");
-        Assert.Equal(1, _program.Run("chaos", "heal", "-servers", a.Client.ToString()));
+        Assert.Equal(1, _program.Run("chaos", "heal", "-servers", a.ClientAddress));
         Assert.Contains("Start every replica with -chaos", _program.Error, StringComparison.Ordinal);
     }
 
     private RunningReplica Start(string id, RunningReplica? join, bool chaos = true) =>
-        new(id, Path.Combine(_folder.Path, id), join, chaos: chaos);
+        new(id, Path.Combine(_folder.Path, id), join, change: options => options with { Chaos = chaos });
 
     private string? Leader(RunningReplica replica) => (string?)Status(replica)?["leader"];
 
@@ -63,10 +62,9 @@ public sealed class ChaosCommandTests : IDisposable
         Status(replica)?["members"]!.AsArray().Count(member => (string?)member!["kind"] == "voter") ?? 0;
 
     private JsonNode? Status(RunningReplica replica) =>
-        _program.Run("status", "-only", "-servers", replica.Client.ToString(), "-timeout", "0.5", "-o", "json") == 0
+        _program.Run("status", "-only", "-servers", replica.ClientAddress, "-timeout", "0.5", "-o", "json") == 0
             ? JsonNode.Parse(_program.Out)!["nodes"]![0]
             : null;
 
-    private static void Await(Func<bool> condition) =>
-        Assert.True(SpinWait.SpinUntil(condition, TimeSpan.FromSeconds(40)), "it takes too long");
+    private static void Await(Func<bool> condition) => Waiting.Poll(condition, "the cluster to follow the fault");
 }

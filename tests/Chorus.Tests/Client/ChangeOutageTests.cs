@@ -5,7 +5,6 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 using Chorus.Tests.Log;
-using Chorus.Tests.Recovery;
 
 namespace Chorus.Tests.Client;
 
@@ -27,7 +26,7 @@ public sealed class ChangeOutageTests : IDisposable
     [Fact]
     public async Task A_wrong_address_is_reported_by_every_kind_of_reader()
     {
-        string address = RunningReplica.FreeEndpoints(1)[0].ToString();
+        string address = FreePorts.Endpoints(1)[0].ToString();
         using var subscription = new LogSubscription(Options(new FollowSource("a", address, address, false)), _ => { });
         using var watch = new KeyWatch(Guid.NewGuid(), [address], default) { UnavailableAfter = Soon };
         var log = new KeyChangeLog(address) { UnavailableAfter = Soon };
@@ -43,7 +42,7 @@ public sealed class ChangeOutageTests : IDisposable
     {
         var old = new RunningReplica("a", Folder("old"));
         await using IAsyncEnumerator<KeyChange> changes =
-            new KeyChangeLog(old.Client.ToString()).ReadAsync(null, _stop.Token).GetAsyncEnumerator();
+            new KeyChangeLog(old.ClientAddress).ReadAsync(null, _stop.Token).GetAsyncEnumerator();
         using (old)
         {
             await SetAsync(old, "before");
@@ -66,11 +65,11 @@ public sealed class ChangeOutageTests : IDisposable
     public async Task A_replica_that_is_cut_off_from_the_majority_does_not_pass_for_a_quiet_log()
     {
         using var first = new RunningReplica("a", Folder("a"));
-        await using var kv = new KvClient(first.Client.ToString());
+        await using var kv = new KvClient(first.ClientAddress);
         using (new RunningReplica("b", Folder("b"), join: first))
         {
             await Waiting.UntilAsync(
-                async () => (await kv.Client.StatusAsync(first.Client.ToString()))?.Members
+                async () => (await kv.Client.StatusAsync(first.ClientAddress))?.Members
                     .Count(member => member.Member.Kind == Common.Protocol.Member.Types.Kind.Voter) == 2,
                 "both vote");
         }
@@ -84,14 +83,14 @@ public sealed class ChangeOutageTests : IDisposable
     {
         using var replica = new RunningReplica("a", Folder("a"));
         ulong from = await SetAsync(replica, "key") + 20;
-        var log = new KeyChangeLog(replica.Client.ToString())
+        var log = new KeyChangeLog(replica.ClientAddress)
         {
             UnavailableAfter = Soon,
             Unavailable = _outages.Enqueue,
         };
         Task<KeyChange> first = log.ReadFromAsync(from, _stop.Token).FirstAsync().AsTask();
         Waiting.Until(() => !_outages.IsEmpty, "it is reported");
-        await using var kv = new KvClient(replica.Client.ToString());
+        await using var kv = new KvClient(replica.ClientAddress);
         while ((await kv.SetAsync("key", "value")).Index < from)
             _stop.Token.ThrowIfCancellationRequested();
         Assert.True((await first).Index >= from);
@@ -103,12 +102,12 @@ public sealed class ChangeOutageTests : IDisposable
         using var replica = new RunningReplica(
             "a", Folder("a"), snapshots: new SnapshotOptions { EveryBytes = 300_000, KeepBytes = 0, KeepMicros = 0 },
             segmentBytes: 400_000);
-        await using var kv = new KvClient(replica.Client.ToString());
+        await using var kv = new KvClient(replica.ClientAddress);
         await Waiting.UntilAsync(
             async () => (await kv.SetAsync("key", new byte[50_000])).IsOk
-                && (await kv.Client.StatusAsync(replica.Client.ToString()))?.Counters["chorus_log_cuts_total"] > 0,
+                && (await kv.Client.StatusAsync(replica.ClientAddress))?.Counters["chorus_log_cuts_total"] > 0,
             "the log is cut");
-        string address = RunningReplica.FreeEndpoints(1)[0].ToString();
+        string address = FreePorts.Endpoints(1)[0].ToString();
         LogSubscriptionOptions options = Options(SourceOf(replica), new FollowSource("log0", address, address, true));
         using var subscription = new LogSubscription(
             options with
@@ -127,9 +126,9 @@ public sealed class ChangeOutageTests : IDisposable
     {
         using var replica = new RunningReplica("a", Folder("a"));
         await SetAsync(replica, "earlier");
-        await using var kv = new KvClient(replica.Client.ToString());
+        await using var kv = new KvClient(replica.ClientAddress);
         ulong index = (await kv.EditAsync([new KeyEdit("a"u8.ToArray()), new KeyEdit("b"u8.ToArray())])).Index;
-        var log = new KeyChangeLog(replica.Client.ToString());
+        var log = new KeyChangeLog(replica.ClientAddress);
         KeyChange first = await log.ReadFromAsync(index, _stop.Token).FirstAsync();
         Assert.Equal((true, new LogIndex(index - 1)), (first.HasMore, first.Cursor.Index));
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
@@ -151,7 +150,7 @@ public sealed class ChangeOutageTests : IDisposable
     private static async Task<ulong> SetAsync(RunningReplica replica, string key)
     {
         await using var kv = new KvClient(
-            new ChorusClientOptions { Servers = [replica.Client.ToString()], Timeout = TimeSpan.FromMinutes(1) });
+            new ChorusClientOptions { Servers = [replica.ClientAddress], Timeout = TimeSpan.FromMinutes(1) });
         return (await kv.SetAsync(key, "value")).EnsureAnswered().Index;
     }
 

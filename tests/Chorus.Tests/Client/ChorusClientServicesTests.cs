@@ -2,7 +2,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Hosting;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
@@ -17,7 +16,7 @@ public sealed class ChorusClientServicesTests
     public async Task Clients_are_bound_from_configuration_and_healthy_while_there_is_a_leader()
     {
         using var folder = new TemporaryDirectory();
-        using var cluster = new RunningCluster(folder.Path);
+        using var cluster = new RunningReplica("a", folder.Path);
         await using ServiceProvider services = Provide(("Servers:0", cluster.ClientAddress), ("Timeout", "00:00:08"));
         KvClient kv = services.GetRequiredService<KvClient>();
         Assert.True((await kv.SetAsync("key", "value")).IsOk);
@@ -34,7 +33,7 @@ public sealed class ChorusClientServicesTests
     [Fact]
     public async Task Without_a_server_the_check_names_those_that_do_not_answer()
     {
-        string nobody = $"127.0.0.1:{RunningCluster.FreePorts(1)[0]}";
+        string nobody = $"127.0.0.1:{FreePorts.Take(1)[0]}";
         await using ServiceProvider services = Provide(("Servers", nobody), ("Timeout", "00:00:00.2"));
         HealthCheckResult health = await CheckAsync(services);
         Assert.Equal(HealthStatus.Unhealthy, health.Status);
@@ -62,9 +61,9 @@ public sealed class ChorusClientServicesTests
     public async Task A_second_cluster_needs_a_key_and_without_one_it_is_ignored_with_a_warning()
     {
         using var folder = new TemporaryDirectory();
-        using var cluster = new RunningCluster(folder.Path);
+        using var cluster = new RunningReplica("a", folder.Path);
         await cluster.SetAsync(0, 1);
-        string unused = $"127.0.0.1:{RunningCluster.FreePorts(1)[0]}";
+        string unused = $"127.0.0.1:{FreePorts.Take(1)[0]}";
         var heard = new Heard();
         await using ServiceProvider services = new ServiceCollection()
             .AddSingleton<ILoggerFactory>(new OneLogger(heard))

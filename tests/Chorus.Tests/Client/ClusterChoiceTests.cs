@@ -3,7 +3,6 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
-using Chorus.Tests.LoggerProgram;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 
@@ -15,8 +14,8 @@ public sealed class ClusterChoiceTests
     private static readonly Guid Other = Guid.NewGuid();
     private static readonly byte[] Command = [1];
 
-    private readonly Endpoint _first = new(Endpoint.Loopback, RunningCluster.FreePorts(1)[0]);
-    private readonly Endpoint _second = new(Endpoint.Loopback, RunningCluster.FreePorts(1)[0]);
+    private readonly Endpoint _first = new(Endpoint.Loopback, FreePorts.Take(1)[0]);
+    private readonly Endpoint _second = new(Endpoint.Loopback, FreePorts.Take(1)[0]);
     private readonly Events _events = new();
 
     [Fact]

@@ -2,7 +2,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
-using Chorus.Tests.LoggerProgram;
 using Google.Protobuf;
 
 namespace Chorus.Tests.Client;
@@ -28,7 +27,7 @@ internal sealed class FakeServer : IDisposable
         _status = status ?? _status;
         _answer = answer;
         // Not a port that the system gives out: a client that looks for a dead server could be given it as its own.
-        endpoint ??= new Endpoint(Endpoint.Loopback, RunningCluster.FreePorts(1)[0]);
+        endpoint ??= new Endpoint(Endpoint.Loopback, FreePorts.Take(1)[0]);
         _transport = new ZmqClientTransport(_context, endpoint.Value);
         _thread = new Thread(Run) { IsBackground = true };
         _thread.Start();

@@ -6,8 +6,6 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
-using Chorus.Tests.Recovery;
 
 namespace Chorus.Tests.Client;
 
@@ -25,8 +23,8 @@ public sealed class KeyChangeLogTests : IDisposable
     [Fact]
     public async Task Changes_of_several_clusters_come_once_each_also_when_the_reader_begins_again_at_its_cursors()
     {
-        using var first = new RunningCluster(Folder("a"));
-        using var second = new RunningCluster(Folder("b"));
+        using var first = new RunningReplica("a", Folder("a"));
+        using var second = new RunningReplica("a", Folder("b"));
         await first.SetAsync(0, 40);
         await second.SetAsync(100, 140);
         var log = new KeyChangeLog([first.ClientAddress, second.ClientAddress]);
@@ -55,7 +53,7 @@ public sealed class KeyChangeLogTests : IDisposable
     [Fact]
     public async Task Every_kind_of_write_is_a_change_once_it_took_place_and_only_then()
     {
-        using var cluster = new RunningCluster(Folder("a"));
+        using var cluster = new RunningReplica("a", Folder("a"));
         await using var kv = new KvClient(cluster.ClientAddress);
         Assert.True((await kv.SetIfAbsentAsync("n", "7")).IsOk);
         Assert.True((await kv.SetIfAbsentAsync("n", "8")).IsConditionFailed);
@@ -78,7 +76,7 @@ public sealed class KeyChangeLogTests : IDisposable
         using var replica = new RunningReplica(
             "a", Folder("a"), snapshots: new SnapshotOptions { EveryBytes = 300_000, KeepBytes = 0, KeepMicros = 0 },
             segmentBytes: 400_000);
-        await using var kv = new KvClient(replica.Client.ToString());
+        await using var kv = new KvClient(replica.ClientAddress);
         var expected = new Dictionary<string, string>();
         string filling = new('v', 20_000);
         long deadline = Environment.TickCount64 + 60_000;
@@ -87,7 +85,7 @@ public sealed class KeyChangeLogTests : IDisposable
             Assert.True(Environment.TickCount64 < deadline, "the log is never cut");
             await WriteAsync($"key{i % 7}", $"{i} {filling}");
         }
-        var log = new KeyChangeLog(replica.Client.ToString());
+        var log = new KeyChangeLog(replica.ClientAddress);
         HistoryGapException gap = await Assert.ThrowsAsync<HistoryGapException>(async () =>
         {
             await foreach (KeyChange change in log.ReadAsync(null, _stop.Token))
@@ -119,13 +117,13 @@ public sealed class KeyChangeLogTests : IDisposable
         }
 
         async Task<ulong> CutsAsync() =>
-            (await kv.Client.StatusAsync(replica.Client.ToString()))?.Counters["chorus_log_cuts_total"] ?? 0;
+            (await kv.Client.StatusAsync(replica.ClientAddress))?.Counters["chorus_log_cuts_total"] ?? 0;
     }
 
     [Fact]
     public async Task The_cursor_of_another_cluster_is_refused()
     {
-        using var cluster = new RunningCluster(Folder("a"));
+        using var cluster = new RunningReplica("a", Folder("a"));
         await cluster.SetAsync(0, 1);
         var foreign = new FeedCursor(Guid.NewGuid(), new LogIndex(3), 7);
         WrongClusterException refused = await Assert.ThrowsAsync<WrongClusterException>(async () =>
@@ -150,7 +148,7 @@ public sealed class KeyChangeLogTests : IDisposable
     public async Task A_slow_reader_gets_everything_in_the_end_and_its_lag_is_a_gauge()
     {
         const int Changes = 60;
-        using var cluster = new RunningCluster(Folder("a"));
+        using var cluster = new RunningReplica("a", Folder("a"));
         await using var kv = new KvClient(cluster.ClientAddress);
         byte[] large = new byte[500_000];
         for (int i = 0; i < Changes; i++)
@@ -172,7 +170,7 @@ public sealed class KeyChangeLogTests : IDisposable
     [Fact]
     public async Task A_subscription_whose_handler_has_no_room_takes_no_more_until_it_has()
     {
-        using var cluster = new RunningCluster(Folder("a"));
+        using var cluster = new RunningReplica("a", Folder("a"));
         await cluster.SetAsync(0, 50);
         int handled = 0;
         bool hasRoom = false;

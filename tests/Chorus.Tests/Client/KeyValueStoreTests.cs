@@ -5,7 +5,6 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Testing;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace Chorus.Tests.Client;
@@ -112,7 +111,7 @@ public sealed class KeyValueStoreTests
     {
         await using var store = new KeyValueStore(new ChorusClientOptions
         {
-            Servers = [$"127.0.0.1:{RunningCluster.FreePorts(1)[0]}"],
+            Servers = [$"127.0.0.1:{FreePorts.Take(1)[0]}"],
             Timeout = TimeSpan.FromMilliseconds(100),
         });
         await Assert.ThrowsAsync<ClientException>(async () => await store.SetAsync("k", "v"));
@@ -163,7 +162,7 @@ public sealed class KeyValueStoreTests
     public async Task A_watch_yields_the_keys_of_its_prefix_then_whole_values_and_resumes_after_a_transaction()
     {
         using var folder = new TemporaryDirectory();
-        using var cluster = new RunningCluster(folder.Path);
+        using var cluster = new RunningReplica("a", folder.Path);
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         await using ServiceProvider services = new ServiceCollection()
             .AddChorusClient(cluster.ClientAddress).AddKeyedChorusClient("one", cluster.ClientAddress)
@@ -179,7 +178,7 @@ public sealed class KeyValueStoreTests
 
         await store.SetAsync("b", "other");
         await store.TryCommitAsync(new KeyValueTransaction().Set("a/1", "x").Delete("a/0").Set("b", "last"));
-        await new KvClient(cluster.Client).EditAsync(
+        await new KvClient(cluster.Caller).EditAsync(
             new KeyEdit("a/1"u8.ToArray(), KvEdit.Append) { Value = "y"u8.ToArray() });
         Assert.True(await NextAsync(watch) is { Key: "a/1", Value: "x", Cursor: null });
         KeyValueChange<string> deleted = await NextAsync(watch);
@@ -195,7 +194,7 @@ public sealed class KeyValueStoreTests
     public async Task All_keys_of_DiskStorage_are_watched_without_a_listing()
     {
         using var folder = new TemporaryDirectory();
-        using var replica = new Recovery.RunningReplica("a", folder.Path, slots: new SlotGeometry(16, 512));
+        using var replica = new RunningReplica("a", folder.Path, slots: new SlotGeometry(16, 512));
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         var client = new ChorusClientOptions { Servers = [$"{replica.Client}"], Timeout = TimeSpan.FromSeconds(60) };
         await using var store = new KeyValueStore(client);
@@ -212,10 +211,10 @@ public sealed class KeyValueStoreTests
     public async Task A_watch_starts_at_a_cluster_that_has_cut_its_log()
     {
         using var folder = new TemporaryDirectory();
-        using var cluster = new RunningCluster(folder.Path, cutsLog: true);
+        using var cluster = new RunningReplica("a", folder.Path, change: RunningReplica.CutsLog);
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         await cluster.SetAsync(0, 3_000);
-        var store = new KeyValueStore(cluster.Client);
+        var store = new KeyValueStore(cluster.Caller);
         Task? written = null;
         var options = new WatchOptions
         {

@@ -4,7 +4,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Tests.Backup;
-using Chorus.Tests.Recovery;
 
 namespace Chorus.Tests.ClientProgram;
 

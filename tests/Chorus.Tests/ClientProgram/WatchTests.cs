@@ -4,7 +4,6 @@ using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Feed;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
 using Google.Protobuf;
 
 namespace Chorus.Tests.ClientProgram;
@@ -95,7 +94,7 @@ public sealed class WatchTests : IDisposable
     public async Task From_an_index_on_every_change_is_printed_though_it_was_long_ago()
     {
         using var folder = new TemporaryDirectory();
-        using var cluster = new RunningCluster(folder.Path);
+        using var cluster = new RunningReplica("a", folder.Path);
         await cluster.SetAsync(0, 30);
         _program.Cluster.Statuses[cluster.ClientAddress] = StatusOf("a", "leader", cluster.Source.FeedAddress);
         // Another command's: the server that answers reads.

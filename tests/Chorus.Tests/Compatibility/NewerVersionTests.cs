@@ -2,7 +2,6 @@ using System.Buffers;
 using Chorus.Common.Backup;
 using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
@@ -10,9 +9,7 @@ using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
-using Chorus.Tests.Recovery;
 using Google.Protobuf;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Compatibility;
 
@@ -24,10 +21,19 @@ public sealed class NewerVersionTests : IDisposable
 {
     private readonly TemporaryDirectory _folder = new();
 
-    public static IEnumerable<object[]> InReplica => NewerData.Kinds.Keys.Select(kind => new object[] { kind });
+    public static TheoryData<string> InReplica => [.. NewerData.Kinds.Keys];
 
-    public static IEnumerable<object[]> InObserver =>
-        NewerData.Kinds.Where(kind => kind.Value.File != "snapshot-").Select(kind => new object[] { kind.Key });
+    // What stands before the snapshot is not part of a backup, and only replicas look into configurations.
+    public static TheoryData<string> InBackup =>
+        [.. NewerData.Kinds.Keys.Except(["kind of a record", "configuration"])];
+
+    public static TheoryData<string> InObserver => [.. OutsideSnapshots];
+
+    // Only what reads the members looks into a configuration.
+    public static TheoryData<string> ForTools => [.. OutsideSnapshots.Except(["configuration"])];
+
+    private static IEnumerable<string> OutsideSnapshots =>
+        NewerData.Kinds.Where(kind => kind.Value.File != "snapshot-").Select(kind => kind.Key);
 
     public void Dispose() => _folder.Dispose();
 
@@ -36,30 +42,18 @@ public sealed class NewerVersionTests : IDisposable
     public void A_replica_does_not_start_from_newer_data_and_leaves_it_as_it_is(string kind)
     {
         string data = Raised(kind, "replica");
-        HostEndpoint[] free = RunningReplica.FreeEndpoints(4);
-        var host = new ReplicaHost(
-            new ReplicaHostOptions
-            {
-                Id = FormatsWriter.Founder,
-                DataDirectory = data,
-                QuietTime = TimeSpan.Zero,
-                ClientEndpoint = free[0],
-                PeerEndpoint = free[1],
-                TransferEndpoint = free[2],
-                FeedEndpoint = free[3],
-            },
-            () => new KvStateMachine(), NullLoggerFactory.Instance);
-        using var stop = new CancellationTokenSource(TimeSpan.FromSeconds(30));
-        IsRefused(kind, data, () => host.Run(stop.Token));
+        IsRefused(kind, data, () =>
+        {
+            using var replica = new RunningReplica(FormatsWriter.Founder, data);
+            if (replica.AwaitEnd() is { } refusal)
+                throw refusal;
+        });
     }
 
     [Theory]
-    [MemberData(nameof(InReplica))]
+    [MemberData(nameof(InBackup))]
     public void A_backup_of_a_newer_version_is_not_restored(string kind)
     {
-        // What stands before the snapshot is not part of a backup, and only replicas look into configurations.
-        if (kind is "kind of a record" or "configuration")
-            return;
         string data = Raised(kind, "backup");
         IsRefused(kind, data, () => StateReplay.Run(data, null, withUncommitted: false, default));
     }
@@ -78,12 +72,9 @@ public sealed class NewerVersionTests : IDisposable
     }
 
     [Theory]
-    [MemberData(nameof(InObserver))]
+    [MemberData(nameof(ForTools))]
     public void Tools_say_that_data_is_newer_and_not_that_it_is_damaged(string kind)
     {
-        // Only what reads the members looks into a configuration.
-        if (kind == "configuration")
-            return;
         string data = Raised(kind, "observer");
         ToolRun run = ToolRun.Of("verify", data);
         Assert.Equal(ExitCodes.Failed, run.Code);
@@ -91,6 +82,10 @@ public sealed class NewerVersionTests : IDisposable
         Assert.Contains(NewerData.Kinds[kind].Found, run.Error, StringComparison.Ordinal);
         Assert.Contains("Install that version", run.Error, StringComparison.Ordinal);
     }
+
+    [Fact]
+    public void Tools_take_a_newer_configuration_for_an_intact_record() =>
+        Assert.Equal(ExitCodes.Ok, ToolRun.Of("verify", Raised("configuration", "observer")).Code);
 
     [Fact]
     public void A_newer_snapshot_is_not_installed()

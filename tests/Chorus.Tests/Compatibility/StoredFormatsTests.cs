@@ -10,7 +10,6 @@ using Chorus.Common.Shards;
 using Chorus.Raft;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
-using Chorus.Tests.Recovery;
 using Member = Chorus.Raft.Member;
 
 namespace Chorus.Tests.Compatibility;
@@ -88,7 +87,7 @@ public sealed class StoredFormatsTests : IDisposable
             $"{StateReplay.Run(data, null, withUncommitted: false, default).Store.Digest:x16}");
         using var replica = new RunningReplica(FormatsWriter.Founder, data);
         await using var client = new ChorusClient(
-            new ChorusClientOptions { Servers = [replica.Client.ToString()], Timeout = TimeSpan.FromSeconds(60) });
+            new ChorusClientOptions { Servers = [replica.ClientAddress], Timeout = TimeSpan.FromSeconds(60) });
         TopicClient orders = new KeyValueStore(client).Topic("orders");
 
         var messages =
@@ -134,13 +133,13 @@ public sealed class StoredFormatsTests : IDisposable
         using (var replica = new RunningReplica(FormatsWriter.Founder, data))
         {
             await using var client = new ChorusClient(
-                new ChorusClientOptions { Servers = [replica.Client.ToString()], UseSession = false });
+                new ChorusClientOptions { Servers = [replica.ClientAddress], UseSession = false });
             var store = new KvClient(client);
             Assert.Equal("two", await TextAsync(store, "a"));
             Assert.Equal("5", await TextAsync(store, "count"));
             Assert.Equal(Code.NotFound, (await store.GetAsync("gone"u8.ToArray())).Code);
             Assert.Equal(new string('f', 3000), await TextAsync(store, "large/5"));
-            Status status = (await client.StatusAsync(replica.Client.ToString()))!;
+            Status status = (await client.StatusAsync(replica.ClientAddress))!;
             Assert.Equal(StoredFormats.Expected(number, "state"), status.Digest);
             Assert.Equal(1ul, status.Sessions);
             Assert.True((await store.SetAsync("b"u8.ToArray(), "later"u8.ToArray())).IsSuccess);

@@ -1,7 +1,5 @@
 using System.Net.Sockets;
 using System.Text;
-using Chorus.Tests.LoggerProgram;
-using Chorus.Tests.Web;
 
 namespace Chorus.Tests.Doors;
 
@@ -15,7 +13,7 @@ public sealed class DoorServers : ICollectionFixture<DoorServers>, IDisposable
 
     public DoorServers()
     {
-        int[] ports = RunningCluster.FreePorts(2);
+        int[] ports = FreePorts.Take(2);
         (MemcachedPort, ClassroomPort) = (ports[0], ports[1]);
         _server = new RunningServer(
             "-memcached", $":{MemcachedPort}", "-memcached-flush", "-cs733", $":{ClassroomPort}");

@@ -3,7 +3,6 @@ using System.Text.Json.Nodes;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Tests.ClientProgram;
-using Chorus.Tests.Web;
 
 namespace Chorus.Tests.Doors;
 

@@ -1,7 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
 using Chorus.Tests.Testing;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -15,7 +14,7 @@ public sealed class ChorusReplicaServicesTests : IDisposable
     private static readonly string[] Names = ["n0", "n1", "n2"];
 
     private readonly TemporaryDirectory _folder = new();
-    private readonly int[] _ports = RunningCluster.FreePorts(2 * Names.Length);
+    private readonly int[] _ports = FreePorts.Take(2 * Names.Length);
 
     public void Dispose() => _folder.Dispose();
 

@@ -1,11 +1,8 @@
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Hosting;
 
@@ -15,15 +12,14 @@ public sealed class FixedStartTests : IDisposable
     private static readonly string[] Names = ["a", "b", "c"];
 
     private readonly TemporaryDirectory _folder = new();
-    private readonly int[] _ports = RunningCluster.FreePorts(4 * Names.Length);
-    private readonly CancellationTokenSource _stop = new();
-    private readonly List<Thread> _threads = [];
-    private readonly List<Exception?> _failures = [];
+    private readonly Dictionary<string, HostEndpoint[]> _ports =
+        Names.ToDictionary(name => name, _ => FreePorts.Endpoints(5));
+    private readonly List<RunningReplica> _replicas = [];
 
     public void Dispose()
     {
-        Stop();
-        _stop.Dispose();
+        _replicas.ForEach(replica => replica.Cancel());
+        _replicas.ForEach(replica => replica.Dispose());
         _folder.Dispose();
     }
 
@@ -40,8 +36,6 @@ public sealed class FixedStartTests : IDisposable
         Assert.Equal(
             Names.Select(name => (name, Chorus.Common.Protocol.Member.Types.Kind.Voter)),
             Members(client).Select(member => (member.Id, member.Kind)));
-        Stop();
-        Assert.All(_failures, Assert.Null);
     }
 
     [Fact]
@@ -60,38 +54,21 @@ public sealed class FixedStartTests : IDisposable
 
     private IReadOnlyList<Chorus.Common.Protocol.Member> Members(ChorusClient client)
     {
-        Assert.All(_failures.ToArray(), Assert.Null);
+        Assert.All(_replicas, replica => Assert.Null(replica.Failure));
         Status? status = client.StatusAsync(Address("a")).Result;
         return [.. status?.Members.Select(member => member.Member) ?? [new Chorus.Common.Protocol.Member()]];
     }
 
-    private string Address(string name) => $"127.0.0.1:{_ports[4 * Array.IndexOf(Names, name)]}";
+    private string Address(string name) => $"{_ports[name][0]}";
 
-    private void Start(string name)
-    {
-        HostEndpoint At(string of, int socket) => new("127.0.0.1", _ports[(4 * Array.IndexOf(Names, of)) + socket]);
-        // Without -hrecov and -feed of their own: those of a fixed start stand at fixed distances from -raft.
-        var host = new ReplicaHost(
-            new ReplicaHostOptions
-            {
-                Id = name,
-                DataDirectory = Path.Combine(_folder.Path, name),
-                ClientEndpoint = At(name, 0),
-                PeerEndpoint = At(name, 1),
-                Peers = [.. Names.Select(other => new HostPeer(new NodeId(other), At(other, 1)))],
-            },
-            () => new KvStateMachine(), NullLoggerFactory.Instance);
-        int slot = _failures.Count;
-        _failures.Add(null);
-        var thread = new Thread(() => _failures[slot] = Record.Exception(() => host.Run(_stop.Token)));
-        _threads.Add(thread);
-        thread.Start();
-    }
-
-    private void Stop()
-    {
-        _stop.Cancel();
-        foreach (Thread thread in _threads)
-            thread.Join();
-    }
+    // Without -hrecov and -feed of their own: those of a fixed start stand at fixed distances from -raft.
+    private void Start(string name) => _replicas.Add(new(
+        name, Path.Combine(_folder.Path, name), endpoints: _ports[name], change: options => options with
+        {
+            QuietTime = TimeSpan.FromSeconds(1),
+            JoinListenEndpoint = null,
+            TransferEndpoint = null,
+            FeedEndpoint = null,
+            Peers = [.. Names.Select(other => new HostPeer(new NodeId(other), _ports[other][1]))],
+        }));
 }

@@ -1,11 +1,8 @@
 using System.Text;
 using Chorus.Common.Hosting;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Raft;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Hosting;
 
@@ -16,19 +13,9 @@ public sealed class LogBeginTests
     {
         using var directory = new TemporaryDirectory();
         Fill(directory.Path);
-        var options = new ReplicaHostOptions
-        {
-            Id = "n1",
-            DataDirectory = directory.Path,
-            QuietTime = TimeSpan.Zero,
-            ClientEndpoint = Free(),
-            PeerEndpoint = Free(),
-            TransferEndpoint = Free(),
-            FeedEndpoint = Free(),
-        };
-        var host = new ReplicaHost(options, () => new KvStateMachine(), NullLoggerFactory.Instance);
+        using var replica = new RunningReplica("n1", directory.Path);
         // Nobody is known who could have the records.
-        var error = Assert.Throws<LogCorruptionException>(() => host.Run(CancellationToken.None));
+        var error = Assert.IsType<LogCorruptionException>(replica.AwaitEnd());
         Assert.Equal(ExitCodes.Corruption, CommandErrors.Explain(error).ExitCode);
         Assert.Contains("begins with record 101", error.Message, StringComparison.Ordinal);
         Assert.Contains(directory.Path, error.Message, StringComparison.Ordinal);
@@ -50,6 +37,4 @@ public sealed class LogBeginTests
                 Assert.Null(completion.Error);
         }
     }
-
-    private static HostEndpoint Free() => new("127.0.0.1", RunningCluster.FreePorts(1)[0]);
 }

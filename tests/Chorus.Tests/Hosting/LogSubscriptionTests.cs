@@ -6,7 +6,6 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
 
 namespace Chorus.Tests.Hosting;
 
@@ -21,7 +20,7 @@ public sealed class LogSubscriptionTests : IDisposable
     [Fact]
     public async Task Every_record_is_handled_once_also_when_the_application_starts_again()
     {
-        using var cluster = new RunningCluster(_directory.Path);
+        using var cluster = new RunningReplica("a", _directory.Path);
         await cluster.SetAsync(0, 50);
         using (LogSubscription subscription = Subscribe(cluster, null))
         {
@@ -44,7 +43,7 @@ public sealed class LogSubscriptionTests : IDisposable
     [Fact]
     public async Task Whoever_wants_only_what_is_new_begins_at_the_end()
     {
-        using var cluster = new RunningCluster(_directory.Path);
+        using var cluster = new RunningReplica("a", _directory.Path);
         await cluster.SetAsync(0, 50);
         using LogSubscription subscription = Subscribe(cluster, null, fromEnd: true);
         Waiting.Until(() => subscription.Status.State == FollowerState.Live, "it is live");
@@ -56,7 +55,7 @@ public sealed class LogSubscriptionTests : IDisposable
     [Fact]
     public async Task Changes_of_keys_are_those_that_took_place_each_once_also_when_the_application_starts_again()
     {
-        using var cluster = new RunningCluster(_directory.Path);
+        using var cluster = new RunningReplica("a", _directory.Path);
         await using var client = new ChorusClient(new ChorusClientOptions { Servers = [cluster.ClientAddress] });
         var store = new KvClient(client);
         List<string> expected = [];
@@ -106,7 +105,7 @@ public sealed class LogSubscriptionTests : IDisposable
     [Fact]
     public async Task A_handler_that_throws_ends_the_subscription_with_what_it_threw()
     {
-        using var cluster = new RunningCluster(_directory.Path);
+        using var cluster = new RunningReplica("a", _directory.Path);
         await cluster.SetAsync(0, 5);
         using var subscription = new LogSubscription(
             new LogSubscriptionOptions { Sources = [cluster.Source] },
@@ -118,7 +117,7 @@ public sealed class LogSubscriptionTests : IDisposable
     [Fact]
     public async Task The_cursor_of_another_cluster_handles_nothing_and_says_why()
     {
-        using var cluster = new RunningCluster(_directory.Path);
+        using var cluster = new RunningReplica("a", _directory.Path);
         await cluster.SetAsync(0, 5);
         using LogSubscription subscription = Subscribe(cluster, new FeedCursor(Guid.NewGuid(), new LogIndex(3), 7));
         Waiting.Until(
@@ -144,7 +143,7 @@ public sealed class LogSubscriptionTests : IDisposable
         }
     }
 
-    private LogSubscription Subscribe(RunningCluster cluster, FeedCursor? from, bool fromEnd = false) => new(
+    private LogSubscription Subscribe(RunningReplica cluster, FeedCursor? from, bool fromEnd = false) => new(
         new LogSubscriptionOptions { Sources = [cluster.Source], Cursor = from, FromEnd = fromEnd },
         (in RecordHeader header, ReadOnlySpan<byte> payload, in FeedCursor cursor) =>
         {

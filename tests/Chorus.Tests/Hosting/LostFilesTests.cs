@@ -9,7 +9,6 @@ using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Chorus.Tests.Log;
-using Chorus.Tests.Recovery;
 
 namespace Chorus.Tests.Hosting;
 

@@ -2,14 +2,12 @@ using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using Chorus.Common.Client;
-using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Tests.Keys;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 
@@ -21,15 +19,15 @@ public sealed class RelayTests : IDisposable
     private const ulong SearchId = PendingRequests.ReservedSlot;
 
     private readonly TemporaryDirectory _folder = new();
-    private readonly List<(int[] Ports, CancellationTokenSource Stop, Task Run)> _nodes = [];
+    private readonly List<RunningReplica> _nodes = [];
     private readonly Lines _log = new();
     private KeyFolder? _keys;
     private KeyFolder? _keysOfRelay;
 
     public void Dispose()
     {
-        _nodes.ForEach(node => node.Stop.Cancel());
-        _nodes.ForEach(node => node.Run.Wait());
+        _nodes.ForEach(node => node.Cancel());
+        _nodes.ForEach(node => node.Dispose());
         _folder.Dispose();
     }
 
@@ -37,7 +35,7 @@ public sealed class RelayTests : IDisposable
     public async Task Each_write_is_applied_once_behind_a_load_balancer_while_leaders_change_and_connections_break()
     {
         await StartAsync();
-        using var balancer = new Balancer([.. _nodes.Select(node => node.Ports[0])]);
+        using var balancer = new Balancer([.. _nodes.Select(node => node.Client.Port)]);
         await using ChorusClient admin = new(Options(Address(1)));
         await using KvClient client = new(Options(balancer.Address) with { ListedServersOnly = true });
         long written = 0;
@@ -54,7 +52,7 @@ public sealed class RelayTests : IDisposable
         Action[] faults =
         [
             balancer.Cut, balancer.Cut, () => Lead(admin, 2), balancer.Cut, () => Lead(admin, 0), balancer.Cut,
-            _nodes[0].Stop.Cancel, balancer.Cut, () => { },
+            _nodes[0].Cancel, balancer.Cut, () => { },
         ];
         foreach (Action fault in faults)
         {
@@ -78,7 +76,7 @@ public sealed class RelayTests : IDisposable
 
         using var peer = new RawClient(Address(1));
         var status = new Request { Id = 0, Status = new() };
-        Response refused = peer.Ask(Wrap($"127.0.0.1:{_nodes[2].Ports[1]}", status));
+        Response refused = peer.Ask(Wrap($"{_nodes[2].Peer}", status));
         Assert.Equal((Code.NotLeader, "relay_not_sent"), (refused.Code, refused.Payload.ToStringUtf8()));
         Assert.Contains("not the client address of a member", refused.Message, StringComparison.Ordinal);
         Requests nested = new() { Relay = new() { Address = Address(2), Requests = Wrap(Address(0), status) } };
@@ -91,9 +89,8 @@ public sealed class RelayTests : IDisposable
     public async Task Requests_for_a_silent_member_do_not_shut_out_those_for_another()
     {
         await StartAsync();
-        await _nodes[2].Stop.CancelAsync();
-        await _nodes[2].Run;
-        using var silent = new TcpListener(IPAddress.Loopback, _nodes[2].Ports[0]);
+        _nodes[2].Stop();
+        using var silent = new TcpListener(IPAddress.Loopback, _nodes[2].Client.Port);
         silent.Start();
         using var client = new RawClient(Address(1));
         Requests many = Wrap(Address(2), new Request { Id = 1, Write = Set });
@@ -154,7 +151,7 @@ public sealed class RelayTests : IDisposable
         Assert.Contains("is limited to keys", limited.Ask(Wrap(Address(2), new() { Read = get })).Message);
         Waiting.Until(() => _log.All.Count(line => line.StartsWith("join by", StringComparison.Ordinal)) > 1, "joins");
         Assert.Contains(_log.All, line => line.StartsWith("join by the CURVE key of n2 from 127.0.0.1:")
-            && line.EndsWith($": the replica n2 at 127.0.0.1:{_nodes[2].Ports[1]}"));
+            && line.EndsWith($": the replica n2 at {_nodes[2].Peer}"));
     }
 
     [Fact]
@@ -219,10 +216,10 @@ public sealed class RelayTests : IDisposable
     private static Requests Wrap(string address, Request request) =>
         new() { Relay = new() { Address = address, Requests = new() { Requests_ = { request } } } };
 
-    private static void Lead(ChorusClient admin, int node) => Waiting.Until(
+    private static void Lead(ChorusClient admin, int node) => Waiting.Poll(
         () => admin.TransferLeadershipAsync($"n{node}").AsTask().Result.IsOk, $"n{node} leads");
 
-    private string Address(int node) => $"127.0.0.1:{_nodes[node].Ports[0]}";
+    private string Address(int node) => _nodes[node].ClientAddress;
 
     private ChorusClientOptions Options(string server) =>
         new() { Servers = [server], Keys = _keys?.Open("client"), Timeout = TimeSpan.FromSeconds(60) };
@@ -240,29 +237,17 @@ public sealed class RelayTests : IDisposable
 
     private async Task StartAsync()
     {
-        foreach (int[] ports in RunningCluster.FreePorts(15).Chunk(5))
+        foreach (string id in (string[])["n0", "n1", "n2"])
         {
-            string id = $"n{_nodes.Count}";
-            HostEndpoint[] at = [.. ports.Select(port => new HostEndpoint("127.0.0.1", port))];
-            var options = new ReplicaHostOptions
-            {
-                Id = id,
-                DataDirectory = "",
-                InMemory = true,
-                QuietTime = TimeSpan.Zero,
-                Keys = (id == "n1" ? _keysOfRelay ?? _keys : _keys)?.Open(id),
-                Raft = new() { ElectionTimeoutTicks = 300, DiskStallTicks = 6_000 },
-                ClientEndpoint = at[0],
-                PeerEndpoint = at[1],
-                JoinListenEndpoint = at[2],
-                TransferEndpoint = at[3],
-                FeedEndpoint = at[4],
-                JoinEndpoint = _nodes.Count == 0 ? null : new HostEndpoint("127.0.0.1", _nodes[0].Ports[2]),
-            };
-            var stop = new CancellationTokenSource();
-            var host = new ReplicaHost(options, () => new KvStateMachine(), _log);
-            _nodes.Add((ports, stop, Task.Factory.StartNew(
-                () => host.Run(stop.Token), default, TaskCreationOptions.LongRunning, TaskScheduler.Default)));
+            _nodes.Add(new RunningReplica(
+                id, "", _nodes.FirstOrDefault(),
+                change: options => options with
+                {
+                    InMemory = true,
+                    Keys = (id == "n1" ? _keysOfRelay ?? _keys : _keys)?.Open(id),
+                    Raft = new() { ElectionTimeoutTicks = 300, DiskStallTicks = 6_000 },
+                },
+                host: options => new(options, () => new KvStateMachine(), _log)));
         }
         await using ChorusClient client = new(Options(Address(1)));
         await Waiting.UntilAsync(

@@ -1,13 +1,10 @@
 using Chorus.Common.Hosting;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Hosting;
 
@@ -19,35 +16,9 @@ public sealed class ReplicaTransferTests
     public void A_replica_serves_its_log(bool inMemory)
     {
         using var folder = new TemporaryDirectory();
-        int[] ports = RunningCluster.FreePorts(4);
-        using var stop = new CancellationTokenSource();
-        var host = new ReplicaHost(
-            new ReplicaHostOptions
-            {
-                Id = "a",
-                DataDirectory = folder.Path,
-                QuietTime = TimeSpan.Zero,
-                InMemory = inMemory,
-                ClientEndpoint = new HostEndpoint("127.0.0.1", ports[0]),
-                PeerEndpoint = new HostEndpoint("127.0.0.1", ports[1]),
-                TransferEndpoint = new HostEndpoint("127.0.0.1", ports[2]),
-                FeedEndpoint = new HostEndpoint("127.0.0.1", ports[3]),
-                StateBase = "preload 3,4",
-            },
-            () => new KvStateMachine(), NullLoggerFactory.Instance);
-        Exception? failure = null;
-        var loop = new Thread(() => failure = Record.Exception(() => host.Run(stop.Token)));
-        loop.Start();
-        try
-        {
-            Fetch($"127.0.0.1:{ports[2]}");
-        }
-        finally
-        {
-            stop.Cancel();
-            loop.Join();
-        }
-        Assert.Null(failure);
+        using var replica = new RunningReplica(
+            "a", folder.Path, preload: new(3, 4), change: options => options with { InMemory = inMemory });
+        Fetch($"{replica.Transfer}");
     }
 
     private static void Fetch(string address)

@@ -5,12 +5,10 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
-using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Chorus.Tests.Log;
-using Chorus.Tests.Recovery;
 using Chorus.Tests.Replica;
 using Member = Chorus.Common.Protocol.Member;
 
@@ -38,8 +36,7 @@ public sealed class SnapshotReplicaTests
         Assert.Contains(storage.List(), name => SnapshotNames.TryParse(name, out _));
         Assert.DoesNotContain("segment-0000000000000001.log", storage.List());
         using RunningReplica again = Start("a", folder.Path, null, onDisk);
-        await using ChorusClient other = ClientOf(again);
-        await Until(async () => (await StatusOf(other, again))?.Digest == digest, "the state is what it was");
+        await again.UntilAsync(status => status.Digest == digest, "the state is what it was");
     }
 
     [Theory]
@@ -53,8 +50,8 @@ public sealed class SnapshotReplicaTests
         await using ChorusClient client = ClientOf(a);
         string digest = await FillUntilCut(client, a);
         using RunningReplica b = Start("b", second, a, onDisk);
-        await Until(
-            async () => await StatusOf(client, b) is { Role: "follower" } status && status.Digest == digest
+        await Waiting.UntilAsync(
+            async () => await b.StatusAsync() is { Role: "follower" } status && status.Digest == digest
                 && status.Members.All(member => member.Member.Kind == Member.Types.Kind.Voter),
             "the new one has the state, and is a voter");
         Assert.Contains(new PosixStorage(second).List(), name => SnapshotNames.TryParse(name, out _));
@@ -71,7 +68,7 @@ public sealed class SnapshotReplicaTests
         var only = new OneForAll(new KvStateMachine());
         using var b = new RunningReplica(
             "b", Path.Combine(folder.Path, "b"), a, snapshots: Often, segmentBytes: 400_000, make: () => only);
-        await Until(async () => (await StatusOf(client, b))?.Digest == digest, "the new one has the state");
+        await b.UntilAsync(status => status.Digest == digest, "the new one has the state");
         Assert.NotEmpty(only.RestoredBy);
         Assert.DoesNotContain("restore", only.RestoredBy);
     }
@@ -101,18 +98,16 @@ public sealed class SnapshotReplicaTests
         using RunningReplica b = Start("b", folders[1], a, onDisk);
         RunningReplica c = Start("c", folders[2], a, onDisk);
         await using ChorusClient client = ClientOf(a);
-        await Until(
-            async () => (await StatusOf(client, a))?.Members.Count(member =>
-                member.Member.Kind == Member.Types.Kind.Voter) == 3, "all three vote");
+        await a.UntilVotersAsync(3);
         // Whoever still had the beginning of its log would give it.
         foreach (RunningReplica replica in new[] { a, b, c })
             await FillUntilCut(client, replica);
         // Something must stand in its log that no snapshot leads to any more.
         await new KvClient(client).SetAsync(Key(1), Value);
-        await Until(
-            async () => (await StatusOf(client, c))?.Digest == (await StatusOf(client, a))?.Digest,
+        await Waiting.UntilAsync(
+            async () => (await c.StatusAsync())?.Digest == (await a.StatusAsync())?.Digest,
             "it has the last one");
-        await Until(
+        await Waiting.UntilAsync(
             () => Task.FromResult(!File.Exists(Path.Combine(folders[2], "segment-0000000000000001.log"))),
             "the beginning of the log is gone");
         c.Dispose();
@@ -121,9 +116,9 @@ public sealed class SnapshotReplicaTests
         foreach (string snapshot in snapshots)
             SegmentVandal.Flip(snapshot, (int)new FileInfo(snapshot).Length / 2);
         using RunningReplica again = Start("c", folders[2], null, onDisk, c.Endpoints);
-        await Until(
-            async () => await StatusOf(client, again) is { Role: "follower" } status && status.Repair.Length == 0
-                && status.Digest == (await StatusOf(client, a))?.Digest,
+        await Waiting.UntilAsync(
+            async () => await again.StatusAsync() is { Role: "follower" } status && status.Repair.Length == 0
+                && status.Digest == (await a.StatusAsync())?.Digest,
             "the state is that of the others, and it votes");
         string[] left = [.. Directory.GetFiles(folders[2]).Select(path => Path.GetFileName(path))];
         Assert.True(left.Any(name => name.StartsWith("damaged-", StringComparison.Ordinal)), string.Join(' ', left));
@@ -133,12 +128,12 @@ public sealed class SnapshotReplicaTests
     {
         var store = new KvClient(client);
         long deadline = Environment.TickCount64 + 60_000;
-        for (int i = 0; (await StatusOf(client, replica))?.Counters["chorus_log_cuts_total"] is not > 0; i++)
+        for (int i = 0; (await replica.StatusAsync())?.Counters["chorus_log_cuts_total"] is not > 0; i++)
         {
             Assert.True(Environment.TickCount64 < deadline, "the log is cut");
             await store.SetAsync(Key(i), Value);
         }
-        return (await StatusOf(client, replica))!.Digest;
+        return (await replica.StatusAsync())!.Digest;
     }
 
     private static byte[] Key(int i) => Encoding.ASCII.GetBytes((i % 30).ToString(CultureInfo.InvariantCulture));
@@ -149,15 +144,5 @@ public sealed class SnapshotReplicaTests
         segmentBytes: 400_000, endpoints: endpoints);
 
     private static ChorusClient ClientOf(RunningReplica replica) =>
-        new(new ChorusClientOptions { Servers = [replica.Client.ToString()] });
-
-    private static Task<Status?> StatusOf(ChorusClient client, RunningReplica replica) =>
-        client.StatusAsync(replica.Client.ToString());
-
-    private static async Task Until(Func<Task<bool>> condition, string what)
-    {
-        long end = Environment.TickCount64 + 30_000;
-        while (!await condition())
-            Assert.True(Environment.TickCount64 < end, $"waited thirty seconds for: {what}");
-    }
+        new(new ChorusClientOptions { Servers = [replica.ClientAddress] });
 }

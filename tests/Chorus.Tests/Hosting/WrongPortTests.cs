@@ -4,7 +4,6 @@ using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Tests.Log;
-using Chorus.Tests.Recovery;
 using Microsoft.Extensions.Logging.Abstractions;
 using Member = Chorus.Common.Protocol.Member;
 

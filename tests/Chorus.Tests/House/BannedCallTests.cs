@@ -17,7 +17,8 @@ public sealed class BannedCallTests
         "Wait for a condition with a deadline, or use simulated time.",
         @"\b(Thread\.Sleep|Task\.Delay)\b",
         // The system test paces its load and lets faults last; none of its checks waits that way.
-        file => Repository.IsIn(file, "tests") && file != "tests/Chorus.SystemTest/Run.cs");
+        file => Repository.IsIn(file, "tests")
+            && file is not ("tests/Chorus.SystemTest/Run.cs" or "tests/Chorus.Tests/Waiting.cs"));
 
     [Fact]
     public void Nobody_asks_for_local_time() => Expect(

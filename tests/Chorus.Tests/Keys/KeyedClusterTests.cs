@@ -4,9 +4,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Keys;
 
@@ -15,12 +13,8 @@ namespace Chorus.Tests.Keys;
 public sealed class KeyedClusterTests : IDisposable
 {
     private readonly TemporaryDirectory _folder = new();
-    private readonly CancellationTokenSource _stop = new();
     private readonly KeyFolder _keys;
-    private readonly HostEndpoint[] _ports =
-        [.. RunningCluster.FreePorts(5).Select(port => new HostEndpoint("127.0.0.1", port))];
-    private readonly Thread _thread;
-    private Exception? _failure;
+    private readonly RunningReplica _node;
 
     public KeyedClusterTests()
     {
@@ -30,18 +24,13 @@ public sealed class KeyedClusterTests : IDisposable
         _keys.Make("log0", KeyRole.Observer);
         _keys.Make("client", KeyRole.Client);
         _keys.Make("reader", KeyRole.Reader);
-        ReplicaHostOptions own = Options("a", _ports) with { Keys = _keys.Open("a") };
-        _thread = new Thread(() => _failure = Record.Exception(() => Host(own).Run(_stop.Token)));
-        _thread.Start();
+        _node = Start("a", key: "a");
     }
 
     public void Dispose()
     {
-        _stop.Cancel();
-        _thread.Join();
-        _stop.Dispose();
+        _node.Dispose();
         _folder.Dispose();
-        Assert.Null(_failure);
     }
 
     [Fact]
@@ -62,8 +51,8 @@ public sealed class KeyedClusterTests : IDisposable
         Assert.True((await client.SetAsync("key", "value")).IsSuccess);
         _keys.Make("stranger");
         using var context = new ZmqContext(_keys.Open("stranger"));
-        foreach (HostEndpoint port in _ports)
-            Assert.Equal(SocketEventKind.HandshakeFailedAuthentication, Greet(context, port, port == _ports[4]));
+        foreach (HostEndpoint port in _node.Endpoints)
+            Assert.Equal(SocketEventKind.HandshakeFailedAuthentication, Greet(context, port, port == _node.Feed));
 
         ClientResult refused = await ShortTimeout.RunAsync(
             1,
@@ -98,7 +87,7 @@ public sealed class KeyedClusterTests : IDisposable
         await Waiting.UntilAsync(async () => await ConnectsAsync("client"), "the new key to be trusted");
         File.Delete(_keys.TrustedFile("client.old"));
         Waiting.Until(
-            () => Greet(before, _ports[0]) == SocketEventKind.HandshakeFailedAuthentication,
+            () => Greet(before, _node.Client) == SocketEventKind.HandshakeFailedAuthentication,
             "the old key to be refused");
         load.Cancel();
         Assert.True(await writes > 10);
@@ -142,13 +131,13 @@ public sealed class KeyedClusterTests : IDisposable
     [Fact]
     public async Task Changes_are_read_with_the_keys_of_the_options_and_an_untrusted_key_is_named()
     {
-        var options = new ChorusClientOptions { Servers = [_ports[0].ToString()], Keys = _keys.Open("client") };
+        var options = new ChorusClientOptions { Servers = [_node.ClientAddress], Keys = _keys.Open("client") };
         await using ServiceProvider services = new ServiceCollection().AddChorusClient(options).BuildServiceProvider();
         Assert.True((await services.GetRequiredService<KvClient>().SetAsync("key", "value")).IsOk);
         KeyChange change = await services.GetRequiredService<KeyChangeLog>().ReadAsync().FirstAsync();
         Assert.Equal("value"u8.ToArray(), change.Value);
         _keys.Make("stranger");
-        var log = new KeyChangeLog(_ports[0].ToString())
+        var log = new KeyChangeLog(_node.ClientAddress)
         {
             Keys = _keys.Open("stranger"),
             UnavailableAfter = TimeSpan.FromTicks(1),
@@ -166,11 +155,11 @@ public sealed class KeyedClusterTests : IDisposable
     {
         await using KvClient client = Client("client", seconds: 60);
         Assert.True((await client.SetAsync("key", "value")).IsOk);
-        var cluster = new Guid((await client.Client.StatusAsync(_ports[0].ToString()))!.ClusterId.Span);
+        var cluster = new Guid((await client.Client.StatusAsync(_node.ClientAddress))!.ClusterId.Span);
         File.Move(Path.Combine(_keys.Path, "server.key"), Path.Combine(_keys.Path, "server.old.key"));
         _keys.Make("server");
         using var watch = new KeyWatch(
-            cluster, [_ports[atClientPort ? 0 : 4].ToString()], [], _keys.Open("client"), atClientPort);
+            cluster, [$"{(atClientPort ? _node.Client : _node.Feed)}"], [], _keys.Open("client"), atClientPort);
         await Waiting.UntilAsync(
             async () => (await client.SetAsync("key", "value")).IsOk
                 && watch.TryReceive(TimeSpan.FromMilliseconds(100), out _),
@@ -180,28 +169,17 @@ public sealed class KeyedClusterTests : IDisposable
     [Fact]
     public async Task A_reader_that_reaches_only_the_client_port_is_told_which_ports_it_needs()
     {
-        HostEndpoint[] ports = [.. RunningCluster.FreePorts(5).Select(port => new HostEndpoint("127.0.0.1", port))];
         // It listens at 127.0.0.1 only.
-        ReplicaHostOptions options = Options("b", ports) with { Keys = _keys.Open("b"), AdvertisedHost = "127.0.0.2" };
-        using var stop = new CancellationTokenSource();
-        Task run = Task.Factory.StartNew(() => Host(options).Run(stop.Token), TaskCreationOptions.LongRunning);
-        try
+        using RunningReplica other = Start("b", key: "b", advertisedHost: "127.0.0.2");
+        var log = new KeyChangeLog(other.ClientAddress)
         {
-            var log = new KeyChangeLog(ports[0].ToString())
-            {
-                Keys = _keys.Open("client"),
-                UnavailableAfter = TimeSpan.FromTicks(1),
-            };
-            await Waiting.UntilAsync(
-                async () => (await Record.ExceptionAsync(async () => await log.ReadAsync().FirstAsync()))
-                    is ChangesUnavailableException outage && outage.Cure.Contains("has answered at its client port"),
-                "the ports are named");
-        }
-        finally
-        {
-            await stop.CancelAsync();
-            await run;
-        }
+            Keys = _keys.Open("client"),
+            UnavailableAfter = TimeSpan.FromTicks(1),
+        };
+        await Waiting.UntilAsync(
+            async () => (await Record.ExceptionAsync(async () => await log.ReadAsync().FirstAsync()))
+                is ChangesUnavailableException outage && outage.Cure.Contains("has answered at its client port"),
+            "the ports are named");
     }
 
     [Fact]
@@ -221,7 +199,7 @@ public sealed class KeyedClusterTests : IDisposable
         _keys.Make("shop").Trust(_keys.TrustedFile("shop"), new Grant(KeyRole.Reader, ["shop/"]));
         await using KvClient client = Client("client", 60), shop = Client("shop", 60);
         await new KeyValueStore(client.Client).Topic("shop/orders").PublishAsync("pizza");
-        LoggerCluster log0 = RunningLogger.Cluster("log0", Path.Combine(_folder.Path, "log0"), _ports[2]);
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Path.Combine(_folder.Path, "log0"), _node.Join);
         using var logger = new RunningLogger(new LoggerHostOptions { Clusters = [log0], Keys = _keys.Open("log0") });
         Waiting.Until(() => logger.View.DescribeTopic("shop/orders")?.Partitions[0].End == 1, "it is archived");
         shop.Client.NoteLogger($"{log0.TransferEndpoint}");
@@ -234,31 +212,18 @@ public sealed class KeyedClusterTests : IDisposable
 
     private string Join(string id, string key)
     {
-        HostEndpoint[] ports = [.. RunningCluster.FreePorts(5).Select(port => new HostEndpoint("127.0.0.1", port))];
-        ReplicaHostOptions options = Options(id, ports) with { JoinEndpoint = _ports[2], Keys = _keys.Open(key) };
-        ChorusException refused = Assert.Throws<ChorusException>(() => Host(options).Run(_stop.Token));
-        return refused.Message;
+        using RunningReplica joining = Start(id, key, _node);
+        return Assert.IsType<ChorusException>(joining.AwaitEnd()).Message;
     }
 
     private KvClient Client(string name, double seconds = 5) => new(new ChorusClientOptions
     {
-        Servers = [_ports[0].ToString()],
+        Servers = [_node.ClientAddress],
         Keys = _keys.Open(name),
         Timeout = TimeSpan.FromSeconds(seconds),
     });
 
-    private ReplicaHostOptions Options(string id, HostEndpoint[] ports) => new()
-    {
-        Id = id,
-        DataDirectory = Path.Combine(_folder.Path, id),
-        QuietTime = TimeSpan.Zero,
-        ClientEndpoint = ports[0],
-        PeerEndpoint = ports[1],
-        JoinListenEndpoint = ports[2],
-        TransferEndpoint = ports[3],
-        FeedEndpoint = ports[4],
-    };
-
-    private static ReplicaHost Host(ReplicaHostOptions options) =>
-        new(options, () => new KvStateMachine(), NullLoggerFactory.Instance);
+    private RunningReplica Start(string id, string key, RunningReplica? join = null, string? advertisedHost = null) =>
+        new(id, Path.Combine(_folder.Path, id), join,
+            change: options => options with { Keys = _keys.Open(key), AdvertisedHost = advertisedHost });
 }

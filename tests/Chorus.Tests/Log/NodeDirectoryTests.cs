@@ -1,6 +1,5 @@
 using System.Text;
 using Chorus.Common.Log;
-using Chorus.Tests.Recovery;
 using Microsoft.Win32.SafeHandles;
 
 namespace Chorus.Tests.Log;

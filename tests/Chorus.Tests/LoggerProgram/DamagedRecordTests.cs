@@ -13,8 +13,8 @@ public sealed class DamagedRecordTests : IDisposable
     [Fact]
     public async Task A_damaged_record_is_repaired_from_the_cluster_and_goes_on()
     {
-        using var cluster = new RunningCluster(Folder("a"));
-        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.JoinEndpoint);
+        using var cluster = new RunningReplica("a", Folder("a"));
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.Join);
         await RecordAsync(cluster, log0);
         SegmentVandal.FlipInTheMiddle(Folder("log0"));
         Assert.Equal(ExitCodes.Corruption, ToolRun.Of("verify", Folder("log0")).Code);
@@ -31,10 +31,10 @@ public sealed class DamagedRecordTests : IDisposable
     public async Task A_damaged_record_is_repaired_from_another_logger_when_the_cluster_is_down()
     {
         LoggerCluster log0, log1;
-        using (var cluster = new RunningCluster(Folder("a")))
+        using (var cluster = new RunningReplica("a", Folder("a")))
         {
-            log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.JoinEndpoint);
-            log1 = RunningLogger.Cluster("log1", Folder("log1"), cluster.JoinEndpoint);
+            log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.Join);
+            log1 = RunningLogger.Cluster("log1", Folder("log1"), cluster.Join);
             await RecordAsync(cluster, log0, log1);
         }
         SegmentVandal.FlipInTheMiddle(Folder("log0"));
@@ -48,7 +48,7 @@ public sealed class DamagedRecordTests : IDisposable
         AssertEqual("log1", "log0");
     }
 
-    private static async Task RecordAsync(RunningCluster cluster, params LoggerCluster[] loggers)
+    private static async Task RecordAsync(RunningReplica cluster, params LoggerCluster[] loggers)
     {
         using var logger = new RunningLogger(loggers);
         // In several batches: what rots in the middle has others behind it.

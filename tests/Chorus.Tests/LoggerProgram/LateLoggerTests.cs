@@ -23,9 +23,9 @@ public sealed class LateLoggerTests : IDisposable
     [Fact]
     public async Task A_new_logger_begins_with_a_snapshot_and_serves_recovery_and_backup()
     {
-        using var cluster = new RunningCluster(Folder("a"), cutsLog: true);
+        using var cluster = new RunningReplica("a", Folder("a"), change: RunningReplica.CutsLog);
         await CutAsync(cluster, beyond: 1);
-        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.JoinEndpoint);
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.Join);
         using (var first = new RunningLogger(log0))
             await CatchUpAsync(cluster, first, "log0");
         ulong begin = LogFolder.Open(Folder("log0")).Extent.First.Value;
@@ -53,8 +53,8 @@ public sealed class LateLoggerTests : IDisposable
     [Trait("Run", "long")]
     public async Task A_gap_names_the_flag_that_keeps_the_old_record_and_begins_a_new_one()
     {
-        using var cluster = new RunningCluster(Folder("a"), cutsLog: true);
-        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.JoinEndpoint);
+        using var cluster = new RunningReplica("a", Folder("a"), change: RunningReplica.CutsLog);
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.Join);
         using (var first = new RunningLogger(log0))
             await CatchUpAsync(cluster, first, "log0");
         ulong last = LogFolder.Open(Folder("log0")).Extent.Limit.Index.Value;
@@ -70,7 +70,7 @@ public sealed class LateLoggerTests : IDisposable
             Assert.Equal(("not_recording", true), (refused.Code, refused.Message.Contains("are lost")));
 
             // A new logger gets the old records from it, and must not stop at the same gap.
-            using var other = new RunningLogger(RunningLogger.Cluster("log1", Folder("log1"), cluster.JoinEndpoint));
+            using var other = new RunningLogger(RunningLogger.Cluster("log1", Folder("log1"), cluster.Join));
             await CatchUpAsync(cluster, other, "log1");
         }
 
@@ -89,11 +89,11 @@ public sealed class LateLoggerTests : IDisposable
     [Fact]
     public async Task A_logger_without_a_log_tells_the_cause_to_status_readiness_and_metrics()
     {
-        using var cluster = new RunningCluster(Folder("a"));
+        using var cluster = new RunningReplica("a", Folder("a"));
         File.WriteAllText(Folder("file"), "");
-        LoggerCluster namedLikeVoter = RunningLogger.Cluster("a", Folder("log0"), cluster.JoinEndpoint);
-        LoggerCluster withoutFolder = RunningLogger.Cluster("log1", Folder("file"), cluster.JoinEndpoint);
-        LoggerCluster good = RunningLogger.Cluster("log2", Folder("log2"), cluster.JoinEndpoint);
+        LoggerCluster namedLikeVoter = RunningLogger.Cluster("a", Folder("log0"), cluster.Join);
+        LoggerCluster withoutFolder = RunningLogger.Cluster("log1", Folder("file"), cluster.Join);
+        LoggerCluster good = RunningLogger.Cluster("log2", Folder("log2"), cluster.Join);
         using var logger = new RunningLogger(namedLikeVoter, withoutFolder, good with { Upstream = "lgo1" });
         Waiting.Until(
             () => logger.View.Statuses is [{ State: "given up" }, { State: "given up" }, { State: "live" }],
@@ -171,7 +171,7 @@ public sealed class LateLoggerTests : IDisposable
         Assert.Contains($"chorus_record_recording{{observer=\"{id}\"}} 0", metrics.ToText());
     }
 
-    private Task CutAsync(RunningCluster cluster, ulong beyond) => Waiting.UntilAsync(
+    private Task CutAsync(RunningReplica cluster, ulong beyond) => Waiting.UntilAsync(
         async () =>
         {
             await cluster.SetAsync(_keys, _keys += 300);
@@ -180,7 +180,7 @@ public sealed class LateLoggerTests : IDisposable
         "the log is cut");
 
     // Writes after the logger is live, so that its record has an entry even if the snapshot is of the newest index.
-    private async Task CatchUpAsync(RunningCluster cluster, RunningLogger logger, string id)
+    private async Task CatchUpAsync(RunningReplica cluster, RunningLogger logger, string id)
     {
         Waiting.Until(() => logger.View.Statuses is [{ State: "live" }], "the logger is live");
         await cluster.SetAsync(_keys, _keys += 5);

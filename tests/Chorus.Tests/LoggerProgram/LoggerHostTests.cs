@@ -16,10 +16,10 @@ public sealed class LoggerHostTests : IDisposable
     [Fact]
     public async Task Two_clusters_are_recorded_and_a_restart_continues_without_gap_or_repeat()
     {
-        using var first = new RunningCluster(Folder("a"));
-        using var second = new RunningCluster(Folder("b"), "preload 3,4");
-        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), first.JoinEndpoint);
-        LoggerCluster log1 = RunningLogger.Cluster("log1", Folder("log1"), second.JoinEndpoint);
+        using var first = new RunningReplica("a", Folder("a"));
+        using var second = new RunningReplica("a", Folder("b"), preload: new(3, 4));
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), first.Join);
+        LoggerCluster log1 = RunningLogger.Cluster("log1", Folder("log1"), second.Join);
         using (var logger = new RunningLogger(log0, log1))
         {
             await first.SetAsync(0, 200);
@@ -53,8 +53,8 @@ public sealed class LoggerHostTests : IDisposable
     [Fact]
     public async Task A_logger_whose_record_was_removed_does_not_end_with_success()
     {
-        using var cluster = new RunningCluster(Folder("a"));
-        using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.JoinEndpoint));
+        using var cluster = new RunningReplica("a", Folder("a"));
+        using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join));
         await cluster.SetAsync(0, 1);
         logger.WaitFor("log0", 4);
         File.Delete(Assert.Single(Directory.GetFiles(Folder("log0"), "segment-*.log")));
@@ -64,13 +64,13 @@ public sealed class LoggerHostTests : IDisposable
     [Fact]
     public async Task A_cluster_that_cannot_be_recorded_does_not_stop_the_others()
     {
-        using var cluster = new RunningCluster(Folder("a"));
-        LoggerCluster good = RunningLogger.Cluster("log0", Folder("log0"), cluster.JoinEndpoint);
+        using var cluster = new RunningReplica("a", Folder("a"));
+        LoggerCluster good = RunningLogger.Cluster("log0", Folder("log0"), cluster.Join);
         // The data directory of a replica, and a folder that does not say which cluster it is of.
-        LoggerCluster taken = RunningLogger.Cluster("a", Folder("a"), cluster.JoinEndpoint);
+        LoggerCluster taken = RunningLogger.Cluster("a", Folder("a"), cluster.Join);
         LoggerCluster nameless = RunningLogger.Cluster("log2", Folder("log2"), null);
         LoggerCluster silent = RunningLogger.Cluster(
-            "log3", Folder("log3"), new HostEndpoint("127.0.0.1", RunningCluster.FreePorts(1)[0]));
+            "log3", Folder("log3"), new HostEndpoint("127.0.0.1", FreePorts.Take(1)[0]));
         await cluster.SetAsync(0, 5);
         using var logger = new RunningLogger(taken, nameless, silent, good);
         await cluster.SetAsync(5, 10);
@@ -82,13 +82,13 @@ public sealed class LoggerHostTests : IDisposable
     [Fact]
     public async Task A_second_logger_of_the_same_name_is_refused_and_the_first_goes_on()
     {
-        using var cluster = new RunningCluster(Folder("a"));
-        using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.JoinEndpoint));
+        using var cluster = new RunningReplica("a", Folder("a"));
+        using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join));
         await cluster.SetAsync(0, 10);
         logger.WaitFor("log0", 13);
-        using (var other = new RunningLogger(RunningLogger.Cluster("log0", Folder("other"), cluster.JoinEndpoint)))
+        using (var other = new RunningLogger(RunningLogger.Cluster("log0", Folder("other"), cluster.Join)))
             Assert.Equal(ExitCodes.Failed, other.WaitForEnd());
-        using (var same = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.JoinEndpoint)))
+        using (var same = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join)))
             Assert.Equal(ExitCodes.Failed, same.WaitForEnd());
         await cluster.SetAsync(10, 20);
         logger.WaitFor("log0", 23);
@@ -98,7 +98,7 @@ public sealed class LoggerHostTests : IDisposable
     [Fact]
     public void A_logger_that_is_stopped_before_its_cluster_is_there_says_so_by_its_exit_code()
     {
-        var nobody = new HostEndpoint("127.0.0.1", RunningCluster.FreePorts(1)[0]);
+        var nobody = new HostEndpoint("127.0.0.1", FreePorts.Take(1)[0]);
         using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), nobody));
         Assert.Equal(ExitCodes.Unreachable, logger.Stop());
     }
@@ -106,11 +106,11 @@ public sealed class LoggerHostTests : IDisposable
     [Fact]
     public async Task A_logger_follows_another_logger()
     {
-        using var cluster = new RunningCluster(Folder("a"));
-        using var upstream = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.JoinEndpoint));
+        using var cluster = new RunningReplica("a", Folder("a"));
+        using var upstream = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join));
         await cluster.SetAsync(0, 50);
         upstream.WaitFor("log0", 53);
-        LoggerCluster below = RunningLogger.Cluster("log1", Folder("log1"), cluster.JoinEndpoint);
+        LoggerCluster below = RunningLogger.Cluster("log1", Folder("log1"), cluster.Join);
         using var logger = new RunningLogger(below with { Upstream = "log0" });
         await cluster.SetAsync(50, 100);
         logger.WaitFor("log1", 104);
@@ -123,8 +123,8 @@ public sealed class LoggerHostTests : IDisposable
     [Fact]
     public async Task A_logger_says_by_transfer_whom_it_follows()
     {
-        using var cluster = new RunningCluster(Folder("a"));
-        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.JoinEndpoint);
+        using var cluster = new RunningReplica("a", Folder("a"));
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.Join);
         using var logger = new RunningLogger(log0);
         await cluster.SetAsync(0, 10);
         logger.WaitFor("log0", 13);

@@ -12,7 +12,7 @@ public sealed class NiceTests
     public void All_threads_of_a_logger_stand_back_as_far_as_it_was_told(int nice, params string[] flags)
     {
         using var folder = new TemporaryDirectory();
-        string[] ports = [.. RunningCluster.FreePorts(4).Select(port => $"127.0.0.1:{port}")];
+        string[] ports = [.. FreePorts.Take(4).Select(port => $"127.0.0.1:{port}")];
         string[] arguments =
         [
             Path.Combine(AppContext.BaseDirectory, "Logger.dll"), "-id", "log0", "-raft", ports[0], "-hrecov", ports[1],

@@ -4,7 +4,6 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using Chorus.Common.Messaging;
-using Chorus.Tests.LoggerProgram;
 
 namespace Chorus.Tests.Messaging;
 
@@ -49,7 +48,7 @@ public sealed class DirectSocketTests : IDisposable
     [Fact]
     public async Task A_port_is_free_at_once_although_child_processes_are_starting()
     {
-        var endpoint = new Endpoint(Endpoint.Loopback, RunningCluster.FreePorts(1)[0]);
+        var endpoint = new Endpoint(Endpoint.Loopback, FreePorts.Take(1)[0]);
         Task children = Task.Run(() =>
         {
             for (int i = 0; i < 20; i++)

@@ -29,19 +29,19 @@ public sealed class KilledReplicaTests : IDisposable
         await using var client = new ChorusClient(
             new ChorusClientOptions { Servers = [a.Client, b.Client, c.Client] });
         a.Start();
-        await client.UntilStatusAsync(a, status => status.Leader == "a", "a leads");
+        await client.UntilStatusAsync(a.Client, status => status.Leader == "a", "a leads");
         b.Start("-join", a.Join);
         c.Start("-join", a.Join);
         await client.UntilStatusAsync(
-            a, status => status.Members.Count(IsVoter) == 3 && status.Members.All(m => m.WaitsFor.Length == 0),
+            a.Client, status => status.Members.Count(IsVoter) == 3 && status.Members.All(m => m.WaitsFor.Length == 0),
             "all three vote");
         var store = new KvClient(client);
         // In several batches: damage in the last one would count as a torn write.
         for (int i = 0; i < 100; i += 25)
         {
             await WriteAsync(store, i, i + 25);
-            ulong last = (await client.UntilStatusAsync(a, _ => true, "a answers")).CommitIndex;
-            await client.UntilStatusAsync(c, status => status.DurableIndex >= last, "c has it on its disk");
+            ulong last = (await client.UntilStatusAsync(a.Client, _ => true, "a answers")).CommitIndex;
+            await client.UntilStatusAsync(c.Client, status => status.DurableIndex >= last, "c has it on its disk");
         }
         Task under = WriteAsync(store, 100, 150);
         c.Kill();
@@ -50,7 +50,7 @@ public sealed class KilledReplicaTests : IDisposable
 
         c.Start();
         Status whole = await client.UntilStatusAsync(
-            c, status => status.Role == "follower" && status.AppliedIndex > 150, "c takes part again");
+            c.Client, status => status.Role == "follower" && status.AppliedIndex > 150, "c takes part again");
         Assert.Empty(whole.Repair);
         Waiting.Until(() => c.HasWarnedOf("has repaired its log"), "c says that it has repaired its log");
         b.Kill();
@@ -62,7 +62,7 @@ public sealed class KilledReplicaTests : IDisposable
             Assert.True(read.IsSuccess, read.Message);
             Assert.Equal(Key(i), read.Payload.ToArray());
         }
-        await client.UntilStatusAsync(a, status => status.AppliedIndex > 160, "a has applied all");
+        await client.UntilStatusAsync(a.Client, status => status.AppliedIndex > 160, "a has applied all");
         // Both are asked each time: an election adds an entry.
         await Waiting.UntilAsync(
             async () => await client.StatusAsync(a.Client) is { } ofA && await client.StatusAsync(c.Client) is { } ofC

@@ -35,12 +35,12 @@ public sealed class MixedLibrariesTests : IDisposable
         await using var client = new ChorusClient(
             new ChorusClientOptions { Servers = [.. _replicas.Select(replica => replica.Client)] });
         managed.Start(Kinds[0]);
-        Status first = await client.UntilStatusAsync(managed, status => status.Leader == "a", "a leads");
+        Status first = await client.UntilStatusAsync(managed.Client, status => status.Leader == "a", "a leads");
         Assert.StartsWith("NetMQ", first.Zmq);
         b.Start(Kinds[1], "-join", managed.Join);
         c.Start(Kinds[2], "-join", managed.Join);
         await client.UntilStatusAsync(
-            managed,
+            managed.Client,
             status => status.Members.Count(member => member.Member.Kind == Member.Types.Kind.Voter) == 3
                 && status.Members.All(member => member.WaitsFor.Length == 0),
             "all three vote");
@@ -58,7 +58,8 @@ public sealed class MixedLibrariesTests : IDisposable
             killed.Start(Kinds[Array.IndexOf(_replicas, killed)]);
             int least = written;
             await client.UntilStatusAsync(
-                killed, status => status.AppliedIndex > (ulong)least && status.Leader.Length > 0, "it has caught up");
+                killed.Client, status => status.AppliedIndex > (ulong)least && status.Leader.Length > 0,
+                "it has caught up");
         }
 
         for (int i = 0; i < written; i++)

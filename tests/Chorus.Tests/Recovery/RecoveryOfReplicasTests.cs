@@ -32,8 +32,8 @@ public sealed class RecoveryOfReplicasTests : IDisposable
 
         using var second = new RunningReplica("b", Folder("b"), join: first, preload: Base);
         await WriteAsync(first, 10);
-        await UntilAsync(
-            second, status => status.Role == "follower" && status.AppliedIndex > reached, "it votes and applies");
+        await second.UntilAsync(
+            status => status.Role == "follower" && status.AppliedIndex > reached, "it votes and applies");
         Assert.True((bool)Recover(second)["equal"]!);
     }
 
@@ -60,7 +60,7 @@ public sealed class RecoveryOfReplicasTests : IDisposable
 
         using var second = new RunningReplica("b", Folder("b"), join: first, slots: slots);
         ulong reached = (ulong)answer["last_index"]!;
-        await UntilAsync(second, status => status.Role == "follower" && status.AppliedIndex > reached, "it applies");
+        await second.UntilAsync(status => status.Role == "follower" && status.AppliedIndex > reached, "it applies");
         Assert.True((bool)Recover(second)["equal"]!);
     }
 
@@ -108,7 +108,7 @@ public sealed class RecoveryOfReplicasTests : IDisposable
     {
         using var only = new RunningReplica("a", Folder("a"));
         await WriteAsync(only, 20);
-        Status status = await UntilAsync(only, status => status.AppliedIndex > 20, "it applies");
+        Status status = await only.UntilAsync(status => status.AppliedIndex > 20, "it applies");
         // The replica holds what its log says, so a false digest stands for a replica that does not.
         Status other = status.Clone();
         other.Digest = "0123456789abcdef";
@@ -157,26 +157,13 @@ public sealed class RecoveryOfReplicasTests : IDisposable
 
     private static async Task WriteAsync(RunningReplica replica, int keys)
     {
-        await using var client = new ChorusClient(new ChorusClientOptions { Servers = [replica.Client.ToString()] });
+        await using var client = new ChorusClient(new ChorusClientOptions { Servers = [replica.ClientAddress] });
         var store = new KvClient(client);
         for (int i = 0; i < keys; i++)
         {
             byte[] key = Encoding.UTF8.GetBytes(i.ToString(System.Globalization.CultureInfo.InvariantCulture));
             ClientResult result = i % 5 == 4 ? await store.DeleteAsync(key) : await store.SetAsync(key, new byte[100]);
             Assert.True(result.IsSuccess, result.Message);
-        }
-    }
-
-    private static async Task<Status> UntilAsync(RunningReplica replica, Func<Status, bool> condition, string what)
-    {
-        await using var client = new ChorusClient(new ChorusClientOptions { Servers = [replica.Client.ToString()] });
-        long deadline = Environment.TickCount64 + 20_000;
-        while (true)
-        {
-            Status? status = await client.StatusAsync(replica.Client.ToString());
-            if (status is not null && condition(status))
-                return status;
-            Assert.True(Environment.TickCount64 < deadline, $"waited twenty seconds until {what}");
         }
     }
 

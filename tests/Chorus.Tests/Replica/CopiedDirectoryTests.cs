@@ -1,11 +1,9 @@
-using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Tests.Log;
-using Chorus.Tests.Recovery;
 
 namespace Chorus.Tests.Replica;
 
@@ -70,7 +68,8 @@ public sealed class CopiedDirectoryTests : IAsyncLifetime
         Assert.Equal("copied_directory", Assert.IsType<ChorusException>(again.AwaitEnd()).Code);
 
         ulong term = (await StatusAsync("a"))!.Term;
-        _replicas["c"] = new RunningReplica("c", Folder("copy"), endpoints: endpoints, restored: true);
+        _replicas["c"] = new RunningReplica(
+            "c", Folder("copy"), endpoints: endpoints, change: options => options with { Restored = true });
         await UntilAsync("c has caught up in a new term", async () =>
             await StatusAsync("c") is { Repair: "", Leader: not "" } status && status.Term > term);
         // The next write needs its vote and its acknowledgement.
@@ -155,10 +154,5 @@ public sealed class CopiedDirectoryTests : IAsyncLifetime
 
     private Task<Status?> StatusAsync(string name) => _client.StatusAsync($"{_replicas[name].Client}");
 
-    private static async Task UntilAsync(string what, Func<Task<bool>> condition)
-    {
-        long start = Stopwatch.GetTimestamp();
-        while (!await condition())
-            Assert.True(Stopwatch.GetElapsedTime(start).TotalSeconds < 60, $"not within a minute: {what}");
-    }
+    private static Task UntilAsync(string what, Func<Task<bool>> condition) => Waiting.UntilAsync(condition, what);
 }

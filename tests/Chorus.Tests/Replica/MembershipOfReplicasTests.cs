@@ -1,11 +1,9 @@
-using System.Diagnostics;
 using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Log;
-using Chorus.Tests.Recovery;
 using Microsoft.Extensions.Logging.Abstractions;
 using Action = Chorus.Common.Protocol.MemberChange.Types.Action;
 
@@ -74,7 +72,7 @@ public sealed class MembershipOfReplicasTests : IAsyncLifetime
         ChorusClient client = Client(gone);
         Status? said = null;
         await UntilAsync(
-            () => (said = client.StatusAsync(_replicas[gone].Client.ToString()).Result) is { Repair.Length: > 0 },
+            () => (said = client.StatusAsync(_replicas[gone].ClientAddress).Result) is { Repair.Length: > 0 },
             "it knows that it is removed");
         Assert.Contains("the cluster has removed it", said!.Repair, StringComparison.Ordinal);
         Assert.Contains("-join", said.Repair, StringComparison.Ordinal);
@@ -151,29 +149,17 @@ public sealed class MembershipOfReplicasTests : IAsyncLifetime
 
     private ChorusClient Client(string id)
     {
-        var client = new ChorusClient(new ChorusClientOptions { Servers = [_replicas[id].Client.ToString()] });
+        var client = new ChorusClient(new ChorusClientOptions { Servers = [_replicas[id].ClientAddress] });
         _clients.Add(client);
         return client;
     }
 
     private Status Leader()
     {
-        long start = Stopwatch.GetTimestamp();
-        while (true)
-        {
-            foreach (string id in _replicas.Keys)
-            {
-                using var client = new Disposable(Client(id));
-                if (client.Client.StatusAsync(_replicas[id].Client.ToString()).Result is { Role: "leader" } status)
-                    return status;
-            }
-            Assert.True(Stopwatch.GetElapsedTime(start).TotalSeconds < 20, "nobody leads within 20 s");
-        }
-    }
-
-    private sealed record Disposable(ChorusClient Client) : IDisposable
-    {
-        public void Dispose() => Client.DisposeAsync().AsTask().Wait();
+        Status? leader = null;
+        Waiting.Poll(
+            () => _replicas.Values.Any(one => (leader = one.StatusAsync().Result) is { Role: "leader" }), "a leader");
+        return leader!;
     }
 
     private string[] Voters() =>
@@ -206,5 +192,5 @@ public sealed class MembershipOfReplicasTests : IAsyncLifetime
             CancellationToken.None);
     }
 
-    private static Task UntilAsync(Func<bool> condition, string what) => Task.Run(() => Waiting.Until(condition, what));
+    private static Task UntilAsync(Func<bool> condition, string what) => Task.Run(() => Waiting.Poll(condition, what));
 }

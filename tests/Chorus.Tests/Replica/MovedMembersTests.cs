@@ -2,7 +2,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Log;
-using Chorus.Tests.Recovery;
 using Kind = Chorus.Common.Protocol.Member.Types.Kind;
 
 namespace Chorus.Tests.Replica;
@@ -17,8 +16,8 @@ public sealed class MovedMembersTests : IDisposable
     {
         foreach (string id in new[] { "a", "b", "c" })
         {
-            Start(id, RunningReplica.FreeEndpoints(5), _replicas.GetValueOrDefault("a"));
-            Waiting.Until(() => Knows("a", _replicas.Count), $"{id} to vote");
+            Start(id, FreePorts.Endpoints(5), _replicas.GetValueOrDefault("a"));
+            Waiting.Poll(() => Knows("a", _replicas.Count), $"{id} to vote");
         }
     }
 
@@ -32,17 +31,17 @@ public sealed class MovedMembersTests : IDisposable
     [Fact]
     public async Task One_that_moved_is_known_by_all_its_addresses_and_found_when_it_leads()
     {
-        string[] known = [.. _replicas.Values.Select(replica => replica.Client.ToString())];
+        string[] known = [.. _replicas.Values.Select(replica => replica.ClientAddress)];
         Stop("c");
-        Start("c", RunningReplica.FreeEndpoints(5));
-        Waiting.Until(() => Knows("a", 3) && Knows("b", 3) && Knows("c", 3), "everybody to know it");
-        using var client = new Disposable(new ChorusClient(new ChorusClientOptions { Servers = known }));
+        Start("c", FreePorts.Endpoints(5));
+        Waiting.Poll(() => Knows("a", 3) && Knows("b", 3) && Knows("c", 3), "everybody to know it");
+        await using var client = new ChorusClient(new ChorusClientOptions { Servers = known });
         await Waiting.UntilAsync(
-            async () => (await client.Client.TransferLeadershipAsync("c")).Code == Code.Ok, "it to lead");
-        var store = new KvClient(client.Client);
+            async () => (await client.TransferLeadershipAsync("c")).Code == Code.Ok, "it to lead");
+        var store = new KvClient(client);
         ClientResult written = await store.SetAsync("k"u8.ToArray(), "v"u8.ToArray());
         Assert.True(written.Code == Code.Ok, written.Message);
-        Assert.Equal(_replicas["c"].Client.ToString(), client.Client.Leader);
+        Assert.Equal(_replicas["c"].ClientAddress, client.Leader);
     }
 
     [Fact]
@@ -53,7 +52,7 @@ public sealed class MovedMembersTests : IDisposable
         Stop("c");
         Start("b", ofC);
         Start("c", ofB);
-        Waiting.Until(() => Knows("a", 3) && Knows("b", 3) && Knows("c", 3), "everybody to know them");
+        Waiting.Poll(() => Knows("a", 3) && Knows("b", 3) && Knows("c", 3), "everybody to know them");
     }
 
     [Fact]
@@ -61,11 +60,11 @@ public sealed class MovedMembersTests : IDisposable
     {
         foreach (string id in new[] { "a", "b", "c" })
             Stop(id);
-        Start("a", RunningReplica.FreeEndpoints(5));
-        Waiting.Until(() => StatusOf("a") is not null, "the first one");
-        Start("b", RunningReplica.FreeEndpoints(5), _replicas["a"]);
-        Start("c", RunningReplica.FreeEndpoints(5), _replicas["a"]);
-        Waiting.Until(() => Knows("a", 3) && Knows("b", 3) && Knows("c", 3), "everybody to know everybody");
+        Start("a", FreePorts.Endpoints(5));
+        Waiting.Poll(() => StatusOf("a") is not null, "the first one");
+        Start("b", FreePorts.Endpoints(5), _replicas["a"]);
+        Start("c", FreePorts.Endpoints(5), _replicas["a"]);
+        Waiting.Poll(() => Knows("a", 3) && Knows("b", 3) && Knows("c", 3), "everybody to know everybody");
     }
 
     private void Start(string id, HostEndpoint[] endpoints, RunningReplica? join = null) => _replicas.Add(
@@ -83,23 +82,9 @@ public sealed class MovedMembersTests : IDisposable
         && status.Members.Count(member => member.Member.Kind == Kind.Voter) == voters
         && status.Members.All(member => _replicas.TryGetValue(member.Member.Id, out RunningReplica? replica)
             && member.Member.PeerAddress == replica.Peer.ToString()
-            && member.Member.ClientAddress == replica.Client.ToString()
+            && member.Member.ClientAddress == replica.ClientAddress
             && member.Member.TransferAddress == replica.Transfer.ToString()
             && member.Member.FeedAddress == replica.Feed.ToString());
 
-    private Status? StatusOf(string id)
-    {
-        string address = _replicas[id].Client.ToString();
-        using var client = new Disposable(new ChorusClient(new ChorusClientOptions
-        {
-            Servers = [address],
-            Timeout = TimeSpan.FromSeconds(1),
-        }));
-        return client.Client.StatusAsync(address).Result;
-    }
-
-    private sealed record Disposable(ChorusClient Client) : IDisposable
-    {
-        public void Dispose() => Client.DisposeAsync().AsTask().Wait();
-    }
+    private Status? StatusOf(string id) => _replicas[id].StatusAsync().Result;
 }

@@ -5,7 +5,6 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 using Chorus.Tests.Log;
-using Chorus.Tests.Recovery;
 
 namespace Chorus.Tests.Replica;
 
@@ -22,12 +21,11 @@ public sealed class NewCommandTests
         await using var client = new ChorusClient(new ChorusClientOptions { Servers = [$"{a.Client}", $"{b.Client}"] });
         try
         {
-            await Until(async () => (await StatusOf(a))?.Members.Count(
-                member => member.Member.Kind == Common.Protocol.Member.Types.Kind.Voter) == 3, "three voters");
+            await a.UntilVotersAsync(3);
             Assert.Equal(Code.Ok, (await client.WriteAsync("old"u8.ToArray())).Code);
             ClientResult refused = default;
             // On a busy machine c may lead, and then rejects the command as unknown.
-            await Until(async () =>
+            await Waiting.UntilAsync(async () =>
             {
                 await client.TransferLeadershipAsync("a");
                 refused = await client.WriteAsync("new"u8.ToArray());
@@ -40,8 +38,9 @@ public sealed class NewCommandTests
             c.Dispose();
             c = new RunningReplica(
                 "c", Path.Combine(folder.Path, "c"), endpoints: endpoints, make: () => new Letters(1));
-            await Until(async () => (await client.WriteAsync("new"u8.ToArray())).Code == Code.Ok, "it is taken");
-            await Until(async () =>
+            await Waiting.UntilAsync(
+                async () => (await client.WriteAsync("new"u8.ToArray())).Code == Code.Ok, "it is taken");
+            await Waiting.UntilAsync(async () =>
             {
                 Status?[] all = [await StatusOf(a), await StatusOf(b), await StatusOf(c)];
                 return all.All(one => one is not null && one.AppliedIndex == all[0]!.AppliedIndex
@@ -56,7 +55,7 @@ public sealed class NewCommandTests
         RunningReplica Start(string id, RunningReplica? join, byte version) =>
             new(id, Path.Combine(folder.Path, id), join, make: () => new Letters(version));
 
-        Task<Status?> StatusOf(RunningReplica replica) => client.StatusAsync(replica.Client.ToString());
+        Task<Status?> StatusOf(RunningReplica replica) => client.StatusAsync(replica.ClientAddress);
     }
 
     [Fact]
@@ -67,9 +66,9 @@ public sealed class NewCommandTests
         using var old = new RunningReplica("b", Path.Combine(folder.Path, "b"), leader, make: () => new Letters(3));
         await using var client = new ChorusClient(
             new ChorusClientOptions { Servers = [$"{leader.Client}"], Timeout = TimeSpan.FromSeconds(60) });
-        await Until(async () => (await client.StatusAsync($"{leader.Client}"))?.Members.Count(
+        await Waiting.UntilAsync(async () => (await client.StatusAsync($"{leader.Client}"))?.Members.Count(
             member => member.Member.Kind == Common.Protocol.Member.Types.Kind.Voter) == 2, "two voters");
-        await Until(async () => (await client.TransferLeadershipAsync("a")).Code == Code.Ok, "a leads");
+        await Waiting.UntilAsync(async () => (await client.TransferLeadershipAsync("a")).Code == Code.Ok, "a leads");
         TopicClient topic = new KeyValueStore(client).Topic("t");
         await topic.CreateAsync(new() { Bytes = 2 << 20 });
         await topic.PublishAsync(new byte[100_000]);
@@ -93,11 +92,11 @@ public sealed class NewCommandTests
             new ChorusClientOptions { Servers = [$"{a.Client}", $"{b.Client}"], Timeout = TimeSpan.FromSeconds(60) });
         using (new RunningReplica("c", Path.Combine(folder.Path, "c"), a))
         {
-            await Until(async () => (await client.StatusAsync($"{a.Client}"))?.Members.Count(
+            await Waiting.UntilAsync(async () => (await client.StatusAsync($"{a.Client}"))?.Members.Count(
                 member => member.Member.Kind == Common.Protocol.Member.Types.Kind.Voter) == 3, "three voters");
         }
-        await Until(async () => (await client.TransferLeadershipAsync("a")).Code == Code.Ok, "a leads");
-        await Until(async () => (await client.TransferLeadershipAsync("b")).Code == Code.Ok, "b leads");
+        await Waiting.UntilAsync(async () => (await client.TransferLeadershipAsync("a")).Code == Code.Ok, "a leads");
+        await Waiting.UntilAsync(async () => (await client.TransferLeadershipAsync("b")).Code == Code.Ok, "b leads");
         TopicClient topic = new KeyValueStore(client).Topic("t");
         await topic.CreateAsync(new() { Bytes = 2 << 20 });
         await topic.PublishAsync(new byte[100_000]);
@@ -107,13 +106,6 @@ public sealed class NewCommandTests
             async () => await topic.ConfigureAsync(new() { Bytes = 1 << 20 }));
 
         Assert.Contains("could empty the topic, and c does not answer", refusal.Message, StringComparison.Ordinal);
-    }
-
-    private static async Task Until(Func<Task<bool>> condition, string what)
-    {
-        long end = Environment.TickCount64 + 60_000;
-        while (!await condition())
-            Assert.True(Environment.TickCount64 < end, $"waited a minute for: {what}");
     }
 
     /// <summary>Sums letters; the command "new" came with version 1.</summary>

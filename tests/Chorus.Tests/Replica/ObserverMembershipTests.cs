@@ -6,7 +6,6 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;
 using Kind = Chorus.Common.Protocol.Member.Types.Kind;
@@ -20,10 +19,10 @@ public sealed class ObserverMembershipTests : IDisposable
     private const string Address = "127.0.0.1:1";
 
     private readonly TemporaryDirectory _folder = new();
-    private readonly RunningCluster _cluster;
+    private readonly RunningReplica _cluster;
     private readonly ZmqContext _context = new();
 
-    public ObserverMembershipTests() => _cluster = new RunningCluster(_folder.Path, "preload 3,4");
+    public ObserverMembershipTests() => _cluster = new RunningReplica("a", _folder.Path, preload: new(3, 4));
 
     public void Dispose()
     {
@@ -66,7 +65,7 @@ public sealed class ObserverMembershipTests : IDisposable
         string refusal = Refusal("log0", 8);
         Assert.Contains("log0 is a member with another data directory", refusal, StringComparison.Ordinal);
         Assert.Contains("Client members remove log0", refusal, StringComparison.Ordinal);
-        Assert.Equal(Code.Ok, (await _cluster.Client.RemoveMemberAsync("log0")).Code);
+        Assert.Equal(Code.Ok, (await _cluster.Caller.RemoveMemberAsync("log0")).Code);
         Assert.Equal(["a"], Members().Select(member => member.Member.Id));
         Join("log0", 8);
         Assert.Equal(8ul, Members()[1].Member.Incarnation);
@@ -105,7 +104,7 @@ public sealed class ObserverMembershipTests : IDisposable
         transfer.TrySend(_cluster.Source.TransferAddress, default, default);
         TransferRequests.TrySendReport(
             transfer, _cluster.Source.TransferAddress, clusterId, new NodeId("log0"), 8, Header(commit + 1));
-        Waiting.Until(() => Members()[1].MatchIndex == 0, "the report of another incarnation to be left out");
+        Waiting.Poll(() => Members()[1].MatchIndex == 0, "the report of another incarnation to be left out");
     }
 
     [Fact]
@@ -113,14 +112,14 @@ public sealed class ObserverMembershipTests : IDisposable
     {
         using var inlet = new ZmqFeedInlet(_context);
         inlet.Follow(_cluster.Source.FeedAddress, FeedInterest.Everything);
-        Waiting.Until(() => inlet.TryReceive(out _), "a heartbeat");
+        Waiting.Poll(() => inlet.TryReceive(out _), "a heartbeat");
         await _cluster.SetAsync(0, 5);
-        Waiting.Until(() => Status().Counters["chorus_feed_batches_total"] > 0, "a batch to be counted");
+        Waiting.Poll(() => Status().Counters["chorus_feed_batches_total"] > 0, "a batch to be counted");
         Assert.Equal(0ul, Status().Counters["chorus_feed_records_skipped_total"]);
         Assert.Equal(0ul, Status().Counters["chorus_feed_watches_refused_total"]);
     }
 
-    private void Report(ZmqTransferClient transfer, Guid clusterId, ulong incarnation, ulong index) => Waiting.Until(
+    private void Report(ZmqTransferClient transfer, Guid clusterId, ulong incarnation, ulong index) => Waiting.Poll(
         () =>
         {
             TransferRequests.TrySendReport(
@@ -143,7 +142,7 @@ public sealed class ObserverMembershipTests : IDisposable
         string id, ulong incarnation, string address = Address, Kind kind = Kind.Observer, Guid? cluster = null)
     {
         JoinReply reply = new JoinClient(_context, NullLogger.Instance).Join(
-            new Endpoint(_cluster.JoinEndpoint.Host, _cluster.JoinEndpoint.Port),
+            new Endpoint(_cluster.Join.Host, _cluster.Join.Port),
             new JoinRequest
             {
                 ProtocolVersion = 1,
@@ -171,7 +170,7 @@ public sealed class ObserverMembershipTests : IDisposable
 
     private Status Status()
     {
-        Status? status = _cluster.Client.StatusAsync(_cluster.ClientAddress).Result;
+        Status? status = _cluster.Caller.StatusAsync(_cluster.ClientAddress).Result;
         return Assert.IsType<Status>(status);
     }
 

@@ -6,7 +6,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Log;
-using Chorus.Tests.Recovery;
 
 namespace Chorus.Tests.Replica;
 
@@ -103,18 +102,13 @@ public sealed class RollingRestartTests : IAsyncLifetime
 
     private ChorusClient ClientOf() => new(new ChorusClientOptions
     {
-        Servers = [.. Names.Select(name => _replicas[name].Client.ToString())],
+        Servers = [.. Names.Select(name => _replicas[name].ClientAddress)],
         Timeout = TimeSpan.FromSeconds(20),
     });
 
-    private Task<Status?> StatusAsync(string name) => _operator.StatusAsync(_replicas[name].Client.ToString());
+    private Task<Status?> StatusAsync(string name) => _operator.StatusAsync(_replicas[name].ClientAddress);
 
     private string Folder(string name) => Path.Combine(_folder.Path, name);
 
-    private static async Task UntilAsync(string what, Func<Task<bool>> condition)
-    {
-        long start = Stopwatch.GetTimestamp();
-        while (!await condition())
-            Assert.True(Stopwatch.GetElapsedTime(start).TotalSeconds < 20, $"not within 20 s: {what}");
-    }
+    private static Task UntilAsync(string what, Func<Task<bool>> condition) => Waiting.UntilAsync(condition, what);
 }

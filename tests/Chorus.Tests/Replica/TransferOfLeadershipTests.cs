@@ -3,7 +3,6 @@ using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Log;
-using Chorus.Tests.Recovery;
 
 namespace Chorus.Tests.Replica;
 
@@ -20,12 +19,11 @@ public sealed class TransferOfLeadershipTests : IAsyncLifetime
             _replicas.Add(new RunningReplica(id, Path.Combine(_folder.Path, id), _replicas.FirstOrDefault()));
         _client = new ChorusClient(new ChorusClientOptions
         {
-            Servers = [.. _replicas.Select(replica => replica.Client.ToString())],
+            Servers = [.. _replicas.Select(replica => replica.ClientAddress)],
             Timeout = TimeSpan.FromSeconds(20),
         });
         await SetAsync("key", "value");
-        await UntilAsync(async () => (await StatusAsync(0)).Members.Count(
-            member => member.Member.Kind == Member.Types.Kind.Voter) == 3);
+        await _replicas[0].UntilVotersAsync(3);
     }
 
     public async Task DisposeAsync()
@@ -48,7 +46,7 @@ public sealed class TransferOfLeadershipTests : IAsyncLifetime
             for (int again = 0; again < 2 && Encoding.UTF8.GetString(result.Payload.Span) != target; again++)
                 result = await TransferAsync(() => _client.TransferLeadershipAsync(target));
             Assert.Equal((Code.Ok, target), (result.Code, Encoding.UTF8.GetString(result.Payload.Span)));
-            await UntilAsync(async () => (await StatusAsync(0)).Leader == target);
+            await Waiting.UntilAsync(async () => (await StatusAsync(0)).Leader == target, $"{target} leads");
             await SetAsync("key", target);
         }
         ClientResult unknown = await _client.TransferLeadershipAsync("nobody");
@@ -86,7 +84,8 @@ public sealed class TransferOfLeadershipTests : IAsyncLifetime
     private static async Task<ClientResult> TransferAsync(Func<ValueTask<ClientResult>> transfer)
     {
         ClientResult result = default;
-        await UntilAsync(async () => (result = await transfer()).Code is not (Code.Refused or Code.OutcomeUnknown));
+        await Waiting.UntilAsync(
+            async () => (result = await transfer()).Code is not (Code.Refused or Code.OutcomeUnknown), "an outcome");
         return result;
     }
 
@@ -123,12 +122,5 @@ public sealed class TransferOfLeadershipTests : IAsyncLifetime
     }
 
     private async Task<Status> StatusAsync(int replica) =>
-        Assert.IsType<Status>(await _client.StatusAsync(_replicas[replica].Client.ToString()));
-
-    private static async Task UntilAsync(Func<Task<bool>> condition)
-    {
-        long start = Stopwatch.GetTimestamp();
-        while (!await condition())
-            Assert.True(Stopwatch.GetElapsedTime(start).TotalSeconds < 20, "not within 20 s");
-    }
+        Assert.IsType<Status>(await _client.StatusAsync(_replicas[replica].ClientAddress));
 }

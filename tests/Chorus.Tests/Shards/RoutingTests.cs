@@ -6,8 +6,6 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Doors;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
-using Chorus.Tests.Recovery;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace Chorus.Tests.Shards;
@@ -19,7 +17,7 @@ public sealed class RoutingTests : IDisposable
     private static readonly string Low = KeyIn(slot => slot < 512);
     private static readonly string High = KeyIn(slot => slot >= 512);
 
-    private readonly int _memcachedPort = RunningCluster.FreePorts(1)[0];
+    private readonly int _memcachedPort = FreePorts.Take(1)[0];
     private readonly RunningStore _store;
 
     public RoutingTests() => _store = new RunningStore("-memcached", $":{_memcachedPort}", "-memcached-flush");
@@ -57,7 +55,7 @@ public sealed class RoutingTests : IDisposable
         Assert.Equal(HttpStatusCode.BadRequest, spanning.StatusCode);
         Assert.Contains("same tag", await spanning.Content.ReadAsStringAsync(), StringComparison.Ordinal);
         Assert.True((await SendAsync("b", "POST", "key", """{"{t}1":"1","{t}2":"2"}""")).IsSuccessStatusCode);
-        Waiting.Until(() => Stats(memcached).Contains("STAT curr_items 4"), "the keys of both groups are counted");
+        Waiting.Poll(() => Stats(memcached).Contains("STAT curr_items 4"), "the keys of both groups are counted");
 
         // The versions of one group run ahead of those of the other, where the flush begins.
         Assert.Equal(0, _store.Program.RunWithInput(
@@ -127,7 +125,7 @@ public sealed class RoutingTests : IDisposable
                     .Count(one => one.Member.Kind == Member.Types.Kind.Voter) == 2,
                 "b has two voters");
             _store.Init();
-            Waiting.Until(() => _store.TryRun("shards", "join", "b", address) == 0, "b joins");
+            Waiting.Poll(() => _store.TryRun("shards", "join", "b", address) == 0, "b joins");
             _store.Wait();
         }
         await Waiting.UntilAsync(async () => await observer.StatusAsync(address) is { Leader: "" }, "b has no leader");
@@ -155,7 +153,7 @@ public sealed class RoutingTests : IDisposable
     }
 
     // On a loaded machine, a group may respond too late for the command to see it.
-    private void Fails(string cause, params string[] args) => Waiting.Until(
+    private void Fails(string cause, params string[] args) => Waiting.Poll(
         () => _store.TryRun(args) != ExitCodes.Ok && _store.Program.Error.Contains(cause, StringComparison.Ordinal),
         $"Client {args[0]} fails with '{cause}'");
 

@@ -1,6 +1,5 @@
 using Chorus.Client.Commands;
 using Chorus.Tests.ClientProgram;
-using Chorus.Tests.Web;
 
 namespace Chorus.Tests.Shards;
 

@@ -5,7 +5,6 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Tests.Shards;
@@ -102,7 +101,7 @@ public sealed class ShardedLoggerTests
     {
         while (true)
         {
-            if (RunningCluster.FreePorts(3) is [var first, _, var last] && last == first + 2)
+            if (FreePorts.Take(3) is [var first, _, var last] && last == first + 2)
                 return first;
         }
     }

@@ -6,7 +6,6 @@ using Chorus.Common.Feed;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 using Chorus.Raft;
-using Chorus.Tests.Web;
 
 namespace Chorus.Tests.Shards;
 

@@ -5,7 +5,6 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Recovery;
 using Chorus.Tests.Backup;
-using Chorus.Tests.Recovery;
 
 namespace Chorus.Tests.Shards;
 
@@ -69,7 +68,7 @@ public sealed class StoreBackupTests : IDisposable
         Assert.Equal(Keys, (int)Json("backup", "-out", "next")["keys"]!);
 
         // On a busy machine the check may time out before the home answers, so only the lasting state is asserted.
-        _store["b"].Restart();
+        _store["b"].Start();
         await Waiting.UntilAsync(
             () => Task.FromResult(_store.TryRun("get", "k1", "-servers", other) == ExitCodes.Failed
                 && _store.Program.Error.Contains("left it out", StringComparison.Ordinal)),
@@ -106,7 +105,7 @@ public sealed class StoreBackupTests : IDisposable
 
     private RunningReplica Restore(string group, string folder)
     {
-        HostEndpoint[] at = RunningReplica.FreeEndpoints(5);
+        HostEndpoint[] at = FreePorts.Endpoints(5);
         int code = _store.Program.Run(
             "restore", "kv", "-group", group, "-data", folder, "-id", folder, "-port", $"{at[0]}", "-raft", $"{at[1]}",
             "-hrecov", $"{at[2]}", "-feed", $"{at[3]}");

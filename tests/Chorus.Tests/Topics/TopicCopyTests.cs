@@ -12,7 +12,6 @@ using Chorus.Raft;
 using Chorus.Recovery;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
-using Chorus.Tests.Recovery;
 using Chorus.Web;
 using Microsoft.Extensions.Logging.Abstractions;
 using Member = Chorus.Raft.Member;
@@ -56,7 +55,7 @@ public sealed class TopicCopyTests : IDisposable
 
         Assert.True((await new TopicRequests(client).FindAsync("orders", false, default))!.Partitions[0].First > 50);
         await AssertAllAsync(client);
-        HostEndpoint http = RunningReplica.FreeEndpoints(1)[0];
+        HostEndpoint http = FreePorts.Endpoints(1)[0];
         using (LoggerWeb.Start("log0", http, logger.View, NullLoggerFactory.Instance, default))
         {
             using var browser = new HttpClient(new SocketsHttpHandler { UseProxy = false });
@@ -74,7 +73,7 @@ public sealed class TopicCopyTests : IDisposable
     [Fact]
     public async Task Verify_and_status_name_a_lost_file_of_a_logger_until_it_is_fetched()
     {
-        HostEndpoint[] ports = RunningReplica.FreeEndpoints(5);
+        HostEndpoint[] ports = FreePorts.Endpoints(5);
         LoggerCluster log0;
         using (var replica = new RunningReplica("a", Folder("a"), endpoints: ports))
         {
@@ -86,9 +85,9 @@ public sealed class TopicCopyTests : IDisposable
         AssertDamageIsFound("log0");
 
         using var logger = new RunningLogger(log0 with { JoinEndpoint = null });
-        Waiting.Until(() => logger.View.Statuses is [{ ArchiveTrouble: not null }], "the loss is reported");
+        Waiting.Poll(() => logger.View.Statuses is [{ ArchiveTrouble: not null }], "the loss is reported");
         using var back = new RunningReplica("a", Folder("a"), endpoints: ports);
-        Waiting.Until(() => logger.View.Statuses is [{ ArchiveTrouble: null }], "the file is fetched");
+        Waiting.Poll(() => logger.View.Statuses is [{ ArchiveTrouble: null }], "the file is fetched");
         Assert.Equal(ExitCodes.Ok, ToolRun.Of("verify", Folder("log0")).Code);
     }
 
@@ -125,7 +124,7 @@ public sealed class TopicCopyTests : IDisposable
             Assert.NotEmpty(MessageFiles("b"));
             Assert.Null(StateReplay.Run(Folder("b"), null, withUncommitted: true, default).Messages!.Lack);
         }
-        HostEndpoint[] ports = RunningReplica.FreeEndpoints(5);
+        HostEndpoint[] ports = FreePorts.Endpoints(5);
         Directory.CreateDirectory(Folder("forced"));
         Restore("a", "forced", ports, isForced: true);
         Restore("backup", "new0", ports);
@@ -142,14 +141,14 @@ public sealed class TopicCopyTests : IDisposable
     [Fact]
     public async Task The_member_with_the_last_copy_is_not_removed_before_the_others_have_fetched_it()
     {
-        HostEndpoint[] atA = RunningReplica.FreeEndpoints(5), atB = RunningReplica.FreeEndpoints(5);
+        HostEndpoint[] atA = FreePorts.Endpoints(5), atB = FreePorts.Endpoints(5);
         RunningReplica StartA() => new("a", Folder("a"), snapshots: Often, segmentBytes: 400_000, endpoints: atA);
         using (RunningReplica first = StartA())
         {
             await using ChorusClient publisher = ClientOf(first);
             await PublishUntilCutAsync(publisher, beyond: 1);
             using var joined = new RunningReplica("b", Folder("b"), first, endpoints: atB);
-            Waiting.Until(
+            Waiting.Poll(
                 () => publisher.StatusAsync($"{first.Client}").Result!.Members
                     .Count(one => one.Member.Kind == Common.Protocol.Member.Types.Kind.Voter) == 2,
                 "b votes");
@@ -170,7 +169,7 @@ public sealed class TopicCopyTests : IDisposable
 
         await AssertAllAsync(client);
 
-        static Task ChangeAsync(ChorusClient client, MemberChange.Types.Action action) => Task.Run(() => Waiting.Until(
+        static Task ChangeAsync(ChorusClient client, MemberChange.Types.Action action) => Task.Run(() => Waiting.Poll(
             () => client.ChangeMembersAsync([new MemberChange { Action = action, Id = "b" }]).AsTask().Result.Code
                 is Code.Ok or Code.NotFound,
             $"{action} b"));
@@ -193,7 +192,7 @@ public sealed class TopicCopyTests : IDisposable
     }
 
     private static ChorusClient ClientOf(RunningReplica replica) =>
-        new(new ChorusClientOptions { Servers = [replica.Client.ToString()], Timeout = TimeSpan.FromSeconds(60) });
+        new(new ChorusClientOptions { Servers = [replica.ClientAddress], Timeout = TimeSpan.FromSeconds(60) });
 
     private string Folder(string name) => Path.Combine(_folder.Path, name);
 
@@ -248,7 +247,7 @@ public sealed class TopicCopyTests : IDisposable
 
     private static string HashOf(string file) => Convert.ToHexString(SHA256.HashData(File.ReadAllBytes(file)));
 
-    private void WaitForArchive(RunningLogger logger) => Waiting.Until(
+    private void WaitForArchive(RunningLogger logger) => Waiting.Poll(
         () => logger.View.DescribeTopic("orders")?.Partitions[0].End == (ulong)_published, "all is archived");
 
     private BackupResult BackUp(RunningReplica source)

@@ -30,7 +30,7 @@ public sealed class ServerTests
     [Fact]
     public async Task Another_front_door_adds_its_routes_and_one_that_fails_harms_nobody()
     {
-        HostEndpoint at = Recovery.RunningReplica.FreeEndpoints(1)[0];
+        HostEndpoint at = FreePorts.Endpoints(1)[0];
         using var server = WebServer.Start(
             at, NullLoggerFactory.Instance,
             routes => routes.MapGet("/hello/{name}", (string name) => $"hello {name}"),
@@ -43,7 +43,7 @@ public sealed class ServerTests
     [Fact]
     public async Task Nonsense_on_the_port_is_refused_and_the_next_one_is_answered()
     {
-        HostEndpoint at = Recovery.RunningReplica.FreeEndpoints(1)[0];
+        HostEndpoint at = FreePorts.Endpoints(1)[0];
         using var server = WebServer.Start(
             at, NullLoggerFactory.Instance, routes => routes.MapGet("/", () => "fine"));
         foreach (string nonsense in (string[])["\0\u0001\u0002\r\n\r\n", "GET / HTTP/9.9\r\n\r\n",
@@ -67,7 +67,7 @@ public sealed class ServerTests
     [Fact]
     public void A_port_in_use_is_named_with_the_flag()
     {
-        HostEndpoint at = Recovery.RunningReplica.FreeEndpoints(1)[0];
+        HostEndpoint at = FreePorts.Endpoints(1)[0];
         using var first = WebServer.Start(at, NullLoggerFactory.Instance);
         ChorusException error = Assert.Throws<ChorusException>(
             () => WebServer.Start(at, NullLoggerFactory.Instance).Dispose());

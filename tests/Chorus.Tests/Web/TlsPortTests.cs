@@ -6,8 +6,6 @@ using System.Security.Authentication;
 using System.Text;
 using Chorus.Tests.Doors;
 using Chorus.Tests.Log;
-using Chorus.Tests.LoggerProgram;
-using Chorus.Tests.Recovery;
 
 namespace Chorus.Tests.Web;
 
@@ -20,7 +18,7 @@ public sealed class TlsPortTests : IDisposable
     private static readonly TestCertificate Issuer = Root.Issue("issuer", isCa: true);
 
     private readonly TemporaryDirectory _folder = new();
-    private readonly int _memcached = RunningCluster.FreePorts(1)[0];
+    private readonly int _memcached = FreePorts.Take(1)[0];
 
     public void Dispose() => _folder.Dispose();
 

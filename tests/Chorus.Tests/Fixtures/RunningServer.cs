@@ -3,19 +3,15 @@ using System.Net.Sockets;
 using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
 using Chorus.Kvstore;
-using Chorus.Tests.LoggerProgram;
 using Chorus.Tests.Log;
 
-namespace Chorus.Tests.Web;
+namespace Chorus.Tests.Fixtures;
 
 /// <summary>Kvstore as its command line runs it, with HTTP, in this process.</summary>
-internal sealed class RunningServer : IDisposable
+internal sealed class RunningServer : ServerThread
 {
     private readonly TemporaryDirectory _folder = new();
     private readonly string[] _args;
-    private CancellationTokenSource _stop = new();
-    private Thread _thread;
-    private Exception? _failure;
 
     public RunningServer(params string[] more)
         : this(httpHost: "", more)
@@ -34,11 +30,11 @@ internal sealed class RunningServer : IDisposable
             "-hrecov", $":{ports[2]}", "-feed", $":{ports[3]}", "-hjoin", $":{ports[4]}",
             "-http", $"{httpHost}:{ports[5]}", .. more,
         ];
-        _thread = Start();
+        Start();
     }
 
     /// <summary>Clients, peers, transfer, feed, joins and HTTP.</summary>
-    public int[] Ports { get; } = RunningCluster.FreePorts(6);
+    public int[] Ports { get; } = FreePorts.Take(6);
 
     public HttpClient Http { get; }
 
@@ -71,41 +67,13 @@ internal sealed class RunningServer : IDisposable
         return answer!.Value.Text;
     }
 
-    /// <summary>Stops the server and waits for its end.</summary>
-    public void Stop()
+    public override void Dispose()
     {
-        _stop.Cancel();
-        _thread.Join();
-    }
-
-    /// <summary>Starts it again after <see cref="Stop"/>, with its data and ports.</summary>
-    public void Restart()
-    {
-        _stop.Dispose();
-        _stop = new CancellationTokenSource();
-        _thread = Start();
-    }
-
-    public void Dispose()
-    {
-        Stop();
+        base.Dispose();
         Http.Dispose();
-        _stop.Dispose();
         _folder.Dispose();
-        Assert.Null(_failure);
     }
 
-    private Thread Start()
-    {
-        var thread = new Thread(() => _failure ??= Record.Exception(() => Run(_args)));
-        thread.Start();
-        return thread;
-    }
-
-    private void Run(string[] args)
-    {
-        int code = KvstoreCommand.Create((options, _) => KvstoreProcess.Run(options, _stop.Token))
-            .Parse(args).Invoke();
-        Assert.Equal(ExitCodes.Ok, code);
-    }
+    protected override void Run(CancellationToken stop) => Assert.Equal(
+        ExitCodes.Ok, KvstoreCommand.Create((options, _) => KvstoreProcess.Run(options, stop)).Parse(_args).Invoke());
 }

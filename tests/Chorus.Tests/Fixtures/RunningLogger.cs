@@ -2,15 +2,14 @@ using Chorus.Common.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
-namespace Chorus.Tests.LoggerProgram;
+namespace Chorus.Tests.Fixtures;
 
 /// <summary>A logger in this process, with the files that it writes beside the records.</summary>
-internal sealed class RunningLogger : IDisposable
+internal sealed class RunningLogger : ServerThread
 {
-    private readonly CancellationTokenSource _stop = new();
-    private readonly Thread _loop;
+    private readonly LoggerHostOptions _options;
+    private readonly ILoggerFactory _loggers;
     private readonly List<RecordedLog> _records = [];
-    private Exception? _failure;
     private int _code = -1;
 
     public RunningLogger(params LoggerCluster[] clusters)
@@ -20,23 +19,23 @@ internal sealed class RunningLogger : IDisposable
 
     public RunningLogger(LoggerHostOptions options, ILoggerFactory? loggers = null)
     {
-        _loop = new Thread(() => _failure = Record.Exception(() => Run(options, loggers)));
-        _loop.Start();
+        (_options, _loggers) = (options, loggers ?? NullLoggerFactory.Instance);
+        Start();
     }
 
     public LoggerView View { get; } = new();
 
     public static LoggerCluster Cluster(string id, string folder, HostEndpoint? join)
     {
-        int[] ports = RunningCluster.FreePorts(3);
+        HostEndpoint[] free = FreePorts.Endpoints(3);
         return new LoggerCluster
         {
             Id = id,
             Folder = folder,
             JoinEndpoint = join,
-            PeerEndpoint = new HostEndpoint("127.0.0.1", ports[0]),
-            TransferEndpoint = new HostEndpoint("127.0.0.1", ports[1]),
-            FeedEndpoint = new HostEndpoint("127.0.0.1", ports[2]),
+            PeerEndpoint = free[0],
+            TransferEndpoint = free[1],
+            FeedEndpoint = free[2],
         };
     }
 
@@ -52,30 +51,22 @@ internal sealed class RunningLogger : IDisposable
 
     /// <summary>Stops it.</summary>
     /// <returns>The exit code.</returns>
-    public int Stop()
+    public new int Stop()
     {
-        _stop.Cancel();
+        Cancel();
         return WaitForEnd();
     }
 
     public int WaitForEnd()
     {
-        Assert.True(_loop.Join(TimeSpan.FromSeconds(20)));
-        Assert.Null(_failure);
+        Assert.Null(AwaitEnd());
         return _code;
     }
 
-    public void Dispose()
-    {
-        _stop.Cancel();
-        _loop.Join();
-        _stop.Dispose();
-    }
-
-    private void Run(LoggerHostOptions options, ILoggerFactory? loggers)
+    protected override void Run(CancellationToken stop)
     {
         using var scribe = new Chorus.Logger.Recording.Scribe(writesText: true, NullLogger.Instance);
-        var host = new LoggerHost(options, loggers ?? NullLoggerFactory.Instance)
+        var host = new LoggerHost(_options, _loggers)
         {
             View = View,
             Opened = record =>
@@ -85,6 +76,6 @@ internal sealed class RunningLogger : IDisposable
                 scribe.Add(record);
             },
         };
-        _code = host.Run(_stop.Token);
+        _code = host.Run(stop);
     }
 }

@@ -1,24 +1,14 @@
 using System.Diagnostics;
-using Chorus.Common.Client;
-using Chorus.Common.Protocol;
-using Chorus.Tests.LoggerProgram;
 
-namespace Chorus.Tests.Recovery;
+namespace Chorus.Tests.Fixtures;
 
 /// <summary>A Kvstore in a process of its own, which can be killed.</summary>
-internal sealed class ReplicaProcess : IDisposable
+internal sealed class ReplicaProcess(string id, string folder) : IDisposable
 {
-    private readonly int[] _ports = RunningCluster.FreePorts(5);
-    private readonly string _id;
-    private readonly string _folder;
+    private readonly int[] _ports = FreePorts.Take(5);
     private readonly Lock _gate = new();
     private readonly List<string> _warnings = [];
     private Process? _process;
-
-    public ReplicaProcess(string id, string folder)
-    {
-        (_id, _folder) = (id, folder);
-    }
 
     /// <summary>A command that replaces itself with the rest of its arguments.</summary>
     public string[] Wrapper { get; init; } = [];
@@ -42,7 +32,7 @@ internal sealed class ReplicaProcess : IDisposable
         string program = Path.Combine(AppContext.BaseDirectory, "Kvstore.dll");
         string[] arguments =
         [
-            .. Wrapper, "dotnet", program, "-id", _id, "-data", _folder, "-port", At(0), "-hjoin", At(1),
+            .. Wrapper, "dotnet", program, "-id", id, "-data", folder, "-port", At(0), "-hjoin", At(1),
             "-raft", At(2), "-hrecov", At(3), "-feed", At(4), "-quiet", .. more,
         ];
         var start = new ProcessStartInfo(arguments[0], arguments[1..]) { RedirectStandardError = true };
@@ -84,21 +74,4 @@ internal sealed class ReplicaProcess : IDisposable
     }
 
     private string At(int port) => $"127.0.0.1:{_ports[port]}";
-}
-
-internal static class ReplicaProcessWaiting
-{
-    /// <summary>Waits until the status of a replica is as it should be.</summary>
-    internal static async Task<Status> UntilStatusAsync(
-        this ChorusClient client, ReplicaProcess replica, Func<Status, bool> condition, string what)
-    {
-        long deadline = Environment.TickCount64 + 30_000;
-        while (true)
-        {
-            Status? status = await client.StatusAsync(replica.Client);
-            if (status is not null && condition(status))
-                return status;
-            Assert.True(Environment.TickCount64 < deadline, $"waited thirty seconds until {what}: {status}");
-        }
-    }
 }
