@@ -42,6 +42,9 @@ internal sealed class FragileStorage : IStorage
 
     public string Location => "fragile";
 
+    /// <summary>More than a segment of the tests. Every log that is opened allocates and pins this much.</summary>
+    public int SequentialBytes => 32 << 10;
+
     public IReadOnlyList<string> List() => [.. _visible.Keys.Order(StringComparer.Ordinal)];
 
     public IStorageFile Create(string name)
