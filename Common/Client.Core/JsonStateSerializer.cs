@@ -8,7 +8,7 @@ namespace Chorus.Common.Client;
 
 /// <summary>JSON, by System.Text.Json.</summary>
 /// <remarks>
-/// A native or trimmed program cannot use reflection: it passes its types to <see cref="For"/>. Any other type but
+/// A native or fully trimmed program has no reflection: it passes its types to <see cref="For"/>. Any other type but
 /// <c>string</c>, <c>bool</c>, <c>int</c>, <c>long</c> and <c>double</c> throws <see cref="NotSupportedException"/>.
 /// </remarks>
 /// <param name="options">
@@ -21,14 +21,16 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
 
     private JsonSerializerOptions? _checked;
 
-    /// <summary>True, until the trimmer replaces it with the switch, which trimmed programs have off.</summary>
-    [FeatureSwitchDefinition("System.Text.Json.JsonSerializer.IsReflectionEnabledByDefault")]
+    /// <summary>True. The trimmer makes it false, unless Chorus.Client.Core.targets sets the switch.</summary>
+    [FeatureSwitchDefinition("Chorus.Json.UsesReflection")]
     [FeatureGuard(typeof(RequiresUnreferencedCodeAttribute))]
     [FeatureGuard(typeof(RequiresDynamicCodeAttribute))]
     internal static bool CanReflect { get; } = true; // before Default, which reads it
 
     /// <summary>With the default options.</summary>
     public static JsonStateSerializer Default { get; } = new();
+
+    private bool KnowsAllTypes { get; init; } = CanReflect;
 
     /// <summary>A serializer that needs no reflection, for a native or trimmed program.</summary>
     /// <param name="context">
@@ -37,7 +39,10 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
     public static JsonStateSerializer For(JsonSerializerContext context)
     {
         ArgumentNullException.ThrowIfNull(context);
-        return new(WithFields(context.Options, JsonTypeInfoResolver.Combine(context, PlainJson.Default)));
+        return new(WithFields(context.Options, JsonTypeInfoResolver.Combine(context, PlainJson.Default)))
+        {
+            KnowsAllTypes = false,
+        };
     }
 
     /// <inheritdoc/>
@@ -53,6 +58,13 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
     /// <exception cref="ArgumentException">Reading the bytes would lose a part of the value.</exception>
     internal byte[] WriteWhole<T>(T value) => JsonSerializer.SerializeToUtf8Bytes(
         value, TypeOf<T>(_checked ??= JsonLossCheck.AddTo(TypeOf<T>(_options).Options)));
+
+    /// <summary>Throws now what a later use of a type without generated code would throw.</summary>
+    internal void Require<T>()
+    {
+        if (!KnowsAllTypes)
+            TypeOf<T>(_options);
+    }
 
     private static JsonTypeInfo<T> TypeOf<T>(JsonSerializerOptions options)
     {

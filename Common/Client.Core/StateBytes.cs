@@ -13,6 +13,14 @@ internal static class StateBytes
             ? json.WriteWhole(value)
             : Write(serializer, value);
 
+    /// <summary>Refuses a command before it takes effect if its response could not be written or read.</summary>
+    /// <exception cref="NotSupportedException">The program lacks the generated JSON code of the type.</exception>
+    internal static void Require<TAnswer>(IStateSerializer serializer)
+    {
+        if (typeof(TAnswer) != typeof(byte[]))
+            (serializer as JsonStateSerializer)?.Require<TAnswer>();
+    }
+
     internal static T Read<T>(IStateSerializer serializer, ReadOnlySpan<byte> bytes) =>
         typeof(T) == typeof(byte[]) ? (T)(object)bytes.ToArray() : serializer.Read<T>(bytes);
 }

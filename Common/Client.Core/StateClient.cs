@@ -22,8 +22,7 @@ public sealed class StateClient<TCommand, TQuery, TAnswer>(ICommandClient client
     /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
     public async ValueTask<ClientResult<TAnswer>> SendAsync(
         TCommand command, CancellationToken cancellation = default) =>
-        Typed(await client.WriteAsync(StateBytes.WriteRequest(_serializer, command), cancellation)
-            .ConfigureAwait(false));
+        Typed(await client.WriteAsync(BytesOf(command), cancellation).ConfigureAwait(false));
 
     /// <summary>Queries the state, which reflects every command acknowledged before the call.</summary>
     /// <param name="query">The query.</param>
@@ -33,6 +32,12 @@ public sealed class StateClient<TCommand, TQuery, TAnswer>(ICommandClient client
     public async ValueTask<ClientResult<TAnswer>> QueryAsync(
         TQuery query, CancellationToken cancellation = default) =>
         Typed(await client.ReadAsync(StateBytes.WriteRequest(_serializer, query), cancellation).ConfigureAwait(false));
+
+    private byte[] BytesOf(TCommand command)
+    {
+        StateBytes.Require<TAnswer>(_serializer);
+        return StateBytes.WriteRequest(_serializer, command);
+    }
 
     private ClientResult<TAnswer> Typed(ClientResult result)
     {

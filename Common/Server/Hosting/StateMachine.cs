@@ -72,8 +72,11 @@ public abstract class StateMachine<TCommand, TQuery, TAnswer> : StateMachine
     /// <param name="command">A command.</param>
     public virtual byte VersionOf(TCommand command) => 0;
 
-    private protected sealed override void Check(ReadOnlySpan<byte> command) =>
+    private protected sealed override void Check(ReadOnlySpan<byte> command)
+    {
+        StateBytes.Require<TAnswer>(Serializer);
         StateBytes.Read<TCommand>(Serializer, command);
+    }
 
     private protected sealed override byte VersionOfBytes(ReadOnlySpan<byte> command) =>
         VersionOf(StateBytes.Read<TCommand>(Serializer, command));

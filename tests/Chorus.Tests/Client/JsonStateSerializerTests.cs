@@ -62,11 +62,38 @@ public sealed partial class JsonStateSerializerTests
             "Reset is not compiled into this program", Assert.ThrowsAny<NotSupportedException>(use).Message));
     }
 
+    [Fact]
+    public async Task A_command_whose_answer_the_context_lacks_is_neither_sent_nor_logged()
+    {
+        JsonStateSerializer generated = JsonStateSerializer.For(Generated.Default);
+        var client = new StateClient<long, long, Reset>(null!, generated);
+        await Assert.ThrowsAnyAsync<NotSupportedException>(async () => await client.SendAsync(1));
+
+        Common.Replica.IStateMachine machine = new Resetting(generated);
+        Assert.Equal(Common.Protocol.Code.BadRequest, machine.Validate("1"u8, out string message));
+        Assert.Contains("Reset is not compiled into this program", message);
+    }
+
     private static T Travel<T>(T value) =>
         JsonStateSerializer.Default.Read<T>(StateBytes.WriteRequest(JsonStateSerializer.Default, value));
 
     private static void Expect(string words, Func<object> send) =>
         Assert.Contains(words, Assert.Throws<ArgumentException>(send).Message, StringComparison.Ordinal);
+
+    private sealed class Resetting(IStateSerializer serializer) : Common.Hosting.StateMachine<long, long, Reset>
+    {
+        public override IStateSerializer Serializer => serializer;
+
+        public override Reset Apply(long command, Common.Hosting.LogEntry entry) => new();
+
+        public override Reset Query(long query) => new();
+
+        public override byte[]? WriteSnapshot() => null;
+
+        public override void ReadSnapshot(byte[] snapshot)
+        {
+        }
+    }
 
     [JsonSerializable(typeof((int, long)))]
     [JsonSerializable(typeof(Fields))]
