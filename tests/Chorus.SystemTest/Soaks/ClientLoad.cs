@@ -56,6 +56,7 @@ internal sealed class ClientLoad(
     {
         Output output = await programs.TryAsync("Client", check);
         run.Say($"{name}: {output.Text.Trim()}");
-        Run.Expect(output.ExitCode == 0, output.Errors, output.Errors.Contains("undecided") ? Undecided : Run.Wrong);
+        bool isUndecided = output.Errors.Contains("too many possible orders");
+        Run.Expect(output.ExitCode == 0, output.Errors, isUndecided ? Undecided : Run.Wrong);
     }
 }
