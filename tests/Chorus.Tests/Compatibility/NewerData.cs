@@ -34,8 +34,9 @@ internal static class NewerData
                 "snapshot-", "format 2", "up to 1"),
             ["configuration in a snapshot"] = (folder => ChangeSnapshot(folder, header => header[88] = 4, null),
                 "snapshot-", "configuration of format 4", "up to 3"),
-            ["section of a snapshot"] = (folder => ChangeSnapshot(folder, null, (_, _) => (SnapshotSection)7),
-                "snapshot-", "section of format 7", "up to 6"),
+            ["section of a snapshot"] = (
+                folder => ChangeSnapshot(folder, null, (_, _) => SnapshotReader.NewestSection + 1), "snapshot-",
+                $"section of format {SnapshotReader.NewestSection + 1:D}", $"up to {SnapshotReader.NewestSection:D}"),
             ["sessions in a snapshot"] = (folder => ChangeSnapshot(folder, null, RaiseSessions),
                 "snapshot-", "sessions of format 2", "up to 1"),
         };

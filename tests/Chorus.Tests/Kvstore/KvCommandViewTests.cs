@@ -74,7 +74,7 @@ public sealed class KvCommandViewTests
     }
 
     // The operations of sharding and of topics have readers of their own.
-    private static bool HasKey(Operation operation) => operation is < Operation.ShardChange or > Operation.TopicFetch;
+    private static bool HasKey(Operation operation) => operation < Operation.ShardChange;
 
     private static bool Compare(byte[] bytes)
     {

@@ -40,8 +40,8 @@ public sealed class OperationsTests
         {
             IStateMachine machine = Make(inFile);
             Apply(machine, 1, SessionWorld.Set("3", "4").ToByteArray());
-            // The operations of sharding and of topics change no key; their own folders test their effects.
-            bool isKeyless = operation is >= Operation.ShardChange and <= Operation.TopicFetch;
+            // The operations of the other parts change no key; their own folders test their effects.
+            bool isKeyless = operation >= Operation.ShardChange;
             if (isKeyless || Queries.Contains(operation) || (inFile && InMemoryOnly.Contains(operation)))
             {
                 Assert.Equal((operation, Code.BadRequest), (operation, machine.Validate(Command(operation), out _)));
