@@ -78,16 +78,18 @@ SETUPS = {
         "NATS, no sync", "a JetStream stream with the default, which flushes every two minutes", "nats",
         peers.Nats, [Load("nats")], durable=False),
 }
+FLOOR = "floor"  # bench/floor.c, which is measured right after Chorus
+FLOOR_LOADS = [Load("floor"), Load("floor-each", connection_each=True)]
 
 
 @dataclass(frozen=True)
 class Ratio:
-    """Writes a second of one load on Chorus, divided by those of the fastest of some loads on peers."""
+    """Writes a second of one load on Chorus, divided by those of the fastest of some other loads."""
 
     title: str
     ours: str
     theirs: list[str]
-    targets: dict[int, int]  # by callers
+    targets: dict[int, float]  # by callers
 
 
 DURABLE_PEERS = ["etcd", "hraft", "dotnext", "zookeeper", "nats-sync"]
@@ -97,4 +99,6 @@ RATIOS = [
     Ratio("own client, both encrypted", "chorus-keys", ["etcd-tls"], {}),
     Ratio("the same generator, to the best durable peer", "chorus-loadgen", DURABLE_PEERS, {}),
     Ratio("the same generator, a connection per caller", "chorus-loadgen-each", ["hraft-each"], {}),
+    Ratio("own client, share of the floor", "chorus", ["floor"], {1: 0.75, 64: 0.7, 256: 0.55}),
+    Ratio("own client, a connection per caller, share of the floor", "chorus-each", ["floor-each"], {256: 0.6}),
 ]

@@ -5,7 +5,16 @@ import statistics
 from typing import Any
 
 import bar_panels
-from comparison import RATIOS, SETUPS, SHARED_CONNECTIONS, Load, Ratio, Setup
+from comparison import (
+    FLOOR,
+    FLOOR_LOADS,
+    RATIOS,
+    SETUPS,
+    SHARED_CONNECTIONS,
+    Load,
+    Ratio,
+    Setup,
+)
 from page import Page
 from runner import spread
 from store import Store
@@ -13,20 +22,21 @@ from store import Store
 SUMMARY_HEAD = ["comparison", "callers:", "ratio:", "peer", "target:"]
 Window = dict[str, Any]  # the fields of harness.measure
 LOADS = [(setup, load) for setup in SETUPS.values() for load in setup.loads]
+TITLES = {**{load.name: setup.title for setup, load in LOADS}, **{load.name: FLOOR for load in FLOOR_LOADS}}
 
 
 class Results:
     """The measured windows of a run."""
 
     def __init__(self, store: Store) -> None:
-        self.versions: dict[str, str] = {}  # by system
+        clusters = store.rows(part="writes")
+        self.versions = {cluster["key"]["system"]: cluster["version"] for cluster in clusters}
+        self.all = [window for cluster in clusters for window in cluster["windows"]]  # without the floor's
         self.windows: dict[tuple[str, int], dict[int, Window]] = {}  # by load and callers, then by repeat
-        for cluster in store.rows(part="writes"):
-            self.versions[cluster["key"]["system"]] = cluster["version"]
+        for cluster in [*clusters, *store.rows(part=FLOOR)]:
             for window in cluster["windows"]:
                 self.windows.setdefault((window["load"], window["callers"]), {})[cluster["key"]["repeat"]] = window
         self.callers = sorted({callers for _, callers in self.windows})
-        self.all = [window for repeats in self.windows.values() for window in repeats.values()]
 
     def repeats(self, load: str, callers: int) -> dict[int, Window]:
         return self.windows.get((load, callers), {})
@@ -72,7 +82,7 @@ def summary_row(results: Results, ratio: Ratio, callers: int) -> list[str]:
     ratios = [ours[repeat]["ops_s"] / theirs[repeat]["ops_s"] for repeat in ours.keys() & theirs.keys()]
     if not ratios:
         return []
-    peer = next(setup.title for setup, load in LOADS if load.name == best)
+    peer = TITLES[best]
     if measured != ratio.theirs:
         peer += f" ({len(measured)} of {len(ratio.theirs)} peers measured)"
     return [ratio.title, str(callers), spread(ratios, 2), peer, str(ratio.targets.get(callers, ""))]
@@ -117,6 +127,9 @@ def method(page: Page, store: Store, results: Results) -> None:
         for name, setup in SETUPS.items() if name in results.versions])
     page.text("Such short windows say nothing about snapshots or compaction. ZooKeeper's figures are a lower bound, "
               "and so are those of hashicorp/raft, which can use faster log stores than BoltDB.")
+    if store.rows(part=FLOOR):
+        page.text("The floor, `bench/floor.c`, sends only the messages and makes only the flushes of a replicated "
+                  "write. It has no consensus, checksums, sessions or state.")
 
 
 def figures(page: Page, results: Results) -> None:
@@ -132,5 +145,7 @@ def figures(page: Page, results: Results) -> None:
                     *(f"{statistics.median(w[field] for w in windows) / 1e3:.2f}" for field in ("p50_us", "p99_us")),
                     *(f"{statistics.median(w[field] / w['ops'] for w in windows) * 1e6:,.0f}"
                       for field in ("cpu_s", "lg_cpu_s"))])
+        rows += [[callers, load.connections(callers), FLOOR, spread(rates), "—", "—", "—", "—"]
+                 for load in FLOOR_LOADS if (rates := results.values(load.name, callers))]
     page.table(["callers:", "connections:", "system", "writes/s:", "p50 ms:", "p99 ms:", "CPU µs, servers:",
                 "CPU µs, load:"], rows, "writes")
