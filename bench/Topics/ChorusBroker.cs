@@ -3,7 +3,9 @@ using Chorus.Common.Client;
 namespace Chorus.Bench.Topics;
 
 /// <summary>A topic of Chorus; or its keys, for comparison.</summary>
-internal sealed class ChorusBroker(string servers, bool setsKeys) : IBroker
+/// <param name="servers">Client addresses, separated by commas.</param>
+/// <param name="kind"><c>chorus</c>; <c>named</c>: named producers, which share no records; <c>keys</c>.</param>
+internal sealed class ChorusBroker(string servers, string kind) : IBroker
 {
     private const string Topic = "bench";
 
@@ -17,14 +19,17 @@ internal sealed class ChorusBroker(string servers, bool setsKeys) : IBroker
         return this;
     }
 
-    // A store for each producer, so that the messages of different producers are not batched into one record.
     public Func<byte[], Task> NewProducer()
     {
         var store = new KeyValueStore(_client);
         TopicClient topic = store.Topic(Topic);
-        return setsKeys
-            ? value => store.SetAsync(Keys[Random.Shared.Next(Keys.Length)], value).AsTask()
-            : value => topic.PublishAsync(value);
+        (string name, long sequence) = ($"{Guid.NewGuid():N}"[..16], 0);
+        return kind switch
+        {
+            "keys" => value => store.SetAsync(Keys[Random.Shared.Next(Keys.Length)], value).AsTask(),
+            "named" => value => topic.PublishAsync(value, new() { Producer = name, Sequence = ++sequence }),
+            _ => value => topic.PublishAsync(value),
+        };
     }
 
     public async IAsyncEnumerable<int> ReadAsync(bool fromStart)

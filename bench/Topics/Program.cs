@@ -1,21 +1,22 @@
-// bench/topics runs this: TopicsBench chorus|keys|nats SERVERS publish|latency|fill|replay BYTES AMOUNT.
-// AMOUNT is seconds for publish and latency, and a number of messages otherwise. It prints one number.
+// bench/topics runs this: TopicsBench chorus|named|keys|nats SERVERS publish|pipeline|latency|fill|replay BYTES AMOUNT.
+// AMOUNT is a number of messages for fill and replay, and seconds otherwise. It prints one number.
 using System.Diagnostics;
 using System.Globalization;
 using Chorus.Bench.Topics;
 
 const int Producers = 64;
-const int FillWindow = 2_000;
+const int PipelineWindow = 2_000;
 
 await using IBroker broker = args[0] == "nats"
     ? await NatsBroker.OpenAsync(args[1])
-    : await new ChorusBroker(args[1], setsKeys: args[0] == "keys").OpenAsync();
+    : await new ChorusBroker(args[1], kind: args[0]).OpenAsync();
 byte[] value = new byte[int.Parse(args[3], CultureInfo.InvariantCulture)];
 Random.Shared.NextBytes(value);
 int amount = int.Parse(args[4], CultureInfo.InvariantCulture);
 double result = await (args[2] switch
 {
     "publish" => PublishesPerSecondAsync(),
+    "pipeline" => PipelinedPerSecondAsync(),
     "latency" => MedianMicrosAsync(),
     "fill" => FillAsync(),
     _ => ReplaySecondsAsync(),
@@ -37,6 +38,15 @@ async Task<double> PublishesPerSecondAsync()
         }
     }));
     return (double)counts.Sum() / amount;
+}
+
+async Task<double> PipelinedPerSecondAsync()
+{
+    Func<byte[], Task> publish = broker.NewProducer();
+    var clock = Stopwatch.StartNew();
+    await PipelineAsync(publish, _ => clock.Elapsed.TotalSeconds < amount);
+    clock.Restart();
+    return await PipelineAsync(publish, _ => clock.Elapsed.TotalSeconds < amount) / clock.Elapsed.TotalSeconds;
 }
 
 async Task<double> MedianMicrosAsync()
@@ -62,16 +72,23 @@ async Task<double> MedianMicrosAsync()
 async Task<double> FillAsync()
 {
     var clock = Stopwatch.StartNew();
-    Func<byte[], Task> publish = broker.NewProducer();
+    await PipelineAsync(broker.NewProducer(), count => count < amount);
+    return clock.Elapsed.TotalSeconds;
+}
+
+// Returns the number of messages, when all are acknowledged.
+async Task<int> PipelineAsync(Func<byte[], Task> publish, Predicate<int> continuesAfter)
+{
     Queue<Task> pending = [];
-    for (int i = 0; i < amount; i++)
+    int count = 0;
+    for (; continuesAfter(count); count++)
     {
-        if (pending.Count == FillWindow)
+        if (pending.Count == PipelineWindow)
             await pending.Dequeue();
         pending.Enqueue(publish(value));
     }
     await Task.WhenAll(pending);
-    return clock.Elapsed.TotalSeconds;
+    return count;
 }
 
 async Task<double> ReplaySecondsAsync()
