@@ -6,6 +6,8 @@ namespace Chorus.Kvstore;
 /// <summary>Puts a replica together and runs it.</summary>
 internal static class KvstoreProcess
 {
+    private const long RestartSnapshotBytes = 16 << 20;
+
     /// <summary>Runs until stopped.</summary>
     /// <returns>The exit code.</returns>
     public static int Run(KvstoreOptions options, CancellationToken stop)
@@ -15,12 +17,18 @@ internal static class KvstoreProcess
         int CountKeys() => (present.Target as KvStateMachine)?.Count ?? 0;
         ShardTable? Table() => (present.Target as KvStateMachine)?.Shards.Table;
         var permit = new ShardPermit();
+        // The log of -logfolder gets what it lacks from the replay at a start.
+        bool restartsQuickly = !options.Host.InMemory && !options.Discards && options.Process.LogFolder is null;
         return ReplicaProcess.Run(
             options.Process with
             {
                 Host = options.Host with
                 {
                     OpenPorts = [.. options.OpenPorts()],
+                    Snapshots = options.Host.Snapshots with
+                    {
+                        RestartBytes = restartsQuickly ? RestartSnapshotBytes : 0,
+                    },
                     Preload = state => options.Preload.Fill((KvStateMachine)state),
                     AddToStatus = status =>
                     {

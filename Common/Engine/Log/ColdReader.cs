@@ -51,6 +51,8 @@ internal sealed class ColdReader(SegmentCatalog catalog, int blockBytes)
         while (next < end)
         {
             Segment segment = catalog.Find(next);
+            if (segment.IsSkipped)
+                SegmentCheck.Run(catalog, segment);
             (ulong index, long position) = segment.Locate(next);
             _cursor.Begin(segment.File(catalog.Storage), position, segment.End);
             ulong until = Math.Min(end, segment.Until);

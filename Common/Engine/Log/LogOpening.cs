@@ -29,6 +29,12 @@ public sealed record LogOpening
     /// </summary>
     public RecordHeader? Snapshot { get; init; }
 
+    /// <summary>
+    /// Where the state will be restored to; null: the whole log is read. If the log holds that record, segments before
+    /// it may be skipped, and are left to <see cref="SegmentCheck"/>.
+    /// </summary>
+    internal CoveredLog? Covered { get; init; }
+
     /// <summary>Whether a hard state must be there: it is made with the directory, so without it the vote is lost.
     /// </summary>
     public bool HasHardState { get; init; }
@@ -39,3 +45,8 @@ public sealed record LogOpening
     /// </summary>
     public bool IsObserver { get; init; }
 }
+
+/// <summary>The part of a log that a snapshot contains.</summary>
+/// <param name="Last">Its last record.</param>
+/// <param name="Configuration">Index of its last configuration.</param>
+internal sealed record CoveredLog(RecordHeader Last, LogIndex Configuration);

@@ -22,6 +22,8 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
     private bool _isChainKnown = true;
     private bool _isCut;
     private bool _mayBeStale;
+    private bool _hasSkipped;
+    private bool _holdsCovered;
 
     /// <summary>What is known when a log was removed for a snapshot: it begins behind that, empty.</summary>
     public LogRecovery(SegmentCatalog catalog, in RecordHeader snapshot, LogIndex commit, LogRecovery removed)
@@ -53,6 +55,21 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
     /// <summary>What must be repaired first; null when the log is whole.</summary>
     public DamagedLog? Damaged { get; private set; }
 
+    /// <summary>Whether segments were skipped that are needed after all: the log must be read again, whole.</summary>
+    public bool HasSkippedInVain => _hasSkipped && (!_holdsCovered || Damaged is not null);
+
+    /// <summary>Reads one segment that a start has skipped, and checks that the next one continues it.</summary>
+    /// <exception cref="LogCorruptionException">It is damaged.</exception>
+    public static void Verify(SegmentCatalog catalog, Segment segment, Segment next)
+    {
+        var opening = new LogOpening { ClusterId = catalog.ClusterId, StartAfter = segment.Header.Previous };
+        var recovery = new LogRecovery(catalog, opening, new LogIndex(ulong.MaxValue));
+        recovery.Scan(segment, next);
+        recovery.CheckStart(next, segment);
+        if (recovery._holes is [var hole, ..])
+            throw hole.Damage;
+    }
+
     /// <summary>Reads all segments into the catalog.</summary>
     public void Run(IReadOnlyList<Segment> segments)
     {
@@ -67,7 +84,9 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
             if (i > 0)
                 CheckStart(segments[i], segments[i - 1]);
             catalog.Add(segments[i]);
-            Scan(segments[i], i + 1 < segments.Count ? segments[i + 1] : null);
+            Segment? next = i + 1 < segments.Count ? segments[i + 1] : null;
+            if (next is null || !TrySkip(segments[i], next.Header))
+                Scan(segments[i], next);
             if (Mutants.RecoverOnlyCommitted && Last.Index >= commit)
                 break;
         }
@@ -157,6 +176,22 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
         _holes.Add(hole);
         if (_shown.Index > hole.Before.Index)
             _shown = hole.Before;
+    }
+
+    // The core needs the term of every entry, and the configuration in force. Terms never fall, so two headers with the
+    // same term tell those of all entries between them.
+    private bool TrySkip(Segment segment, in SegmentHeader next)
+    {
+        SegmentHeader header = segment.Header;
+        if (opening.Covered is not { } covered || next.First > covered.Last.Index.Value
+            || next.Sequence != header.Sequence + 1 || next.PreviousTerm != header.PreviousTerm
+            || (covered.Configuration.Value >= header.First && covered.Configuration.Value < next.First))
+            return false;
+        if (_terms.Count == 0)
+            _terms.Add(new TermRun(new LogIndex(header.First), Last.Term));
+        (segment.Until, segment.IsSkipped) = (next.First, true);
+        Last = next.Previous;
+        return _hasSkipped = true;
     }
 
     private void Scan(Segment segment, Segment? next)
@@ -289,6 +324,8 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
         segment.SoundEnd = _cursor.Position;
         Last = header;
         _isChainKnown = true;
+        if (opening.Covered is { } covered && header.Index == covered.Last.Index)
+            _holdsCovered = header.Chain == covered.Last.Chain;
         if (_holes.Count == 0 && header.Index <= commit)
             _shown = header;
         return null;

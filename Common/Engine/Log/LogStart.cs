@@ -34,6 +34,14 @@ internal static class LogStart
         IStorage storage = catalog.Storage;
         storage.DeleteIfExists(SegmentSalvage.RepairName);
         (SegmentInventory inventory, LogRecovery recovery) = Read(catalog, opening, hardState);
+        opening = opening with { Covered = null };
+        if (recovery.HasSkippedInVain)
+        {
+            List<string> notes = inventory.Notes;
+            catalog.TakeAll();
+            (inventory, recovery) = Read(catalog, opening, hardState);
+            recovery.Notes.InsertRange(0, notes);
+        }
         while (recovery.Damaged is { } damaged && opening.Snapshot is { } snapshot
             && new SegmentSalvage(storage).TryBeginBehind(snapshot, inventory.Segments, damaged))
         {

@@ -55,6 +55,7 @@ public sealed class RecordLog : ILogSizes, IDisposable
         _batch = new DiskBatch(_writer, hardState);
         _tail = new MemoryTail(options, recovery.Last.Index.Next);
         _cold = new ColdReader(catalog, options.ChunkBytes);
+        Skipped = new SegmentCheck(catalog);
         Recovered = new RecoveredState(hardState.Recovered, recovery.Entries, Before: recovery.Base.Term);
         HardStateNumber = DurableHardStateNumber = hardState.Sequence;
         (_queuedState, DurableStarts) = (hardState.Recovered, hardState.Starts);
@@ -121,6 +122,9 @@ public sealed class RecordLog : ILogSizes, IDisposable
 
     /// <summary>What is stored about starts with that hard state; null: nothing.</summary>
     internal StartRecord? DurableStarts { get; private set; }
+
+    /// <summary>Verifies the segments that the start has skipped. The log is not cut before that is complete.</summary>
+    internal SegmentCheck Skipped { get; }
 
     /// <summary>Where the directory is, for messages.</summary>
     internal string Location => _catalog.Storage.Location;
@@ -419,6 +423,7 @@ public sealed class RecordLog : ILogSizes, IDisposable
     public bool CutBefore(LogIndex index)
     {
         Check.That(index <= _durable.Index.Next, "only what is durable is cut off");
+        Check.That(Skipped.IsComplete, "no file is removed while it is verified");
         // The segment that stays holds a durable record, so its file is there whatever happens.
         IReadOnlyList<string> names = _catalog.CutBefore(Math.Min(index.Value, _durable.Index.Value));
         if (names.Count == 0)

@@ -9,7 +9,7 @@ internal sealed class Segment(SegmentHeader header, uint salt, long capacity) : 
     // One entry for this many bytes: a cold read skips at most that much.
     private const long PointDistanceBytes = 64 << 10;
 
-    private readonly List<(ulong Index, long Position)> _points = [];
+    private List<(ulong Index, long Position)> _points = [];
     private IStorageFile? _file;
 
     public SegmentHeader Header { get; } = header;
@@ -30,6 +30,13 @@ internal sealed class Segment(SegmentHeader header, uint salt, long capacity) : 
 
     /// <summary>Index behind the last one that counts; a later segment may have superseded what follows.</summary>
     public ulong Until { get; set; } = header.First;
+
+    /// <summary>Whether it has not been read yet: only its indexes are known, and it counts as empty.</summary>
+    public bool IsSkipped { get; set; }
+
+    /// <summary>Takes over what was found when a skipped segment was read.</summary>
+    public void Adopt(Segment read) =>
+        (_points, End, SoundEnd, IsSkipped) = (read._points, read.End, read.SoundEnd, false);
 
     /// <summary>Takes note of where a record, or the mark before it, stands.</summary>
     public void AddPoint(ulong index, long position)

@@ -39,6 +39,19 @@ public sealed class SnapshotStore
     /// </summary>
     public LogIndex DamagedIndex { get; private set; }
 
+    /// <summary>
+    /// The restart snapshot, which is newer than all others; null if there is none. It only shortens a start: no log is
+    /// cut for it and no other node gets it, so it can be dropped at any time.
+    /// </summary>
+    internal SnapshotInfo? Restart { get; set; }
+
+    /// <summary>The snapshot that a start restores.</summary>
+    internal SnapshotInfo? Start => Restart ?? Newest;
+
+    /// <summary>The part of the log that <see cref="Start"/> contains.</summary>
+    internal CoveredLog? Covered =>
+        Start?.Header is { } header ? new CoveredLog(header.Last, header.Configuration.Index) : null;
+
     /// <summary>From where on the log is applied, once the state has been restored; null before.</summary>
     internal RestoredState? Restored { get; set; }
 
@@ -71,11 +84,47 @@ public sealed class SnapshotStore
         return store;
     }
 
+    /// <summary>Finds and verifies the restart snapshot. Call <see cref="MatchRestart"/> before it is used.</summary>
+    /// <exception cref="NodeDirectoryException">It is of a newer format.</exception>
+    internal void FindRestart(Guid clusterId)
+    {
+        try
+        {
+            if (Storage.Exists(SnapshotNames.Restart) && Glance(SnapshotNames.Restart) is var found
+                && found.Header.ClusterId == clusterId && found.Index > (Newest?.Index ?? LogIndex.Zero))
+                Restart = SnapshotReader.Verify(Storage, SnapshotNames.Restart);
+        }
+        catch (LogCorruptionException damaged)
+        {
+            _notes.Add(damaged.Message);
+        }
+    }
+
+    /// <summary>Removes the file of a restart snapshot unless it is sound, and the log holds its last record.</summary>
+    internal void MatchRestart(RecordLog log)
+    {
+        if (Restart is { Header.Last: var last } && last.Index >= log.FirstIndex && last.Index <= log.LastIndex
+            && log.HeaderAt(last.Index).Chain == last.Chain)
+            return;
+        Restart = null;
+        RemoveRestart(Storage);
+    }
+
+    /// <summary>Removes the file of the restart snapshot, if there is one. Blocks; on any thread.</summary>
+    internal static void RemoveRestart(IStorage storage)
+    {
+        if (!storage.Exists(SnapshotNames.Restart))
+            return;
+        storage.Delete(SnapshotNames.Restart);
+        storage.SyncDirectory();
+    }
+
     /// <summary>A new snapshot is durable; it is newer than all others.</summary>
     public void Added(SnapshotInfo snapshot)
     {
         Check.That(Newest is not { } newest || newest.Index < snapshot.Index, "snapshots rise");
         _kept.Insert(0, snapshot);
+        Restart = null;
         if (_kept.Count > KeptCount)
             _kept.RemoveAt(KeptCount);
     }
@@ -173,6 +222,9 @@ public static class SnapshotNames
 
     /// <summary>A snapshot that is being fetched from another node; worth nothing after a crash.</summary>
     public const string Fetched = "snapshot.fetched";
+
+    /// <summary>The restart snapshot. Versions before 0.4.0 ignore this file.</summary>
+    internal const string Restart = "snapshot.restart";
 
     private const string Prefix = "snapshot-";
 

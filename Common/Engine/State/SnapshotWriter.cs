@@ -55,20 +55,22 @@ public sealed class SnapshotWriter : IDisposable
     /// <param name="digest">Digest of the state that it holds.</param>
     /// <returns>What others may read from now on.</returns>
     /// <exception cref="IOException">The disk failed, or is full.</exception>
-    public SnapshotInfo Finish(ulong digest)
+    public SnapshotInfo Finish(ulong digest) => Finish(digest, SnapshotNames.Of(_header.Index));
+
+    /// <summary>The same under another name. A file with that name is replaced.</summary>
+    internal SnapshotInfo Finish(ulong digest, string name)
     {
         Span<byte> footer = stackalloc byte[SnapshotFooter.SizeBytes];
         new SnapshotFooter(_pieces, _bytes, digest).Encode(footer);
         Put(SnapshotSection.End, footer);
         _file.Finish();
         _file.Dispose();
-        string name = SnapshotNames.Of(_header.Index);
         _storage.Rename(SnapshotNames.Temp, name);
         _storage.SyncDirectory();
         return new SnapshotInfo(_header, name, _file.Length, _headerCrc);
     }
 
-    /// <summary>Closes the file. Without <see cref="Finish"/> nothing of the snapshot counts.</summary>
+    /// <summary>Closes the file. Without <see cref="Finish(ulong)"/> nothing of the snapshot counts.</summary>
     public void Dispose() => _file.Dispose();
 
     private void Put(SnapshotSection section, ReadOnlySpan<byte> piece)

@@ -61,6 +61,9 @@ internal static partial class LogMessages
             + "automatically")]
     public static partial void LogNeedsRoom(this ILogger logger, string location, string why);
 
+    [LoggerMessage(118, LogLevel.Error, "{Why}; restarting to verify and repair the log")]
+    public static partial void SkippedSegmentDamaged(this ILogger logger, string why);
+
     [LoggerMessage(107, LogLevel.Information,
         "starting from local data; {Target} did not confirm the membership: {Why}")]
     public static partial void JoinUnconfirmed(this ILogger logger, string target, string why);

@@ -33,6 +33,7 @@ public sealed class ReplicaHost(
     private const uint JoinProtocolVersion = 1;
     private const int DrainTimeoutMs = 2_000;
     private const long HandOverMicrosMax = 2_000_000;
+    private const long LastSnapshotMicrosMax = 1_000_000;
     private const long LastAnswersMicros = 50_000;
     private const long IdleAfterMicros = 200_000;
     private const string LossRemedy =
@@ -46,6 +47,7 @@ public sealed class ReplicaHost(
     private SessionProofs? _proofs;
     private Identity? _node;
     private bool _hasStarted;
+    private bool _readsWholeLog = options.Snapshots.RestartBytes == 0;
     private SnapshotInfo? _installed;
     private StateInstallation? _installation;
     private IReadOnlyList<string> _sources = [];
@@ -105,7 +107,7 @@ public sealed class ReplicaHost(
         {
             // A snapshot of another member stands for more than this node had: it restarts from it, as after a crash.
             while (code is null)
-                code = RunLife(directory, storage, stop);
+                code = RunLifeUnlessDamaged(directory, storage, stop);
         }
         catch (Exception error)
             when ((error.InnerException ?? error) is FileNotFoundException or DirectoryNotFoundException)
@@ -123,6 +125,20 @@ public sealed class ReplicaHost(
         }
         _installation?.Dispose();
         return code.Value;
+    }
+
+    private int? RunLifeUnlessDamaged(NodeDirectory? directory, IStorage storage, CancellationToken stop)
+    {
+        try
+        {
+            return RunLife(directory, storage, stop);
+        }
+        catch (SkippedSegmentException damaged)
+        {
+            _logger.SkippedSegmentDamaged(damaged.Message);
+            (_readsWholeLog, _inUse, _relay) = (true, null, null);
+            return null;
+        }
     }
 
     private int? RunLife(NodeDirectory? directory, IStorage storage, CancellationToken stop)
@@ -184,13 +200,17 @@ public sealed class ReplicaHost(
         ReplicaOptions own =
             OptionsOf(node, bootstrap) with { KnownSources = SourcesIn(storage), SessionProofs = _proofs };
         own = MemoryLimits.Fit(own, options);
-        using RecordLog? opened = new ReplicaRepair(own, options, sockets, view, _clock, _logger)
-            .Open(storage, disk, snapshots, wakeup, _hasStarted ? null : WaitsFor, stop);
+        var repair = new ReplicaRepair(own, options, sockets, view, _clock, _logger)
+        {
+            Covered = _readsWholeLog ? null : snapshots.Covered,
+        };
+        using RecordLog? opened = repair.Open(storage, disk, snapshots, wakeup, _hasStarted ? null : WaitsFor, stop);
         if (opened is not { } log)
             return ExitCodes.Ok;
         // First to end: no file is closed under the disk's hands.
         using DiskThread ending = disk;
         _logger.Recovered((long)Stopwatch.GetElapsedTime(start).TotalMilliseconds, log.Recovered.Log.Count);
+        snapshots.MatchRestart(log);
         // Before a file whose state knows more than the log is given up for them.
         if (log.Recovered.HasLostEntries && snapshots.Newest is null)
             CheckBegin(log, LogIndex.Zero);
@@ -242,7 +262,7 @@ public sealed class ReplicaHost(
         }
         finally
         {
-            View?.Clear(stop.IsCancellationRequested ? "it is stopping" : "it is restarting from a snapshot");
+            View?.Clear(stop.IsCancellationRequested ? "it is stopping" : "it is restarting");
         }
         replica.Loop.SaveHeardStarts();
         Drain(log);
@@ -284,6 +304,7 @@ public sealed class ReplicaHost(
         new IoRetry(() => !stop.IsCancellationRequested).Enter();
         MemoryTrimmer? trimmer = _inUse?.Find<IStateSize>() is { } size ? new(size, MemoryTrimmer.Collect) : null;
         RunWhile(GoesOn, replica, wakeup, poller);
+        TakeLastSnapshot(replica, wakeup, poller);
         // The last answers need a moment to leave the process.
         long end = _clock.MonotonicMicros + HandOverMicrosMax;
         if (replica.Installed is null && replica.Node.Role == Role.Leader)
@@ -305,6 +326,17 @@ public sealed class ReplicaHost(
                 worker.Update(shards, replica.Node.Role == Role.Leader);
             return !stop.IsCancellationRequested && replica.Installed is null;
         }
+    }
+
+    // The replica goes on serving meanwhile.
+    private void TakeLastSnapshot(Replica.Replica replica, Wakeup wakeup, Poller poller)
+    {
+        SnapshotTaker taker = replica.Loop.Snapshots!.Taker;
+        long end = _clock.MonotonicMicros + LastSnapshotMicrosMax;
+        taker.BeginLast(_clock.MonotonicMicros);
+        RunWhile(
+            () => taker.IsTakingLast && replica.Installed is null && _clock.MonotonicMicros < end, replica, wakeup,
+            poller);
     }
 
     private void TakeLostFiles(Replica.Replica replica)
@@ -334,6 +366,8 @@ public sealed class ReplicaHost(
     {
         long start = Stopwatch.GetTimestamp();
         SnapshotStore snapshots = SnapshotStore.Open(storage, node.ClusterId, _installed);
+        if (options.Snapshots.RestartBytes > 0)
+            snapshots.FindRestart(node.ClusterId);
         foreach (string note in snapshots.Notes)
             _logger.SnapshotPassedOver(note);
         if (snapshots.Newest is { } newest)
@@ -432,7 +466,7 @@ public sealed class ReplicaHost(
         _installation = null;
         HostedState state = open(new StateSetting(
             directory?.Storage, node.ClusterId, node.Incarnation, log.LastIndex,
-            log.Recovered.HasLostEntries, snapshots.Newest is not null, restored)
+            log.Recovered.HasLostEntries, snapshots.Start is not null, restored)
         {
             Files = _files,
         });

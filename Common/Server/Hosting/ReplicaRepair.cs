@@ -18,6 +18,9 @@ internal sealed class ReplicaRepair(
 {
     private const int PeerFramesPerRound = 1_000;
 
+    /// <summary>What of the log may be verified after the start; null: nothing.</summary>
+    public CoveredLog? Covered { get; init; }
+
     /// <summary>Opens the log; null when stopped.</summary>
     public RecordLog? Open(
         IStorage storage, IDiskExecutor disk, SnapshotStore snapshots, Wakeup wakeup, Action<string>? waitsFor,
@@ -36,6 +39,7 @@ internal sealed class ReplicaRepair(
                 ClusterId = own.ClusterId,
                 CompleteFrom = new LogIndex(1),
                 Snapshot = snapshots.Newest?.Header.Last,
+                Covered = Covered,
                 HasHardState = own.IsDurable,
             },
             damaged =>

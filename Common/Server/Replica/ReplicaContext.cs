@@ -69,7 +69,7 @@ internal sealed record ReplicaContext(
         hardStates = 0;
         RecoveredState recovered = log.Recovered with
         {
-            Snapshot = SnapshotCoordinator.Mark(snapshots?.Store.Newest),
+            Snapshot = SnapshotCoordinator.Mark(snapshots?.Store.Start),
             CommittedUpTo = snapshots?.Store.DamagedIndex ?? LogIndex.Zero,
         };
         // Every member of a fixed start writes the same bytes here: term 1, time 0.

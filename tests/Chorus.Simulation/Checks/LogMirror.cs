@@ -31,13 +31,13 @@ internal sealed class LogMirror
     public bool Agrees(ulong index, LogEntry other) => index < Base || (index <= Last && At(index) == other);
 
     /// <summary>A log has been recovered that begins behind a snapshot.</summary>
-    /// <param name="log">The log.</param>
+    /// <param name="before">The record after which it is mirrored.</param>
     /// <param name="configuration">Index of the configuration of the snapshot; 0 when there is none.</param>
-    public void Begin(RecordLog log, ulong configuration)
+    public void Begin(in RecordHeader before, ulong configuration)
     {
-        Base = log.Base.Index.Value;
+        Base = before.Index.Value;
         for (ulong index = 1; index <= Base; index++)
-            _entries.Add(index == Base ? new LogEntry(log.Base.Term.Value, log.Base.Chain) : default);
+            _entries.Add(index == Base ? new LogEntry(before.Term.Value, before.Chain) : default);
         if (configuration > 0 && configuration <= Base)
             ConfigurationIndexes.Add(configuration);
     }
@@ -52,7 +52,7 @@ internal sealed class LogMirror
         if (shared == last && At(shared).Chain == log.LastChain && Last == last)
             return;
         // What was cut off is committed and does not change.
-        while (shared >= log.FirstIndex.Value && ReadEntry(log, shared) != At(shared))
+        while (shared > Base && shared >= log.FirstIndex.Value && ReadEntry(log, shared) != At(shared))
             shared--;
         for (ulong index = Last; index > shared; index--)
         {

@@ -28,6 +28,9 @@ internal enum Situation : byte
     FullLeaderHandedOver,
     LogCutForRoom,
     RestoredCopyRejoined,
+    RestartSnapshotRestored,
+    SegmentsSkipped,
+    SkippedSegmentDamaged,
 
     // In sharded runs.
     SlotsServedByTarget,

@@ -45,8 +45,8 @@ internal static class LogDamager
     {
         string[] names =
         [
-            .. storage.List().Where(name => SnapshotNames.TryParse(name, out _)).Order(StringComparer.Ordinal).Reverse()
-                .Take(count),
+            .. storage.List().Where(name => SnapshotNames.TryParse(name, out _) || name == SnapshotNames.Restart)
+                .Order(StringComparer.Ordinal).Reverse().Take(count),
         ];
         foreach (string name in names)
         {

@@ -37,6 +37,9 @@ internal sealed class Plan
     /// <summary>In seeds this far into their million, idle replicas sleep through ticks.</summary>
     public const ulong LastSeedWithoutSleep = 50_000;
 
+    /// <summary>In most seeds this far into their million, replicas take restart snapshots.</summary>
+    public const ulong LastSeedWithoutRestartSnapshots = 60_000;
+
     /// <summary>Seeds after this one are runs of a sharded store: see <see cref="Shards.ShardedRun"/>.</summary>
     public const ulong LastUnshardedSeed = 1_000_000;
 
@@ -161,9 +164,18 @@ internal sealed class Plan
     }
 
     /// <summary>The plan of a seed; all groups of a sharded store share it.</summary>
-    public static Plan Of(SeededRandom random, ulong seed) => KindOf(seed) is RunKind.Sharded or RunKind.ShardedTopics
-        ? new Plan(random, hasTopics: seed > LastUnshardedTopicSeed)
-        : new Plan(random, seed);
+    public static Plan Of(SeededRandom random, ulong seed)
+    {
+        Plan plan = KindOf(seed) is RunKind.Sharded or RunKind.ShardedTopics
+            ? new Plan(random, hasTopics: seed > LastUnshardedTopicSeed)
+            : new Plan(random, seed);
+        if (seed % LastUnshardedSeed > LastSeedWithoutRestartSnapshots && plan.State.KnowsEdits)
+            plan.RestartBytes = random.Pick([0L, 1, 1, 3_000]);
+        return plan;
+    }
+
+    /// <summary>The least log between two restart snapshots; 0: there are none.</summary>
+    public long RestartBytes { get; private set; }
 
     /// <summary>What a seed runs.</summary>
     public static RunKind KindOf(ulong seed) => seed switch

@@ -184,6 +184,8 @@ internal sealed class Process : IMachineProcess
     {
         Plan plan = _context.Plan;
         SnapshotStore store = SnapshotStore.Open(_node.Storage, _context.ClusterId);
+        if (plan.RestartBytes > 0)
+            store.FindRestart(_context.ClusterId);
         _snapshotView.Show(store.Newest);
         _log = RecordLog.TryOpen(_node.Storage, Disk, plan.Log, OpeningOf(store), out DamagedLog? damaged);
         if (_log is not null)
@@ -192,6 +194,8 @@ internal sealed class Process : IMachineProcess
                 _view.Replace(_log.ExtentUpTo(_log.Recovered.KnownCommit));
             _repair?.Dispose();
             _repair = null;
+            _node.ReadsWholeLog = false;
+            store.MatchRestart(_log);
             Begin(plan, _log, store);
             return;
         }
@@ -214,6 +218,7 @@ internal sealed class Process : IMachineProcess
         ClusterId = _context.ClusterId,
         CompleteFrom = new LogIndex(1),
         Snapshot = store.Newest?.Header.Last,
+        Covered = _context.Plan.RestartBytes > 0 && !_node.ReadsWholeLog ? store.Covered : null,
     };
 
     private void Begin(Plan plan, RecordLog log, SnapshotStore store)
@@ -245,8 +250,12 @@ internal sealed class Process : IMachineProcess
         {
             IsOfDamagedDisk = _node.IsDamaged || _node.IsRestored,
         };
-        _watch.Mirror.Begin(log, store.Newest?.Header.Configuration.Index.Value ?? 0);
-        _watch.Matched = log.Base.Index.Value;
+        // The mirror must not read skipped segments: that would verify them before the replica does.
+        RecordHeader before = log.Skipped.IsComplete ? log.Base : store.Start!.Header.Last;
+        _watch.Mirror.Begin(before, store.Start?.Header.Configuration.Index.Value ?? 0);
+        _watch.Matched = before.Index.Value;
+        _context.Invariants.Situations.NoteIf(store.Restart is not null, Situation.RestartSnapshotRestored);
+        _context.Invariants.Situations.NoteIf(!log.Skipped.IsComplete, Situation.SegmentsSkipped);
         // A restored copy is checked only after it has rejoined, and may cut its log before that.
         if (_node.IsRestored)
             _watch.Mirror.Follow(log, (_, _) => { });
@@ -330,6 +339,7 @@ internal sealed class Process : IMachineProcess
         // Observers must get the whole log, so it is not cut for them.
         Snapshots = plan.Snapshots.Options with
         {
+            RestartBytes = plan.RestartBytes,
             YieldsToFullDisk = plan.ManagesResources && plan.Following.Loggers + plan.Following.Subscribers == 0
                 && plan.Topics is not { KeepsWholeLog: true },
         },
@@ -348,6 +358,14 @@ internal sealed class Process : IMachineProcess
         try
         {
             action();
+        }
+        catch (SkippedSegmentException) when (_node.HasFlippedBits && !_hasEnded)
+        {
+            _context.Invariants.Situations.Note(Situation.SkippedSegmentDamaged);
+            if (_watch is not null)
+                NoteLastRound(_watch);
+            _node.ReadsWholeLog = true;
+            _node.BeginAnew();
         }
         catch (Exception error) when (error is not Violation)
         {
@@ -420,7 +438,7 @@ internal sealed class Process : IMachineProcess
         }
         RaftNode core = Replica.Node;
         CheckCopies(core);
-        if (_node.IsDamaged && !core.HasLostEntries)
+        if (_node.IsDamaged && !core.HasLostEntries && _log!.Skipped.IsComplete)
             _node.IsWholeAgain();
         _node.Know(core.Configuration);
         if (!_node.IsOldCopy)

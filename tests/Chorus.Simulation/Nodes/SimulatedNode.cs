@@ -22,6 +22,9 @@ internal sealed class SimulatedNode(SimulationContext context, string name) : Ma
     /// <summary>What its next process needs for writes to a sharded store; null: nothing.</summary>
     public ShardPermit? Permit { get; set; }
 
+    /// <summary>Whether its next start skips no segments, because the last process found one damaged.</summary>
+    public bool ReadsWholeLog { get; set; }
+
     /// <summary>The running process; null while there is none.</summary>
     public Process? Process => (Process?)Running;
 

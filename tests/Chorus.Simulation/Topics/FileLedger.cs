@@ -65,7 +65,10 @@ internal sealed class FileLedger : IMessageSink
 
     private void CheckSnapshot(SimulatedNode node, string snapshot)
     {
-        if (!SnapshotNames.TryParse(snapshot, out LogIndex index))
+        LogIndex index;
+        if (snapshot == SnapshotNames.Restart)
+            index = SnapshotReader.Verify(node.Storage.Clone(), snapshot).Index;
+        else if (!SnapshotNames.TryParse(snapshot, out index))
             return;
         foreach ((string name, Content file) in _files)
         {

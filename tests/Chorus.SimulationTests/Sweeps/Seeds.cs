@@ -14,8 +14,8 @@ public static class Seeds
 
     public static TheoryData<int, int> Further => Ranges(51, 400);
 
-    /// <summary>Seeds with all faults, more voters, batches that wait, segments in steps, quotas, sleep.</summary>
-    public static TheoryData<int, int> Newest => Ranges(50_001, 50_025);
+    /// <summary>Seeds with all faults, more voters, batches that wait, quotas, sleep, restart snapshots.</summary>
+    public static TheoryData<int, int> Newest => Ranges(60_001, 60_025);
 
     /// <summary>Runs a seed once, however many tests look at it.</summary>
     internal static SimulationResult ResultOf(int seed) =>

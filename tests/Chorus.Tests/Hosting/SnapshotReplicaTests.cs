@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text;
+using Chorus.Common.Backup;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
@@ -122,6 +123,49 @@ public sealed class SnapshotReplicaTests
             "the state is that of the others, and it votes");
         string[] left = [.. Directory.GetFiles(folders[2]).Select(path => Path.GetFileName(path))];
         Assert.True(left.Any(name => name.StartsWith("damaged-", StringComparison.Ordinal)), string.Join(' ', left));
+    }
+
+    [Fact]
+    public async Task A_replica_repairs_a_segment_that_its_start_has_skipped_and_stops_if_nobody_has_it()
+    {
+        using var folder = new TemporaryDirectory();
+        RunningReplica Replica(string id, RunningReplica? join) => new(
+            id, Path.Combine(folder.Path, id), join, snapshots: new() { RestartBytes = 500_000 },
+            segmentBytes: 400_000);
+        string Third(string id) => Path.Combine(folder.Path, id, "segment-0000000000000003.log");
+        using RunningReplica a = Replica("a", null);
+        await using ChorusClient client = ClientOf(a);
+        async Task Fill()
+        {
+            for (int i = 0; i < 100; i++)
+                await new KvClient(client).SetAsync(Key(0), Value);
+        }
+        await Fill();
+        a.Stop();
+        byte[] sound = File.ReadAllBytes(Third("a"));
+        SegmentVandal.Flip(Third("a"), 100_000);
+        a.Start();
+        Assert.IsType<LogCorruptionException>(a.AwaitEnd());
+        File.WriteAllBytes(Third("a"), sound);
+        a.Start();
+
+        using RunningReplica b = Replica("b", a);
+        await a.UntilVotersAsync(2);
+        await Fill();
+        string digest = (await a.StatusAsync())!.Digest;
+        await b.UntilAsync(status => status.Digest == digest, "it has everything");
+        b.Stop();
+        Assert.True(File.Exists(Path.Combine(folder.Path, "b", SnapshotNames.Restart)));
+        SegmentVandal.Flip(Third("b"), 100_000);
+        byte[] damaged = File.ReadAllBytes(Third("b"));
+        b.Start();
+        await Waiting.UntilAsync(
+            () => Task.FromResult(!File.ReadAllBytes(Third("b")).SequenceEqual(damaged)), "the segment is rewritten");
+        await b.UntilAsync(status => status.Digest == digest && status.Repair.Length == 0, "it has everything again");
+        b.Stop();
+        // This replays the whole log, and verifies it.
+        ReplayedState replayed = StateReplay.Run(Path.Combine(folder.Path, "b"), null, withUncommitted: true, default);
+        Assert.Equal(digest, $"{replayed.Store.Digest:x16}");
     }
 
     private static async Task<string> FillUntilCut(ChorusClient client, RunningReplica replica)

@@ -157,6 +157,15 @@ internal sealed class SessionWorld : IDisposable
         Run(5);
     }
 
+    /// <summary>The same, without a round of the new one.</summary>
+    public void BeginAgain()
+    {
+        _log.Dispose();
+        _apply.Jobs.Clear();
+        Disk.Jobs.Clear();
+        (_log, Replica, Machine) = Start();
+    }
+
     /// <summary>The same; it leads, and the disk, held, has nothing of its term.</summary>
     public void RestartUntilElected()
     {
@@ -192,23 +201,23 @@ internal sealed class SessionWorld : IDisposable
 
     public void Dispose() => _log.Dispose();
 
-    private void BeginAgain()
-    {
-        _log.Dispose();
-        _apply.Jobs.Clear();
-        Disk.Jobs.Clear();
-        (_log, Replica, Machine) = Start();
-    }
-
     private (RecordLog Log, Chorus.Common.Replica.Replica Replica, IStateMachine Machine) Start()
     {
         SnapshotPort? port = _snapshots is null
             ? null
             : new SnapshotPort { Store = SnapshotStore.Open(Storage, Guid.Empty), Executor = Disk, View = Snapshots };
         port?.View?.Show(port.Store.Newest);
-        RecordLog log = RecordLog.Open(
-            Storage, Disk, port is null ? new LogOptions() : LogTestOptions.Small, Guid.Empty, default,
-            port?.Store.Newest?.Header.Last);
+        port?.Store.FindRestart(Guid.Empty);
+        var opening = new LogOpening
+        {
+            ClusterId = Guid.Empty,
+            Snapshot = port?.Store.Newest?.Header.Last,
+            Covered = _snapshots is { RestartBytes: > 0 } ? port!.Store.Covered : null,
+        };
+        RecordLog log = RecordLog.TryOpen(
+            Storage, Disk, port is null ? new LogOptions() : LogTestOptions.Small, opening, out DamagedLog? damaged)
+            ?? throw damaged!.Holes[0].Damage;
+        port?.Store.MatchRestart(log);
         IStateMachine machine = _slots is null ? new KvStateMachine() : OpenSlots(log.LastIndex);
         machine = _wrap?.Invoke(machine) ?? machine;
         if (port is not null)

@@ -52,6 +52,13 @@ internal sealed class OutcomeNotes(
             Recent.Pass(index.Next);
     }
 
+    /// <summary>Whether the applied log has the outcomes that this replica knows of commands up to an index.</summary>
+    public bool IsTold(LogIndex index)
+    {
+        int place = Recent.PlaceFrom(LogIndex.Max(Recent.From, _toldUntil));
+        return place == Recent.Count || Recent[place].Index > index;
+    }
+
     /// <summary>Writes down what is due, if this node leads.</summary>
     /// <param name="appliedTerm">Term of the last entry that is applied.</param>
     public void Work(Term appliedTerm)

@@ -34,7 +34,7 @@ public static class StateRestoring
             return false;
         LogIndex own = stateMachine.RestoredIndex;
         SessionTable? sessions = null;
-        bool leadsOn = store.Newest is not { } newest || newest.Index <= own
+        bool leadsOn = store.Start is not { } newest || newest.Index <= own
             || (own > LogIndex.Zero && own >= log.Base.Index);
         if (leadsOn)
             sessions = SessionsAt(own, stateMachine, store, log);
@@ -43,7 +43,7 @@ public static class StateRestoring
             store.Restored = new RestoredState(own, sessions);
             return false;
         }
-        store.Restored = Restore(stateMachine, store, store.Newest ?? throw Unknown(own, log));
+        store.Restored = Restore(stateMachine, store, store.Start ?? throw Unknown(own, log));
         return true;
     }
 

@@ -25,6 +25,9 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
     /// <summary>Whether a snapshot should be taken now, and quickly.</summary>
     public bool WantsSnapshot { get; private set; }
 
+    /// <summary>Whether the next two snapshots may not fit.</summary>
+    public bool IsShort { get; private set; }
+
     /// <summary>The bytes of log that there is room for; null while the disk is not short.</summary>
     public long? KeepBytes { get; private set; }
 
@@ -69,10 +72,10 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
             KeepBytes = Math.Max(0, log.BytesBetween(log.FirstIndex, log.LastIndex.Next) - missingBytes);
 
         // The state may have grown by as much as the log since the newest snapshot.
-        bool isShort = missingBytes > -2 * log.BytesBetween(newest.Next, applied.Next);
+        IsShort = missingBytes > -2 * log.BytesBetween(newest.Next, applied.Next);
         LogIndex lastSegment = log.CutToKeep(0);
         long gainBytes = log.BytesBetween(store.SafeIndex.Next, lastSegment);
-        bool helps = isShort && freeBytes > snapshotBytes && applied.Next >= lastSegment
+        bool helps = IsShort && freeBytes > snapshotBytes && applied.Next >= lastSegment
             && gainBytes > (isBlocked ? 0 : snapshotBytes / 2) && !taker.IsResting(nowMicros);
         WantsSnapshot = helps && applied > newest;
         _needsEntry = helps && isBlocked && newest == log.LastIndex && log.HasRoomForEmptyEntry;

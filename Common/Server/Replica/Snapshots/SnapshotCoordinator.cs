@@ -20,6 +20,7 @@ internal sealed class SnapshotCoordinator
     private readonly SnapshotStore _store;
     private readonly LogRetention _retention;
     private readonly ISnapshotFiles? _files;
+    private readonly IDiskExecutor _executor;
     private long _lookAt;
 
     /// <summary>Makes it idle.</summary>
@@ -34,7 +35,7 @@ internal sealed class SnapshotCoordinator
         SnapshotPort port = replica.Ports.Snapshots!;
         Taker = new SnapshotTaker(replica, isTermDurable) { Files = files };
         replica.Applier.Snapshots = Taker;
-        _store = port.Store;
+        (_store, _executor) = (port.Store, port.Executor);
         _retention = new LogRetention(_log, _options.Snapshots.KeepBytes, port.LowestPinned, replica.Ports.Reports);
         if (_options.Snapshots.YieldsToFullDisk)
             Pressure = new DiskPressure(_log, _store);
@@ -73,10 +74,11 @@ internal sealed class SnapshotCoordinator
                 && pressure.KeepBytes is not null)
                 _lookAt = nowMicros;
             _files?.IsLogShrinking = pressure.IsReclaiming;
-            Taker.IsUrgent = pressure.WantsSnapshot;
+            (Taker.IsUrgent, Taker.Restarts.IsDiskShort) = (pressure.WantsSnapshot, pressure.IsShort);
             (_retention.RoomBytes, _retention.OverridesNeeds) = (pressure.KeepBytes, pressure.IsCritical);
         }
         _files?.IsLogFull = _log.IsDiskFull;
+        _log.Skipped.Work(nowMicros, _executor, isUrgent: Pressure is { IsShort: true });
         Taker.Work(nowMicros, applied, isCatchingUp);
         if (!CutLog(nowMicros, logMicros, applied))
             return false;
@@ -94,7 +96,7 @@ internal sealed class SnapshotCoordinator
     // after a start.
     private bool CutLog(long nowMicros, long logMicros, LogIndex applied)
     {
-        if (nowMicros < _lookAt)
+        if (nowMicros < _lookAt || !_log.Skipped.IsComplete)
             return false;
         _lookAt = nowMicros + LookMicros;
         LogIndex safe = _store.SafeIndex;

@@ -54,6 +54,12 @@ public sealed record SnapshotOptions
     /// <summary>Whether a disk that runs short overrides these settings (<see cref="DiskPressure"/>).</summary>
     internal bool YieldsToFullDisk { get; init; } = true;
 
+    /// <summary>
+    /// The least log between two <see cref="RestartSnapshots"/>. 0, the default: none are taken, and a start verifies
+    /// the whole log first. Only for a state in memory that is made anew at each start.
+    /// </summary>
+    internal long RestartBytes { get; init; }
+
     /// <summary>Stops at settings that cannot work.</summary>
     public void Validate()
     {

@@ -14,7 +14,8 @@ namespace Chorus.Common.Replica;
 /// <remarks>
 /// Two pieces are on their way at most: one being filled, one being written. So a slow disk slows the snapshot down,
 /// not the loop. A snapshot that is lost, or for which the disk has no room, is given up and tried again later. One
-/// that a member waits for is taken in a hurry, and the one under way is given up for it if it is stale already.
+/// that a member waits for is taken in a hurry, and the one under way is given up for it if it is stale already. A
+/// restart snapshot is taken in the same way, and is given up for any other.
 /// </remarks>
 internal sealed class SnapshotTaker
 {
@@ -29,6 +30,7 @@ internal sealed class SnapshotTaker
     private readonly ILogger _logger;
     private readonly SnapshotWriteJob _job;
     private readonly Func<bool> _isTermDurable;
+    private readonly OutcomeNotes _outcomes;
     private ArrayBufferWriter<byte> _filling = new();
     private ArrayBufferWriter<byte> _writing = new();
     private SnapshotHeader? _header;
@@ -46,6 +48,10 @@ internal sealed class SnapshotTaker
     // Whether the snapshot under way was begun because a member waits for it.
     private bool _isForMember;
 
+    // Whether the snapshot under way is a restart snapshot, and whether a stop waits for one.
+    private bool _isForRestart;
+    private bool _isLastWanted;
+
     // Whether the file of a snapshot was lost, and whether the snapshot under way was begun after that.
     private bool _wantsReplacement;
     private bool _isReplacement;
@@ -60,6 +66,7 @@ internal sealed class SnapshotTaker
     {
         (_options, _port, _node, _log) = (replica.Options, replica.Ports.Snapshots!, replica.Node, replica.Log);
         (_counters, _logger, _isTermDurable) = (replica.Counters, replica.Logger, isTermDurable);
+        (_outcomes, Restarts) = (replica.Outcomes, new RestartSnapshots(replica));
         _job = _port.Files.Add(new SnapshotWriteJob(_port.Store.Storage));
         Step = new SnapshotStep(replica.Applier.State, _options.Snapshots.PieceBytes);
         if (_options.IsDurable)
@@ -79,6 +86,12 @@ internal sealed class SnapshotTaker
     /// <summary>The applying thread's part.</summary>
     public SnapshotStep Step { get; }
 
+    /// <summary>When restart snapshots are due.</summary>
+    public RestartSnapshots Restarts { get; }
+
+    /// <summary>Whether it still works on what <see cref="BeginLast"/> has asked for.</summary>
+    public bool IsTakingLast => _isLastWanted && (_stage == Stage.Idle || _isForRestart);
+
     /// <summary>What a snapshot describes and does not contain; null: nothing.</summary>
     public ISnapshotFiles? Files { get; init; }
 
@@ -96,6 +109,13 @@ internal sealed class SnapshotTaker
 
     private bool IsAwaited => _port.View is { IsNewerWanted: true };
 
+    /// <summary>The replica is about to stop: takes a restart snapshot first, if that is worthwhile.</summary>
+    public void BeginLast(long nowMicros)
+    {
+        if (!IsResting(nowMicros) && Restarts.IsDueAtStop(nowMicros, _applied))
+            (_isLastWanted, _lookAt) = (true, nowMicros);
+    }
+
     /// <summary>Once a round of the loop: sees what the disk has done, and whether a snapshot is due.</summary>
     /// <param name="nowMicros">Monotonic time.</param>
     /// <param name="applied">Last index applied.</param>
@@ -110,6 +130,11 @@ internal sealed class SnapshotTaker
         {
             case Stage.Idle when nowMicros >= _lookAt:
                 Look(nowMicros);
+                break;
+            case Stage.Finishing when _isForRestart:
+                _stage = Stage.Idle;
+                _port.Store.Restart = _job.UnderWay!.Finished;
+                _isLastWanted = false;
                 break;
             case Stage.Finishing:
                 _stage = Stage.Idle;
@@ -214,10 +239,29 @@ internal sealed class SnapshotTaker
         // Asked once: who wishes a moment later is not settled unheard.
         bool isAwaited = IsAwaited;
         _isForMember = isAwaited && _port.Store.Newest is { } newest && IsWorthReplacing(newest.Index);
+        _isForRestart = false;
         if (_isForMember || IsDue())
             _stage = Stage.Wanted;
         else if (isAwaited)
             Settle();
+        else
+            LookForRestart(nowMicros);
+    }
+
+    private void LookForRestart(long nowMicros)
+    {
+        _isLastWanted &= Restarts.IsDueAtStop(nowMicros, _applied);
+        _isForRestart = _isLastWanted || (!_isCatchingUp && Restarts.IsDue(nowMicros, _applied));
+        if (_isForRestart)
+        {
+            _stage = Stage.Wanted;
+        }
+        else if (Restarts.IsDiskShort && _port.Store.Restart is not null)
+        {
+            _port.Store.Restart = null;
+            _job.RemoveRestart();
+            _port.Executor.Post(_job);
+        }
     }
 
     private bool IsWorthReplacing(LogIndex index) => _applied > index && IsWorthReplacing(
@@ -286,7 +330,8 @@ internal sealed class SnapshotTaker
         if (Step.Piece is not null || Step.IsComplete || (nowMicros < _nextPieceAt && !Step.IsPressed))
             return;
         SnapshotOptions options = _options.Snapshots;
-        long perSecond = IsAwaited || IsUrgent ? HurriedBytesPerSecond(options) : options.BytesPerSecond;
+        bool hurries = IsAwaited || IsUrgent || IsTakingLast;
+        long perSecond = hurries ? HurriedBytesPerSecond(options) : options.BytesPerSecond;
         long took = options.PieceBytes * 1_000_000L / perSecond;
         // Rounds of the loop come when they come; but who was held up for long does not catch up by a burst.
         _nextPieceAt = Math.Max(_nextPieceAt + took, nowMicros - CaughtUpMicros);
@@ -297,12 +342,15 @@ internal sealed class SnapshotTaker
     // Hands the disk what there is for it, which has nothing to do. False: it is given up, or at its end.
     private bool TryHandOver(long nowMicros)
     {
-        if (IsAwaited && !_isForMember && IsWorthReplacing(Step.Index))
+        bool isAwaited = IsAwaited;
+        if (_isForRestart
+            ? isAwaited || Restarts.IsDiskShort || IsDue()
+            : isAwaited && !_isForMember && IsWorthReplacing(Step.Index))
         {
             Abandon();
             return false;
         }
-        if (IsAwaited)
+        if (isAwaited)
         {
             // What is sent is not given up any more, whatever comes meanwhile.
             _isForMember = true;
@@ -336,8 +384,14 @@ internal sealed class SnapshotTaker
         }
         if (!Step.IsComplete || Files?.IsFlushed(Step.Index) == false)
             return true;
+        // After a start from the snapshot, this node could no longer tell those who follow the log.
+        if (_isForRestart && !_outcomes.IsTold(Step.Index))
+            return true;
         _stage = Stage.Finishing;
-        _job.Finish(Step.Digest, _port.Store.Kept);
+        if (_isForRestart)
+            _job.FinishRestart(Step.Digest);
+        else
+            _job.Finish(Step.Digest, _port.Store.Kept);
         _port.Executor.Post(_job);
         return false;
     }
@@ -389,6 +443,11 @@ internal sealed class SnapshotTaker
     // Who waits for it gets the one that is there.
     private void Rest(long nowMicros)
     {
+        if (_isForRestart)
+        {
+            Restarts.Rest(nowMicros);
+            return;
+        }
         _lookAt = _restUntil = nowMicros + _options.Snapshots.RetryMicros;
         Settle();
     }

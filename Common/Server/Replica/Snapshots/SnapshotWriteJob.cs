@@ -49,14 +49,17 @@ internal sealed class SnapshotWriteJob(IStorage storage) : DiskSteps
     /// <param name="kept">Newest first, those before it.</param>
     public void Finish(ulong digest, IReadOnlyList<SnapshotInfo> kept) => Prepare(() =>
     {
-        _check!.Verify(Path.Combine(storage.Location, SnapshotNames.Temp));
-        _check = null;
-        SnapshotInfo finished = _writer!.Finish(digest);
-        _writer.Dispose();
-        _writer = null;
+        SnapshotInfo finished = FinishAs(SnapshotNames.Of(UnderWay!.Header.Index), digest);
+        SnapshotStore.RemoveRestart(storage);
         SnapshotStore.RemoveUseless(storage, [finished, .. kept.Take(SnapshotStore.KeptCount - 1)]);
-        UnderWay!.Finish(finished);
+        UnderWay.Finish(finished);
     });
+
+    /// <summary>Prepares the last step of a restart snapshot, which replaces the previous one.</summary>
+    public void FinishRestart(ulong digest) => Prepare(() => UnderWay!.Finish(FinishAs(SnapshotNames.Restart, digest)));
+
+    /// <summary>Prepares the step that removes the restart snapshot.</summary>
+    public void RemoveRestart() => Prepare(() => SnapshotStore.RemoveRestart(storage));
 
     /// <summary>Prepares the step that throws away what was begun.</summary>
     public void Abandon()
@@ -73,4 +76,14 @@ internal sealed class SnapshotWriteJob(IStorage storage) : DiskSteps
 
     /// <inheritdoc/>
     public override void Dispose() => _writer?.Dispose();
+
+    private SnapshotInfo FinishAs(string name, ulong digest)
+    {
+        _check!.Verify(Path.Combine(storage.Location, SnapshotNames.Temp));
+        _check = null;
+        SnapshotInfo finished = _writer!.Finish(digest, name);
+        _writer.Dispose();
+        _writer = null;
+        return finished;
+    }
 }
