@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
@@ -51,7 +52,21 @@ internal readonly ref struct StoreCommand
     /// <param name="bytes">Unchecked.</param>
     public StoreCommand(ReadOnlySpan<byte> bytes)
     {
-        ReadOnlySpan<byte> key = default, value = default, expected = default, topicBody = default;
+        Bytes = bytes;
+        switch (TrySplit(bytes, out ReadOnlySpan<byte> key, out ReadOnlySpan<byte> last))
+        {
+            case (Operation.Set, KvCommand.ValueFieldNumber):
+                Part = StorePart.Keys;
+                View = new KvCommandView { Operation = Operation.Set, Key = key, Value = last };
+                return;
+            case (Operation.TopicWrite, KvCommand.TopicFieldNumber):
+                Part = StorePart.Topics;
+                View = new KvCommandView { Operation = Operation.TopicWrite, Key = key };
+                TopicBody = last;
+                return;
+        }
+        ReadOnlySpan<byte> value = default, expected = default, topicBody = default;
+        key = default;
         (bool expectsValue, bool isConditional) = (false, false);
         (ulong delta, ulong group, ulong epoch, ulong offset) = (0, 0, 0, 0);
         Operation operation = Operation.Get;
@@ -95,7 +110,6 @@ internal readonly ref struct StoreCommand
         }
         if (fields.IsMalformed)
             key = topicBody = default;
-        Bytes = bytes;
         TopicBody = topicBody;
         Route = new RouteStamp(group, epoch, Signed(offset));
         Part = operation switch
@@ -191,6 +205,25 @@ internal readonly ref struct StoreCommand
                 return true;
         }
         return false;
+    }
+
+    // Most writes are an operation, a short key and one more field of bytes. A leader reads each at least six times on
+    // its way through the interfaces of a state machine, so this form is split without a walk. Field 0: another form.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static (Operation Operation, int LastField) TrySplit(
+        ReadOnlySpan<byte> bytes, out ReadOnlySpan<byte> key, out ReadOnlySpan<byte> last)
+    {
+        const byte OperationTag = KvCommand.OperationFieldNumber << 3, KeyTag = (KvCommand.KeyFieldNumber << 3) | 2;
+        key = last = default;
+        if (bytes is not [OperationTag, < 0x80 and var operation, KeyTag, > 0 and < 0x80 and var keyBytes, .. var rest]
+            || rest.Length <= keyBytes)
+            return default;
+        var field = new WireReader(rest[keyBytes..]);
+        if (!field.Read() || !field.IsDelimited || keyBytes + field.Position != rest.Length)
+            return default;
+        key = rest[..keyBytes];
+        last = field.Bytes;
+        return ((Operation)operation, field.Field);
     }
 
     private static long Signed(ulong zigZag) => (long)(zigZag >> 1) ^ -(long)(zigZag & 1);

@@ -54,31 +54,43 @@ public ref struct WireReader(ReadOnlySpan<byte> bytes)
         return true;
     }
 
-    // A group is the old way to nest a message; nobody here writes one, so it is passed over whole.
+    // Works on locals, which stay in registers.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private bool ReadField(int depth = 0)
     {
-        if (!TryReadVarint(out ulong tag) || tag >> 3 is 0 or > 536_870_911)
+        ReadOnlySpan<byte> bytes = _bytes;
+        int position = _position;
+        if (!TryReadVarint(bytes, ref position, out ulong tag) || tag >> 3 is 0 or > 536_870_911)
             return false;
-        Field = (int)(tag >> 3);
-        WireType = (int)(tag & 7);
+        (Field, WireType, Number) = ((int)(tag >> 3), (int)(tag & 7), 0);
         Bytes = default;
-        Number = 0;
+        if (WireType is not (0 or 2))
+        {
+            _position = position;
+            return ReadRareValue(depth);
+        }
+        if (!TryReadVarint(bytes, ref position, out ulong number))
+            return false;
+        if (WireType == 0)
+        {
+            (Number, _position) = (number, position);
+            return true;
+        }
+        if (number > (ulong)(bytes.Length - position))
+            return false;
+        Bytes = bytes.Slice(position, (int)number);
+        _position = position + (int)number;
+        return true;
+    }
+
+    // A group is the old way to nest a message; nobody here writes one, so it is passed over whole.
+    private bool ReadRareValue(int depth)
+    {
         switch (WireType)
         {
-            case 0:
-                if (!TryReadVarint(out ulong number))
-                    return false;
-                Number = number;
-                return true;
             case 1 when _bytes.Length - _position >= 8:
                 Number = BinaryPrimitives.ReadUInt64LittleEndian(_bytes[_position..]);
                 _position += 8;
-                return true;
-            case 2:
-                if (!TryReadVarint(out ulong length) || length > (ulong)(_bytes.Length - _position))
-                    return false;
-                Bytes = _bytes.Slice(_position, (int)length);
-                _position += (int)length;
                 return true;
             case GroupStart:
                 return depth < GroupDepthMax && SkipGroup(Field, depth + 1);
@@ -111,26 +123,14 @@ public ref struct WireReader(ReadOnlySpan<byte> bytes)
         return false;
     }
 
-    // Nearly all tags, and most lengths, are one byte.
+    /// <summary>Reads a varint at a position, and moves that behind it; false if it is cut short or too long.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private bool TryReadVarint(out ulong value)
-    {
-        if (_position < _bytes.Length && _bytes[_position] < 0x80)
-        {
-            value = _bytes[_position++];
-            return true;
-        }
-        return TryReadLongVarint(out value);
-    }
-
-    private bool TryReadLongVarint(out ulong value)
+    internal static bool TryReadVarint(ReadOnlySpan<byte> bytes, ref int position, out ulong value)
     {
         value = 0;
-        for (int shift = 0; shift < 64; shift += 7)
+        for (int shift = 0; shift < 64 && (uint)position < (uint)bytes.Length; shift += 7)
         {
-            if (_position == _bytes.Length)
-                return false;
-            byte b = _bytes[_position++];
+            byte b = bytes[position++];
             value |= (ulong)(b & 0x7F) << shift;
             if (b < 0x80)
                 return true;

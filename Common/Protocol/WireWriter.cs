@@ -76,8 +76,7 @@ public static class WireWriter
         string message, string cure, string leader, ulong index)
     {
         int body = FieldLength(id) + FieldLength((ulong)code) + FieldLength(payload.Length)
-            + FieldLength(Encoding.UTF8.GetByteCount(message)) + FieldLength(Encoding.UTF8.GetByteCount(cure))
-            + FieldLength(Encoding.UTF8.GetByteCount(leader)) + FieldLength(index);
+            + TextLength(message) + TextLength(cure) + TextLength(leader) + FieldLength(index);
         Span<byte> into = output.GetSpan(body + 6);
         int at = WriteDelimiter(into, 1, body);
         at += WriteField(into[at..], 1, id);
@@ -89,6 +88,9 @@ public static class WireWriter
         at += WriteField(into[at..], 7, index);
         output.Advance(at);
     }
+
+    private static int TextLength(string value) =>
+        value.Length == 0 ? 0 : FieldLength(Encoding.UTF8.GetByteCount(value));
 
     private static int WriteText(Span<byte> into, int field, string value)
     {
