@@ -79,7 +79,13 @@ public static class RecordCodec
 
     /// <summary>Header of the record that begins here, unchecked.</summary>
     /// <param name="record">At least 48 bytes.</param>
-    public static RecordHeader Header(ReadOnlySpan<byte> record) => new(
+    // Most callers need one or two fields, and inlined it reads only those.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static RecordHeader Header(ReadOnlySpan<byte> record) => HeaderOf(record[..RecordHeader.SizeBytes]);
+
+    // The constant length spares the bounds checks.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static RecordHeader HeaderOf(ReadOnlySpan<byte> record) => new(
         (int)Length(record) - RecordHeader.SizeBytes,
         new LogIndex(BinaryPrimitives.ReadUInt64LittleEndian(record[IndexAt..])),
         new Term(BinaryPrimitives.ReadUInt64LittleEndian(record[TermAt..])),
@@ -145,9 +151,6 @@ public static class RecordCodec
 
     /// <summary>Adds a word to a chain.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    internal static ulong Step(ulong h, ulong word)
-    {
-        ulong high = Math.BigMul(h ^ word ^ ChainMask, ChainMultiplier, out ulong low);
-        return BitOperations.RotateLeft(h, 29) + (high ^ low);
-    }
+    internal static ulong Step(ulong h, ulong word) =>
+        BitOperations.RotateLeft(h, 29) + WideProduct.Fold(h ^ (word ^ ChainMask), ChainMultiplier);
 }

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
@@ -39,7 +40,11 @@ internal sealed class Session(ulong id)
 
     public Session? Younger { get; set; }
 
-    private ref KeptAnswer this[int offset] => ref _ring[(_head + offset) & (_ring.Length - 1)];
+    private ref KeptAnswer this[int offset]
+    {
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
+        get => ref _ring[(_head + offset) & (_ring.Length - 1)];
+    }
 
     /// <summary>The answer at a place, oldest first.</summary>
     public KeptAnswer At(int offset) => this[offset];

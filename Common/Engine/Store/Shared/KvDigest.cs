@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using static Chorus.Common.Log.WideProduct;
 
 namespace Chorus.Common.KeyValue;
 
@@ -47,8 +48,9 @@ internal static class KvDigest
         ulong right = seed ^ Mix3;
         for (; data.Length >= 32; data = data[32..])
         {
-            left = Step(left, Word(data), Word(data[8..]));
-            right = Step(right, Word(data[16..]), Word(data[24..]));
+            ReadOnlySpan<byte> turn = data[..32];
+            left = Step(left, Word(turn), Word(turn[8..]));
+            right = Step(right, Word(turn[16..]), Word(turn[24..]));
         }
         if (!data.IsEmpty)
         {
@@ -64,13 +66,6 @@ internal static class KvDigest
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static ulong Step(ulong lane, ulong first, ulong second) =>
         BitOperations.RotateLeft(lane, 23) + Fold(first ^ lane ^ Mix1, second ^ Mix2);
-
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static ulong Fold(ulong a, ulong b)
-    {
-        ulong high = Math.BigMul(a, b, out ulong low);
-        return high ^ low;
-    }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static ulong Word(ReadOnlySpan<byte> data)

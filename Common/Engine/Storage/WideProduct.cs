@@ -1,0 +1,18 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.Intrinsics.X86;
+
+namespace Chorus.Common.Log;
+
+/// <summary>The step that the chains of records and the digests of states have in common.</summary>
+internal static class WideProduct
+{
+    /// <summary>The upper half of the 128-bit product, exclusive-or its lower half.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static ulong Fold(ulong a, ulong b)
+    {
+        // On x64, Math.BigMul passes the lower half through memory, and each step of a hash waits for that.
+        if (Bmi2.X64.IsSupported)
+            return Bmi2.X64.MultiplyNoFlags(a, b) ^ (a * b);
+        return Math.BigMul(a, b, out ulong low) ^ low;
+    }
+}
