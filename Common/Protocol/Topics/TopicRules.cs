@@ -38,8 +38,10 @@ internal static class TopicRules
             return $"a transaction can have up to {TopicLimits.StepsMax} publishes and commits";
         if (isEdit && (!KvEditReader.HasMore(command.Bytes) || command.IsExpiry))
             return "an EDIT with topic steps must have at least two PUT, DELETE or CHECK steps";
-        foreach (TopicStep step in steps.Steps)
+        // By index, here and for the sequences: the enumerator of a repeated field is allocated.
+        for (int i = 0; i < steps.Steps.Count; i++)
         {
+            TopicStep step = steps.Steps[i];
             if (step.Messages.Length > TopicLimits.BatchBytesMax)
             {
                 code = Code.TooLarge;
@@ -92,12 +94,10 @@ internal static class TopicRules
             return step.Sequences.Count == 0 && step.After == 0 ? null : "sequences need a producer";
         if (step.Producer.Length > TopicLimits.NameLengthMax)
             return $"the name of a producer can have up to {TopicLimits.NameLengthMax} characters";
-        ulong last = step.After;
-        foreach (ulong sequence in step.Sequences)
+        for (int i = 0; i < step.Sequences.Count; i++)
         {
-            if (sequence <= last)
+            if (step.Sequences[i] <= (i == 0 ? step.After : step.Sequences[i - 1]))
                 return "the sequences of a producer must rise, and begin above 0";
-            last = sequence;
         }
         return step.Sequences.Count == 1 || step.Sequences.Count == count
             ? null

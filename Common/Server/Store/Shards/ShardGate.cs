@@ -65,7 +65,7 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
         LogIndex applied = replica.Applier.AppliedIndex;
         ShardTable? table = shards.Table;
         bool isPermitted = shards.Permit is not { } permit || (IsOpen && permit.Allows(table)) || table is null;
-        if (table is null && _lastFence <= applied && version < CommandVersions.Shards)
+        if (table is null && _lastFence <= applied && version != CommandVersions.Shards)
             return true;
         var read = new StoreCommand(command);
         if (read.Part == StorePart.Shards)
@@ -95,7 +95,7 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
     /// <summary>Notes the steps that take slots away.</summary>
     public void NoteAppend(LogIndex index, ReadOnlySpan<byte> command, byte version)
     {
-        if (version < CommandVersions.Shards || !ShardCommand.TryReadStep(command, out ShardStep? step, out _))
+        if (version != CommandVersions.Shards || !ShardCommand.TryReadStep(command, out ShardStep? step, out _))
             return;
         if (step.Kind == Kind.Release)
         {

@@ -18,6 +18,10 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
 
     private readonly TopicState _state = new();
 
+    // Two, because another thread may apply while the loop validates.
+    private readonly TopicStepsReader _validated = new();
+    private readonly TopicStepsReader _applied = new();
+
     /// <summary>The topics.</summary>
     public TopicState State => _state;
 
@@ -46,7 +50,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     /// <summary>Checks a TOPIC_WRITE, or the topic steps of an EDIT.</summary>
     public Code Validate(in StoreCommand command, out string message)
     {
-        TopicSteps? steps = command.ReadTopicSteps();
+        TopicSteps? steps = _validated.Read(command);
         message = TopicRules.Check(command, steps, out Code code) ?? "";
         if (message.Length == 0 && steps!.Steps[0].Settings is { Bytes: > 0 } settings
             && settings.Bytes < (ulong)options.TopicBytesMin)
@@ -63,7 +67,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
                 _state.KeepOldestExtents();
             return Code.Ok;
         }
-        TopicSteps? steps = command.ReadTopicSteps();
+        TopicSteps? steps = _applied.Read(command);
         if (TopicRules.Check(command, steps, out Code code) is not null)
             return code;
         lock (_state.Lock)
@@ -78,8 +82,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
                 return code;
             var changes = new TopicChanges(_state, index, timeMicros);
             var reply = new TopicReply();
-            foreach (TopicStep step in steps!.Steps)
-                reply.Results.Add(changes.Apply(step));
+            for (int i = 0; i < steps!.Steps.Count; i++)
+                reply.Results.Add(changes.Apply(steps.Steps[i]));
             if (code == Code.Ok)
                 reply.WriteTo(response);
             return code;

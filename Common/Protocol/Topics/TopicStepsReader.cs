@@ -1,0 +1,95 @@
+using System.Text;
+using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>
+/// Gives the same steps as <see cref="StoreCommand.ReadTopicSteps"/>, but reads a lone publish into objects and a
+/// buffer that it uses again. The generated parser would allocate them anew, with a copy of the messages, on every
+/// replica. Used by one thread at a time.
+/// </summary>
+internal sealed class TopicStepsReader
+{
+    private readonly TopicSteps _steps = new() { Steps = { new TopicStep() } };
+    private byte[] _messages = [];
+
+    /// <summary>Reads the steps of a command; they are valid until the next call.</summary>
+    public TopicSteps? Read(in StoreCommand command)
+    {
+        var steps = new WireReader(command.TopicBody);
+        bool isLoneStep = command.Operation == KvCommand.Types.Operation.TopicWrite
+            && steps.Read() && steps is { Field: TopicSteps.StepsFieldNumber, IsDelimited: true }
+            && WireWriter.FieldLength(steps.Bytes.Length) == command.TopicBody.Length;
+        return isLoneStep && TryReadPublish(steps.Bytes, _steps.Steps[0]) ? _steps : command.ReadTopicSteps();
+    }
+
+    private static string TextOf(ReadOnlySpan<byte> ascii, string previous) =>
+        Ascii.Equals(ascii, previous) ? previous : Encoding.ASCII.GetString(ascii);
+
+    // False for all that a client does not usually send.
+    private bool TryReadPublish(ReadOnlySpan<byte> bytes, TopicStep step)
+    {
+        ReadOnlySpan<byte> topic = default, producer = default, messages = default;
+        (step.Kind, step.TopicId, step.After, step.Lasting) = (Kind.Unknown, 0, 0, false);
+        step.ClearPartition();
+        step.Sequences.Clear();
+        int length = 0;
+        for (var fields = new WireReader(bytes); fields.Read();)
+        {
+            switch (fields.Field, fields.WireType)
+            {
+                case (TopicStep.KindFieldNumber, 0) when fields.Number == (ulong)Kind.Publish:
+                    step.Kind = Kind.Publish;
+                    break;
+                case (TopicStep.TopicFieldNumber, 2) when Ascii.IsValid(fields.Bytes):
+                    topic = fields.Bytes;
+                    break;
+                case (TopicStep.TopicIdFieldNumber, 0):
+                    step.TopicId = fields.Number;
+                    break;
+                case (TopicStep.PartitionFieldNumber, 0) when fields.Number <= uint.MaxValue:
+                    step.Partition = (uint)fields.Number;
+                    break;
+                case (TopicStep.MessagesFieldNumber, 2) when fields.Bytes.Length <= TopicLimits.BatchBytesMax:
+                    messages = fields.Bytes;
+                    break;
+                case (TopicStep.ProducerFieldNumber, 2) when Ascii.IsValid(fields.Bytes):
+                    producer = fields.Bytes;
+                    break;
+                case (TopicStep.SequencesFieldNumber, 2) when TryAddSequences(fields.Bytes, step):
+                    break;
+                case (TopicStep.AfterFieldNumber, 0):
+                    step.After = fields.Number;
+                    break;
+                case (TopicStep.LastingFieldNumber, 0):
+                    step.Lasting = fields.Number != 0;
+                    break;
+                default:
+                    return false;
+            }
+            ulong number = fields.IsDelimited ? (ulong)fields.Bytes.Length : fields.Number;
+            length += 1 + WireWriter.VarintLength(number) + fields.Bytes.Length;
+        }
+        // Shorter if a field is malformed or not in its shortest form.
+        if (length != bytes.Length || step.Kind != Kind.Publish)
+            return false;
+        (step.Topic, step.Producer) = (TextOf(topic, step.Topic), TextOf(producer, step.Producer));
+        if (_messages.Length < messages.Length)
+            _messages = new byte[Math.Min(2 * messages.Length, TopicLimits.BatchBytesMax)];
+        messages.CopyTo(_messages);
+        step.Messages = UnsafeByteOperations.UnsafeWrap(_messages.AsMemory(0, messages.Length));
+        return true;
+    }
+
+    private static bool TryAddSequences(ReadOnlySpan<byte> packed, TopicStep step)
+    {
+        for (int position = 0; position < packed.Length;)
+        {
+            if (!WireReader.TryReadVarint(packed, ref position, out ulong sequence))
+                return false;
+            step.Sequences.Add(sequence);
+        }
+        return true;
+    }
+}
