@@ -20,6 +20,9 @@ public sealed unsafe partial class Poller : IWatched
     private const long NanosPerMicro = 1_000;
 
     private readonly List<object> _sources = [];
+
+    // The same sources, null for a wake-up: a cast for each of them in every wait would cost more than the look.
+    private readonly List<ZmqSocket?> _sockets = [];
     private PollItem[] _items = new PollItem[8];
     private bool[] _ready = new bool[8];
 
@@ -51,6 +54,7 @@ public sealed unsafe partial class Poller : IWatched
         if (at < 0)
             return;
         _sources.RemoveAt(at);
+        _sockets.RemoveAt(at);
         FindReactor()?.Watch(_items[at].Descriptor, this, LinuxSockets.Readable, 0);
         int behind = _sources.Count - at;
         Array.Copy(_items, at + 1, _items, at, behind);
@@ -137,6 +141,7 @@ public sealed unsafe partial class Poller : IWatched
         _items[at] = new PollItem { Descriptor = descriptor, Events = PollItem.In };
         _ready[at] = false;
         _sources.Add(source);
+        _sockets.Add(source as ZmqSocket);
         if (descriptor >= 0)
             FindReactor()?.Watch(descriptor, this, 0, LinuxSockets.Readable);
     }
@@ -167,9 +172,9 @@ public sealed unsafe partial class Poller : IWatched
     private long Tend()
     {
         long atMs = long.MaxValue;
-        foreach (object source in _sources)
+        foreach (ZmqSocket? socket in _sockets)
         {
-            if (source is not ZmqSocket { TendAtMs: < long.MaxValue } socket)
+            if (socket is not { TendAtMs: < long.MaxValue })
                 continue;
             socket.Tend();
             atMs = Math.Min(atMs, socket.TendAtMs);
@@ -183,7 +188,7 @@ public sealed unsafe partial class Poller : IWatched
         int ready = 0;
         for (int i = 0; i < _sources.Count; i++)
         {
-            _ready[i] = _sources[i] is ZmqSocket { IsQuiet: false } socket && socket.HasMessage();
+            _ready[i] = _sockets[i] is { IsQuiet: false } socket && socket.HasMessage();
             if (_ready[i])
                 ready++;
         }
@@ -198,7 +203,7 @@ public sealed unsafe partial class Poller : IWatched
             bool isSignalled = _items[i].Ready != 0 || _items[i].Descriptor < 0;
             if (!isSignalled || _ready[i])
                 continue;
-            _ready[i] = _sources[i] is not ZmqSocket socket || socket.HasMessage();
+            _ready[i] = _sockets[i] is not { } socket || socket.HasMessage();
             if (_ready[i])
                 ready++;
         }

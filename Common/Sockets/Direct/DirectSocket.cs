@@ -79,16 +79,9 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     /// <summary>The address of the last peer whose handshake failed.</summary>
     internal string? RefusedPeer { get; set; }
 
-    public bool HasMessage
-    {
-        get
-        {
-            if (_heard is { } events)
-                return !events.IsEmpty;
-            lock (Gate)
-                return _incoming.HasMessage;
-        }
-    }
+    // Without the lock, because every wait asks every socket. Another thread that adds a message wakes the reactor
+    // afterwards, and only the owner takes one.
+    public bool HasMessage => _heard is { } events ? !events.IsEmpty : _incoming.HasMessage;
 
     public string LastEndpoint { get; private set; } = "";
 

@@ -16,7 +16,10 @@ internal sealed class EventQueue(SocketEventKind watched)
 
     private readonly ConcurrentQueue<SocketEvent> _events = new();
 
-    internal bool IsEmpty => _events.IsEmpty;
+    // Every wait asks, and the queue's own answer costs several cache misses.
+    private int _count;
+
+    internal bool IsEmpty => Volatile.Read(ref _count) <= 0;
 
     /// <summary>Has to be woken when something happens; null: nobody waits.</summary>
     internal Reactor? Waiting { get; set; }
@@ -31,11 +34,19 @@ internal sealed class EventQueue(SocketEventKind watched)
 
     internal void Add(SocketEvent happened)
     {
-        if ((happened.Kind & watched) == 0 || _events.Count >= EventsMax)
+        if ((happened.Kind & watched) == 0 || _count >= EventsMax)
             return;
         _events.Enqueue(happened);
+        Interlocked.Increment(ref _count);
         Waiting?.Wake();
     }
 
-    internal bool TryTake(out SocketEvent happened) => _events.TryDequeue(out happened);
+    internal bool TryTake(out SocketEvent happened)
+    {
+        happened = default;
+        if (IsEmpty || !_events.TryDequeue(out happened))
+            return false;
+        Interlocked.Decrement(ref _count);
+        return true;
+    }
 }
