@@ -14,6 +14,9 @@ namespace Chorus.Common.Hosting;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class RecordTarget(KvStateMachine store, SlotTarget? image = null) : IChunkTarget
 {
+    // Another core has written the chunk. This is further ahead than Lookahead reads in records of up to 512 bytes.
+    private const int PrefetchDistanceBytes = 16 << 10;
+
     private readonly NothingWriter _nothing = new();
 
     /// <summary>Commands applied.</summary>
@@ -57,6 +60,8 @@ public sealed class RecordTarget(KvStateMachine store, SlotTarget? image = null)
             RecordHeader header = RecordCodec.Header(records);
             ReadOnlySpan<byte> payload = records.Slice(RecordHeader.SizeBytes, header.PayloadLength);
             Records++;
+            if (records.Length >= PrefetchDistanceBytes + header.RecordLength)
+                Prefetch.Run(records.Slice(PrefetchDistanceBytes, header.RecordLength));
             ahead.Step();
             if (CommandPayload.TryRead(header.Kind, payload, out ReadOnlySpan<byte> command))
             {

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Numerics;
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 
 namespace Chorus.Common.Log;
 
@@ -62,11 +63,12 @@ internal struct RecordSums
         uint crcA = BeginCrc(a), crcB = BeginCrc(b);
         ulong chainA = RecordCodec.BeginChain(previousA, a), chainB = RecordCodec.BeginChain(previousB, b);
         ReadOnlySpan<byte> restA = a[RecordHeader.SizeBytes..], restB = b[RecordHeader.SizeBytes..];
-        int words = Math.Min(restA.Length, restB.Length) / sizeof(ulong);
-        for (int i = 0; i < words; i++)
+        int words = BitConverter.IsLittleEndian ? Math.Min(restA.Length, restB.Length) / sizeof(ulong) : 0;
+        ReadOnlySpan<ulong> wordsA = MemoryMarshal.Cast<byte, ulong>(restA)[..words];
+        ReadOnlySpan<ulong> wordsB = MemoryMarshal.Cast<byte, ulong>(restB)[..words];
+        for (int i = 0; i < wordsA.Length; i++)
         {
-            ulong wordA = BinaryPrimitives.ReadUInt64LittleEndian(restA[(i * sizeof(ulong))..]);
-            ulong wordB = BinaryPrimitives.ReadUInt64LittleEndian(restB[(i * sizeof(ulong))..]);
+            (ulong wordA, ulong wordB) = (wordsA[i], wordsB[i]);
             crcA = BitOperations.Crc32C(crcA, wordA);
             crcB = BitOperations.Crc32C(crcB, wordB);
             chainA = RecordCodec.Step(chainA, wordA);

@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using Chorus.Raft;
 
 namespace Chorus.Common.KeyValue;
@@ -90,11 +89,11 @@ internal sealed class KvTable
         return _memory.Slice(entry.Block, entry.KeyLength, entry.ValueLength);
     }
 
-    /// <summary>The first byte of an entry; no byte where nobody is.</summary>
-    public ref readonly byte FirstAt(int place)
+    /// <summary>The key and the value at a place; empty if it is not taken.</summary>
+    public ReadOnlySpan<byte> BytesAt(int place)
     {
         ref Entry entry = ref At(place);
-        return ref MemoryMarshal.GetReference(entry.IsTaken ? _memory.Slice(entry.Block, 0, 1) : default);
+        return entry.IsTaken ? _memory.Slice(entry.Block, 0, entry.KeyLength + entry.ValueLength) : default;
     }
 
     /// <summary>A key will be looked for soon.</summary>
@@ -266,7 +265,7 @@ internal sealed class KvLookahead(KvTable table, KvIndex index)
 
         int third = Behind(first, 2 * StepDistance);
         if (_places[third] >= 0 && _places[third] < table.PlacesUntil)
-            Prefetch.From(in table.FirstAt(_places[third]));
+            Prefetch.Run(table.BytesAt(_places[third]));
     }
 
     private static int Behind(int at, int distance) => (at + RingLength - distance) % RingLength;
