@@ -318,6 +318,8 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
             if (!ConfigurationCodec.TryDecode(payload, out Configuration? configuration, out string why))
                 throw Unreadable(segment, header.Index, payload, why);
             _configurations.Add(new ConfigurationEntry(header.Index, configuration));
+            // Damage that is found after the start needs another voter to repair it.
+            _holdsCovered &= configuration.Voters.Count > 1;
         }
         segment.AddPoint(header.Index.Value, _cursor.Position);
         _cursor.Advance(record.Length);

@@ -15,6 +15,9 @@ internal interface ISnapshotFiles
     /// <summary>Whether the log and the snapshots may have the only copy of their content, and so must stay.</summary>
     bool NeedsLog { get; }
 
+    /// <summary>Whether the state has, or has had, any.</summary>
+    bool AreInUse { get; }
+
     /// <summary>Whether the log is being cut, or has just been, to free disk space.</summary>
     bool IsLogShrinking { set; }
 

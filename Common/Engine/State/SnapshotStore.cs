@@ -85,7 +85,6 @@ public sealed class SnapshotStore
     }
 
     /// <summary>Finds and verifies the restart snapshot. Call <see cref="MatchRestart"/> before it is used.</summary>
-    /// <exception cref="NodeDirectoryException">It is of a newer format.</exception>
     internal void FindRestart(Guid clusterId)
     {
         try
@@ -94,9 +93,9 @@ public sealed class SnapshotStore
                 && found.Header.ClusterId == clusterId && found.Index > (Newest?.Index ?? LogIndex.Zero))
                 Restart = SnapshotReader.Verify(Storage, SnapshotNames.Restart);
         }
-        catch (LogCorruptionException damaged)
+        catch (Exception unusable) when (unusable is LogCorruptionException or NodeDirectoryException or IOException)
         {
-            _notes.Add(damaged.Message);
+            _notes.Add(unusable.Message);
         }
     }
 

@@ -47,7 +47,9 @@ public sealed class ReplicaHost(
     private SessionProofs? _proofs;
     private Identity? _node;
     private bool _hasStarted;
-    private bool _readsWholeLog = options.Snapshots.RestartBytes == 0;
+
+    // A restored node must not begin anew while it rejoins: its second life would vote with the copy's old term.
+    private bool _readsWholeLog = options.Snapshots.RestartBytes == 0 || options.Restored;
     private SnapshotInfo? _installed;
     private StateInstallation? _installation;
     private IReadOnlyList<string> _sources = [];
@@ -200,9 +202,11 @@ public sealed class ReplicaHost(
         ReplicaOptions own =
             OptionsOf(node, bootstrap) with { KnownSources = SourcesIn(storage), SessionProofs = _proofs };
         own = MemoryLimits.Fit(own, options);
+        // A sole voter would acknowledge writes behind damage that nobody can repair.
+        bool hasPeers = snapshots.Start?.Header.Configuration.Configuration.Voters.Count > 1;
         var repair = new ReplicaRepair(own, options, sockets, view, _clock, _logger)
         {
-            Covered = _readsWholeLog ? null : snapshots.Covered,
+            Covered = hasPeers && !_readsWholeLog ? snapshots.Covered : null,
         };
         using RecordLog? opened = repair.Open(storage, disk, snapshots, wakeup, _hasStarted ? null : WaitsFor, stop);
         if (opened is not { } log)

@@ -129,10 +129,17 @@ public sealed class SnapshotReplicaTests
     public async Task A_replica_repairs_a_segment_that_its_start_has_skipped_and_stops_if_nobody_has_it()
     {
         using var folder = new TemporaryDirectory();
-        RunningReplica Replica(string id, RunningReplica? join) => new(
-            id, Path.Combine(folder.Path, id), join, snapshots: new() { RestartBytes = 500_000 },
-            segmentBytes: 400_000);
         string Third(string id) => Path.Combine(folder.Path, id, "segment-0000000000000003.log");
+        var atStarts = new ConcurrentQueue<byte[]>();
+        RunningReplica Replica(string id, RunningReplica? join, RunningReplica? restored = null) => new(
+            id, Path.Combine(folder.Path, id), join, snapshots: new() { RestartBytes = 500_000 },
+            segmentBytes: 400_000, endpoints: restored?.Endpoints,
+            change: options => options with { Restored = restored is not null },
+            make: () =>
+            {
+                atStarts.Enqueue(File.Exists(Third(id)) ? File.ReadAllBytes(Third(id)) : []);
+                return new KvStateMachine();
+            });
         using RunningReplica a = Replica("a", null);
         await using ChorusClient client = ClientOf(a);
         async Task Fill()
@@ -144,8 +151,10 @@ public sealed class SnapshotReplicaTests
         a.Stop();
         byte[] sound = File.ReadAllBytes(Third("a"));
         SegmentVandal.Flip(Third("a"), 100_000);
+        atStarts.Clear();
         a.Start();
         Assert.IsType<LogCorruptionException>(a.AwaitEnd());
+        Assert.Empty(atStarts); // a sole voter has not begun to serve
         File.WriteAllBytes(Third("a"), sound);
         a.Start();
 
@@ -166,6 +175,14 @@ public sealed class SnapshotReplicaTests
         // This replays the whole log, and verifies it.
         ReplayedState replayed = StateReplay.Run(Path.Combine(folder.Path, "b"), null, withUncommitted: true, default);
         Assert.Equal(digest, $"{replayed.Store.Digest:x16}");
+
+        // A restored node repairs its log first, and so does not begin anew while it rejoins.
+        SegmentVandal.Flip(Third("b"), 100_000);
+        damaged = File.ReadAllBytes(Third("b"));
+        atStarts.Clear();
+        using RunningReplica copy = Replica("b", a, restored: b);
+        await Waiting.UntilAsync(() => Task.FromResult(!atStarts.IsEmpty), "it starts");
+        Assert.False(atStarts.First().SequenceEqual(damaged));
     }
 
     private static async Task<string> FillUntilCut(ChorusClient client, RunningReplica replica)

@@ -2,6 +2,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.Snapshots;
 using Chorus.Tests.Replica;
 using Google.Protobuf;
 using static Chorus.Tests.Topics.MessageWorld;
@@ -29,6 +30,17 @@ public sealed class MessageFileTests
         Assert.StartsWith("Make room", stopped.Cure);
         Assert.Equal(1, world[node].Syncs);
         Assert.Equal(0, node.Replica.Counters.Snapshots);
+    }
+
+    [Fact]
+    public void A_store_with_topics_takes_no_restart_snapshot_because_its_start_must_replay_their_messages()
+    {
+        using var world = new MessageWorld(1, new SnapshotOptions { RestartBytes = 1_000 });
+        for (int i = 0; i < 100; i++)
+            world.Do(MessageWorld.Publish("t", 1_000));
+        world.Cluster.Run(1_000);
+
+        Assert.False(world.Cluster.Leader.Storage.Exists(SnapshotNames.Restart));
     }
 
     [Fact]

@@ -107,6 +107,9 @@ internal sealed class SnapshotTaker
     /// <summary>Whether it pauses after a snapshot that could not be taken.</summary>
     public bool IsResting(long nowMicros) => nowMicros < _restUntil;
 
+    // Applying the log at a start rewrites lost message files, and keeps trimmed ones for a Logger that lags.
+    private bool NeedsReplay => Files is { AreInUse: true };
+
     private bool IsAwaited => _port.View is { IsNewerWanted: true };
 
     /// <summary>The replica is about to stop: takes a restart snapshot first, if that is worthwhile.</summary>
@@ -240,7 +243,9 @@ internal sealed class SnapshotTaker
         bool isAwaited = IsAwaited;
         _isForMember = isAwaited && _port.Store.Newest is { } newest && IsWorthReplacing(newest.Index);
         _isForRestart = false;
-        if (_isForMember || IsDue())
+        if (Restarts.IsDiskShort && _port.Store.Restart is not null)
+            RemoveRestart();
+        else if (_isForMember || IsDue())
             _stage = Stage.Wanted;
         else if (isAwaited)
             Settle();
@@ -250,18 +255,17 @@ internal sealed class SnapshotTaker
 
     private void LookForRestart(long nowMicros)
     {
-        _isLastWanted &= Restarts.IsDueAtStop(nowMicros, _applied);
-        _isForRestart = _isLastWanted || (!_isCatchingUp && Restarts.IsDue(nowMicros, _applied));
+        _isLastWanted &= !NeedsReplay && Restarts.IsDueAtStop(nowMicros, _applied);
+        _isForRestart = _isLastWanted || (!_isCatchingUp && !NeedsReplay && Restarts.IsDue(nowMicros, _applied));
         if (_isForRestart)
-        {
             _stage = Stage.Wanted;
-        }
-        else if (Restarts.IsDiskShort && _port.Store.Restart is not null)
-        {
-            _port.Store.Restart = null;
-            _job.RemoveRestart();
-            _port.Executor.Post(_job);
-        }
+    }
+
+    private void RemoveRestart()
+    {
+        (_port.Store.Restart, _isForMember) = (null, false);
+        _job.RemoveRestart();
+        _port.Executor.Post(_job);
     }
 
     private bool IsWorthReplacing(LogIndex index) => _applied > index && IsWorthReplacing(
@@ -344,7 +348,7 @@ internal sealed class SnapshotTaker
     {
         bool isAwaited = IsAwaited;
         if (_isForRestart
-            ? isAwaited || Restarts.IsDiskShort || IsDue()
+            ? isAwaited || Restarts.IsDiskShort || NeedsReplay || IsDue()
             : isAwaited && !_isForMember && IsWorthReplacing(Step.Index))
         {
             Abandon();

@@ -180,6 +180,9 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     }
 
     /// <inheritdoc/>
+    public bool AreInUse => _state.LastId != 0;
+
+    /// <inheritdoc/>
     public bool IsFlushed(LogIndex index)
     {
         lock (_state.Lock)
