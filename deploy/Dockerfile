@@ -1,18 +1,17 @@
 # All programs of Chorus in one image: docker build -f deploy/Dockerfile -t chorus .
 FROM mcr.microsoft.com/dotnet/sdk:10.0 AS build
 ENV DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE=true
+RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev
 WORKDIR /source
 COPY . .
-# One folder for all, so that they share their libraries. scripts/test runs the analyzers; here they would only take time.
-RUN for program in Kvstore DiskStorage Logger Recovery Client; do \
-      dotnet publish "$program" -c Release --self-contained false -p:RunAnalyzers=false -v quiet -o /chorus || exit 1; \
-    done
+RUN scripts/build --native
 
-FROM mcr.microsoft.com/dotnet/aspnet:10.0
+# The system of the first image, with OpenSSL and without .NET.
+FROM mcr.microsoft.com/dotnet/runtime-deps:10.0
 RUN apt-get update && apt-get install -y --no-install-recommends curl libzmq5 && rm -rf /var/lib/apt/lists/* \
  && install -d -o 1654 -g 1654 /data
-COPY --from=build /chorus /chorus
-# Without diagnostics, .NET writes nothing outside /data: the root file system may be read-only.
+COPY --from=build /source/bin /source/LICENSE /source/NOTICE.md /chorus/
+# Without diagnostics, the programs write nothing outside /data: the root file system may be read-only.
 ENV PATH=/chorus:$PATH DOTNET_EnableDiagnostics=0
 USER 1654
 WORKDIR /data

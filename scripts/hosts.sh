@@ -30,6 +30,27 @@ isolate() {
     ip address add 10.0.0.254/24 dev switch && ip link set switch up; } || fail "cannot set up the namespaces"
 }
 
+# use_release: after isolate. Unpacks what scripts/release has made into $folder/release, as the manual says.
+use_release() {
+  cp -r "$root/artifacts/release" download || fail "there is no archive: run scripts/release"
+  (cd download && block docs/packages.md 'sha256sum --check' | { lines && sha256sum --quiet --check SHA256SUMS; }) ||
+    fail "the archive is damaged"
+  mv download/chorus-*/ release
+}
+
+# provide_programs: after isolate. With RELEASE=1, the archive's programs cover bin/, and .NET is gone.
+# Otherwise .NET is in $folder/dotnet, where every user can reach it.
+provide_programs() {
+  local dotnet
+  dotnet=$(dirname "$(readlink -f "$(command -v dotnet)")")
+  mkdir -p dotnet "$root/bin"
+  if [ -z "${RELEASE:-}" ]; then
+    mount --bind "$dotnet" dotnet
+  else
+    use_release && mount --bind release/bin "$root/bin" && mount --bind dotnet "$dotnet"
+  fi || fail "cannot provide the programs"
+}
+
 # fail MESSAGE: also shows the end of each file that the pattern $evidence matches.
 fail() {
   local file
