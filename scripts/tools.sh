@@ -2,6 +2,8 @@
 # shellcheck shell=bash
 
 : "${root:?scripts/stages.sh sets it}"
+# shellcheck source=scripts/native.sh
+. "$root/scripts/native.sh"
 linters=$root/artifacts/linters
 kubernetes=$root/artifacts/kubernetes
 
@@ -16,6 +18,7 @@ has() {
     sshd) has namespaces && [ -x /usr/sbin/sshd ] && command -v ssh ;;
     kubernetes) has namespaces && has openssl && [ -x "$kubernetes/bin/kube-apiserver" ] ;;
     image-tools) has namespaces && has buildah && has debootstrap && has jq && [ -x "$kubernetes/bin/docker-compose" ] ;;
+    linker) [ -z "$(native_obstacle)" ] ;;
     small-disk) unshare -m true || unshare -rm true ;;
     *) command -v "$1" ;;
   esac >/dev/null 2>&1
@@ -42,6 +45,7 @@ install_tool() {
         kubernetes-server kubernetes-client etcd docker-compose ;;
     image-tools) apt_install buildah debootstrap jq && { has kubernetes || install_tool kubernetes; } ;;
     chromedriver) apt_install chromium chromium-driver ;;
+    linker) apt_install gcc libc6-dev ;;
     wine) apt_install wine wine64 ;;
     *) apt_install "$1" ;;
   esac
