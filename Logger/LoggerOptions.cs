@@ -1,6 +1,7 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Raft;
+using static Chorus.Common.Hosting.FlagChecks;
 
 namespace Chorus.Logger;
 
@@ -65,7 +66,7 @@ internal sealed record LoggerOptions
         Distinct("-id", cluster => cluster.Id, "Each cluster needs a different observer name");
         Distinct("-logfolder", cluster => Path.GetFullPath(cluster.Folder), "Each cluster needs its own folder");
         ValidateEndpoints();
-        ValidateAdvertisedHost();
+        RequireAdvertisable(Host.AdvertisedHost);
     }
 
     private void Distinct(string flag, Func<LoggerCluster, string> value, string cure)
@@ -120,24 +121,6 @@ internal sealed record LoggerOptions
             $"-http: another flag uses port {Http?.Port}", "Choose a different port");
         if (Tls is not null && Http is null)
             throw TlsFiles.Unused("-http");
-    }
-
-    private void ValidateAdvertisedHost()
-    {
-        if (Host.AdvertisedHost is not { } host)
-            return;
-        bool isHost = HostEndpoint.TryParse($"{host}:1", out HostEndpoint advertised, out _)
-            || HostEndpoint.TryParse($"[{host}]:1", out advertised, out _);
-        Require(
-            isHost && host.Length > 0 && !advertised.IsWildcard,
-            $"-advertise: '{host}' is not a host name that other machines can use",
-            "Write a name or an address, without a port");
-    }
-
-    private static void Require(bool condition, string message, string cure = "")
-    {
-        if (!condition)
-            throw ChorusException.Usage(message, cure);
     }
 }
 

@@ -1,6 +1,7 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Raft;
+using static Chorus.Common.Hosting.FlagChecks;
 
 namespace Chorus.Recovery;
 
@@ -98,11 +99,5 @@ internal sealed record RecoveryOptions
         Require(
             NodeId.IsValidForNew(NodeName), $"-id: '{NodeName}' is not a valid node name",
             $"{ReplicaHostOptions.NameRule}; and a name that no member has");
-    }
-
-    private static void Require(bool condition, string message, string cure = "")
-    {
-        if (!condition)
-            throw ChorusException.Usage(message, cure);
     }
 }

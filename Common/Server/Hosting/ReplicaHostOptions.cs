@@ -3,6 +3,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Common.Replica;
 using Chorus.Raft;
+using static Chorus.Common.Hosting.FlagChecks;
 using ReadMode = Chorus.Common.Protocol.ReadMode;
 
 namespace Chorus.Common.Hosting;
@@ -239,15 +240,7 @@ public sealed record ReplicaHostOptions
             string flags = string.Join(" and ", same.Select(listener => listener.Flag));
             throw ChorusException.Usage($"{flags} use the same port {same.Key}", "Give each a different port");
         }
-        if (AdvertisedHost is { } host)
-        {
-            bool isHost = HostEndpoint.TryParse($"{host}:1", out HostEndpoint advertised, out _)
-                || HostEndpoint.TryParse($"[{host}]:1", out advertised, out _);
-            Require(
-                isHost && host.Length > 0 && !advertised.IsWildcard,
-                $"-advertise: '{host}' is not a host name that other machines can use",
-                "Write a name or an address, without a port");
-        }
+        RequireAdvertisable(AdvertisedHost);
     }
 
     private void ValidatePeers()
@@ -283,10 +276,4 @@ public sealed record ReplicaHostOptions
 
     private string Distinct(HostEndpoint endpoint, int offset) =>
         endpoint == AdvertisedPeerEndpoint.Shifted(offset) ? "" : endpoint.ToString();
-
-    private static void Require(bool condition, string message, string cure = "")
-    {
-        if (!condition)
-            throw ChorusException.Usage(message, cure);
-    }
 }
