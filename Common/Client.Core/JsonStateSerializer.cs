@@ -21,8 +21,7 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
 
     private JsonSerializerOptions? _checked;
 
-    /// <summary>True. The trimmer makes it false, unless Chorus.Client.Core.targets sets the switch.</summary>
-    [FeatureSwitchDefinition("Chorus.Json.UsesReflection")]
+    /// <summary>True. The trimmer makes it false, unless ILLink.Substitutions.xml keeps it.</summary>
     [FeatureGuard(typeof(RequiresUnreferencedCodeAttribute))]
     [FeatureGuard(typeof(RequiresDynamicCodeAttribute))]
     internal static bool CanReflect { get; } = true; // before Default, which reads it

@@ -41,7 +41,8 @@ public sealed partial class DocumentationTests
         HashSet<string> known =
         [
             .. from file in Repository.Files
-               where Path.GetExtension(file) is ".cs" or ".proto" || file == "monitoring/alerts.yml"
+               where Path.GetExtension(file) is ".cs" or ".proto" or ".targets"
+                   || file is "monitoring/alerts.yml" or "scripts/test-packages"
                from Match word in WordPattern().Matches(Repository.Read(file))
                select word.Value,
         ];
