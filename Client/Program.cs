@@ -2,6 +2,7 @@ using Chorus.Client;
 using Chorus.Client.Commands;
 using Chorus.Common.Hosting;
 
+NativeRuntime.Prepare();
 KeyWarnings.Enable();
 CommandContext context = new(Terminal.OfProcess(), ClusterAccess.Connect);
 string[] words = ClientProgram.Ordinary(args);

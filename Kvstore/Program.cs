@@ -1,4 +1,5 @@
 using Chorus.Common.Hosting;
 using Chorus.Kvstore;
 
+NativeRuntime.Prepare();
 return CommandHost.Run(KvstoreCommand.Create(KvstoreProcess.Run), args);

@@ -41,6 +41,14 @@ internal static partial class LibC
         }
     }
 
+    /// <summary>Raises <see cref="OpenFilesMax"/> to the hard limit, on Linux.</summary>
+    public static void RaiseOpenFilesMax()
+    {
+        Span<ulong> limits = stackalloc ulong[2];
+        if (OperatingSystem.IsLinux() && Environment.Is64BitProcess && GetLimit(OpenFilesLimitLinux, limits) == 0)
+            _ = SetLimit(OpenFilesLimitLinux, [limits[1], limits[1]]);
+    }
+
     /// <summary>
     /// Calls again what a signal has interrupted: it has done nothing, and nothing has failed. Any other error of a
     /// sync is final.
@@ -205,6 +213,9 @@ internal static partial class LibC
 
     [LibraryImport("libc", EntryPoint = "getrlimit")]
     private static partial int GetLimit(int resource, Span<ulong> softAndHard);
+
+    [LibraryImport("libc", EntryPoint = "setrlimit")]
+    private static partial int SetLimit(int resource, ReadOnlySpan<ulong> softAndHard);
 
     [LibraryImport("libc", EntryPoint = "statx", StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Status(SafeFileHandle file, string path, int flags, uint mask, Span<byte> status);

@@ -1,0 +1,41 @@
+using System.Globalization;
+using System.Runtime.CompilerServices;
+using Chorus.Common.Log;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>Gives a native program the limits that the portable runtime sets by itself.</summary>
+internal static class NativeRuntime
+{
+    /// <summary>The first call of a program: sizes of buffers and quotas are derived from these limits once.</summary>
+    public static void Prepare()
+    {
+        if (RuntimeFeature.IsDynamicCodeCompiled)
+            return;
+        LibC.RaiseOpenFilesMax();
+        _ = TryLimitHeap("GCHeapHardLimit") || TryLimitHeap("GCHeapHardLimitPercent");
+    }
+
+    // The native runtime silently ignores a value with 0x, and the prefix COMPlus_.
+    private static bool TryLimitHeap(string setting)
+    {
+        string? text = Environment.GetEnvironmentVariable($"DOTNET_{setting}")
+            ?? Environment.GetEnvironmentVariable($"COMPlus_{setting}");
+        ReadOnlySpan<char> digits = text.AsSpan().Trim();
+        if (digits.StartsWith("0x", StringComparison.OrdinalIgnoreCase))
+            digits = digits[2..];
+        if (!ulong.TryParse(digits, NumberStyles.AllowHexSpecifier, null, out ulong limit) || limit == 0)
+            return false;
+        try
+        {
+            AppContext.SetData(setting, limit);
+            GC.RefreshMemoryLimit();
+        }
+        catch (InvalidOperationException)
+        {
+            Console.Error.WriteLine($"error: DOTNET_{setting} is too low. Raise it; the value is hexadecimal.");
+            Environment.Exit(ExitCodes.Usage);
+        }
+        return true;
+    }
+}
