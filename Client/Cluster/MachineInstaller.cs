@@ -31,6 +31,9 @@ internal sealed class MachineInstaller(
         mv copied.new copied
         """;
 
+    private const string Unfit =
+        "These programs do not run on this machine (docs/platforms.md). Name others with -programs.";
+
     // 0.2.0 kept its programs in bin. That name leads to the current ones when no process uses it any more.
     private static readonly string Installed = $"""
         [ -e {ProgramFolder} ] || [ ! -d {Home}/bin ] || ln -s bin {ProgramFolder}
@@ -59,7 +62,7 @@ internal sealed class MachineInstaller(
                 "mkdir programs/new",
                 "tar -C programs/new -xzf -",
                 // Programs that cannot run on this machine must not replace those that can.
-                $"programs/new/{plan.Program} -version",
+                $"{{ programs/new/{plan.Program} -version || {{ echo '{Unfit}' >&2; false; }}; }}",
                 $"if [ -d {folder} ]; then rm -rf programs/new; else mv programs/new {folder}; fi",
                 $"ln -sfn {folder} current",
                 "if [ ! -e bin ]; then ln -s current bin; fi",

@@ -82,24 +82,27 @@ internal sealed class ServerPrograms(string namedFolder, string? searchPath)
         return ExternalProgram.FindIn(folders, name) ?? ExternalProgram.Find(name, searchPath);
     }
 
-    // Asked only about programs without assemblies, since the launcher of .NET is such a file too.
+    // The launcher of .NET and the shim of a portable tool are ELF files too, but small ones.
     private static bool IsNative(string executable)
     {
         Span<byte> magic = stackalloc byte[4];
         using FileStream file = File.OpenRead(executable);
-        return magic[..file.Read(magic)].SequenceEqual("\u007fELF"u8);
+        return file.Length > 1 << 20 && magic[..file.Read(magic)].SequenceEqual("\u007fELF"u8);
     }
 
-    // The folder with the assemblies that an executable runs.
+    // The folder with the assemblies that an executable runs. Those beside a native one are of an older version.
     private static string? FolderOf(string executable, string name)
     {
+        if (IsNative(executable))
+            return null;
         string beside = Path.GetDirectoryName(File.ResolveLinkTarget(executable, true)?.FullName ?? executable)!;
         string store = Path.Combine(beside, ".store", $"chorus.tools.{name.ToLowerInvariant()}");
         string[] candidates =
         [
             Path.Combine(beside, $"{name}.dll"),
             Path.Combine(beside, "lib", name, $"{name}.dll"),
-            .. Directory.Exists(store) ? Directory.GetFiles(store, $"{name}.dll", SearchOption.AllDirectories) : [],
+            .. new[] { store, store + ".any" }.Where(Directory.Exists)
+                .SelectMany(folder => Directory.GetFiles(folder, $"{name}.dll", SearchOption.AllDirectories)),
         ];
         return Path.GetDirectoryName(candidates.FirstOrDefault(File.Exists));
     }
