@@ -14,6 +14,9 @@ namespace Chorus.Client.Commands;
 /// <summary><c>members list</c> and the commands that change the members.</summary>
 internal static class MemberCommands
 {
+    private const int ReplaceTries = 4;
+    private static readonly TimeSpan ReplacePause = TimeSpan.FromMilliseconds(400);
+
     public static Command Create(CommandContext context) => new("members",
         "Lists and changes the members of the cluster.")
     {
@@ -87,8 +90,17 @@ internal static class MemberCommands
     {
         Answer answer = context.AnswerFor(parsed);
         await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
-        ClientResult result = await cluster.ChangeMembers(
-            [.. changes], progress => context.Terminal.Error.WriteLine($"waiting: {progress}")).ConfigureAwait(false);
+        MemberChange[] asked = [.. changes];
+        ClientResult result;
+        for (int tries = 1; ; tries++)
+        {
+            result = await cluster.ChangeMembers(
+                asked, progress => context.Terminal.Error.WriteLine($"waiting: {progress}")).ConfigureAwait(false);
+            // The leader takes a member that has just been stopped for running, until an election timeout has passed.
+            if (result.Code != Code.Refused || asked[0].Action != Action.Replace || tries == ReplaceTries)
+                break;
+            await Task.Delay(ReplacePause, stop).ConfigureAwait(false);
+        }
         if (result.Code != Code.Ok)
             return answer.FailUnlessOk(result);
         string members = Encoding.UTF8.GetString(result.Payload.Span);

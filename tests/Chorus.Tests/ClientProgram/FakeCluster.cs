@@ -51,6 +51,9 @@ internal sealed class FakeCluster
     /// <summary>What is answered to whoever wants other members; null: it is done.</summary>
     public ClientResult? ChangeRefusal { get; set; }
 
+    /// <summary>How many changes get <see cref="ChangeRefusal"/>.</summary>
+    public int ChangesRefused { get; set; } = int.MaxValue;
+
     /// <summary>What is answered to whoever wants another leader; null: it is done.</summary>
     public ClientResult? TransferRefusal { get; set; }
 
@@ -84,7 +87,8 @@ internal sealed class FakeCluster
             ChangeMembers = (changes, _) =>
             {
                 Changes.AddRange(changes);
-                return new(ChangeRefusal ?? new ClientResult(Code.Ok, "a (voter)"u8.ToArray(), 0, "", ""));
+                ClientResult? refusal = Changes.Count <= ChangesRefused ? ChangeRefusal : null;
+                return new(refusal ?? new ClientResult(Code.Ok, "a (voter)"u8.ToArray(), 0, "", ""));
             },
             TransferLeadership = target =>
             {

@@ -47,6 +47,17 @@ public sealed class MemberTests : IDisposable
         Assert.Equal("Start b first", error["cure"]!.GetValue<string>());
     }
 
+    [Theory]
+    [InlineData(1, 0, 2)]
+    [InlineData(100, 1, 4)]
+    public void A_member_that_has_only_just_been_stopped_can_be_replaced(int refusals, int exitCode, int requests)
+    {
+        _program.Cluster.ChangeRefusal = new ClientResult(Code.Refused, default, 0, "node2 is still running", "");
+        _program.Cluster.ChangesRefused = refusals;
+        Assert.Equal(exitCode, _program.Run("members", "replace", "node2"));
+        Assert.Equal(requests, _program.Cluster.Changes.Count);
+    }
+
     [Fact]
     public void The_list_says_what_a_learner_waits_for()
     {
