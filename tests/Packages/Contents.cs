@@ -72,8 +72,9 @@ static byte[] Read(ZipArchiveEntry entry)
     return content.ToArray();
 }
 
+// A message of the diagnostics client, which the native programs contain, has /proc/{pid}/root/ in it.
 static bool Contains(byte[] content, Encoding encoding, string text) =>
-    content.AsSpan().IndexOf(encoding.GetBytes(text)) >= 0;
+    content.AsSpan().Count(encoding.GetBytes(text)) > content.AsSpan().Count(encoding.GetBytes("{pid}" + text));
 
 // A symbol file keeps each part of a path once, so that the whole path cannot be searched for.
 static string[] Documents(byte[] content)
