@@ -83,9 +83,14 @@ internal static class JsonLossCheck
     }
 
     // A computed property has nothing to lose. Without reflection it cannot be told from one with a value.
-    private static bool HoldsData(MemberInfo member) =>
-        !JsonStateSerializer.CanReflect || member is FieldInfo or PropertyInfo { SetMethod: not null }
-        || member.DeclaringType?.GetField($"<{member.Name}>k__BackingField", Hidden) is not null;
+    private static bool HoldsData(MemberInfo member)
+    {
+        // A statement of its own, which the trimmer recognizes.
+        if (!JsonStateSerializer.CanReflect)
+            return true;
+        return member is FieldInfo or PropertyInfo { SetMethod: not null }
+            || member.DeclaringType?.GetField($"<{member.Name}>k__BackingField", Hidden) is not null;
+    }
 
     private static bool AllowsDerived(JsonTypeInfo type)
     {
