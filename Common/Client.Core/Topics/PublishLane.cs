@@ -6,26 +6,21 @@ namespace Chorus.Common.Client;
 
 /// <summary>
 /// Publishes the messages of one producer to one partition, in order. A few batches are under way at once; each names
-/// the one before it, so the cluster refuses a batch that has overtaken another. Several publishers may share a lane.
-/// If a message fails, so do all of its publisher that wait behind it. Thread-safe.
+/// the one before it, so the cluster refuses a batch that has overtaken another. If a batch fails, so do all after it.
 /// </summary>
 /// <param name="requests">The cluster.</param>
 /// <param name="template">What all its steps have in common.</param>
-/// <param name="isNamed">Whether the caller gives the sequences; such a lane has one publisher.</param>
-internal sealed class PublishLane(TopicRequests requests, TopicStep template, bool isNamed)
+/// <param name="isNamed">Whether the caller gives the sequences.</param>
+/// <param name="gate">Guards the lane; held by the caller of <see cref="Add"/>.</param>
+/// <param name="topicIsGone">Called with the gate held.</param>
+internal sealed class PublishLane(
+    TopicRequests requests, TopicStep template, bool isNamed, Lock gate, Action topicIsGone)
 {
     private const int WindowBatches = 3;
-    private const int BatchesMax = 16;
-    private const int WindowBytes = 768 << 10;
+    private const int BatchBytes = 256 << 10;
 
-    // A larger array is freed only by a full collection. A named producer has fewer batches, and so needs larger ones.
-    private readonly int _batchBytes = isNamed ? WindowBytes / WindowBatches : 64 << 10;
-
-    private readonly Lock _gate = new();
+    private readonly Queue<Publication> _queued = new();
     private readonly Queue<Batch> _sent = new();
-    private Queue<Publication> _queued = new();
-    private int _sentMessages;
-    private int _sentBytes;
     private ulong _sequence;
     private ulong _lastSent;
     private ulong _failedSequence;
@@ -34,66 +29,41 @@ internal sealed class PublishLane(TopicRequests requests, TopicStep template, bo
     // No batch is sent before all that are under way have ended.
     private bool _isDraining;
 
-    // While it drains: the publishers of failed messages, and the messages of others that were refused behind those.
-    private readonly HashSet<Publisher> _failed = [];
-    private readonly List<Publication> _refused = [];
-
     /// <summary>Whether it may be dropped.</summary>
-    public bool IsIdle
-    {
-        get
-        {
-            lock (_gate)
-                return !_isRunning && _failedSequence == 0;
-        }
-    }
-
-    // Callers that are answered together come back together. Their first messages fill the window, and all others would
-    // wait a round trip. So more batches may follow, while at least half as many messages wait as are under way.
-    // Not those of a named producer, of which the cluster remembers five.
-    private bool HasRoom => _sent.Count < WindowBatches
-        || (!isNamed && _sent.Count < BatchesMax && _sentBytes < WindowBytes && 2 * _queued.Count >= _sentMessages);
+    public bool IsIdle => !_isRunning && _failedSequence == 0;
 
     /// <summary>Queues a message.</summary>
     public void Add(Publication publication)
     {
-        lock (_gate)
+        if (!isNamed)
+            publication.Sequence = ++_sequence;
+        // The cluster would take the failed message for a duplicate once a later one is published.
+        else if (_failedSequence != 0 && publication.Sequence > _failedSequence)
         {
-            // The cluster would take the failed message for a duplicate once a later one is published.
-            if (_failedSequence != 0 && publication.Sequence > _failedSequence)
-            {
-                publication.Done.SetException(Overtakes());
-                return;
-            }
-            _failedSequence = 0;
-            Enqueue(publication);
-            SendQueued();
-            if (_isRunning)
-                return;
-            _isRunning = true;
-            _ = RunAsync();
+            publication.Done.SetException(Overtakes());
+            return;
         }
+        _failedSequence = 0;
+        _queued.Enqueue(publication);
+        SendQueued();
+        if (_isRunning)
+            return;
+        _isRunning = true;
+        _ = RunAsync();
     }
 
     private static TopicException Overtakes() => new(
         TopicError.OutOfOrder, "the message was not published, because an earlier one of its producer has failed");
 
-    private void Enqueue(Publication publication)
-    {
-        if (!isNamed)
-            publication.Sequence = ++_sequence;
-        _queued.Enqueue(publication);
-    }
-
     private async Task RunAsync()
     {
-        while (true)
+        for (bool hasFailed = false; ;)
         {
             Batch batch;
-            lock (_gate)
+            lock (gate)
             {
-                if (_isDraining && _sent.Count == 0)
-                    EndDraining();
+                if (_sent.Count == 0)
+                    (_isDraining, hasFailed) = (false, false);
                 SendQueued();
                 if (!(_isRunning = _sent.Count > 0))
                     return;
@@ -102,71 +72,39 @@ internal sealed class PublishLane(TopicRequests requests, TopicStep template, bo
             // Always yields, so that no reply is taken within Add.
             await ((Task)batch.Reply)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
-            lock (_gate)
-                TakeReply(batch);
+            lock (gate)
+                hasFailed |= !TakeReply(batch, hasFailed);
         }
     }
 
-    private void TakeReply(Batch batch)
+    // False if the batch has failed.
+    private bool TakeReply(Batch batch, bool isAfterFailure)
     {
         TopicReply? reply = batch.Reply.IsCompletedSuccessfully ? batch.Reply.Result : null;
-        bool isOutOfOrder = reply is { Failure: Failure.OutOfOrder };
-        if (isOutOfOrder && _failed.Count == 0 && batch.Step.After != 0)
+        if (reply is { Failure: Failure.OutOfOrder } && !isAfterFailure && batch.Step.After != 0)
         {
             // It had overtaken the one before it, which is published by now.
             (_isDraining, batch.Step.After) = (true, 0);
             batch.Reply = requests.TryAsync(batch.Step, default).AsTask();
-            return;
+            return true;
         }
         _sent.Dequeue();
-        (_sentMessages, _sentBytes) = (_sentMessages - batch.Messages.Count, _sentBytes - batch.Step.Messages.Length);
         if (reply is { Failure: Failure.None })
+        {
             Complete(batch.Messages, reply.Results[0]);
-        else if (isOutOfOrder && _failed.Count > 0)
-            _refused.AddRange(FailThoseOf(_failed, batch.Messages, Overtakes()));
-        else
-            Fail(batch, reply);
-    }
-
-    private void Fail(Batch batch, TopicReply? reply)
-    {
+            return true;
+        }
         Exception error = reply is null ? batch.Reply.Exception?.InnerException ?? new OperationCanceledException()
             : reply.Failure == Failure.OutOfOrder ? Overtakes() : TopicException.Of(reply);
-        if (_failed.Count == 0)
-            (_isDraining, _failedSequence) = (true, isNamed ? batch.Messages[0].Sequence : 0);
-        // What a publisher has queued since its first failure is no longer behind that.
-        HashSet<Publisher> publishers = [.. batch.Messages.Select(message => message.Publisher).Except(_failed)];
-        _failed.UnionWith(publishers);
-        foreach (Publisher publisher in reply is { Failure: Failure.NoTopic } ? publishers : [])
-            publisher.Forget(template.TopicId);
         batch.Messages.ForEach(message => message.Done.SetException(error));
-        _queued = new(FailThoseOf(publishers, _queued, error is WriteOutcomeUnknownException ? Overtakes() : error));
-    }
-
-    // Returns the other messages.
-    private static List<Publication> FailThoseOf(
-        HashSet<Publisher> publishers, IEnumerable<Publication> messages, Exception error)
-    {
-        List<Publication> others = [];
-        foreach (Publication message in messages)
-        {
-            if (publishers.Contains(message.Publisher))
-                message.Done.SetException(error);
-            else
-                others.Add(message);
-        }
-        return others;
-    }
-
-    // Refused messages get new sequences, so that a failed batch that arrives after them is skipped as a duplicate.
-    private void EndDraining()
-    {
-        _refused.AddRange(_queued);
-        _queued.Clear();
-        _refused.ForEach(Enqueue);
-        _refused.Clear();
-        _failed.Clear();
-        _isDraining = false;
+        if (isAfterFailure)
+            return false;
+        (_isDraining, _failedSequence) = (true, isNamed ? batch.Messages[0].Sequence : 0);
+        while (_queued.TryDequeue(out Publication? queued))
+            queued.Done.SetException(error is WriteOutcomeUnknownException ? Overtakes() : error);
+        if (reply is { Failure: Failure.NoTopic })
+            topicIsGone();
+        return false;
     }
 
     private static void Complete(List<Publication> messages, TopicResult result)
@@ -182,7 +120,7 @@ internal sealed class PublishLane(TopicRequests requests, TopicStep template, bo
 
     private void SendQueued()
     {
-        while (!_isDraining && HasRoom && _queued.TryPeek(out Publication? first)
+        while (!_isDraining && _sent.Count < WindowBatches && _queued.TryPeek(out Publication? first)
             && (_sent.Count == 0 || first.Sequence > _lastSent))
         {
             List<Publication> messages = TakeBatch(out int length);
@@ -202,7 +140,6 @@ internal sealed class PublishLane(TopicRequests requests, TopicStep template, bo
             if (first.Options.ExpectedOffset is { } offset)
                 step.Offset = (ulong)offset;
             _lastSent = messages[^1].Sequence;
-            (_sentMessages, _sentBytes) = (_sentMessages + messages.Count, _sentBytes + length);
             _sent.Enqueue(new Batch(messages, step) { Reply = requests.TryAsync(step, default).AsTask() });
         }
     }
@@ -214,7 +151,7 @@ internal sealed class PublishLane(TopicRequests requests, TopicStep template, bo
         length = messages[0].Bytes.Length;
         while (messages[0].Options.ExpectedOffset is null
             && _queued.TryPeek(out Publication? next) && next.Options.ExpectedOffset is null
-            && next.Sequence > messages[^1].Sequence && length + next.Bytes.Length <= _batchBytes)
+            && next.Sequence > messages[^1].Sequence && length + next.Bytes.Length <= BatchBytes)
         {
             messages.Add(_queued.Dequeue());
             length += next.Bytes.Length;
