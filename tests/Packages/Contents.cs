@@ -72,7 +72,7 @@ static byte[] Read(ZipArchiveEntry entry)
     return content.ToArray();
 }
 
-// A message of the diagnostics client, which the native programs contain, has /proc/{pid}/root/ in it.
+// The native programs contain a message of the diagnostics client that names a folder below /proc/{pid}.
 static bool Contains(byte[] content, Encoding encoding, string text) =>
     content.AsSpan().Count(encoding.GetBytes(text)) > content.AsSpan().Count(encoding.GetBytes("{pid}" + text));
 

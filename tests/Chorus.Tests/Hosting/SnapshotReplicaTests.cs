@@ -181,7 +181,7 @@ public sealed class SnapshotReplicaTests
         damaged = File.ReadAllBytes(Third("b"));
         atStarts.Clear();
         using RunningReplica copy = Replica("b", a, restored: b);
-        await Waiting.UntilAsync(() => Task.FromResult(!atStarts.IsEmpty), "it starts");
+        Assert.IsType<ReplicaStoppedException>(copy.AwaitEnd()); // one other voter is too few to rejoin
         Assert.False(atStarts.First().SequenceEqual(damaged));
     }
 
