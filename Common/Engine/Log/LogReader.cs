@@ -80,6 +80,16 @@ public sealed class LogReader(IStorage storage) : IDisposable
         storage, SegmentHeader.NameOf(extent.Segments[Find(extent.Segments, first.Value)].Sequence),
         SegmentHeader.BlockBytes, first, what);
 
+    /// <summary>Closes the files of segments that were cut off: an open file keeps its disk space.</summary>
+    internal void CloseCut(LogExtent extent)
+    {
+        for (int i = _files.Count - 1; i >= 0 && extent.Segments.Count > 0; i--)
+        {
+            if (_files[i].Header.Sequence < extent.Segments[0].Sequence)
+                Close(_files[i]);
+        }
+    }
+
     /// <summary>Closes all files.</summary>
     public void Dispose()
     {
@@ -134,21 +144,20 @@ public sealed class LogReader(IStorage storage) : IDisposable
         if (opened is null)
             return null;
         if (_files.Count == FilesMax)
-            CloseOldest();
+            Close(_files.MinBy(file => file.LastUse)!);
         opened.LastUse = ++_uses;
         _files.Add(opened);
         return opened;
     }
 
-    private void CloseOldest()
+    private void Close(SegmentFile file)
     {
-        SegmentFile oldest = _files.MinBy(file => file.LastUse)!;
         foreach (RecordCursor cursor in _cursors)
         {
-            if (cursor.Segment == oldest)
+            if (cursor.Segment == file)
                 cursor.Leave();
         }
-        oldest.Dispose();
-        _files.Remove(oldest);
+        file.Dispose();
+        _files.Remove(file);
     }
 }

@@ -125,6 +125,8 @@ public sealed class TransferServer : IDisposable
             _replacements = _source.View.Replacements;
             _reader.Dispose();
         }
+        if (extent is not null)
+            _reader.CloseCut(extent);
         return extent;
     }
 

@@ -102,6 +102,23 @@ public sealed class CutTests
         Assert.Equal(new LogIndex(1), until);
     }
 
+    [Fact]
+    public void A_reader_lets_go_of_the_files_that_were_cut_off()
+    {
+        using LogDriver driver = Filled(600);
+        using var reader = new LogReader(_storage);
+        LogExtent before = driver.Log.ExtentUpTo(new LogIndex(600));
+        bool Reads(ulong index) => !reader.Read(before, new LogIndex(index), new LogIndex(index + 1), 1, out _).IsEmpty;
+        Assert.True(Reads(1) && Reads(500));
+        driver.Log.CutBefore(new LogIndex(400));
+        Assert.True(driver.Settle());
+        Assert.True(Reads(2));
+
+        reader.CloseCut(driver.Log.ExtentUpTo(new LogIndex(600)));
+
+        Assert.Equal((false, true), (Reads(3), Reads(501)));
+    }
+
     [Theory]
     [InlineData(0, 600)]
     [InlineData(20_000, 430)]
