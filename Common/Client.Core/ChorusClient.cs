@@ -190,6 +190,8 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             return new ValueTask<ClientResult>(Outcomes.TooLarge(body.Length, RequestSizeBytesMax));
         (Endpoint? target, ReadMode reads) =
             kind == OperationKind.Read ? (_readFrom, call.Reads ?? _reads) : (null, ReadMode.Server);
+        if (target is not null && KvCommandView.OperationOf(body.Span) == KvCommand.Types.Operation.KafkaHeartbeat)
+            target = null;
         return _loop.Submit(
             kind, body, target, call.Cancellation, reads, call.DeadlineMs, call.IsUnrouted, call.Router);
     }

@@ -64,6 +64,9 @@ internal static class Permissions
             Rights.Write,
         Operation.TopicQuery or Operation.TopicFetch => Rights.Read,
         Operation.TopicWrite => Rights.Write,
+        Operation.KafkaGroupQuery => Rights.Read,
+        // Kafka's port checks its callers, and sends these as a member.
+        Operation.KafkaGroupWrite or Operation.KafkaHeartbeat or Operation.KafkaCommit => Rights.Member,
         // The shard map holds no key, and every client that routes needs it.
         Operation.ShardReport => Rights.Status,
         Operation.ShardChange => Rights.Administer,

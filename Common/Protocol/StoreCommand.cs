@@ -18,6 +18,9 @@ internal enum StorePart
 
     /// <summary>Topics and their consumers.</summary>
     Topics = 2,
+
+    /// <summary>The members of Kafka's consumer groups.</summary>
+    KafkaGroups = 3,
 }
 
 /// <summary>The versions of commands. A leader appends a command only when all members know its version.</summary>
@@ -34,6 +37,9 @@ internal static class CommandVersions
 
     /// <summary><see cref="TopicCommand.NewRules"/>.</summary>
     public const byte Retention = 4;
+
+    /// <summary>The commands of Kafka's consumer groups.</summary>
+    public const byte Kafka = 4;
 
     /// <summary>The highest that this program knows; readers of changes refuse newer commands.</summary>
     public const byte Newest = Retention;
@@ -121,6 +127,8 @@ internal readonly ref struct StoreCommand
             Operation.ShardChange or Operation.ShardStep or Operation.ShardReport or Operation.ShardExport =>
                 StorePart.Shards,
             Operation.TopicWrite or Operation.TopicQuery or Operation.TopicFetch => StorePart.Topics,
+            Operation.KafkaCommit => StorePart.Topics,
+            Operation.KafkaGroupWrite or Operation.KafkaGroupQuery or Operation.KafkaHeartbeat => StorePart.KafkaGroups,
             _ => StorePart.None,
         };
         View = new KvCommandView(operation == Operation.Edit && (isConditional || expectsValue))
@@ -158,8 +166,9 @@ internal readonly ref struct StoreCommand
     /// <summary>The slot of its <see cref="Key"/>.</summary>
     public int Slot => ShardSlots.Of(Key);
 
-    /// <summary>Whether it lists keys or topics, and so concerns all slots.</summary>
+    /// <summary>Whether it lists keys, topics or Kafka's groups, and so concerns all slots.</summary>
     public bool IsListing => Operation is Operation.List or Operation.Scan
+        || (Operation == Operation.KafkaGroupQuery && Key.IsEmpty)
         || (Operation == Operation.TopicQuery && TopicQuery.Parser.ParseOrNull(TopicBody) is { Prefix: true });
 
     /// <summary>Whether it is an EDIT that also publishes or commits.</summary>
@@ -179,6 +188,7 @@ internal readonly ref struct StoreCommand
         Operation.TopicWrite =>
             Bytes.SequenceEqual(TopicCommand.NewRules) ? CommandVersions.Retention : CommandVersions.Topics,
         Operation.ShardChange or Operation.ShardStep => CommandVersions.Shards,
+        Operation.KafkaGroupWrite or Operation.KafkaCommit => CommandVersions.Kafka,
         _ => 0,
     };
 

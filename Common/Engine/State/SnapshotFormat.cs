@@ -219,6 +219,9 @@ public enum SnapshotSection : byte
     /// <summary>As <see cref="Topics"/>, with the retention of 0.4.0. Earlier versions refuse it.</summary>
     Retention = 6,
 
+    /// <summary>As <see cref="Retention"/>, with the members of Kafka's consumer groups.</summary>
+    Kafka = 7,
+
     /// <summary>The footer, always the last piece.</summary>
     End = 255,
 }

@@ -11,7 +11,7 @@ namespace Chorus.Common.Snapshots;
 public sealed class SnapshotReader : ISnapshotPieces, IDisposable
 {
     /// <summary>The highest section that this version knows, apart from the footer.</summary>
-    internal const SnapshotSection NewestSection = SnapshotSection.Retention;
+    internal const SnapshotSection NewestSection = SnapshotSection.Kafka;
 
     /// <summary>Format of the sessions that this version writes, and the newest that it reads.</summary>
     public const uint SessionsFormat = 1;

@@ -19,6 +19,7 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
     private readonly KeyMachine _keys;
     private readonly ShardMachine _shards;
     private readonly TopicMachine _topics;
+    private readonly KafkaGroupMachine _kafkaGroups;
 
     // In the order of their due commands.
     private readonly IStorePart[] _parts;
@@ -34,8 +35,9 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
         var slots = new GroupSlots(_store);
         _keys = new KeyMachine(_store, slots, _options);
         _topics = new TopicMachine(_keys, slots, _options);
+        _topics.State.KafkaGroups = _kafkaGroups = new KafkaGroupMachine(slots);
         _shards = new ShardMachine(_store, slots, () => _parts!.SelectMany(part => part.Pins), _options);
-        _parts = [_topics, _keys, _shards];
+        _parts = [_topics, _keys, _shards, _kafkaGroups];
     }
 
     /// <inheritdoc/>
@@ -81,7 +83,7 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
     /// <inheritdoc/>
     public LogIndex RestoredIndex => _restored;
 
-    /// <summary>1: the edits. 2: sharding. 3: topics. 4: newer rules of their retention.</summary>
+    /// <summary>1: the edits. 2: sharding. 3: topics. 4: newer rules of their retention, and Kafka.</summary>
     public byte CommandVersion => CommandVersions.Newest;
 
     /// <inheritdoc/>
@@ -130,6 +132,8 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
             return Code.BadRequest;
         if (!_shards.BeginWrite(read, response))
             return Code.Refused;
+        if (read.Part == StorePart.Shards)
+            return ApplyShardStep(index, timeMicros, read, response);
         // The topics run a transaction: they check their conditions, have the keys changed, and then change.
         return (read.IsTransaction ? _topics : part).Apply(index, timeMicros, read, response);
     }
@@ -234,8 +238,17 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
         StorePart.Keys => _keys,
         StorePart.Shards => _shards,
         StorePart.Topics => _topics,
+        StorePart.KafkaGroups => _kafkaGroups,
         _ => null,
     };
+
+    private Code ApplyShardStep(LogIndex index, long timeMicros, in StoreCommand step, IBufferWriter<byte> response)
+    {
+        ulong preparedBefore = _shards.Table?.State.PreparedGeneration ?? 0;
+        Code code = _shards.Apply(index, timeMicros, step, response);
+        _kafkaGroups.DropMoved(isRebind: _shards.Table?.State.PreparedGeneration > preparedBefore);
+        return code;
+    }
 
     private long Growth(in StoreCommand command, bool looksUp) =>
         PartOf(command.Part)?.GrowthBytes(command, looksUp) ?? 0;

@@ -16,6 +16,7 @@ internal sealed class StoreExtension : IReplicaExtension
     private readonly ShardStatus _shardStatus;
     private readonly TopicAdmission? _topicAdmission;
     private readonly ClientWatchers? _watchers;
+    private readonly KafkaSessions? _kafkaSessions;
 
     /// <summary>Starts the services.</summary>
     /// <param name="replica">No record has been applied yet.</param>
@@ -41,6 +42,7 @@ internal sealed class StoreExtension : IReplicaExtension
             Unsupported = new(CommandVersions.Topics, "this server stores no messages", "Use Kvstore for topics");
             return;
         }
+        _kafkaSessions = new KafkaSessions(replica, replica.Machine.Find<KafkaGroupMachine>()!);
         Topics = new TopicService(replica, topicPort, topics);
         _topicAdmission = new TopicAdmission(replica, topicPort, topics, Topics);
         Removals = new RemovalGuard(replica.Options, replica.Node, Topics, replica.Clock, replica.Logger);
@@ -92,17 +94,26 @@ internal sealed class StoreExtension : IReplicaExtension
             _watchers?.Take(target, body);
             return _watchers is not null;
         }
-        if (Topics is null || KvCommandView.OperationOf(body) != KvCommand.Types.Operation.TopicFetch)
+        if (Topics is null)
             return false;
+        KvCommand.Types.Operation operation = KvCommandView.OperationOf(body);
+        if (operation != KvCommand.Types.Operation.TopicFetch)
+            return operation == KvCommand.Types.Operation.KafkaHeartbeat && !_kafkaSessions!.TryHear(target, body);
         var fetch = new StoreCommand(body);
         if (_gate?.AdmitsFetch(target, fetch) ?? true)
             Topics.Fetch(target, fetch);
         return true;
     }
 
-    public void BeginDue(LogIndex applied) => _topicAdmission?.BeginDue(applied);
+    public void BeginDue(LogIndex applied)
+    {
+        _topicAdmission?.BeginDue(applied);
+        _kafkaSessions?.BeginDue();
+    }
 
-    public bool IsOutdated(byte[] due) => _topicAdmission?.IsOutdated(due) ?? false;
+    public bool IsOutdated(byte[] due) => new StoreCommand(due) is { Part: StorePart.KafkaGroups } command
+        ? _gate!.WouldRefuse(command)
+        : _topicAdmission?.IsOutdated(due) ?? false;
 
     public void NoteStoredCommit(LogIndex commit) => Topics?.StoredCommit = commit;
 

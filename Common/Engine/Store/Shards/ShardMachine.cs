@@ -91,7 +91,7 @@ internal sealed class ShardMachine(
             return true;
         }
         // A leader's expiries span slots, and pass over the keys that are not served. New rules hold for all slots.
-        if (!command.IsRouted || command.IsExpiry || command.Version == CommandVersions.Retention)
+        if (!command.IsRouted || command.IsExpiry || command.Bytes.SequenceEqual(TopicCommand.NewRules))
             return true;
         store.VersionOffset = command.Route.VersionOffset;
         if (table.JudgeWrite(command) is not { } refusal)

@@ -13,7 +13,8 @@ namespace Chorus.Common.KeyValue;
 /// that version u64, expiry i64 and flags u32 stand between the lengths and the key. There an entry without a key is
 /// a record of the <see cref="StorePart"/> that its flags name. Records come before the keys. That of the keys is the
 /// index from which on versions are counted u64, and the time of the state i64; that of the shards is a serialized
-/// <see cref="ShardState"/>; each of the topics is a serialized <see cref="TopicRecord"/>.
+/// <see cref="ShardState"/>; each of the topics is a serialized <see cref="TopicRecord"/>, and each of Kafka's groups
+/// a <see cref="KafkaGroupInfo"/>.
 /// </remarks>
 internal static class KvPieces
 {

@@ -92,6 +92,11 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
         return refusal is null || Refuse(target, refusal);
     }
 
+    /// <summary>Whether a command of the leader's own might reach the log after its slot has gone.</summary>
+    public bool WouldRefuse(in StoreCommand due) =>
+        (_term == _node.Term && _fences[due.Slot] > replica.Applier.AppliedIndex)
+        || shards.Table?.JudgeWrite(due) is not null;
+
     /// <summary>Notes the steps that take slots away.</summary>
     public void NoteAppend(LogIndex index, ReadOnlySpan<byte> command, byte version)
     {

@@ -44,6 +44,6 @@ internal static class TopicSummaries
             Topic = topic.Name,
             Consumer = consumer.Info.Name,
             Lag = consumer.LagOf(state.IsArchived),
-            Members = (uint)consumer.Info.Members.Count,
+            Members = (uint)(consumer.Info.Members.Count + KafkaOffsets.MembersOf(state, consumer.Info)),
         };
 }

@@ -14,7 +14,10 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicEntry
     {
         ulong lag = 0;
         foreach (Partition partition in topic.Partitions)
-            lag += partition.End - Math.Max(isArchived ? 0 : partition.First, info.Positions[partition.Number].Offset);
+        {
+            lag += KafkaGroupRules.LagOf(
+                topic.Settings, info.Positions[partition.Number], isArchived ? 0 : partition.First, partition.End);
+        }
         return lag;
     }
 

@@ -115,6 +115,8 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             return Fail(Failure.Limit, $"a topic can have {TopicLimits.ConsumersMax} consumers, and a cluster "
                 + $"{TopicLimits.PositionsMax} stored offsets; delete a consumer");
         }
+        if (step.Kind != Kind.Leave && KafkaOffsets.MembersOf(state, consumer) > 0)
+            return Fail(Failure.Fenced, KafkaGroupRules.RunningText(step.Consumer));
         int members = consumer?.Members.Count ?? 0;
         if (step.Kind == Kind.Join
             && (members >= TopicLimits.MembersMax || state.MemberCount >= TopicLimits.AllMembersMax)

@@ -50,6 +50,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     /// <summary>Checks a TOPIC_WRITE, or the topic steps of an EDIT.</summary>
     public Code Validate(in StoreCommand command, out string message)
     {
+        if (command.Operation == Operation.KafkaCommit)
+            return KafkaOffsets.Validate(command, out message);
         TopicSteps? steps = _validated.Read(command);
         message = TopicRules.Check(command, steps, out Code code) ?? "";
         if (message.Length == 0 && steps!.Steps[0].Settings is { Bytes: > 0 } settings
@@ -61,6 +63,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     /// <summary>Applies a TOPIC_WRITE, or an EDIT with topic steps.</summary>
     public Code Apply(LogIndex index, long timeMicros, in StoreCommand command, IBufferWriter<byte> response)
     {
+        if (command.Operation == Operation.KafkaCommit)
+            return KafkaOffsets.Apply(_state, index, timeMicros, command, response);
         if (command.Version == CommandVersions.Retention)
         {
             lock (_state.Lock)
@@ -112,7 +116,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             IEnumerable<Topic> topics = query.Prefix
                 ? _state.Topics.Where(topic => topic.Name.StartsWith(name, StringComparison.Ordinal))
                 : _state.Find(name) is { } found ? [found] : [];
-            list.Topics.Add(topics.Where(IsServed).Select(topic => topic.Describe(query.Consumers)));
+            list.Topics.Add(topics.Where(IsServed).Select(topic => Describe(topic, query)));
             foreach (TopicInfo info in list.Topics)
                 info.Archived = _state.IsArchived;
         }
@@ -173,6 +177,17 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
                 Member = $"expired-{timeMicros}",
             });
         return [.. leaves, .. TrimPlanner.Plan(topic, ageMicros: 0, timeMicros, _state.Unread)];
+    }
+
+    private TopicInfo Describe(Topic topic, TopicQuery query)
+    {
+        bool isNamed = query.Consumer.Length > 0;
+        TopicInfo info = topic.Describe(query.Consumers && !isNamed);
+        if (topic.Consumers.TryGetValue(query.Consumer, out Consumer? named))
+            info.Consumers.Add(named.Info.Clone());
+        foreach (ConsumerInfo consumer in info.Consumers)
+            KafkaOffsets.Describe(_state, consumer, withMetadata: isNamed);
+        return info;
     }
 
     private bool IsServed(Topic topic) => slots.Serves(topic.Slot);

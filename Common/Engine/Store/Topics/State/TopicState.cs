@@ -46,6 +46,9 @@ internal sealed class TopicState
     /// <summary>Gets the messages; null: they are dropped.</summary>
     public IMessageSink? Sink { get; set; }
 
+    /// <summary>The members of Kafka's consumer groups; null: there are none.</summary>
+    public IKafkaGroups? KafkaGroups { get; set; }
+
     /// <summary>The digest, which must hear of every change.</summary>
     public TopicDigest Digest { get; } = new();
 
@@ -215,6 +218,7 @@ internal sealed class TopicState
             {
                 consumer.Info.Members.Clear();
                 consumer.Rebalance(generation: 0);
+                KafkaOffsets.BeginNewCluster(consumer.Info, timeMicros);
                 Digest.Change(consumer);
             }
         }

@@ -1,0 +1,13 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.KeyValue;
+
+/// <summary>All that the topics know of Kafka's consumer groups. Any thread.</summary>
+internal interface IKafkaGroups
+{
+    /// <summary>The members of a group; 0 if another cluster serves it.</summary>
+    int MembersOf(string group);
+
+    /// <summary>Whether a caller may commit for a group; null if another cluster serves it.</summary>
+    KafkaGroupError? CheckCommit(string group, KafkaCaller caller);
+}

@@ -1,0 +1,44 @@
+namespace Chorus.Common.Protocol;
+
+/// <summary>Deliberate breakages of the rules of Kafka's consumer groups, which the simulator must find.</summary>
+internal static class KafkaGroupMutants
+{
+#if CHORUS_SIMULATION
+#pragma warning disable CA2211, CS0649 // switches that the simulator sets between runs
+    public static bool
+#else
+    public const bool
+#endif
+        // A follower answers heartbeats, so that the leader does not hear of them.
+        FollowersTakeHeartbeats = false,
+        // A new leader goes on with the timers of its last term.
+        TimersOutliveTerms = false,
+        // Every join restarts the rebalance timeout.
+        JoinsProlongRebalances = false,
+        // A group waits for ever for its leader's assignment.
+        SyncingNeverEnds = false,
+        // A follower that joins again without a change starts a rebalance.
+        UnchangedJoinsRebalance = false,
+        // A removed member may join again with its old id.
+        RemovedMembersReturn = false,
+        // A request is taken from whoever names the instance of a static member.
+        ReplacedMembersGoOn = false,
+        // A delayed join of a static member replaces the process that came after it.
+        LateJoinsReplace = false,
+        // A door waits for the phase after the join, not for a generation.
+        DoorsWaitForPhases = false,
+        // Members commit before their generation has its assignment.
+        CommitsWhileSyncing = false,
+        // Apply does not check the member again.
+        CommitsCheckedOnce = false,
+        // A commit to another cluster is acknowledged without a second check.
+        RemoteCommitsCheckedOnce = false,
+        // A position takes a commit that was checked before the one that it has.
+        FencesIgnored = false,
+        // A partition without a commit stands at its first message.
+        UncommittedAtFirst = false,
+        // Offsets are read from whatever a replica has applied.
+        StaleOffsetsRead = false,
+        // Members outlast a restore or a rebind.
+        MembersOutliveRestores = false;
+}

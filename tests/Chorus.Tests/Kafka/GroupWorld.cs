@@ -1,0 +1,152 @@
+using System.Buffers;
+using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Common.Snapshots;
+using Chorus.Common.State;
+using Chorus.Doors;
+using Chorus.Raft;
+using Chorus.Tests.Snapshots;
+using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.KafkaGroupStep.Types.Kind;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>One store, its leader and a door for the group "g", in simulated time.</summary>
+internal sealed class GroupWorld : IKafkaGroupStore
+{
+    public const uint SessionMs = 10_000;
+    public const uint RebalanceMs = 30_000;
+
+    private readonly List<TaskCompletionSource> _sleepers = [];
+
+    public GroupWorld(uint firstDelayMs = 0) => (Membership, Commits) = (new(this, firstDelayMs), new(this));
+
+    public KvStateMachine Store { get; private set; } = new();
+
+    public KafkaMembership Membership { get; }
+
+    public KafkaCommits Commits { get; }
+
+    public ulong Index { get; private set; }
+
+    public Term Term { get; set; } = new(1);
+
+    public long NowMicros { get; set; } = 1_750_000_000_000_000;
+
+    public KafkaGroupInfo? Group =>
+        KafkaGroupRequests.ReplyOf(Read(KafkaGroupCommand.Query("g", withMembers: true))).Groups.FirstOrDefault();
+
+    /// <summary>A member that offers protocols; its metadata is the same for all.</summary>
+    public static KafkaGroupStep Step(
+        Kind kind, string id, string instance = "", string metadata = "t", string protocols = "range") => new()
+        {
+            Kind = kind,
+            ProtocolType = "consumer",
+            Member = new KafkaMember
+            {
+                Id = id,
+                Instance = instance,
+                SessionMs = SessionMs,
+                RebalanceMs = RebalanceMs,
+                Protocols =
+                {
+                    protocols.Split(',').Select(
+                        name => new KafkaProtocol { Name = name, Metadata = ByteString.CopyFromUtf8(metadata) }),
+                },
+            },
+        };
+
+    /// <summary>The result of a request that must have been answered.</summary>
+    public static T Done<T>(Task<T> request)
+    {
+        Assert.True(request.IsCompleted, "the request still waits");
+        return request.Result;
+    }
+
+    public Task<KafkaGroupReply> Join(KafkaGroupStep step) => Membership.JoinAsync("g", step, default);
+
+    /// <summary>The leader assigns to each member its own id.</summary>
+    public Task<KafkaGroupReply> Sync(string id) => Membership.SyncAsync(
+        "g", Caller(id),
+        Group!.Members.Select(one => new KafkaMember { Id = one.Id, Assignment = ByteString.CopyFromUtf8(one.Id) }),
+        default);
+
+    public KafkaGroupError Heartbeat(string id, string instance = "") =>
+        Done(Membership.HeartbeatAsync("g", Caller(id, instance), default));
+
+    public KafkaCaller Caller(string id, string instance = "") =>
+        new() { Id = id, Instance = instance, Generation = id.Length == 0 ? -1 : Group?.Generation ?? 1 };
+
+    /// <summary>Makes a stable group, which the first member leads. An id that begins with s is static.</summary>
+    public void Form(params string[] ids)
+    {
+        foreach (string id in ids)
+            _ = Join(Step(Kind.Add, id, id[0] == 's' ? $"{id}-instance" : ""));
+        if (ids.Length > 1)
+            _ = Join(Step(Kind.Join, ids[0]));
+        Pass(100);
+        Assert.Equal(KafkaGroupError.None, Done(Sync(ids[0])).Error);
+        Assert.Equal((KafkaPhase.Stable, ids.Length), (Group!.Phase, Group.Members.Count));
+    }
+
+    /// <summary>Lets time pass, in which some members send heartbeats.</summary>
+    public void Pass(long ms, params string[] alive)
+    {
+        SynchronizationContext? context = SynchronizationContext.Current;
+        // Without one, a door goes on within the call that wakes it.
+        SynchronizationContext.SetSynchronizationContext(null);
+        for (; ms > 0; ms -= 100)
+        {
+            NowMicros += 100_000;
+            foreach (string id in alive)
+                Heartbeat(id);
+            Store.Find<KafkaGroupMachine>()!.BeginDue(Term, NowMicros);
+            foreach (byte[] command in Store.Due(NowMicros))
+                Write(command);
+            TaskCompletionSource[] woken = [.. _sleepers];
+            _sleepers.Clear();
+            Array.ForEach(woken, sleeper => sleeper.SetResult());
+        }
+        SynchronizationContext.SetSynchronizationContext(context);
+    }
+
+    /// <summary>Goes on with what a snapshot restores.</summary>
+    public void Reload()
+    {
+        using IStateSnapshot snapshot = Store.BeginSnapshot();
+        List<byte[]> pieces = [];
+        SnapshotWork.TakeAll(snapshot, pieces);
+        SnapshotWork.Restore(Store = new KvStateMachine(), Index, snapshot.Digest, pieces);
+    }
+
+    public ClientResult Write(byte[] command)
+    {
+        var response = new ArrayBufferWriter<byte>();
+        Code code = Store.Validate(command, out string message);
+        if (code == Code.Ok)
+            code = Store.Apply(new LogIndex(++Index), NowMicros, command, response);
+        return new ClientResult(code, response.WrittenMemory, Index, message, "");
+    }
+
+    public ClientResult Read(byte[] query)
+    {
+        if (KvCommandView.OperationOf(query) == KvCommand.Types.Operation.KafkaHeartbeat)
+            Store.Find<KafkaGroupMachine>()!.Hear(new StoreCommand(query));
+        var response = new ArrayBufferWriter<byte>();
+        Code code = Store.Query(query, response, out string message);
+        return new ClientResult(code, response.WrittenMemory, Index, message, "");
+    }
+
+    ValueTask<ClientResult> IKafkaGroupStore.WriteAsync(byte[] command, CancellationToken cancellation) =>
+        new(Write(command));
+
+    ValueTask<ClientResult> IKafkaGroupStore.ReadAsync(byte[] query, ReadMode reads, CancellationToken cancellation) =>
+        new(Read(query));
+
+    Task IKafkaGroupStore.DelayAsync(long ms, CancellationToken cancellation)
+    {
+        _sleepers.Add(new TaskCompletionSource());
+        return _sleepers[^1].Task;
+    }
+}
