@@ -31,6 +31,8 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
 
     private bool KnowsAllTypes { get; init; } = CanReflect;
 
+    private bool AdaptsNames { get; init; } = options is null;
+
     /// <summary>A serializer that needs no reflection, for a native or trimmed program.</summary>
     /// <param name="context">
     /// The source-generated types. Unless it sets options of its own, the bytes are those of <see cref="Default"/>.
@@ -41,6 +43,7 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
         return new(WithFields(context.Options, JsonTypeInfoResolver.Combine(context, PlainJson.Default)))
         {
             KnowsAllTypes = false,
+            AdaptsNames = true,
         };
     }
 
@@ -52,6 +55,20 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
     public T Read<T>(ReadOnlySpan<byte> bytes) =>
         JsonSerializer.Deserialize(bytes, TypeOf<T>(_options)) ?? throw new JsonException(
             $"null is not a valid {typeof(T).Name}");
+
+    /// <summary>
+    /// Reads a key's value or a message, which another language may have written. State machines use
+    /// <see cref="Read"/>, so that their old logs replay unchanged.
+    /// </summary>
+    internal T ReadValue<T>(ReadOnlySpan<byte> bytes, bool isStrict)
+    {
+        if (!AdaptsNames && !isStrict)
+            return Read<T>(bytes);
+        ReadOnlySpan<byte> adapted = JsonNames.Adapt(bytes, TypeOf<T>(_options), out bool isForeign);
+        return isStrict && isForeign
+            ? throw new JsonException($"the object has none of the members of {typeof(T).Name}")
+            : Read<T>(adapted);
+    }
 
     /// <summary>The same bytes as <see cref="Write"/>, for a value that must arrive whole.</summary>
     /// <exception cref="ArgumentException">Reading the bytes would lose a part of the value.</exception>

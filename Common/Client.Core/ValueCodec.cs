@@ -36,7 +36,8 @@ internal static class ValueCodec
         _ => StateBytes.WriteRequest(serializer, value),
     };
 
-    public static T Decode<T>(IStateSerializer serializer, string key, ReadOnlySpan<byte> bytes)
+    /// <summary>Converts a value. Strict also refuses a JSON object that shares no member with the type.</summary>
+    public static T Decode<T>(IStateSerializer serializer, string key, ReadOnlySpan<byte> bytes, bool isStrict = false)
     {
         Type type = Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T);
         try
@@ -45,6 +46,7 @@ internal static class ValueCodec
                 : type == typeof(ReadOnlyMemory<byte>) ? (T)(object)new ReadOnlyMemory<byte>(bytes.ToArray())
                 : type == typeof(Memory<byte>) ? (T)(object)new Memory<byte>(bytes.ToArray())
                 : type == typeof(ArraySegment<byte>) ? (T)(object)new ArraySegment<byte>(bytes.ToArray())
+                : type != typeof(byte[]) && serializer is JsonStateSerializer json ? json.ReadValue<T>(bytes, isStrict)
                 : StateBytes.Read<T>(serializer, bytes);
         }
         catch (Exception error) when (error is not (OutOfMemoryException or MissingJsonTypeException))
