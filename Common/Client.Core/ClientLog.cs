@@ -27,6 +27,9 @@ internal static partial class ClientLog
     [LoggerMessage(3205, LogLevel.Error, "The client has stopped after an exception; all further calls fail")]
     internal static partial void Stopped(this ILogger logger, Exception error);
 
+    [LoggerMessage(3206, LogLevel.Warning, "The store is disposed, and not all its messages were published: {Why}")]
+    internal static partial void NotFlushed(this ILogger logger, string why);
+
     [LoggerMessage(840, LogLevel.Error,
         "The servers belong to two clusters: {Server} to {Cluster}, {OtherServer} to {OtherCluster}. Requests are "
             + "refused; list servers of one cluster only")]

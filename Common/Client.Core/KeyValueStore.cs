@@ -10,10 +10,13 @@ namespace Chorus.Common.Client;
 /// The keys and topics of a cluster: <c>await using var store = new KeyValueStore("host:11000,host:11001");</c>.
 /// Thread-safe; one is enough for a process. See <see cref="IKeyValueStore"/> for values and exceptions.
 /// </summary>
-public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposable
+public sealed class KeyValueStore : IKeyValueStore, ITopics, IAsyncDisposable, IDisposable
 {
     /// <summary>The name of the <see cref="System.Diagnostics.ActivitySource"/> with a span for each request.</summary>
     public const string ActivitySourceName = "Chorus.Client";
+
+    // Publishes end by their own timeout. This limit is for a client that has none.
+    private static readonly TimeSpan DisposeFlushTime = TimeSpan.FromMinutes(1);
 
     private readonly TracedRequests _requests;
     private readonly TopicRequests _topicRequests;
@@ -34,7 +37,7 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
     /// <exception cref="ArgumentException">There is no server.</exception>
     public KeyValueStore(ChorusClientOptions options, ILogger? logger = null)
     {
-        _owned = new ChorusClient(options with { ThrowsWhenCancelled = true }, logger);
+        (_owned, Logger) = (new ChorusClient(options with { ThrowsWhenCancelled = true }, logger), logger);
         (_requests, _topicRequests) = (new TracedRequests(_owned.Routed), new TopicRequests(_owned.Routed));
     }
 
@@ -47,6 +50,8 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
 
     /// <summary>Converts values other than strings and bytes. Default: JSON.</summary>
     public IStateSerializer Serializer { get; init; } = JsonStateSerializer.Default;
+
+    internal ILogger? Logger { get; init; }
 
     /// <inheritdoc/>
     public async ValueTask<T?> GetAsync<T>(string key, CancellationToken cancellation = default)
@@ -156,6 +161,8 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
     public async ValueTask<KeyVersion?> TryCommitAsync(
         KeyValueTransaction transaction, CancellationToken cancellation = default)
     {
+        if (transaction.Call is not null)
+            throw new InvalidOperationException("the consumer commits these effects when the handler returns");
         (KeyEdit[] edits, TopicStep[] publishes) = transaction.ToCommands(Serializer);
         if (publishes.Length == 0)
         {
@@ -172,10 +179,16 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
         };
     }
 
-    /// <summary>
-    /// A topic, whether or not it exists. Each name has one client, which keeps its messages in order.
-    /// </summary>
-    /// <exception cref="ArgumentException">The name is not valid.</exception>
+    /// <inheritdoc/>
+    public Task<PublishResult> PublishAsync<T>(
+        string topic, T? value, PublishOptions? options = null, CancellationToken cancellation = default) =>
+        Topic(topic).PublishAsync(value, options, cancellation);
+
+    /// <inheritdoc/>
+    public Task FlushAsync(CancellationToken cancellation = default) =>
+        Task.WhenAll(_topics.Values.Select(topic => topic.Publisher.FlushAsync())).WaitAsync(cancellation);
+
+    /// <inheritdoc/>
     public TopicClient Topic(string name) => _topics.GetOrAdd(
         name,
         static (name, store) => TopicRules.CheckName("topic", name) is { } error
@@ -188,11 +201,23 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
         string prefix = "", CancellationToken cancellation = default) =>
         [.. (await _topicRequests.ListAsync(prefix, cancellation).ConfigureAwait(false)).Select(TopicDescription.Of)];
 
-    /// <summary>Closes the connections, unless a client was passed in.</summary>
-    public ValueTask DisposeAsync() => _owned?.DisposeAsync() ?? ValueTask.CompletedTask;
+    /// <summary>
+    /// Sends the messages that wait, for up to a minute, and then closes the connections, unless a client was passed
+    /// in. It only logs a failed publish; <see cref="FlushAsync"/> throws it.
+    /// </summary>
+    public async ValueTask DisposeAsync()
+    {
+        await FlushQuietlyAsync().ConfigureAwait(false);
+        if (_owned is not null)
+            await _owned.DisposeAsync().ConfigureAwait(false);
+    }
 
-    /// <summary>The same; blocks for up to a fifth of a second.</summary>
-    public void Dispose() => _owned?.Dispose();
+    /// <summary>The same, blocking.</summary>
+    public void Dispose()
+    {
+        FlushQuietlyAsync().Wait();
+        _owned?.Dispose();
+    }
 
     /// <summary>The groups of a sharded store; null if the store was given its client.</summary>
     internal IShardNetwork? Groups => _owned?.Routed.Groups;
@@ -216,6 +241,14 @@ public sealed class KeyValueStore : IKeyValueStore, IAsyncDisposable, IDisposabl
 
     private static byte[] Encode(KvOperation operation, string key) =>
         KvClient.Encode(operation, ValueCodec.Key(key), default);
+
+    private async Task FlushQuietlyAsync()
+    {
+        Task flush = FlushAsync().WaitAsync(DisposeFlushTime);
+        await flush.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (flush.Exception?.InnerException is { } error)
+            Logger?.NotFlushed(error.Message);
+    }
 
     private KeyEdit Put<T>(string key, T value, TimeSpan? expiry) =>
         ValueCodec.Put(key, ValueCodec.Encode(Serializer, value), expiry);

@@ -13,6 +13,9 @@ public sealed class KeyValueTransaction
     /// <summary>The steps in order, for a substitute of the store to inspect.</summary>
     public IReadOnlyList<TransactionStep> Steps => _steps;
 
+    /// <summary>The call of a handler whose effects these are; null for any other transaction.</summary>
+    internal HandlerCall? Call { get; init; }
+
     /// <summary>Requires that a key exists and has a version.</summary>
     public KeyValueTransaction IfVersion(string key, KeyVersion version) =>
         Add(new TransactionStep(TransactionStepKind.IfVersion, key) { Version = version });
@@ -59,6 +62,7 @@ public sealed class KeyValueTransaction
 
     private KeyValueTransaction Add(TransactionStep step)
     {
+        Call?.RequireRunning();
         _steps.Add(step);
         return this;
     }

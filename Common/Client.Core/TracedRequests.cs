@@ -6,7 +6,8 @@ namespace Chorus.Common.Client;
 /// <summary>Sends the requests of a <see cref="KeyValueStore"/>, each in a span without keys or values.</summary>
 internal sealed class TracedRequests(ICommandClient client)
 {
-    private static readonly ActivitySource Source = new(KeyValueStore.ActivitySourceName);
+    /// <summary>The source of all spans of the client.</summary>
+    public static ActivitySource Source { get; } = new(KeyValueStore.ActivitySourceName);
 
     /// <summary>Sends a command, and throws unless the state machine answers.</summary>
     public async ValueTask<ClientResult> WriteAsync(string operation, byte[] command, CancellationToken cancellation) =>
@@ -51,7 +52,7 @@ internal sealed class TracedRequests(ICommandClient client)
         }
     }
 
-    // No description, because a server's message may quote a key.
-    private static void Fail(Activity? span, string? type) =>
+    /// <summary>Marks a span as failed. It gets no description, because that may quote a key.</summary>
+    public static void Fail(Activity? span, string? type) =>
         span?.SetStatus(ActivityStatusCode.Error).SetTag("error.type", type);
 }

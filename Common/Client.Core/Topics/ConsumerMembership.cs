@@ -33,7 +33,9 @@ internal sealed class ConsumerMembership(TopicClient client, string consumer, Co
         Task renewals = Task.CompletedTask;
         try
         {
-            _assignment = await client.Requests.ApplyAsync(StepOf(Kind.Join), cancellation).ConfigureAwait(false);
+            _assignment = await _reading
+                .BeginAsync(() => client.Requests.ApplyAsync(StepOf(Kind.Join), cancellation), cancellation)
+                .ConfigureAwait(false);
             renewals = RenewRegularlyAsync(stop.Token);
             // Counted beside the clock, because a test cluster's time passes in these waits.
             for (double waitedMs = 0; ;)

@@ -29,6 +29,9 @@ internal sealed class PartitionReader(
     /// <summary>How long a fetch waits at the end of the partition.</summary>
     public uint WaitMs => fetch.WaitMs;
 
+    /// <summary>Why the last read has failed; null if it has not.</summary>
+    public string? Failure => _failingSinceMs is null ? null : _cause;
+
     /// <summary>The offsets that the last read has skipped with the consent of the caller; null if none.</summary>
     public (ulong From, ulong Until)? Gap { get; private set; }
 

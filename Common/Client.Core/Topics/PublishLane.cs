@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
@@ -40,7 +41,7 @@ internal sealed class PublishLane(
         // The cluster would take the failed message for a duplicate once a later one is published.
         else if (_failedSequence != 0 && publication.Sequence > _failedSequence)
         {
-            publication.Done.SetException(Overtakes());
+            publication.Fail(Overtakes());
             return;
         }
         _failedSequence = 0;
@@ -85,7 +86,7 @@ internal sealed class PublishLane(
         {
             // It had overtaken the one before it, which is published by now.
             (_isDraining, batch.Step.After) = (true, 0);
-            batch.Reply = requests.TryAsync(batch.Step, default).AsTask();
+            batch.Reply = SendAsync(batch.Step);
             return true;
         }
         _sent.Dequeue();
@@ -96,12 +97,12 @@ internal sealed class PublishLane(
         }
         Exception error = reply is null ? batch.Reply.Exception?.InnerException ?? new OperationCanceledException()
             : reply.Failure == Failure.OutOfOrder ? Overtakes() : TopicException.Of(reply);
-        batch.Messages.ForEach(message => message.Done.SetException(error));
+        batch.Messages.ForEach(message => message.Fail(error));
         if (isAfterFailure)
             return false;
         (_isDraining, _failedSequence) = (true, isNamed ? batch.Messages[0].Sequence : 0);
         while (_queued.TryDequeue(out Publication? queued))
-            queued.Done.SetException(error is WriteOutcomeUnknownException ? Overtakes() : error);
+            queued.Fail(error is WriteOutcomeUnknownException ? Overtakes() : error);
         if (reply is { Failure: Failure.NoTopic })
             topicIsGone();
         return false;
@@ -114,7 +115,7 @@ internal sealed class PublishLane(
         {
             long offset = i >= skipped ? (long)result.Offset + i - skipped
                 : skipped == messages.Count && result.HasOffset ? (long)result.Offset + i : -1;
-            messages[i].Done.SetResult(new PublishResult((int)result.Partition, offset, i < skipped));
+            messages[i].Succeed(new PublishResult((int)result.Partition, offset, i < skipped));
         }
     }
 
@@ -140,8 +141,15 @@ internal sealed class PublishLane(
             if (first.Options.ExpectedOffset is { } offset)
                 step.Offset = (ulong)offset;
             _lastSent = messages[^1].Sequence;
-            _sent.Enqueue(new Batch(messages, step) { Reply = requests.TryAsync(step, default).AsTask() });
+            _sent.Enqueue(new Batch(messages, step) { Reply = SendAsync(step) });
         }
+    }
+
+    // A batch has the messages of many callers, so its span belongs to the trace of none.
+    private async Task<TopicReply> SendAsync(TopicStep step)
+    {
+        Activity.Current = null;
+        return await requests.TryAsync(step, default).ConfigureAwait(false);
     }
 
     // A message that expects an offset goes alone, so that its condition is about no other.

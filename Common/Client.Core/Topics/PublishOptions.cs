@@ -1,4 +1,3 @@
-using System.Text;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
@@ -36,6 +35,10 @@ public sealed record PublishOptions
 
     internal static PublishOptions None { get; } = new();
 
+    /// <summary>A header of text.</summary>
+    internal static TopicHeader HeaderOf(string name, string value) =>
+        new() { Name = ByteString.CopyFromUtf8(name), Value = ByteString.CopyFromUtf8(value) };
+
     /// <summary>A message with these options.</summary>
     /// <param name="value">Not copied; null: the message has none.</param>
     internal TopicMessage ToMessage(byte[]? value)
@@ -46,13 +49,7 @@ public sealed record PublishOptions
         if (value is not null)
             message.Value = UnsafeByteOperations.UnsafeWrap(value);
         foreach ((string name, string text) in Headers ?? Enumerable.Empty<KeyValuePair<string, string>>())
-        {
-            message.Headers.Add(new TopicHeader
-            {
-                Name = ByteString.CopyFrom(name, Encoding.UTF8),
-                Value = ByteString.CopyFrom(text, Encoding.UTF8),
-            });
-        }
+            message.Headers.Add(HeaderOf(name, text));
         return message;
     }
 
@@ -65,7 +62,7 @@ public sealed record PublishOptions
         {
             Kind = TopicStep.Types.Kind.Publish,
             Topic = topic,
-            Messages = new TopicMessages { Messages = { ToMessage(value) } }.ToByteString(),
+            Messages = new TopicMessages { Messages = { MessageTrace.Inject(ToMessage(value)) } }.ToByteString(),
         };
         if (Partition is { } partition)
             step.Partition = (uint)partition;

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
@@ -9,11 +10,33 @@ namespace Chorus.Common.Client;
 /// <param name="Options">How it is published.</param>
 internal sealed record Publication(byte[] Bytes, ByteString? Key, PublishOptions Options)
 {
+    private readonly TaskCompletionSource<PublishResult> _done =
+        new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    private PendingPublishes? _pending;
+
     /// <summary>Its number among the messages of its producer.</summary>
     public ulong Sequence { get; set; } = (ulong)Options.Sequence;
 
     /// <summary>The result.</summary>
-    public TaskCompletionSource<PublishResult> Done { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    public Task<PublishResult> Done => _done.Task;
+
+    /// <summary>Makes a flush wait for it. This and what follows need the lock of the publisher.</summary>
+    public void AddTo(PendingPublishes pending) => (_pending = pending).Add();
+
+    /// <summary>It is published.</summary>
+    public void Succeed(PublishResult result)
+    {
+        _done.SetResult(result);
+        _pending!.Remove(null);
+    }
+
+    /// <summary>It is not published, or its outcome is unknown.</summary>
+    public void Fail(Exception error)
+    {
+        _done.SetException(error);
+        _pending!.Remove(error);
+    }
 }
 
 /// <summary>Gives the messages for one topic to the lanes of their partitions, in the order of the calls.</summary>
@@ -23,6 +46,8 @@ internal sealed class Publisher(TopicRequests requests, string topic)
 
     private readonly Lock _lock = new();
     private readonly Dictionary<(int Partition, string? Producer), PublishLane> _lanes = [];
+    private PendingPublishes _pending = new();
+    private Task _flush = Task.CompletedTask;
     private List<Publication>? _unrouted;
     private TopicResult? _opened;
     private int _turn = Random.Shared.Next(TopicLimits.PartitionsMax);
@@ -33,11 +58,43 @@ internal sealed class Publisher(TopicRequests requests, string topic)
     {
         if (options.Producer is null ? options.Sequence != 0 : options.Producer.Length == 0 || options.Sequence <= 0)
             throw new ArgumentException("a producer needs a name, and a sequence above 0", nameof(options));
+        return MessageTrace.IsOn ? TraceAsync(message, options) : Enqueue(message, options);
+    }
+
+    /// <summary>Waits for the messages that are queued, and throws if one has failed since the last flush.</summary>
+    public Task FlushAsync()
+    {
+        lock (_lock)
+        {
+            (Task own, _pending) = (_pending.Close(), new PendingPublishes());
+            return _flush = _flush.IsCompleted ? own : Task.WhenAll(_flush, own);
+        }
+    }
+
+    private async Task<PublishResult> TraceAsync(TopicMessage message, PublishOptions options)
+    {
+        using Activity? span = MessageTrace.StartSend(topic);
+        try
+        {
+            PublishResult result = await Enqueue(MessageTrace.Inject(message), options).ConfigureAwait(false);
+            MessageTrace.Locate(span, result.Partition, result.Offset);
+            return result;
+        }
+        catch (Exception error)
+        {
+            TracedRequests.Fail(span, error.GetType().FullName);
+            throw;
+        }
+    }
+
+    private Task<PublishResult> Enqueue(TopicMessage message, PublishOptions options)
+    {
         byte[] bytes = new TopicMessages { Messages = { message } }.ToByteArray();
         var publication = new Publication(bytes, message.HasKey ? message.Key : null, options);
         bool opens = false;
         lock (_lock)
         {
+            publication.AddTo(_pending);
             if (_opened is not null)
                 Route(publication);
             else
@@ -48,7 +105,7 @@ internal sealed class Publisher(TopicRequests requests, string topic)
         }
         if (opens)
             _ = OpenAsync();
-        return publication.Done.Task;
+        return publication.Done;
     }
 
     private async Task OpenAsync()
@@ -65,7 +122,7 @@ internal sealed class Publisher(TopicRequests requests, string topic)
             foreach (Publication publication in _unrouted!)
             {
                 if (_opened is null)
-                    publication.Done.SetException(error);
+                    publication.Fail(error);
                 else
                     Route(publication);
             }

@@ -73,18 +73,13 @@ public class ReceivedMessage<T>
 
     /// <summary>Its value. It is converted here, so that a bad message does not end the loop that reads it.</summary>
     /// <exception cref="ValueFormatException">It has no value, or one of another type.</exception>
-    public T Value
-    {
-        get
-        {
-            if (!_value.IsDecoded)
-                _value = (_topic.Decode<T>(this), true);
-            return _value.Value!;
-        }
-    }
+    public T Value => _value.IsDecoded ? _value.Value! : Decode(isStrict: false);
 
     /// <summary>All its fields.</summary>
     internal TopicMessage Parsed => field ??= TopicMessage.Parser.ParseFrom(_stored.Bytes.Span);
+
+    /// <summary>Converts its value anew; see <see cref="ValueCodec.Decode"/>.</summary>
+    internal T Decode(bool isStrict) => (_value = (_topic.Decode(this, isStrict), true)).Value!;
 }
 
 /// <summary>How a commit has ended.</summary>

@@ -40,7 +40,9 @@ public sealed class TopicClient
             return Task.FromCanceled<PublishResult>(cancellation);
         options ??= PublishOptions.None;
         byte[]? bytes = value is null ? null : ValueCodec.Encode(Serializer, value);
-        return Publisher.PublishAsync(options.ToMessage(bytes), options).WaitAsync(cancellation);
+        Task<PublishResult> publish = Publisher.PublishAsync(options.ToMessage(bytes), options);
+        HandlerCall.Note(publish);
+        return publish.WaitAsync(cancellation);
     }
 
     /// <summary>
@@ -51,7 +53,8 @@ public sealed class TopicClient
         TopicPosition from, ReadOptions? options = null,
         [EnumeratorCancellation] CancellationToken cancellation = default)
     {
-        var reading = new TopicReading(Requests, Name, options ??= new ReadOptions());
+        options = (options ?? new ReadOptions()) with { WaitsForCluster = true };
+        var reading = new TopicReading(Requests, Name, options);
         await foreach (List<StoredMessage> page in reading.ReadAsync(from, options.Partition, cancellation)
             .ConfigureAwait(false))
         {
@@ -72,7 +75,8 @@ public sealed class TopicClient
         string consumer, ConsumeOptions? options = null,
         [EnumeratorCancellation] CancellationToken cancellation = default)
     {
-        var member = new ConsumerMembership(this, consumer, options ?? new ConsumeOptions());
+        options = (options ?? new ConsumeOptions()) with { WaitsForCluster = true };
+        var member = new ConsumerMembership(this, consumer, options);
         await foreach ((List<StoredMessage> page, OwnedPartition owned) in member.ReadAsync(cancellation)
             .ConfigureAwait(false))
         {
@@ -126,12 +130,12 @@ public sealed class TopicClient
     public ValueTask<bool> DeleteConsumerAsync(string consumer, CancellationToken cancellation = default) =>
         TryAsync(new TopicStep { Kind = Kind.DeleteConsumer, Consumer = consumer }, Failure.NoConsumer, cancellation);
 
-    internal T Decode<T>(ReceivedMessage<T> message)
+    internal T Decode<T>(ReceivedMessage<T> message, bool isStrict)
     {
         try
         {
             if (message.Data is { } data)
-                return ValueCodec.Decode<T>(Serializer, Name, data.Span);
+                return ValueCodec.Decode<T>(Serializer, Name, data.Span, isStrict);
         }
         catch (ValueFormatException error)
         {

@@ -56,7 +56,8 @@ public abstract record DeliveryOptions
     public Action<TopicGapException>? OnGap { get; init; }
 
     /// <summary>
-    /// Called for every 20 seconds in which no server delivers; reading keeps trying. Null: it throws after the first.
+    /// Called for every 20 seconds in which no server delivers, and if none is there at the start; reading keeps
+    /// trying. Null: it throws instead.
     /// </summary>
     public Action<TopicException>? OnUnavailable { get; init; }
 
@@ -65,6 +66,9 @@ public abstract record DeliveryOptions
 
     /// <summary>Called once if the topic does not exist yet, before the wait for it.</summary>
     internal Action? OnMissing { get; init; }
+
+    /// <summary>Whether <see cref="OnUnavailable"/> also covers the start. A command ends then instead.</summary>
+    internal bool WaitsForCluster { get; init; }
 
     /// <summary>How long no server may deliver.</summary>
     internal TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(20);

@@ -18,7 +18,8 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
     {
         while (true)
         {
-            if (await requests.FindAsync(name, false, cancellation).ConfigureAwait(false) is { } topic)
+            if (await BeginAsync(() => requests.FindAsync(name, false, cancellation), cancellation)
+                .ConfigureAwait(false) is { } topic)
                 return topic;
             if (!mayWait)
                 throw new TopicException(TopicError.NoTopic, $"there is no topic {name}");
@@ -26,6 +27,27 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
                 options.OnMissing?.Invoke();
             WasMissing = true;
             await Task.Delay(Pause, cancellation).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Makes a request that reading begins with, and repeats it in an outage if the options say so.</summary>
+    public async ValueTask<T> BeginAsync<T>(Func<ValueTask<T>> request, CancellationToken cancellation)
+    {
+        for (long reportMs = long.MinValue; ; await Task.Delay(Pause, cancellation).ConfigureAwait(false))
+        {
+            try
+            {
+                return await request().ConfigureAwait(false);
+            }
+            catch (ChorusClientException error) when (options is { WaitsForCluster: true, OnUnavailable: { } report }
+                && error is WriteOutcomeUnknownException or TopicException { Error: TopicError.Unavailable }
+                    or ClientException { Result.Code: not (Code.BadRequest or Code.Refused or Code.TooLarge) })
+            {
+                if (Environment.TickCount64 < reportMs)
+                    continue;
+                reportMs = Environment.TickCount64 + (long)options.Patience.TotalMilliseconds;
+                report(new TopicException(TopicError.Unavailable, $"topic {name} cannot be read: {error.Message}"));
+            }
         }
     }
 

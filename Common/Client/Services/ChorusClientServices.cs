@@ -8,10 +8,11 @@ namespace Chorus.Common.Client;
 /// <summary>Registers the clients of a cluster for dependency injection.</summary>
 /// <remarks>
 /// <para>
-/// Registers an <see cref="IKeyValueStore"/>, an <see cref="IKeyValueWatcher"/>, a <see cref="KvClient"/>, a <see
-/// cref="KeyChangeLog"/> and a <see cref="StateClient{TCommand,TQuery,TAnswer}"/> of any types. Reads and writes share
-/// one <see cref="ChorusClient"/>, which ends with the host; each watch opens its own connections. A registered <see
-/// cref="IStateSerializer"/> replaces JSON.
+/// Registers a <see cref="KeyValueStore"/>, also as <see cref="IKeyValueStore"/> and <see cref="ITopics"/>, an <see
+/// cref="IKeyValueWatcher"/>, a <see cref="KvClient"/>, a <see cref="KeyChangeLog"/> and a <see
+/// cref="StateClient{TCommand,TQuery,TAnswer}"/> of any types. Reads and writes share one <see cref="ChorusClient"/>,
+/// which ends with the host; each watch opens its own connections. A registered <see cref="IStateSerializer"/> replaces
+/// JSON.
 /// </para>
 /// <para>
 /// <c>services.AddHealthChecks().AddCheck&lt;ChorusHealthCheck&gt;("chorus")</c> tells whether the cluster has a
@@ -44,6 +45,14 @@ public static class ChorusClientServices
     /// </remarks>
     public static IServiceCollection AddChorusClient(this IServiceCollection services, ChorusClientOptions options) =>
         services.AddSingleton(new Registration(null, Checked(options))).AddDefaultChorusClient(options);
+
+    /// <summary>
+    /// Makes the store, and so the topics and consumers, use the client of a test cluster, whatever servers were added.
+    /// </summary>
+    /// <param name="services">The service collection.</param>
+    /// <param name="client">It is not disposed.</param>
+    public static IServiceCollection AddChorusClient(this IServiceCollection services, ICommandClient client) =>
+        AddStore(services.AddSingleton(provider => new Store(provider, null, client)), null);
 
     /// <summary>Adds the clients of one of several clusters, as keyed services.</summary>
     /// <param name="services">The service collection.</param>
@@ -87,6 +96,13 @@ public static class ChorusClientServices
         return AddClients(services, null, options);
     }
 
+    /// <summary>The store that was added under a key, or without one.</summary>
+    internal static KeyValueStore StoreOf(IServiceProvider provider, object? key) =>
+        (key is null ? provider.GetService<Store>() : provider.GetKeyedService<Store>(key))?.Value
+            ?? throw new InvalidOperationException(key is null
+                ? "no Chorus client is registered; call AddChorusClient"
+                : $"no Chorus client is registered under the key {key}; call AddKeyedChorusClient");
+
     private static ChorusClientOptions Checked(ChorusClientOptions options) => options.Servers is { Count: > 0 }
         ? options
         : throw new ArgumentException(
@@ -100,8 +116,7 @@ public static class ChorusClientServices
             OptionsOf(provider, key) with { ThrowsWhenCancelled = true },
             provider.GetService<ILoggerFactory>()?.CreateLogger<ChorusClient>()));
         Add<ICommandClient>(provider => Get<ChorusClient>(provider, key));
-        Add<IKeyValueStore>(provider =>
-            new KeyValueStore(Get<ChorusClient>(provider, key)) { Serializer = SerializerOf(provider, key) });
+        Add(provider => new Store(provider, key, Get<ChorusClient>(provider, key)));
         Add<IKeyValueWatcher>(provider =>
             new KeyValueWatcher(OptionsOf(provider, key), provider.GetService<ILoggerFactory>())
             {
@@ -116,13 +131,24 @@ public static class ChorusClientServices
                 Keys = used.Keys,
             };
         });
-        return services;
+        return AddStore(services, key);
 
         void Add<T>(Func<IServiceProvider, T> make)
-            where T : class => services.TryAdd(key is null
-            ? ServiceDescriptor.Singleton(make)
-            : ServiceDescriptor.KeyedSingleton(key, (provider, _) => make(provider)));
+            where T : class => TryAdd(services, key, make);
     }
+
+    private static IServiceCollection AddStore(IServiceCollection services, object? key)
+    {
+        TryAdd(services, key, provider => StoreOf(provider, key));
+        TryAdd<IKeyValueStore>(services, key, provider => StoreOf(provider, key));
+        TryAdd<ITopics>(services, key, provider => StoreOf(provider, key));
+        return services;
+    }
+
+    private static void TryAdd<T>(IServiceCollection services, object? key, Func<IServiceProvider, T> make)
+        where T : class => services.TryAdd(key is null
+        ? ServiceDescriptor.Singleton(make)
+        : ServiceDescriptor.KeyedSingleton(key, (provider, _) => make(provider)));
 
     private static T Get<T>(IServiceProvider provider, object? key)
         where T : notnull =>
@@ -148,6 +174,16 @@ public static class ChorusClientServices
 
     private static HashSet<string> ServersOf(ChorusClientOptions options) =>
         [.. options.Servers.SelectMany(some => some.Split(',', StringSplitOptions.TrimEntries))];
+
+    // A type of its own, because a program may replace or wrap each of the three services that it backs.
+    private sealed class Store(IServiceProvider provider, object? key, ICommandClient client)
+    {
+        public KeyValueStore Value { get; } = new(client)
+        {
+            Serializer = SerializerOf(provider, key),
+            Logger = provider.GetService<ILoggerFactory>()?.CreateLogger<ChorusClient>(),
+        };
+    }
 
     private sealed class Registration(object? key, ChorusClientOptions options)
     {

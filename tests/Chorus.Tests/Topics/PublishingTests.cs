@@ -1,0 +1,93 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
+using Chorus.Testing;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>What a first service does with topics: it does not await, starts early, and reads foreign JSON.</summary>
+public sealed class PublishingTests : IAsyncLifetime
+{
+    private ChorusTestCluster _cluster = null!;
+    private KeyValueStore _store = null!;
+
+    public async Task InitializeAsync()
+    {
+        _cluster = await ChorusTestCluster.StartAsync(1, () => new KvStateMachine());
+        _store = new KeyValueStore(_cluster.Client);
+    }
+
+    public async Task DisposeAsync() => await _cluster.DisposeAsync();
+
+    [Fact]
+    public async Task A_host_has_topics_with_its_serializer_and_sends_what_waits_when_it_ends()
+    {
+        Task[] publishes;
+        await using (ServiceProvider services = new ServiceCollection()
+            .AddSingleton<IStateSerializer>(new JsonStateSerializer(JsonSerializerOptions.Web))
+            .AddChorusClient("127.0.0.1:1").AddChorusClient(_cluster.Client).BuildServiceProvider())
+        {
+            ITopics topics = services.GetRequiredService<ITopics>();
+            Assert.Same(topics, services.GetRequiredService<IKeyValueStore>());
+            publishes = [.. Enumerable.Range(0, 5_000).Select(i => topics.PublishAsync($"t{i % 2}", new Line(i)))];
+        }
+
+        Assert.Equal([2_500, 2_500], (await _store.ListTopicsAsync()).Select(topic => topic.Partitions[0].End));
+        Assert.Equal("""{"dishId":0}""", (await ReadAsync<string>("t0")).Value);
+        await Task.WhenAll(publishes);
+    }
+
+    [Fact]
+    public async Task A_flush_throws_once_for_a_publish_that_nobody_has_awaited()
+    {
+        _ = _store.PublishAsync("a", "fits");
+        _ = _store.PublishAsync("b", new byte[2 << 20]);
+
+        await Assert.ThrowsAsync<ClientException>(() => _store.FlushAsync());
+
+        await _store.FlushAsync();
+        Assert.Equal(1, (await _store.Topic("a").DescribeAsync())!.Partitions[0].End);
+    }
+
+    [Fact]
+    public async Task A_consumer_that_reports_outages_waits_for_its_cluster_at_the_start()
+    {
+        await _store.PublishAsync("t", "tea");
+        _cluster.Kill("n0");
+        await Assert.ThrowsAsync<ClientException>(() => ReadAsync<string>("t"));
+
+        var options = new ConsumeOptions { OnUnavailable = _ => _cluster.Restart("n0") };
+
+        Assert.Equal("tea", (await _store.Topic("t").ConsumeAsync<string>("c", options).FirstAsync()).Value);
+    }
+
+    [Theory]
+    [InlineData("""{"id":2,"lines":[{"dishId":7}],"byTable":{"dish_id":{"dishID":7}}}""")]
+    [InlineData("""{"_id":"x","id":2,"lines":[{"dish_id":7}],"by-table":{"dish_id":{"DISH_ID":7}},"more":[{}]}""")]
+    [InlineData("""{"Id":2,"id":3,"Lines":[{"DishId":7}],"ByTable":{"dish_id":{"$type":"extra","dishId":7}}}""")]
+    public async Task Messages_and_keys_are_read_with_the_names_of_other_languages(string json)
+    {
+        await _store.TryCommitAsync(new KeyValueTransaction().Set("k", json).Publish("t", json));
+
+        Order?[] orders = [(await ReadAsync<Order>("t")).Value, await _store.GetAsync<Order>("k")];
+
+        Assert.All(orders, order =>
+            Assert.Equal((2, 7, 7), (order!.Id, order.Lines[0].DishId, order.ByTable["dish_id"].DishId)));
+    }
+
+    [Fact]
+    public void State_machines_read_only_exact_names_as_they_always_did() =>
+        Assert.Equal(0, JsonStateSerializer.Default.Read<Line>("""{"dishId":7}"""u8).DishId);
+
+    private Task<ReceivedMessage<T>> ReadAsync<T>(string topic) =>
+        _store.Topic(topic).ReadAsync<T>(TopicPosition.At(0)).FirstAsync().AsTask();
+
+    private sealed record Order(int Id, List<Line> Lines, Dictionary<string, Line> ByTable);
+
+    [JsonDerivedType(typeof(Extra), "extra")]
+    private record Line(int DishId);
+
+    private sealed record Extra(int DishId) : Line(DishId);
+}
