@@ -13,6 +13,19 @@ internal static class WideProduct
         // On x64, Math.BigMul passes the lower half through memory, and each step of a hash waits for that.
         if (Bmi2.X64.IsSupported)
             return Bmi2.X64.MultiplyNoFlags(a, b) ^ (a * b);
+        // The native programs cannot count on BMI2, and without it Math.BigMul is a call.
+        if (X86Base.X64.IsSupported)
+            return UpperHalf(a, b) ^ (a * b);
         return Math.BigMul(a, b, out ulong low) ^ low;
+    }
+
+    /// <summary>The upper half of the 128-bit product, from four products of 32 bits.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static ulong UpperHalf(ulong a, ulong b)
+    {
+        (ulong aLow, ulong aHigh, ulong bLow, ulong bHigh) = ((uint)a, a >> 32, (uint)b, b >> 32);
+        ulong first = aHigh * bLow + (aLow * bLow >> 32);
+        ulong second = aLow * bHigh + (uint)first;
+        return aHigh * bHigh + (first >> 32) + (second >> 32);
     }
 }
