@@ -16,7 +16,7 @@ internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress prog
     private readonly SystemClock _clock = new();
 
     // The records that stream past push even a small state out of the processor's cache.
-    private readonly KvStateMachine _store = new(new KvStateMachineOptions { LookaheadEntriesMin = 2_048 });
+    private readonly KvStateMachine _store = new();
 
     /// <summary>Recovers.</summary>
     /// <param name="context">Outlives the call.</param>

@@ -21,9 +21,9 @@ public sealed record KvStateMachineOptions
     public long SnapshotDisplacedBytesMax { get; init; } = MemoryBudget.Share(16, 128 << 20);
 
     /// <summary>
-    /// Entries from which on it wants to know what is coming: fewer are close to the processor anyway. Default 16,384.
+    /// Entries from which on it wants to know what is coming: fewer are close to the processor anyway. Default 2,048.
     /// </summary>
-    public int LookaheadEntriesMin { get; init; } = 1 << 14;
+    public int LookaheadEntriesMin { get; init; } = 2_048;
 
     /// <summary>
     /// Length of the segments of memory that keys and values are in, once there are enough of them, in bytes: 128 to
