@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Chorus.Client.Cluster;
 using Chorus.Client.Commands;
+using Chorus.Client.Locks;
 using Chorus.Client.Shards;
 using Chorus.Client.Topics;
 using Chorus.Common.Hosting;
@@ -47,6 +48,7 @@ internal static class ClientProgram
         var load = new LoadCommand(context);
         Add(["get", "set", "put", "delete", "del", "cas", "incr", "ls"], () => new KeyCommands(context).All());
         AddOne("txn", () => TransactionCommand.Create(context));
+        AddOne("lock", () => new LockCommand(context).Create());
         AddOne("export", () => new ExportCommand(context).Create());
         AddOne("import", () => new ImportCommand(context).Create());
         AddOne("publish", () => new PublishCommand(context).Create());
@@ -79,7 +81,8 @@ internal static class ClientProgram
         load.AddTo(root);
         CommandHelp.SetGroups(
             root,
-            new("data", "get", "set", "delete", "cas", "incr", "ls", "txn", "watch", "export", "import", "repl"),
+            new("data", "get", "set", "delete", "cas", "incr", "ls", "txn", "lock", "watch", "export", "import",
+                "repl"),
             new("topics", "publish", "subscribe", "topic", "consumer"),
             new("monitoring", "status", "top", "wait", "doctor"),
             new("administration", "cluster", "members", "transfer-leader", "shards", "access", "keys", "backup",

@@ -130,6 +130,7 @@ public sealed class ChorusTestCluster : IAsyncDisposable
             span = awake;
         }
         _world.RunUntil(() => false, span);
+        _world.NoteChange();
     }
 
     /// <summary>Lets time pass until there is a leader that a majority follows.</summary>

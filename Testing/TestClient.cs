@@ -9,7 +9,7 @@ namespace Chorus.Testing;
 /// A client by the real protocol, under the rules of <see cref="ChorusClient"/>: a command is sent again in its session
 /// until it is answered, and applied once.
 /// </summary>
-internal sealed class TestClient : ICommandClient, IEndpoint
+internal sealed class TestClient : ICommandClient, IEndpoint, ILockHost
 {
     private const long AttemptMicros = 1_000_000;
     private const long PauseMicros = 20_000;
@@ -35,7 +35,14 @@ internal sealed class TestClient : ICommandClient, IEndpoint
         world.Failed += FailAll;
     }
 
+    public TimeProvider Time => field ??= new TestTime(_world);
+
     private string Address => $"{_name}:1";
+
+    private sealed class Watcher(TestWorld world, Action changed) : IDisposable
+    {
+        public void Dispose() => world.Changed -= changed;
+    }
 
     private sealed class Call(byte[] body, bool isWrite, long deadline)
     {
@@ -65,6 +72,15 @@ internal sealed class TestClient : ICommandClient, IEndpoint
     public ValueTask<ClientResult> ReadAsync(
         ReadOnlyMemory<byte> query, CancellationToken cancellation = default) =>
         Begin(query, isWrite: false, cancellation);
+
+    // There is no feed here, so each write wakes all who wait for a lock.
+    public IDisposable Watch(string prefix, Action<KeyChange?> changed)
+    {
+        Action wake = () => changed(null);
+        _world.Changed += wake;
+        wake();
+        return new Watcher(_world, wake);
+    }
 
     void IEndpoint.Arrive(string sender, byte[] first, byte[] second)
     {
@@ -232,6 +248,8 @@ internal sealed class TestClient : ICommandClient, IEndpoint
         _asked.Remove(call.Request);
         _world.Answered();
         call.Answer.SetResult(result);
+        if (call.IsWrite && result.IsOk)
+            _world.NoteChange();
     }
 
     private void FailAll(Exception error)

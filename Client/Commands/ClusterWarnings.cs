@@ -2,11 +2,12 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Client.Commands;
 
-/// <summary>Prints it when the client library moves to a restored cluster, and nothing else that it logs.</summary>
+/// <summary>Prints two warnings of the client library: a move to a restored cluster, and a lock out of reach.</summary>
 /// <param name="error">Standard error.</param>
 internal sealed class ClusterWarnings(TextWriter error) : ILogger
 {
     private const int ClusterReplacedEvent = 842;
+    private const int LockUnavailableEvent = 4601;
 
     private string? _last;
 
@@ -19,7 +20,7 @@ internal sealed class ClusterWarnings(TextWriter error) : ILogger
         LogLevel logLevel, EventId eventId, TState state, Exception? exception,
         Func<TState, Exception?, string> formatter)
     {
-        if (eventId.Id != ClusterReplacedEvent)
+        if (eventId.Id is not (ClusterReplacedEvent or LockUnavailableEvent))
             return;
         // A load has several connections, and each of them notices.
         string line = formatter(state, exception);

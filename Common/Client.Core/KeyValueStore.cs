@@ -219,6 +219,9 @@ public sealed class KeyValueStore : IKeyValueStore, ITopics, IAsyncDisposable, I
         _owned?.Dispose();
     }
 
+    /// <summary>The client that routes its requests.</summary>
+    internal ICommandClient Client => _topicRequests.Client;
+
     /// <summary>The groups of a sharded store; null if the store was given its client.</summary>
     internal IShardNetwork? Groups => _owned?.Routed.Groups;
 

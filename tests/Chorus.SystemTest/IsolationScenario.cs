@@ -7,7 +7,7 @@ namespace Chorus.SystemTest;
 
 /// <summary>
 /// One part's trouble must stay in that part. In a store of two groups with one replica each, slow readers follow a
-/// topic while the other group is down and callers keep asking for it.
+/// topic while the other group is down and callers keep asking for it. <see cref="LockScenario"/> follows.
 /// </summary>
 internal sealed class IsolationScenario(Run run, Programs programs)
 {
@@ -41,8 +41,15 @@ internal sealed class IsolationScenario(Run run, Programs programs)
         }
         // A topic has the slot of its name.
         (string live, string dead) = (keys[true], keys[false]);
-        await run.AllAsync(ReadSlowlyAsync(home, topic: live), GroupDownAsync(home, other, live, dead));
+        await run.AllAsync(ReadSlowlyAsync(home, topic: live), DisturbAsync());
         await run.AllAsync(home.Nodes[0].Server.StopAsync(), other.Nodes[0].Server.StopAsync());
+
+        async Task DisturbAsync()
+        {
+            await GroupDownAsync(home, other, live, dead);
+            run.Say("lock holders fail");
+            await new LockScenario(run, programs, home, other).PlayAsync();
+        }
     }
 
     private static string MessagesOf(Cluster group, string topic) =>

@@ -34,8 +34,8 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
 
     private async ValueTask<ClientResult> ListAsync(KvCommand query, ShardLayout layout, ShardCall call)
     {
-        ShardGroup[] groups =
-            [.. Enumerable.Range(0, ShardSlots.Count).Select(slot => routes[slot]!.Group).DistinctBy(g => g.ClusterId)];
+        int[] slots = ShardSlots.OfPrefix(query.Key.Span);
+        ShardGroup[] groups = [.. slots.Select(slot => routes[slot]!.Group).DistinctBy(group => group.ClusterId)];
         int limit = Limit(query.Limit, KvListing.EntriesDefault, KvListing.EntriesMax);
         int bytesMax = Limit(query.BytesMax, KvListing.BytesMax, KvListing.BytesMax);
         var merged = new KvEntries();
@@ -47,7 +47,7 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
             query.Limit = (uint)Math.Min(wanted, (wanted / groups.Length * 9 / 8) + 16);
             query.BytesMax = (uint)Math.Max(1, (bytesMax - bytes) / groups.Length);
             (KvEntries? round, ClientResult failure) =
-                await ListOnceAsync(query, groups, layout, call).ConfigureAwait(false);
+                await ListOnceAsync(query, slots, groups, layout, call).ConfigureAwait(false);
             if (round is null)
                 return failure;
             foreach (KvEntry entry in round.Entries)
@@ -68,18 +68,18 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
     }
 
     private async ValueTask<(KvEntries?, ClientResult)> ListOnceAsync(
-        KvCommand query, ShardGroup[] groups, ShardLayout layout, ShardCall call)
+        KvCommand query, int[] slots, ShardGroup[] groups, ShardLayout layout, ShardCall call)
     {
         (List<KvEntries>? pages, ClientResult failure) =
             await AskAllAsync(groups.Select(group => (group, query)), call).ConfigureAwait(false);
         // The target of a move serves before the map says so, and the home may be down.
-        if (pages is not null && !AreComplete(pages) && layout.Map.Move is { } move)
+        if (pages is not null && !AreComplete(pages, slots) && layout.Map.Move is { } move)
         {
             (List<KvEntries>? more, failure) =
                 await AskAllAsync([(layout.Group(move.Target), query)], call).ConfigureAwait(false);
             pages = more is null ? null : [.. pages, .. more];
         }
-        if (pages is null || !AreComplete(pages))
+        if (pages is null || !AreComplete(pages, slots))
             return (null, pages is null ? failure : Incomplete);
         // Beyond the end of the shortest page, keys of its group are missing.
         ByteString? end = pages.Select(page => page.NextAfter).Where(next => !next.IsEmpty)
@@ -95,8 +95,8 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
 
     private static KvEntries? FirstWith(List<KvEntries> pages, int slot) => pages.Find(page => Covers(page, slot));
 
-    private static bool AreComplete(List<KvEntries> pages) => ShardMutants.ListingsUnchecked
-        || Enumerable.Range(0, ShardSlots.Count).All(slot => FirstWith(pages, slot) is not null);
+    private static bool AreComplete(List<KvEntries> pages, int[] slots) =>
+        ShardMutants.ListingsUnchecked || slots.All(slot => FirstWith(pages, slot) is not null);
 
     private async ValueTask<ClientResult> ReadManyAsync(KvCommand query, ShardCall call)
     {

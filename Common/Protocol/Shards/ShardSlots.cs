@@ -13,15 +13,18 @@ internal static class ShardSlots
     /// <summary>The slot of a key.</summary>
     public static int Of(ReadOnlySpan<byte> key)
     {
-        int open = key.IndexOf((byte)'{');
-        if (open >= 0 && key[(open + 1)..].IndexOf((byte)'}') is > 0 and var length)
-            key = key.Slice(open + 1, length);
+        if (TagOf(key) is { IsEmpty: false } tag)
+            key = tag;
         ushort[] remainders = Remainders;
         int crc = 0;
         foreach (byte next in key)
             crc = ((crc << 8) & 0xFFFF) ^ remainders[(crc >> 8) ^ next];
         return crc % Count;
     }
+
+    /// <summary>The slots that keys with a prefix can have: one if it contains a tag, and otherwise all.</summary>
+    public static int[] OfPrefix(ReadOnlySpan<byte> prefix) =>
+        TagOf(prefix).IsEmpty ? [.. Enumerable.Range(0, Count)] : [Of(prefix)];
 
     /// <summary>Slots as text, such as "0-63, 100".</summary>
     public static string Text(IEnumerable<uint> slots)
@@ -37,6 +40,11 @@ internal static class ShardSlots
         return string.Join(
             ", ", runs.Select(run => run.First == run.Last ? $"{run.First}" : $"{run.First}-{run.Last}"));
     }
+
+    private static ReadOnlySpan<byte> TagOf(ReadOnlySpan<byte> key) =>
+        key.IndexOf((byte)'{') is >= 0 and var open && key[(open + 1)..].IndexOf((byte)'}') is > 0 and var length
+            ? key.Slice(open + 1, length)
+            : default;
 
     private static ushort RemainderOf(int value)
     {

@@ -19,7 +19,7 @@ public sealed partial class LayerTests
         "Engine/Store/Shared", "Engine/Store/Keys", "Engine/Store/Shards", "Engine/Store/Topics",
         "Engine/Store/KafkaGroups", "Engine/Store", "Engine/Slots",
         "Client/History", "Client/Transports", "Client/Errors", "Client/Shards",
-        "Client/Recovery", "Client/Backup", "Client/Changes", "Client/Services", "Client/Overview",
+        "Client/Recovery", "Client/Backup", "Client/Changes", "Client/Locks", "Client/Services", "Client/Overview",
         "Server/Chaos", "Server/Replica", "Server/Store",
         "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Metrics",
         "CommandLine/Toml", "CommandLine",

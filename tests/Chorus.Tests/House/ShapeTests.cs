@@ -24,6 +24,7 @@ public sealed class ShapeTests
         ["Common/Client/Transports"] = ["Messaging"],
         ["Common/Client/Errors"] = ["Client", "Hosting"],
         ["Common/Client/Changes"] = ["Client", "Hosting"],
+        ["Common/Client/Locks"] = ["Client"],
         ["Common/Client/Services"] = ["Client"],
         ["Common/Client/Recovery"] = ["Hosting", "KeyValue"],
         ["Common/Server/Hosting"] = ["Replica"],

@@ -1,0 +1,168 @@
+using System.Runtime.CompilerServices;
+using System.Text;
+using Chorus.Common.Protocol;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// A lock, and the election of a leader by it: see <see cref="LockExtensions.Lock"/>. Thread-safe. It is not
+/// reentrant: a second acquisition waits for the first, also within one process.
+/// </summary>
+public sealed class DistributedLock
+{
+    internal static readonly TimeSpan LeaseDefault = TimeSpan.FromSeconds(15);
+    internal static readonly TimeSpan LeaseMin = TimeSpan.FromSeconds(1);
+    internal static readonly TimeSpan LeaseMax = TimeSpan.FromDays(1);
+
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(250);
+
+    internal DistributedLock(ICommandClient client, string name, TimeSpan lease, string holder)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(name);
+        ArgumentOutOfRangeException.ThrowIfLessThan(lease, LeaseMin);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(lease, LeaseMax);
+        (Client, Requests, Host) = (client, new TracedRequests(client), LockHost.Of(client));
+        (Name, Key, Lease, Holder) = (name, ValueCodec.Key(name), lease, Encoding.UTF8.GetBytes(holder));
+        Logger = (client as RoutedClient)?.First.Logger ?? NullLogger.Instance;
+    }
+
+    /// <summary>The key that exists while the lock is held. Its value names the holder.</summary>
+    public string Name { get; }
+
+    internal ICommandClient Client { get; }
+
+    internal TracedRequests Requests { get; }
+
+    internal ILockHost Host { get; }
+
+    internal ILogger Logger { get; }
+
+    internal byte[] Key { get; }
+
+    internal TimeSpan Lease { get; }
+
+    internal byte[] Holder { get; }
+
+    /// <summary>
+    /// Waits for the lock behind those who came earlier. It also waits, with a warning in the log, for a cluster that
+    /// is down.
+    /// </summary>
+    /// <param name="cancellation">Gives up the place in the queue. It has no effect once the lock is held.</param>
+    /// <exception cref="ClientException">The cluster refuses the caller or the write, as at a full disk.</exception>
+    /// <exception cref="ValueFormatException">The key exists and has no expiry, so it is not a lock.</exception>
+    public async Task<HeldLock> AcquireAsync(CancellationToken cancellation = default)
+    {
+        var attempt = new LockAttempt(this);
+        await using ConfiguredAsyncDisposable leaving = attempt.ConfigureAwait(false);
+        return await RetryAsync(attempt.WaitAsync, cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>Acquires the lock if nobody holds it or waits for it; otherwise returns null.</summary>
+    /// <exception cref="ChorusClientException">The cluster did not respond, or refused.</exception>
+    public async Task<HeldLock?> TryAcquireAsync(CancellationToken cancellation = default)
+    {
+        var attempt = new LockAttempt(this);
+        await using ConfiguredAsyncDisposable leaving = attempt.ConfigureAwait(false);
+        return await attempt.TryAsync(cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Campaigns, runs some work as the leader, and resigns when the work ends. If the leadership is lost, it cancels
+    /// the work, waits for its end, and campaigns again.
+    /// </summary>
+    /// <param name="work">Must stop when its token is cancelled. Its other exceptions end the call.</param>
+    /// <param name="cancellation">Ends the campaign or the work.</param>
+    public async Task LeadAsync(Func<HeldLock, CancellationToken, Task> work, CancellationToken cancellation = default)
+    {
+        while (true)
+        {
+            HeldLock held = await AcquireAsync(cancellation).ConfigureAwait(false);
+            await using ConfiguredAsyncDisposable releasing = held.ConfigureAwait(false);
+            using var stop = CancellationTokenSource.CreateLinkedTokenSource(held.Lost, cancellation);
+            try
+            {
+                await work(held, stop.Token).ConfigureAwait(false);
+                if (!held.Lost.IsCancellationRequested)
+                    return;
+            }
+            catch (OperationCanceledException) when (held.Lost.IsCancellationRequested)
+            {
+                // The next campaign follows.
+            }
+        }
+    }
+
+    /// <summary>
+    /// Yields the holder, and again whenever it changes, until it is cancelled; null while there is none. It may skip a
+    /// short tenure.
+    /// </summary>
+    public async IAsyncEnumerable<string?> WatchHolderAsync(
+        [EnumeratorCancellation] CancellationToken cancellation = default)
+    {
+        byte[] query = KvClient.Encode(KvCommand.Types.Operation.Read, Key, default);
+        LockChanges? changes = null;
+        try
+        {
+            for (ulong? shown = null; ;)
+            {
+                KeyEntry? entry = KeyEntry.Of(await RetryAsync(
+                    token => Requests.ReadAsync("lock_holder", query, token).AsTask(), cancellation)
+                    .ConfigureAwait(false));
+                if (shown != (entry?.Version ?? 0))
+                    yield return entry is null ? null : Encoding.UTF8.GetString(entry.Value.Span);
+                shown = entry?.Version ?? 0;
+                changes ??= new LockChanges(this);
+                await changes.WaitAsync(Key, onlyRemoval: false, cancellation).ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            changes?.Dispose();
+        }
+    }
+
+    /// <summary>Extends the lease of a key, which keeps its version.</summary>
+    internal byte[] Renewal(ReadOnlyMemory<byte> key, ulong version) =>
+        KeyEdit.Encode([new KeyEdit(key, KvEdit.Touch) { Version = version, Lifetime = Lease }]);
+
+    /// <summary>Sends an edit whose failure does no harm, because its key expires. It delays the caller little.
+    /// </summary>
+    internal async Task<KeyEntry?> CleanUpAsync(KeyEdit edit)
+    {
+        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(2));
+        try
+        {
+            ClientResult result = await Requests.SendAsync("unlock", KeyEdit.Encode([edit]), true, patience.Token)
+                .ConfigureAwait(false);
+            return result.IsConditionFailed ? KeyEntry.Of(result) : null;
+        }
+        catch (Exception error) when (error is OperationCanceledException or InvalidOperationException)
+        {
+            return null;
+        }
+    }
+
+    private static bool MayPass(ChorusClientException error) =>
+        error is WriteOutcomeUnknownException or ClientException
+        {
+            Result: { IsDenied: false, Code: Code.NotLeader or Code.Overloaded or Code.OutcomeUnknown },
+        };
+
+    private async Task<T> RetryAsync<T>(Func<CancellationToken, Task<T>> call, CancellationToken cancellation)
+    {
+        while (true)
+        {
+            try
+            {
+                return await call(cancellation).ConfigureAwait(false);
+            }
+            catch (ChorusClientException error) when (MayPass(error))
+            {
+                Logger.LockUnavailable(Name, error.Message);
+            }
+            await Task.Delay(RetryPause, cancellation).ConfigureAwait(false);
+        }
+    }
+}

@@ -1,0 +1,110 @@
+using System.Security.Cryptography;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>One acquisition of a lock. Disposing it removes what it has written and not returned.</summary>
+/// <remarks>
+/// Exclusion rests only on creating the lock's key if it is absent. The queue makes it fair: each waiter has a ticket,
+/// a key with a lease, and the ticket with the lowest version is next.
+/// </remarks>
+internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
+{
+    // Stored as the flags of the lock's key, to recognize it if the response to its creation is lost.
+    private readonly uint _mark = (uint)RandomNumberGenerator.GetInt32(1, int.MaxValue);
+    private readonly byte[] _ticket = ValueCodec.Key($"{QueueOf(owner.Name)}{Guid.NewGuid():N}");
+    private LockChanges? _changes;
+    private bool _mayHaveTicket;
+    private bool _mayHaveKey;
+
+    /// <summary>Takes the lock if it is free and nobody waits.</summary>
+    public async Task<HeldLock?> TryAsync(CancellationToken cancellation) =>
+        await ReadQueueAsync(cancellation).ConfigureAwait(false) is []
+            ? await TakeAsync(cancellation).ConfigureAwait(false)
+            : null;
+
+    /// <summary>Waits in the queue. After a failure it can be called again, and keeps its place.</summary>
+    public async Task<HeldLock> WaitAsync(CancellationToken cancellation)
+    {
+        while (true)
+        {
+            List<KvEntry> queue = await ReadQueueAsync(cancellation).ConfigureAwait(false);
+            int place = queue.FindIndex(ticket => ticket.Key.Span.SequenceEqual(_ticket));
+            int ahead = place < 0 ? queue.Count : place;
+            if (ahead == 0 && await TakeAsync(cancellation).ConfigureAwait(false) is { } held)
+                return held;
+            if (place < 0 && await EnqueueAsync(cancellation).ConfigureAwait(false))
+                continue;
+            if (place >= 0 && queue[place].LeftMs < owner.Lease.TotalMilliseconds * 7 / 8)
+            {
+                await owner.Requests.WriteAsync("lock_wait", owner.Renewal(_ticket, queue[place].Version), cancellation)
+                    .ConfigureAwait(false);
+            }
+            // Each waiter watches only the one before it, so a release wakes one process.
+            await _changes!.WaitAsync(
+                ahead == 0 ? owner.Key : queue[ahead - 1].Key.Memory, onlyRemoval: true, cancellation)
+                .ConfigureAwait(false);
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        _changes?.Dispose();
+        // A write and not a read, so that it comes after a creation that is still under way.
+        var check = new KeyEdit(owner.Key, KvEdit.Check) { Presence = KvPresence.Absent };
+        if (_mayHaveKey && await owner.CleanUpAsync(check).ConfigureAwait(false) is { } key && IsOwn(key))
+            await owner.CleanUpAsync(new(owner.Key, KvEdit.Delete) { Version = key.Version }).ConfigureAwait(false);
+        if (_mayHaveTicket)
+            await owner.CleanUpAsync(new(_ticket, KvEdit.Delete)).ConfigureAwait(false);
+    }
+
+    // The tag puts the tickets into the lock's slot, where their versions can be compared.
+    private static string QueueOf(string name) => $"{name}/waiting{{{name}}}/";
+
+    private bool IsOwn(KeyEntry key) => key.Flags == _mark && key.Value.Span.SequenceEqual(owner.Holder);
+
+    private ValueTask<List<KvEntry>> ReadQueueAsync(CancellationToken cancellation) =>
+        owner.Requests.Queries("lock_queue", cancellation)
+            .ScanAsync(ValueCodec.Key(QueueOf(owner.Name)), keysOnly: true, sortsOldServers: true)
+            .OrderBy(ticket => ticket.Version).ToListAsync(cancellation);
+
+    private async Task<bool> EnqueueAsync(CancellationToken cancellation)
+    {
+        if (!_mayHaveTicket)
+            owner.Logger.LockAwaited(owner.Name);
+        _mayHaveTicket = true;
+        _changes ??= new LockChanges(owner);
+        return (await owner.Requests.WriteAsync("lock_wait", Creation(_ticket), cancellation).ConfigureAwait(false))
+            .IsOk;
+    }
+
+    private async Task<HeldLock?> TakeAsync(CancellationToken cancellation)
+    {
+        bool wasUncertain = _mayHaveKey;
+        _mayHaveKey = true;
+        long sent = owner.Host.Time.GetTimestamp();
+        ClientResult result =
+            await owner.Requests.WriteAsync("lock", Creation(owner.Key), cancellation).ConfigureAwait(false);
+        KeyEntry? other = result.IsOk ? null : KeyEntry.Of(result);
+        if (other is { Expires: null })
+            throw new ValueFormatException(owner.Name, "has no expiry, so it is not a lock. Choose another name");
+        if (other is not null && !(wasUncertain && IsOwn(other)))
+        {
+            _mayHaveKey = wasUncertain;
+            return null;
+        }
+        ulong version = other?.Version ?? result.Index;
+        // The lease may have begun long ago. A holder must not start with its last moments.
+        if (other is not null || owner.Host.Time.GetElapsedTime(sent) > owner.Lease / 3)
+        {
+            sent = owner.Host.Time.GetTimestamp();
+            result = await owner.Requests.WriteAsync("lock", owner.Renewal(owner.Key, version), cancellation)
+                .ConfigureAwait(false);
+        }
+        _mayHaveKey = false;
+        return result.IsOk ? new HeldLock(owner, new KeyVersion(version), sent) : null;
+    }
+
+    private byte[] Creation(byte[] key) => KeyEdit.Encode(
+        [new(key) { Value = owner.Holder, Flags = _mark, Lifetime = owner.Lease, Presence = KvPresence.Absent }]);
+}

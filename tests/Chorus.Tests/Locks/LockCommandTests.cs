@@ -1,0 +1,73 @@
+using Chorus.Common.Client;
+using Chorus.Tests.Shards;
+
+namespace Chorus.Tests.Locks;
+
+/// <summary><c>Client lock</c> and the library's watch, against a real replica.</summary>
+public sealed class LockCommandTests : IDisposable
+{
+    private readonly RunningStore _servers = new();
+
+    public void Dispose() => _servers.Dispose();
+
+    [LinuxFact]
+    public async Task A_command_runs_under_the_lock_and_ends_with_all_its_processes_if_it_is_lost()
+    {
+        await using var store = new KeyValueStore(_servers.Home.ClientAddress);
+        Assert.Equal(7, Lock("--", "sh", "-c", "echo $CHORUS_LOCK_VERSION > token; exit 7"));
+        Assert.Equal(127, Lock("--", "no-such-program"));
+        await using (HeldLock held = (await store.Lock("job", holder: "ann").TryAcquireAsync())!)
+        {
+            Assert.InRange(ulong.Parse(Read("token"), provider: null), 1UL, held.Version.Value - 1);
+            Assert.Equal(4, Lock("-wait", "0", "--", "touch", "ran"));
+            Assert.Equal(4, Lock("-wait", "50ms", "--", "touch", "ran"));
+            Assert.Contains("held by ann", _servers.Program.Error, StringComparison.Ordinal);
+        }
+
+        // An orphan, a child without the environment, and the command itself ignore SIGTERM.
+        const string Stubborn = "trap '' TERM; (sleep 99 & echo $! > ids); env -i sleep 99 & echo $! $$ >> ids; wait";
+        Task<int> running = Task.Run(() => Lock("-lease", "4", "--", "sh", "-c", Stubborn));
+        Waiting.Poll(() => Read("ids").Split().Length == 3, "the command runs");
+        await store.DeleteAsync("job");
+
+        Assert.Equal(4, await running);
+        Assert.Contains("was lost", _servers.Program.Error, StringComparison.Ordinal);
+        Waiting.Poll(() => !Read("ids").Split().Any(IsRunning), "its processes are gone");
+        Assert.False(File.Exists(Path.Combine(_servers.Program.Folder, "ran")));
+    }
+
+    [Fact]
+    public async Task A_release_wakes_the_next_waiter_long_before_it_would_look_again()
+    {
+        await using var store = new KeyValueStore(_servers.Home.ClientAddress);
+        (DistributedLock job, int holders) = (store.Lock("job", TimeSpan.FromHours(1)), 0);
+
+        await Task.WhenAll(Enumerable.Range(0, 20).Select(async _ =>
+        {
+            await using HeldLock held = await job.AcquireAsync();
+            Assert.Equal(1, Interlocked.Increment(ref holders));
+            await store.IncrementAsync("turns");
+            Interlocked.Decrement(ref holders);
+        })).WaitAsync(Waiting.Patience);
+
+        Assert.Equal(["turns"], await store.ListKeysAsync("").ToListAsync());
+    }
+
+    // A process that nobody has waited for stays listed, without a command line.
+    private bool IsRunning(string id) => Read($"/proc/{id}/cmdline").Length > 0;
+
+    private string Read(string name)
+    {
+        try
+        {
+            return File.ReadAllText(Path.Combine(_servers.Program.Folder, name)).Trim();
+        }
+        catch (IOException)
+        {
+            return "";
+        }
+    }
+
+    private int Lock(params string[] words) =>
+        _servers.Program.Run(["lock", "job", "-servers", _servers.Home.ClientAddress, "-timeout", "30", .. words]);
+}

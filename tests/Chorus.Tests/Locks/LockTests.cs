@@ -1,0 +1,188 @@
+using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Testing;
+
+namespace Chorus.Tests.Locks;
+
+/// <summary>Locks and elections, against replicas in memory and in simulated time.</summary>
+public sealed class LockTests : IAsyncLifetime
+{
+    private ChorusTestCluster _cluster = null!;
+    private KeyValueStore _store = null!;
+
+    private DistributedLock Job => _store.Lock("job");
+
+    public async Task InitializeAsync()
+    {
+        _cluster = await ChorusTestCluster.StartAsync(3, () => new KvStateMachine());
+        _store = new KeyValueStore(_cluster.Client);
+    }
+
+    public async Task DisposeAsync() => await _cluster.DisposeAsync();
+
+    [Fact]
+    public async Task Waiters_get_the_lock_in_order_and_one_that_gives_up_leaves_the_queue()
+    {
+        HeldLock held = await Job.AcquireAsync();
+        using var givingUp = new CancellationTokenSource();
+        List<Task<HeldLock>> waiters = [];
+        for (int i = 0; i < 5; i++)
+        {
+            waiters.Add(Job.AcquireAsync(i == 1 ? givingUp.Token : default));
+            await UntilWaitingAsync(i + 1);
+        }
+        await givingUp.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => waiters[1]);
+        waiters.RemoveAt(1);
+        DateTimeOffset start = _cluster.Now;
+
+        foreach (Task<HeldLock> waiter in waiters)
+        {
+            Assert.False(waiter.IsCompleted);
+            await held.DisposeAsync();
+            Assert.Null(await Job.TryAcquireAsync());
+            HeldLock next = await waiter.WaitAsync(Waiting.Patience);
+            Assert.True(held.Lost.IsCancellationRequested && next.Version.Value > held.Version.Value);
+            held = next;
+        }
+
+        await held.DisposeAsync();
+        await held.DisposeAsync();
+        Assert.Empty(await _store.ListKeysAsync("").ToListAsync());
+        Assert.InRange(_cluster.Now - start, TimeSpan.Zero, TimeSpan.FromSeconds(1));
+    }
+
+    [Fact]
+    public async Task A_lock_is_renewed_over_a_fail_over_and_keeps_its_token()
+    {
+        await using HeldLock held = await _store.Lock("job", TimeSpan.FromSeconds(5)).AcquireAsync();
+
+        _cluster.Kill(_cluster.Leader!);
+        _cluster.Advance(TimeSpan.FromSeconds(8));
+        _cluster.Advance(TimeSpan.FromSeconds(8));
+
+        Assert.False(held.Lost.IsCancellationRequested);
+        Assert.NotNull(await _store.TryCommitAsync(new KeyValueTransaction().IfHeld(held).Set("a", "1")));
+    }
+
+    [Fact]
+    public async Task A_frozen_holder_is_told_and_fenced_and_cannot_release_the_lock_of_the_next()
+    {
+        HeldLock frozen = await Job.AcquireAsync();
+        Task<HeldLock> waiter = Job.AcquireAsync();
+        await UntilWaitingAsync(1);
+
+        _cluster.Advance(TimeSpan.FromMinutes(1));
+
+        Assert.True(frozen.Lost.IsCancellationRequested);
+        await using HeldLock next = await waiter.WaitAsync(Waiting.Patience);
+        await frozen.DisposeAsync();
+        Assert.Null(await _store.TryCommitAsync(new KeyValueTransaction().IfHeld(frozen).Set("a", "old")));
+        Assert.NotNull(await _store.TryCommitAsync(new KeyValueTransaction().IfHeld(next).Set("a", "new")));
+    }
+
+    [Fact]
+    public async Task A_holder_without_a_cluster_is_told_before_a_fast_clock_could_end_its_lease()
+    {
+        DateTimeOffset asked = _cluster.Now;
+        HeldLock held = await Job.AcquireAsync();
+        _cluster.Nodes.ToList().ForEach(_cluster.Kill);
+
+        _cluster.Advance(TimeSpan.FromSeconds(1));
+        Assert.False(held.Lost.IsCancellationRequested);
+        _cluster.Advance(asked + TimeSpan.FromSeconds(15 / 1.25 * 0.9) - _cluster.Now);
+
+        Assert.True(held.Lost.IsCancellationRequested);
+    }
+
+    [Fact]
+    public async Task A_caller_that_starts_before_the_cluster_waits_for_it()
+    {
+        _cluster.Nodes.ToList().ForEach(_cluster.Kill);
+        await Assert.ThrowsAsync<ClientException>(() => Job.TryAcquireAsync());
+        DateTimeOffset start = _cluster.Now;
+
+        Task<HeldLock> acquiring = Job.AcquireAsync();
+        Waiting.Until(() => _cluster.Now - start >= ChorusTestCluster.Patience, "a request has failed");
+        _cluster.Nodes.ToList().ForEach(_cluster.Restart);
+
+        await using HeldLock held = await acquiring.WaitAsync(Waiting.Patience);
+        Assert.False(held.Lost.IsCancellationRequested);
+    }
+
+    [Fact]
+    public async Task A_lock_whose_response_is_lost_is_recognized_or_given_back()
+    {
+        DistributedLock Lossy() => new KeyValueStore(new LosesFirstResponse(_cluster.Client)).Lock("job");
+
+        await Assert.ThrowsAsync<WriteOutcomeUnknownException>(() => Lossy().TryAcquireAsync());
+        Assert.Null(await _store.GetAsync<string>("job"));
+        await using HeldLock held = await Lossy().AcquireAsync().WaitAsync(Waiting.Patience);
+
+        // The holder has the same name, but it is another acquisition.
+        await Assert.ThrowsAsync<WriteOutcomeUnknownException>(() => Lossy().TryAcquireAsync());
+        Assert.Equal(held.Version, (await _store.GetVersionedAsync<string>("job"))!.Version);
+    }
+
+    [Fact]
+    public async Task A_key_that_holds_data_is_not_taken_for_a_lock()
+    {
+        await _store.SetAsync("job", "data");
+
+        await Assert.ThrowsAsync<ValueFormatException>(() => Job.AcquireAsync());
+
+        Assert.Equal("data", await _store.GetAsync<string>("job"));
+        Assert.Throws<ArgumentOutOfRangeException>(() => _store.Lock("job", TimeSpan.Zero));
+    }
+
+    [Fact]
+    public async Task A_leader_that_is_deposed_stops_and_campaigns_again_and_observers_see_each_one()
+    {
+        using var stop = new CancellationTokenSource(Waiting.Patience);
+        await using IAsyncEnumerator<string?> seen = Job.WatchHolderAsync(stop.Token).GetAsyncEnumerator(stop.Token);
+        var resign = new TaskCompletionSource();
+        Assert.True(await seen.MoveNextAsync() && seen.Current is null);
+        Task first = _store.Lock("job", holder: "ann")
+            .LeadAsync((_, token) => new TaskCompletionSource().Task.WaitAsync(token), stop.Token);
+        await UntilLeadsAsync("ann");
+        Task second = _store.Lock("job", holder: "bob").LeadAsync((_, _) => resign.Task, stop.Token);
+        await UntilWaitingAsync(1);
+
+        await _store.DeleteAsync("job");
+        await UntilLeadsAsync("bob");
+        _cluster.Advance(TimeSpan.FromSeconds(2.5));
+        await UntilWaitingAsync(1);
+        resign.SetResult();
+        await second;
+        await UntilLeadsAsync("ann");
+        await stop.CancelAsync();
+
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => first);
+        Assert.Null(await _store.GetAsync<string>("job"));
+
+        async Task UntilLeadsAsync(string name)
+        {
+            while (await seen.MoveNextAsync() && seen.Current != name)
+                Assert.Null(seen.Current);
+        }
+    }
+
+    private Task UntilWaitingAsync(int count) => Waiting.UntilAsync(
+        async () => await _store.ListKeysAsync("job/").CountAsync() == count, $"{count} waiters");
+
+    private sealed class LosesFirstResponse(ICommandClient client) : ICommandClient
+    {
+        private int _writes;
+
+        public async ValueTask<ClientResult> WriteAsync(
+            ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>
+            await client.WriteAsync(command, cancellation) is var result && _writes++ > 0
+                ? result
+                : new ClientResult(Code.OutcomeUnknown, default, 0, "lost", "");
+
+        public ValueTask<ClientResult> ReadAsync(
+            ReadOnlyMemory<byte> query, CancellationToken cancellation = default) =>
+            client.ReadAsync(query, cancellation);
+    }
+}
