@@ -42,7 +42,8 @@ internal sealed class StoreExtension : IReplicaExtension
             Unsupported = new(CommandVersions.Topics, "this server stores no messages", "Use Kvstore for topics");
             return;
         }
-        _kafkaSessions = new KafkaSessions(replica, replica.Machine.Find<KafkaGroupMachine>()!);
+        if (replica.Machine.Find<KafkaGroupMachine>() is { } groups)
+            _kafkaSessions = new KafkaSessions(replica, groups);
         Topics = new TopicService(replica, topicPort, topics);
         _topicAdmission = new TopicAdmission(replica, topicPort, topics, Topics);
         Removals = new RemovalGuard(replica.Options, replica.Node, Topics, replica.Clock, replica.Logger);
@@ -98,7 +99,10 @@ internal sealed class StoreExtension : IReplicaExtension
             return false;
         KvCommand.Types.Operation operation = KvCommandView.OperationOf(body);
         if (operation != KvCommand.Types.Operation.TopicFetch)
-            return operation == KvCommand.Types.Operation.KafkaHeartbeat && !_kafkaSessions!.TryHear(target, body);
+        {
+            return operation == KvCommand.Types.Operation.KafkaHeartbeat
+                && _kafkaSessions?.TryHear(target, body) == false;
+        }
         var fetch = new StoreCommand(body);
         if (_gate?.AdmitsFetch(target, fetch) ?? true)
             Topics.Fetch(target, fetch);
@@ -112,7 +116,7 @@ internal sealed class StoreExtension : IReplicaExtension
     }
 
     public bool IsOutdated(byte[] due) => new StoreCommand(due) is { Part: StorePart.KafkaGroups } command
-        ? _gate!.WouldRefuse(command)
+        ? _gate?.WouldRefuse(command) ?? false
         : _topicAdmission?.IsOutdated(due) ?? false;
 
     public void NoteStoredCommit(LogIndex commit) => Topics?.StoredCommit = commit;
