@@ -18,7 +18,11 @@ internal sealed class PublishLane(
     TopicRequests requests, TopicStep template, bool isNamed, Lock gate, Action topicIsGone)
 {
     private const int WindowBatches = 3;
-    private const int BatchBytes = 256 << 10;
+    private const int WindowBytes = 768 << 10;
+
+    // A larger array is freed only by a full collection. A named producer needs larger batches, because it has fewer
+    // under way: the cluster remembers only its last five.
+    private readonly int _batchBytes = isNamed ? WindowBytes / WindowBatches : 64 << 10;
 
     private readonly Queue<Publication> _queued = new();
     private readonly Queue<Batch> _sent = new();
@@ -26,12 +30,16 @@ internal sealed class PublishLane(
     private ulong _lastSent;
     private ulong _failedSequence;
     private bool _isRunning;
+    private bool _wasBatchFull;
 
     // No batch is sent before all that are under way have ended.
     private bool _isDraining;
 
     /// <summary>Whether it may be dropped.</summary>
     public bool IsIdle => !_isRunning && _failedSequence == 0;
+
+    private bool HasRoom => _sent.Count < WindowBatches
+        || (!isNamed && _wasBatchFull && _sent.Sum(batch => batch.Step.Messages.Length) < WindowBytes);
 
     /// <summary>Queues a message.</summary>
     public void Add(Publication publication)
@@ -121,7 +129,7 @@ internal sealed class PublishLane(
 
     private void SendQueued()
     {
-        while (!_isDraining && _sent.Count < WindowBatches && _queued.TryPeek(out Publication? first)
+        while (!_isDraining && HasRoom && _queued.TryPeek(out Publication? first)
             && (_sent.Count == 0 || first.Sequence > _lastSent))
         {
             List<Publication> messages = TakeBatch(out int length);
@@ -156,11 +164,14 @@ internal sealed class PublishLane(
     private List<Publication> TakeBatch(out int length)
     {
         List<Publication> messages = [_queued.Dequeue()];
-        length = messages[0].Bytes.Length;
+        (length, _wasBatchFull) = (messages[0].Bytes.Length, false);
         while (messages[0].Options.ExpectedOffset is null
             && _queued.TryPeek(out Publication? next) && next.Options.ExpectedOffset is null
-            && next.Sequence > messages[^1].Sequence && length + next.Bytes.Length <= BatchBytes)
+            && next.Sequence > messages[^1].Sequence)
         {
+            _wasBatchFull = length + next.Bytes.Length > _batchBytes;
+            if (_wasBatchFull)
+                break;
             messages.Add(_queued.Dequeue());
             length += next.Bytes.Length;
         }

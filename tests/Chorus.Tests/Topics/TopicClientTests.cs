@@ -66,15 +66,19 @@ public sealed class TopicClientTests : IAsyncLifetime
         Assert.Contains("message 2", Assert.Throws<ValueFormatException>(() => messages[2].Value).Message);
     }
 
-    [Fact]
-    public async Task Pipelined_messages_keep_their_order_over_a_fail_over()
+    [Theory]
+    [InlineData(300, false)]
+    [InlineData(599, true)]
+    public async Task Pipelined_messages_keep_their_order_over_a_fail_over(int killAt, bool withFullWindow)
     {
         await Orders.PublishAsync("first");
         List<Task<PublishResult>> publishes = [];
         for (int i = 0; i < 600; i++)
         {
             publishes.Add(Orders.PublishAsync($"{i}".PadLeft(2_000)));
-            if (i == 300)
+            if (i == killAt && withFullWindow)
+                await publishes[1];
+            if (i == killAt)
                 _cluster.Kill(_cluster.WaitForLeader());
         }
 
