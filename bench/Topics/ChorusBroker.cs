@@ -4,7 +4,7 @@ namespace Chorus.Bench.Topics;
 
 /// <summary>A topic of Chorus; or its keys, for comparison.</summary>
 /// <param name="servers">Client addresses, separated by commas.</param>
-/// <param name="kind"><c>chorus</c>; <c>named</c>: named producers, which share no records; <c>keys</c>.</param>
+/// <param name="kind"><c>chorus</c>; <c>shared</c>: one store for all; <c>named</c> producers; <c>keys</c>.</param>
 internal sealed class ChorusBroker(string servers, string kind) : IBroker
 {
     private const string Topic = "bench";
@@ -12,6 +12,7 @@ internal sealed class ChorusBroker(string servers, string kind) : IBroker
     private static readonly string[] Keys = [.. Enumerable.Range(0, 10_000).Select(number => $"{number}")];
 
     private readonly ChorusClient _client = new(new() { Servers = [servers], Timeout = TimeSpan.FromSeconds(30) });
+    private KeyValueStore? _shared;
 
     public async Task<IBroker> OpenAsync()
     {
@@ -21,7 +22,7 @@ internal sealed class ChorusBroker(string servers, string kind) : IBroker
 
     public Func<byte[], Task> NewProducer()
     {
-        var store = new KeyValueStore(_client);
+        KeyValueStore store = kind == "shared" ? _shared ??= new(_client) : new(_client);
         TopicClient topic = store.Topic(Topic);
         (string name, long sequence) = ($"{Guid.NewGuid():N}"[..16], 0);
         return kind switch

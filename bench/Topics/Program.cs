@@ -1,4 +1,4 @@
-// bench/topics runs this: TopicsBench chorus|named|keys|nats SERVERS publish|pipeline|latency|fill|replay BYTES AMOUNT.
+// bench/topics runs this: TopicsBench BROKER SERVERS publish|pipeline|latency|fill|replay BYTES AMOUNT.
 // AMOUNT is a number of messages for fill and replay, and seconds otherwise. It prints one number.
 using System.Diagnostics;
 using System.Globalization;
