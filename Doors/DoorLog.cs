@@ -2,15 +2,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Doors;
 
-/// <summary>Lines of the front doors. Event ids 520 to 529, 770 and 850.</summary>
+/// <summary>Lines of the front doors. Event ids 522 to 529, 770 and 850.</summary>
 internal static partial class DoorLog
 {
-    [LoggerMessage(520, LogLevel.Information, "{Protocol} at {Address}")]
-    public static partial void Opened(this ILogger logger, string protocol, string address);
-
-    [LoggerMessage(521, LogLevel.Error, "a {Protocol} connection failed unexpectedly: please report this line")]
-    public static partial void ConnectionFailed(this ILogger logger, Exception error, string protocol);
-
     [LoggerMessage(522, LogLevel.Warning,
         "{Protocol}: a noreply write failed ({Why}); its connection was closed")]
     public static partial void WriteLost(this ILogger logger, string protocol, string why);

@@ -7,7 +7,7 @@ using Chorus.Web;
 namespace Chorus.Kvstore;
 
 /// <summary>
-/// What people already speak, beside the loop: HTTP, memcached, and the classroom's dialect, all over one client.
+/// What people already speak, beside the loop: HTTP, memcached, Kafka and the classroom's dialect, all over one client.
 /// </summary>
 internal sealed class FrontDoors : IDisposable
 {
@@ -22,7 +22,7 @@ internal sealed class FrontDoors : IDisposable
     /// <exception cref="ChorusException">A port is in use, or a host is not one of this machine.</exception>
     public static FrontDoors? Open(KvstoreOptions options, ReplicaSurroundings replica, Func<int> countKeys)
     {
-        if (options is { Process.Http: null, Memcached: null, Cs733: null })
+        if (options is { Process.Http: null, Memcached: null, Kafka: null, Cs733: null })
             return null;
         var doors = new FrontDoors();
         try
@@ -37,6 +37,8 @@ internal sealed class FrontDoors : IDisposable
                     memcached with { CountKeys = countKeys, Tls = replica.Tls, Tokens = replica.Tokens }, store,
                     replica.Loggers));
             }
+            if (options.Kafka is { } kafka)
+                doors._open.Add(KafkaDoor.Start(kafka, store, replica));
             if (options.Cs733 is { } classroom)
             {
                 doors._open.Add(Cs733.Start(

@@ -2,6 +2,7 @@ using System.CommandLine;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
 using Chorus.Doors;
 
@@ -33,6 +34,13 @@ internal sealed class KvstoreCommand
         "memcached", "serve memcached's text protocol at this address (default: off)");
     private readonly FlagOption<bool> _flush = Flag.Switch(
         "memcached-flush", "allow flush_all on the memcached port: it removes all keys of the store");
+    private readonly FlagOption<HostEndpoint?> _kafka = Flag.Endpoint(
+        "kafka", "serve Kafka's protocol at this address (default: off)");
+    private readonly FlagOption<HostEndpoint?> _kafkaAdvertise = Flag.Endpoint(
+        "kafka-advertise", "the address that Kafka's clients are told (default: -kafka, at the host of -advertise)");
+    private readonly FlagOption<int> _kafkaPartitions = Flag.Integer(
+        "kafka-partitions", "N", "partitions of a topic that a Kafka client creates by using it; 0: it creates none", 1,
+        0, TopicLimits.PartitionsMax);
     private readonly FlagOption<HostEndpoint?> _cs733 = Flag.Endpoint(
         "cs733", "serve the protocol of the cs733 course project at this address (default: off)");
 
@@ -44,7 +52,8 @@ internal sealed class KvstoreCommand
         RootCommand root = command._replica.Declare(
             "Kvstore", "Kvstore: one replica of a replicated key-value store.",
             command._preload, command._discard, command._keyMax, command._valueMax, command._maxMemory,
-            command._memcached, command._flush, command._cs733);
+            command._memcached, command._flush, command._kafka, command._kafkaAdvertise, command._kafkaPartitions,
+            command._cs733);
         root.SetAction((parsed, stop) =>
         {
             KvstoreOptions options = command.Read(parsed);
@@ -67,7 +76,7 @@ internal sealed class KvstoreCommand
     {
         Preload preload = parsed.GetValue(_preload);
         bool discards = parsed.GetValue(_discard);
-        return new KvstoreOptions
+        var options = new KvstoreOptions
         {
             Process = _replica.Read(parsed, host => host with
             {
@@ -88,5 +97,22 @@ internal sealed class KvstoreCommand
                 ? new MemcachedOptions { Endpoint = memcached, AllowsFlush = parsed.GetValue(_flush) }
                 : null,
         };
+        return options with { Kafka = ReadKafka(parsed, options.Host) };
+    }
+
+    private KafkaOptions? ReadKafka(ParseResult parsed, ReplicaHostOptions host)
+    {
+        HostEndpoint? advertised = parsed.GetValue(_kafkaAdvertise);
+        if (parsed.GetValue(_kafka) is not { } endpoint)
+        {
+            return advertised is null ? null : throw ChorusException.Usage(
+                "-kafka-advertise requires -kafka", "Add -kafka :9092, or drop -kafka-advertise");
+        }
+        advertised ??= endpoint.IsLoopback ? endpoint : endpoint.At(host.AdvertisedHost);
+        return !advertised.Value.IsWildcard
+            ? new KafkaOptions(endpoint, advertised.Value, parsed.GetValue(_kafkaPartitions))
+            : throw ChorusException.Usage(
+                $"-kafka: {advertised} means every interface, so clients cannot be told where to connect",
+                "Add -kafka-advertise with the host and port by which they reach this server");
     }
 }

@@ -19,6 +19,9 @@ internal sealed record KvstoreOptions
     /// <summary>Where memcached's clients connect; null: nowhere.</summary>
     public MemcachedOptions? Memcached { get; init; }
 
+    /// <summary>Where Kafka's clients connect; null: nowhere.</summary>
+    public KafkaOptions? Kafka { get; init; }
+
     /// <summary>Where clients of the classroom's dialect connect; null: nowhere.</summary>
     public HostEndpoint? Cs733 { get; init; }
 
@@ -28,13 +31,17 @@ internal sealed record KvstoreOptions
     /// <summary>Whether nothing is kept.</summary>
     public bool Discards { get; init; }
 
+    // The ports beside -http that TLS and tokens protect.
+    private (string Flag, HostEndpoint? Endpoint)[] Doors =>
+        [("-memcached", Memcached?.Endpoint), ("-kafka", Kafka?.Endpoint)];
+
     /// <summary>Checks what the flags say together.</summary>
     /// <exception cref="ChorusException">They contradict each other.</exception>
     public void Validate()
     {
         Process.Validate();
-        if (Process is { Tls: not null, Http: null } && Memcached is null)
-            throw TlsFiles.Unused("-http or -memcached");
+        if (Process is { Tls: not null, Http: null } && Memcached is null && Kafka is null)
+            throw TlsFiles.Unused("-http, -memcached or -kafka");
         ValidateAccess();
         if (Discards && Preload.Count > 0)
             throw ChorusException.Usage("-discard and -preload cannot be used together", "Use only one of them");
@@ -51,7 +58,7 @@ internal sealed record KvstoreOptions
     {
         if (!Host.UsesKeys)
             yield break;
-        (string, HostEndpoint?)[] ports = [("-http", Process.Http), ("-memcached", Memcached?.Endpoint)];
+        (string, HostEndpoint?)[] ports = [("-http", Process.Http), .. Doors];
         foreach ((string flag, HostEndpoint? port) in ports)
         {
             if (port is not { } at || Process.Tls?.ClientCa is not null)
@@ -69,23 +76,23 @@ internal sealed record KvstoreOptions
 
     private void ValidateAccess()
     {
-        if (!Process.RequiresTokens)
-        {
-            if (Process.Tls?.ClientCa is null)
-                ValidateDoor("-memcached", Memcached?.Endpoint);
-            ValidateDoor("-cs733", Cs733);
-        }
-        else if (Cs733 is not null)
+        if (Process.RequiresTokens && Cs733 is not null)
         {
             throw ChorusException.Usage(
                 "-cs733 cannot be used with -auth: its protocol has no authentication", "Leave one of them out");
         }
-        else if (Memcached is { Endpoint: { IsLoopback: false } at } && Process.Tls is null && !Host.Insecure)
+        foreach ((string flag, HostEndpoint? endpoint) in Doors)
         {
-            throw ChorusException.Usage(
-                $"-memcached: {at} can be reached from other machines, whose tokens would not be encrypted",
-                "Add -tls-cert and -tls-key, or -insecure if the network is trusted");
+            if (!Process.RequiresTokens && Process.Tls?.ClientCa is null)
+                ValidateDoor(flag, endpoint);
+            else if (endpoint is { IsLoopback: false } at && Process.Tls is null && !Host.Insecure)
+            {
+                throw ChorusException.Usage(
+                    $"{flag}: {at} can be reached from other machines, whose tokens would not be encrypted",
+                    "Add -tls-cert and -tls-key, or -insecure if the network is trusted");
+            }
         }
+        ValidateDoor("-cs733", Cs733);
     }
 
     private void ValidateDoor(string flag, HostEndpoint? endpoint)
@@ -94,7 +101,7 @@ internal sealed record KvstoreOptions
             return;
         throw ChorusException.Usage(
             $"{flag}: {at} can be reached from other machines, and has no authentication",
-            (flag == "-memcached" ? "Use -auth with TLS, add" : "Add")
+            (flag == "-cs733" ? "Add" : "Use -auth with TLS, add")
                 + $" -insecure if the network is trusted, or listen on this machine only, as in {flag} :{at.Port}");
     }
 }

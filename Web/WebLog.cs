@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Web;
 
-/// <summary>Lines of the HTTP server. Event ids 500 to 509, and 4004.</summary>
+/// <summary>Lines of the HTTP and TCP servers. Event ids 500 to 521, and 4004.</summary>
 internal static partial class WebLog
 {
     [LoggerMessage(500, LogLevel.Information, "HTTP at {Address}")]
@@ -13,6 +13,12 @@ internal static partial class WebLog
 
     [LoggerMessage(502, LogLevel.Warning, "the live page cannot query the cluster; retrying")]
     public static partial void WatchFailed(this ILogger logger, Exception error);
+
+    [LoggerMessage(520, LogLevel.Information, "{Protocol} at {Address}")]
+    public static partial void Opened(this ILogger logger, string protocol, string address);
+
+    [LoggerMessage(521, LogLevel.Error, "a {Protocol} connection failed unexpectedly: please report this line")]
+    public static partial void ConnectionFailed(this ILogger logger, Exception error, string protocol);
 
     [LoggerMessage(4004, LogLevel.Warning,
         "-http at {Address} serves only /livez and /readyz to other machines, because tokens need TLS there. Add "

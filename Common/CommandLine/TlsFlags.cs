@@ -6,7 +6,8 @@ namespace Chorus.Common.Hosting;
 internal sealed class TlsFlags
 {
     private readonly FlagOption<string?> _certificate = Flag.Path(
-        "tls-cert", "FILE", "serve HTTP and memcached over TLS with this PEM certificate chain; reloaded on change");
+        "tls-cert", "FILE",
+        "serve HTTP, memcached and Kafka over TLS with this PEM certificate chain; reloaded on change");
     private readonly FlagOption<string?> _key = Flag.Path("tls-key", "FILE", "the PEM private key of -tls-cert");
     private readonly FlagOption<string?> _clientCa = Flag.Path(
         "tls-client-ca", "FILE", "require client certificates that were issued by a CA in this PEM file");

@@ -39,7 +39,8 @@ internal sealed partial class TrustedTokens : IDisposable
 
     /// <summary>The flag <c>-auth</c>.</summary>
     public static FlagOption<bool> NewFlag() => Flag.Switch(
-        "auth", "require a token from the keyring at the HTTP and memcached ports, except for /livez and /readyz");
+        "auth",
+        "require a token from the keyring at the HTTP, memcached and Kafka ports, except for /livez and /readyz");
 
     /// <summary>Reads <c>-auth</c>.</summary>
     /// <exception cref="ChorusException">It is set without a keyring.</exception>

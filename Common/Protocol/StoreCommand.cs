@@ -38,7 +38,7 @@ internal static class CommandVersions
     /// <summary><see cref="TopicCommand.NewRules"/>.</summary>
     public const byte Retention = 4;
 
-    /// <summary>The commands of Kafka's consumer groups.</summary>
+    /// <summary>The commands for Kafka's producers and consumer groups, and more partitions.</summary>
     public const byte Kafka = 4;
 
     /// <summary>The highest that this program knows; readers of changes refuse newer commands.</summary>
@@ -186,7 +186,7 @@ internal readonly ref struct StoreCommand
     {
         Operation.Edit => IsTransaction ? CommandVersions.Topics : CommandVersions.Edits,
         Operation.TopicWrite =>
-            Bytes.SequenceEqual(TopicCommand.NewRules) ? CommandVersions.Retention : CommandVersions.Topics,
+            TopicCommand.KindOf(this) >= TopicStep.Types.Kind.NewRules ? CommandVersions.Kafka : CommandVersions.Topics,
         Operation.ShardChange or Operation.ShardStep => CommandVersions.Shards,
         Operation.KafkaGroupWrite or Operation.KafkaCommit => CommandVersions.Kafka,
         _ => 0,

@@ -3,6 +3,7 @@ using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Chorus.Web;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Doors;
@@ -27,7 +28,7 @@ public static class Cs733
         HostEndpoint endpoint, KeyDoor door, Func<(bool Leads, HostEndpoint? Leader)> leads, ILoggerFactory loggers) =>
         DoorServer.Start(
             "-cs733", endpoint, loggers.CreateLogger("cs733"),
-            connection => new Session(connection, door.Store, leads).RunAsync());
+            client => DoorConnection.ServeAsync(client, lines => new Session(lines, door.Store, leads).RunAsync()));
 
     private sealed class Session(
         DoorConnection connection, KvClient store, Func<(bool Leads, HostEndpoint? Leader)> leads)

@@ -1,4 +1,5 @@
 using Chorus.Common.Hosting;
+using Chorus.Web;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Doors;
@@ -15,16 +16,9 @@ public static class Memcached
     {
         ILogger logger = loggers.CreateLogger("memcached");
         var reads = new RecentReads();
-        DoorServer? server = null;
-        // A connection may come before the next line has ended.
-        var started = new TaskCompletionSource<DoorCounters>(TaskCreationOptions.RunContinuationsAsynchronously);
-        server = DoorServer.Start("-memcached", options.Endpoint, logger, async connection =>
-        {
-            DoorCounters counters = await started.Task.ConfigureAwait(false);
-            await new MemcachedSession(connection, door.Store, options, counters, reads, logger).RunAsync()
-                .ConfigureAwait(false);
-        }, options.Tls);
-        started.SetResult(server.Counters);
-        return server;
+        return DoorServer.Start("-memcached", options.Endpoint, logger, client => DoorConnection.ServeAsync(
+            client,
+            lines => new MemcachedSession(lines, door.Store, options, client.Counters, reads, logger).RunAsync()),
+            options.Tls);
     }
 }

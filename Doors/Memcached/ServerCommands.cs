@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Web;
 
 namespace Chorus.Doors;
 

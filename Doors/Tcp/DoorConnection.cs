@@ -48,6 +48,18 @@ internal sealed class DoorConnection(Stream stream, DoorCounters counters, Memor
     /// <summary>Whether half of the budget is taken: then values are fetched one at a time.</summary>
     public bool IsCrowded => budget.UsedBytes > budget.BytesMax / 2;
 
+    /// <summary>Serves a client in lines.</summary>
+    public static async Task ServeAsync(DoorClient client, Func<DoorConnection, Task> serve)
+    {
+        using var connection = new DoorConnection(client.Stream, client.Counters, MemoryBudget.Process, client.Stop)
+        {
+            Peer = client.Socket.RemoteEndPoint,
+            Socket = client.Socket,
+            Abort = client.Socket.Dispose,
+        };
+        await serve(connection).ConfigureAwait(false);
+    }
+
     /// <summary>Whether a value of some length may be added to the answers.</summary>
     public bool HasRoomFor(int length) => length <= SmallBytes || length <= budget.BytesMax - budget.UsedBytes;
 

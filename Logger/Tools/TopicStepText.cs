@@ -40,7 +40,7 @@ internal static class TopicStepText
                 json.WriteNumber(name, number!.Value);
             if (step.Settings is { HasUntilConsumed: true } settings)
                 json.WriteBoolean("until_consumed", settings.UntilConsumed);
-            if (step.Kind == Kind.Publish)
+            if (step.Kind is Kind.Publish or Kind.Append)
                 WriteMessages(json, MessagesOf(step));
             json.WriteEndObject();
         }

@@ -19,6 +19,7 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
 
     private readonly Dictionary<(string, TopicFetch), Task<FetchedPage>> _fetches = [];
     private readonly Dictionary<(string, TopicFetch), Task<bool>> _waits = [];
+    private readonly Dictionary<(string, TopicFetch), Task<FetchedPage?>> _nexts = [];
 
     /// <summary>Fetches a page without waiting. The fetch must not be changed afterwards.</summary>
     public Task<FetchedPage> FetchAsync(string topic, TopicFetch fetch) =>
@@ -30,7 +31,11 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
     /// </summary>
     /// <exception cref="ProblemException">The server was cut off or failed during all that time.</exception>
     public Task<bool> WaitAsync(string topic, TopicFetch fetch) =>
-        Share(_waits, (topic, fetch), () => PollAsync(topic, new(fetch) { BytesMax = 1, WaitMs = FetchWaitMs }));
+        Share(_waits, (topic, fetch), async () => await PollAsync(topic, fetch).ConfigureAwait(false) is not null);
+
+    /// <summary>The same with a page of the next batch, or null, for a reader that takes it at once.</summary>
+    public Task<FetchedPage?> NextAsync(string topic, TopicFetch fetch) =>
+        Share(_nexts, (topic, fetch), () => PollAsync(topic, fetch));
 
     private static Task<T> Share<T>(
         Dictionary<(string, TopicFetch), Task<T>> running, (string, TopicFetch) key, Func<Task<T>> start)
@@ -56,8 +61,9 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
         }
     }
 
-    private async Task<bool> PollAsync(string topic, TopicFetch fetch)
+    private async Task<FetchedPage?> PollAsync(string topic, TopicFetch place)
     {
+        var fetch = new TopicFetch(place) { BytesMax = 1, WaitMs = FetchWaitMs };
         string trouble = "this server is cut off from the cluster, or catching up";
         bool wasCurrent = false;
         for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < WaitTime;)
@@ -67,7 +73,7 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
             {
                 FetchedPage page = await pages.FetchAsync(topic, fetch, stop).ConfigureAwait(false);
                 if (page.State != PageState.Ok || page.HasMessages)
-                    return true;
+                    return page;
                 wasCurrent |= !page.IsLagging;
             }
             catch (Exception error) when (Problem.Of(error) is { } problem)
@@ -76,6 +82,6 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
             }
             await pause.ConfigureAwait(false);
         }
-        return wasCurrent ? false : throw TopicProblems.Unavailable(trouble);
+        return wasCurrent ? null : throw TopicProblems.Unavailable(trouble);
     }
 }

@@ -52,6 +52,9 @@ internal sealed class FetchedPage
     /// <summary>Whether it has any messages.</summary>
     public bool HasMessages => _batches.Count > 0;
 
+    /// <summary>Its batches, each a serialized <see cref="TopicMessages"/>.</summary>
+    public IReadOnlyList<(ulong Offset, long TimeMicros, ReadOnlyMemory<byte> Messages)> Batches => _batches;
+
     /// <summary>The first offset that the source keeps.</summary>
     public ulong First { get; }
 

@@ -65,7 +65,7 @@ public sealed record PublishOptions
             Messages = new TopicMessages { Messages = { MessageTrace.Inject(ToMessage(value)) } }.ToByteString(),
         };
         if (Partition is { } partition)
-            step.Partition = (uint)partition;
+            (step.Partition, step.KnowsPartitioner) = ((uint)partition, Key is not null);
         if (ExpectedOffset is { } offset)
             step.Offset = (ulong)offset;
         return step;

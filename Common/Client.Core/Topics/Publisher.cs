@@ -136,7 +136,8 @@ internal sealed class Publisher(TopicRequests requests, string topic)
         int count = (int)opened.Partitions;
         (ByteString? key, string producer) = (publication.Key, options.Producer ?? "");
         int partition = options.Partition
-            ?? PartitionChoice.Of(count, key is not null, (key ?? ByteString.Empty).Span, producer, options.Sequence)
+            ?? PartitionChoice.Of(
+                count, key is not null, (key ?? ByteString.Empty).Span, producer, options.Sequence, opened.Partitioner)
             ?? (_turn = (_turn + 1) % count);
         if (!_lanes.TryGetValue((partition, options.Producer), out PublishLane? lane))
         {
@@ -147,6 +148,7 @@ internal sealed class Publisher(TopicRequests requests, string topic)
                 Topic = topic,
                 TopicId = opened.TopicId,
                 Partition = (uint)partition,
+                KnowsPartitioner = opened.Partitioner != Partitioner.Slot,
                 Producer = options.Producer ?? Convert.ToBase64String(Guid.NewGuid().ToByteArray(), 0, 12),
                 Lasting = options is { Producer: not null, IsBrief: false },
             };

@@ -46,6 +46,37 @@ internal static class MessageBatch
         return isFound;
     }
 
+    /// <summary>Whether a message of a valid batch has a key.</summary>
+    public static bool HasKeys(ReadOnlySpan<byte> batch)
+    {
+        while (!batch.IsEmpty && !TryGetFirstKey(batch, out _))
+            batch = Skip(batch, 1);
+        return !batch.IsEmpty;
+    }
+
+    /// <summary>Takes messages from the beginning of a valid batch: at least one, and more within the limits.</summary>
+    /// <returns>Their length.</returns>
+    public static int Measure(ReadOnlySpan<byte> batch, int countMax, int bytesMax, out int count)
+    {
+        int length = count = 0;
+        var messages = new WireReader(batch);
+        while (count < countMax && messages.Read() && (count == 0 || messages.Position <= bytesMax))
+            (length, count) = (messages.Position, count + 1);
+        return length;
+    }
+
+    /// <summary>The time of a message: its producer's, or else that of its record.</summary>
+    public static long TimeMsOf(ReadOnlySpan<byte> message, long recordMicros)
+    {
+        long timeMs = 0;
+        for (var fields = new WireReader(message); fields.Read();)
+        {
+            if (fields.Field == TopicMessage.TimeMsFieldNumber)
+                timeMs = (long)fields.Number;
+        }
+        return timeMs == 0 ? recordMicros / 1_000 : timeMs;
+    }
+
     private static bool IsSound(ReadOnlySpan<byte> message, bool isHeader)
     {
         int length = 0;

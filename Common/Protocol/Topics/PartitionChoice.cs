@@ -14,9 +14,12 @@ internal static class PartitionChoice
     /// <param name="key">That key.</param>
     /// <param name="producer">The name of its producer; empty if it has none.</param>
     /// <param name="sequence">Spreads the messages of a producer: the next number gets the next partition.</param>
+    /// <param name="partitioner">The topic's.</param>
     /// <returns>Null if any partition will do.</returns>
-    public static int? Of(int partitions, bool hasKey, ReadOnlySpan<byte> key, string producer, long sequence = 1) =>
-        hasKey ? ShardSlots.Of(key) % partitions
+    public static int? Of(
+        int partitions, bool hasKey, ReadOnlySpan<byte> key, string producer, long sequence = 1,
+        Partitioner partitioner = default) =>
+        hasKey ? (partitioner == Partitioner.Murmur2 ? Murmur2.Of(key) : ShardSlots.Of(key)) % partitions
         : producer.Length == 0 ? null
         : (int)((ulong)((ShardSlots.Of(Encoding.UTF8.GetBytes(producer)) % partitions) + sequence - 1)
             % (ulong)partitions);

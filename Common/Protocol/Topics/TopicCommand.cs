@@ -1,3 +1,4 @@
+using System.Buffers;
 using Google.Protobuf;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
@@ -12,6 +13,34 @@ internal static class TopicCommand
     /// <summary>Whether a command is a TOPIC_WRITE whose step has settings. Allocates nothing.</summary>
     public static bool HasSettings(in StoreCommand command) => command.Operation == Operation.TopicWrite
         && !FieldOf(FieldOf(command.TopicBody, TopicSteps.StepsFieldNumber), TopicStep.SettingsFieldNumber).IsEmpty;
+
+    /// <summary>The kind of the step of a TOPIC_WRITE; of several, which must be of version 3, the last.</summary>
+    public static TopicStep.Types.Kind KindOf(in StoreCommand command)
+    {
+        ulong kind = 0;
+        for (var fields = new WireReader(FieldOf(command.TopicBody, TopicSteps.StepsFieldNumber)); fields.Read();)
+        {
+            if (fields is { Field: TopicStep.KindFieldNumber, WireType: 0 })
+                kind = fields.Number;
+        }
+        return (TopicStep.Types.Kind)kind;
+    }
+
+    /// <summary>Encodes a step up to its messages, which the caller appends: they are copied only once.</summary>
+    public static void BeginWrite(IBufferWriter<byte> output, TopicStep step, int messageBytes)
+    {
+        var command = new KvCommand { Operation = Operation.TopicWrite, Key = ByteString.CopyFromUtf8(step.Topic) };
+        (int commandBytes, int headBytes) = (command.CalculateSize(), step.CalculateSize());
+        int stepBytes = headBytes + WireWriter.FieldLength(messageBytes);
+        Span<byte> into = output.GetSpan(commandBytes + WireWriter.FieldLength(stepBytes) + 12);
+        command.WriteTo(into[..commandBytes]);
+        int at = commandBytes + WireWriter.WriteVarint(into[commandBytes..], (KvCommand.TopicFieldNumber << 3) | 2);
+        at += WireWriter.WriteVarint(into[at..], (ulong)WireWriter.FieldLength(stepBytes));
+        at += WireWriter.WriteDelimiter(into[at..], TopicSteps.StepsFieldNumber, stepBytes);
+        step.WriteTo(into.Slice(at, headBytes));
+        at += headBytes;
+        output.Advance(at + WireWriter.WriteDelimiter(into[at..], TopicStep.MessagesFieldNumber, messageBytes));
+    }
 
     /// <summary>Encodes steps without keys.</summary>
     public static byte[] Write(params IReadOnlyList<TopicStep> steps) =>

@@ -9,6 +9,12 @@ internal static class TopicLimits
     /// <summary>Largest batch of serialized messages.</summary>
     public const int BatchBytesMax = 1 << 20;
 
+    /// <summary>Most bytes of the messages of an APPEND, which is stored as several batches.</summary>
+    public const int AppendBytesMax = 4 << 20;
+
+    /// <summary>Most of Kafka's batches in an APPEND.</summary>
+    public const int AppendBatchesMax = 1024;
+
     /// <summary>Most steps of one command.</summary>
     public const int StepsMax = 128;
 

@@ -49,6 +49,20 @@ internal static class TopicMutants
         ArchiveIndexIgnored = false,
         // A Logger that starts does not write again what a failed sync may have dropped.
         ArchiveTrustsPageCache = false,
+        // A repeated batch of a Kafka producer is appended again.
+        KafkaRepeatsAppended = false,
+        // Its batch is appended although the one before it is not.
+        KafkaGapsAppended = false,
+        // Its batch of an older epoch is appended.
+        KafkaEpochsIgnored = false,
+        // An unknown Kafka producer may begin with any sequence.
+        UnknownKafkaProducersAppended = false,
+        // It must begin with 0, even if it has been forgotten.
+        ForgottenKafkaProducersRefused = false,
+        // A full table drops a Kafka producer that may still retry.
+        RecentKafkaProducersDropped = false,
+        // Kafka's producers are left out of snapshots and digests.
+        KafkaProducersOutsideSnapshot = false,
         // A group lets a slot move that has a topic.
         SlotsWithTopicsMove = false;
 }

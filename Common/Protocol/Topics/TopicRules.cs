@@ -24,6 +24,10 @@ internal static class TopicRules
             : $"the name of a {what} must have 1 to {TopicLimits.NameLengthMax} letters, digits or characters of "
                 + "._-:/{}, and must not begin with - . or /";
 
+    /// <summary>The refusal of a GROW that adds no partition.</summary>
+    public static string HasPartitionsText(string topic, int partitions) =>
+        $"topic {topic} already has {Plural.Grouped(partitions, "partition")}, and their number can only be raised";
+
     /// <summary>Checks a TOPIC_WRITE, or the steps of an EDIT.</summary>
     /// <param name="command">The command.</param>
     /// <param name="steps">Its steps.</param>
@@ -42,10 +46,11 @@ internal static class TopicRules
         for (int i = 0; i < steps.Steps.Count; i++)
         {
             TopicStep step = steps.Steps[i];
-            if (step.Messages.Length > TopicLimits.BatchBytesMax)
+            int bytesMax = step.Kind == Kind.Append ? TopicLimits.AppendBytesMax : TopicLimits.BatchBytesMax;
+            if (step.Messages.Length > bytesMax)
             {
                 code = Code.TooLarge;
-                return $"the messages have {step.Messages.Length} bytes and the limit is {TopicLimits.BatchBytesMax}; "
+                return $"the messages have {step.Messages.Length} bytes and the limit is {bytesMax}; "
                     + "publish less at once, or store the data elsewhere and publish its address";
             }
             if (Check(step) is { } error)
@@ -75,8 +80,12 @@ internal static class TopicRules
     private static string? Check(TopicStep step) => CheckName("topic", step.Topic) ?? step.Kind switch
     {
         Kind.Publish => CheckPublish(step),
-        Kind.Create or Kind.Set => CheckSettings(step),
-        Kind.Delete or Kind.Trim or Kind.Expire => null,
+        Kind.Append => CheckAppend(step),
+        Kind.Grow when step.Settings is not { HasPartitions: true } => "a GROW must name the number of partitions",
+        Kind.CreateWithPartitioner when step.Settings?.Partitioner is not (Partitioner.Slot or Partitioner.Murmur2) =>
+            "the partitioner must be slot or murmur2",
+        Kind.Create or Kind.CreateWithPartitioner or Kind.Set or Kind.Grow => CheckSettings(step),
+        Kind.Delete or Kind.Trim or Kind.Expire or Kind.NewProducer => null,
         Kind.Commit when !step.HasOffset || step.Offset < step.From => "a commit must not lower the offset; use reset",
         Kind.Commit or Kind.Reset or Kind.DeleteConsumer => CheckName("consumer", step.Consumer),
         Kind.Join when step.LeaseMs is < TopicLimits.LeaseMsMin or > TopicLimits.LeaseMsMax =>
@@ -104,9 +113,25 @@ internal static class TopicRules
             : "a producer must give one sequence for the batch, or one for each message";
     }
 
+    private static string? CheckAppend(TopicStep step)
+    {
+        if (step.Batches.Count is 0 or > TopicLimits.AppendBatchesMax
+            || step.Batches.Any(batch => batch.Count == 0 || batch.Sequence > int.MaxValue)
+            || step.Batches.Sum(batch => (long)batch.Count) != MessageBatch.Count(step.Messages.Span))
+            return $"an APPEND must divide valid messages among 1 to {TopicLimits.AppendBatchesMax} batches";
+        for (ReadOnlySpan<byte> rest = step.Messages.Span; rest.Length > TopicLimits.BatchBytesMax;)
+        {
+            int length = MessageBatch.Measure(rest, int.MaxValue, TopicLimits.BatchBytesMax, out _);
+            if (length > TopicLimits.BatchBytesMax)
+                return $"a message can have up to {TopicLimits.BatchBytesMax} bytes";
+            rest = rest[length..];
+        }
+        return null;
+    }
+
     private static string? CheckSettings(TopicStep step) => step.Settings switch
     {
-        { HasPartitions: true } when step.Kind == Kind.Set => "the number of partitions cannot be changed",
+        { HasPartitions: true } when step.Kind == Kind.Set => "a SET cannot change the number of partitions",
         { HasPartitions: true, Partitions: 0 or > TopicLimits.PartitionsMax } =>
             $"a topic must have 1 to {TopicLimits.PartitionsMax} partitions",
         { AgeMs: > TopicLimits.AgeMsMax } => "the age limit can be up to 100 years; 0 means no limit",

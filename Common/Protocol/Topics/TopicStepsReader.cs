@@ -5,9 +5,9 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 namespace Chorus.Common.Protocol;
 
 /// <summary>
-/// Gives the same steps as <see cref="StoreCommand.ReadTopicSteps"/>, but reads a lone publish into objects and a
-/// buffer that it uses again. The generated parser would allocate them anew, with a copy of the messages, on every
-/// replica. Used by one thread at a time.
+/// Gives the same steps as <see cref="StoreCommand.ReadTopicSteps"/>, but reads a lone PUBLISH or APPEND into
+/// objects and a buffer that it uses again. The generated parser would allocate them anew, with a copy of the messages,
+/// on every replica. Used by one thread at a time.
 /// </summary>
 internal sealed class TopicStepsReader
 {
@@ -34,13 +34,15 @@ internal sealed class TopicStepsReader
         (step.Kind, step.TopicId, step.After, step.Lasting) = (Kind.Unknown, 0, 0, false);
         step.ClearPartition();
         step.Sequences.Clear();
+        step.Batches.Clear();
+        step.KnowsPartitioner = false;
         int length = 0;
         for (var fields = new WireReader(bytes); fields.Read();)
         {
             switch (fields.Field, fields.WireType)
             {
-                case (TopicStep.KindFieldNumber, 0) when fields.Number == (ulong)Kind.Publish:
-                    step.Kind = Kind.Publish;
+                case (TopicStep.KindFieldNumber, 0) when fields.Number is (ulong)Kind.Publish or (ulong)Kind.Append:
+                    step.Kind = (Kind)fields.Number;
                     break;
                 case (TopicStep.TopicFieldNumber, 2) when Ascii.IsValid(fields.Bytes):
                     topic = fields.Bytes;
@@ -51,7 +53,7 @@ internal sealed class TopicStepsReader
                 case (TopicStep.PartitionFieldNumber, 0) when fields.Number <= uint.MaxValue:
                     step.Partition = (uint)fields.Number;
                     break;
-                case (TopicStep.MessagesFieldNumber, 2) when fields.Bytes.Length <= TopicLimits.BatchBytesMax:
+                case (TopicStep.MessagesFieldNumber, 2) when fields.Bytes.Length <= TopicLimits.AppendBytesMax:
                     messages = fields.Bytes;
                     break;
                 case (TopicStep.ProducerFieldNumber, 2) when Ascii.IsValid(fields.Bytes):
@@ -65,18 +67,24 @@ internal sealed class TopicStepsReader
                 case (TopicStep.LastingFieldNumber, 0):
                     step.Lasting = fields.Number != 0;
                     break;
+                case (TopicStep.BatchesFieldNumber, 2) when KafkaBatch.Parser.ParseOrNull(fields.Bytes) is { } batch:
+                    step.Batches.Add(batch);
+                    break;
+                case (TopicStep.KnowsPartitionerFieldNumber, 0):
+                    step.KnowsPartitioner = fields.Number != 0;
+                    break;
                 default:
                     return false;
             }
             ulong number = fields.IsDelimited ? (ulong)fields.Bytes.Length : fields.Number;
-            length += 1 + WireWriter.VarintLength(number) + fields.Bytes.Length;
+            length += (fields.Field < 16 ? 1 : 2) + WireWriter.VarintLength(number) + fields.Bytes.Length;
         }
         // Shorter if a field is malformed or not in its shortest form.
-        if (length != bytes.Length || step.Kind != Kind.Publish)
+        if (length != bytes.Length || step.Kind == Kind.Unknown)
             return false;
         (step.Topic, step.Producer) = (TextOf(topic, step.Topic), TextOf(producer, step.Producer));
         if (_messages.Length < messages.Length)
-            _messages = new byte[Math.Min(2 * messages.Length, TopicLimits.BatchBytesMax)];
+            _messages = new byte[Math.Min(2 * messages.Length, TopicLimits.AppendBytesMax)];
         messages.CopyTo(_messages);
         step.Messages = UnsafeByteOperations.UnsafeWrap(_messages.AsMemory(0, messages.Length));
         return true;

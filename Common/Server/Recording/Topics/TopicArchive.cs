@@ -390,6 +390,9 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
 
     private void Add(TopicInfo topic)
     {
+        // From a source that has not applied a GROW yet.
+        if (_topics.GetValueOrDefault(topic.Files)?.Settings.Partitions > topic.Settings.Partitions)
+            return;
         var bare = new TopicInfo { Name = topic.Name, Id = topic.Id, Files = topic.Files, Settings = topic.Settings };
         _hasUnsavedTopics |= !bare.Equals(_topics.GetValueOrDefault(topic.Files));
         _topics[topic.Files] = bare;

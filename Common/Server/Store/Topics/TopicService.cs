@@ -169,7 +169,8 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         {
             bool isShort = _store.IsShortOfSpace;
             if (!(isShort || _store.IsBehind)
-                || !new StoreCommand(command).ReadTopicSteps()!.Steps.Any(step => step.Kind == Kind.Publish))
+                || new StoreCommand(command).ReadTopicSteps()?.Steps
+                    .Any(step => step.Kind is Kind.Publish or Kind.Append) != true)
                 return true;
             if (isShort)
                 RefuseForSpace(target);

@@ -5,6 +5,9 @@ namespace Chorus.Common.KeyValue;
 /// <summary>Consecutive batches of a partition: the content of one file. Only the last of a partition grows.</summary>
 internal sealed class Extent(ExtentKey key) : TopicEntry
 {
+    // 0 as long as the time of the last batch is the highest.
+    private long _highestTimeMs;
+
     /// <summary>Names the file.</summary>
     public ExtentKey Key => key;
 
@@ -23,18 +26,31 @@ internal sealed class Extent(ExtentKey key) : TopicEntry
     /// <summary>The time of its last batch.</summary>
     public long LastMicros { get; set; }
 
+    /// <summary>The highest time of its messages; see <see cref="TimeSearch"/>.</summary>
+    public long HighestTimeMs => _highestTimeMs == 0 ? LastMicros / 1_000 : _highestTimeMs;
+
     /// <summary>What this node has read of its file. Not replicated, and unknown to <c>Apply</c>.</summary>
     public Outline? Outline { get; set; }
 
     /// <summary>The extent of a description.</summary>
-    public static Extent Of(ExtentInfo info) => new(ExtentKey.Of(info))
+    public static Extent Of(ExtentInfo info, long highestTimeMs = 0) => new(ExtentKey.Of(info))
     {
+        _highestTimeMs = highestTimeMs,
         End = info.End,
         Bytes = (int)info.Bytes,
         Hash = info.Hash,
         FirstMicros = info.FirstMicros,
         LastMicros = info.LastMicros,
     };
+
+    /// <summary>Notes the times of a valid batch, before it is appended.</summary>
+    public void NoteTimes(ReadOnlySpan<byte> batch, long timeMicros)
+    {
+        long highest = Math.Max(HighestTimeMs, 1);
+        for (var messages = new WireReader(batch); messages.Read();)
+            highest = Math.Max(highest, MessageBatch.TimeMsOf(messages.Bytes, timeMicros));
+        _highestTimeMs = highest == timeMicros / 1_000 ? 0 : highest;
+    }
 
     /// <summary>A copy of what it is now.</summary>
     public ExtentInfo Describe() => new()
@@ -50,5 +66,5 @@ internal sealed class Extent(ExtentKey key) : TopicEntry
     };
 
     /// <inheritdoc/>
-    public override TopicRecord ToRecord() => new() { Extent = Describe() };
+    public override TopicRecord ToRecord() => new() { Extent = Describe(), HighestTimeMs = _highestTimeMs };
 }

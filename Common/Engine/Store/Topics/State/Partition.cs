@@ -32,6 +32,17 @@ internal sealed class Partition(Topic topic, int number) : TopicEntry
         return before < Extents.Count ? Extents[before] : null;
     }
 
+    /// <summary>The messages of the extent that a search asks for.</summary>
+    public OffsetRange Search(TimeSearch search)
+    {
+        ulong from = Math.Max(search.Offset, First);
+        IEnumerable<Extent> rest = Extents.Where(extent => extent.End > from);
+        Extent? found = search.HasTimeMs
+            ? rest.FirstOrDefault(extent => extent.HighestTimeMs >= search.TimeMs)
+            : rest.MaxBy(extent => extent.HighestTimeMs);
+        return found is null ? new() : new() { From = Math.Max(from, found.Key.First), Until = found.End };
+    }
+
     /// <summary>Whether the topic has consumers, and all have committed the messages before an offset.</summary>
     public bool IsConsumed(ulong end) => topic.Consumers.Count > 0
         && topic.Consumers.Values.All(consumer => consumer.Info.Positions[number].Offset >= end);

@@ -2,7 +2,7 @@ namespace Chorus.Common.KeyValue;
 
 /// <summary>
 /// The time after a restore in which leaders remove no messages by age, so that an old backup can still be read.
-/// Unknown to <c>Apply</c>. A restore gives a topic its time as a new id.
+/// Unknown to <c>Apply</c>.
 /// </summary>
 internal static class RestoreGrace
 {
@@ -16,8 +16,8 @@ internal static class RestoreGrace
     /// <summary>Whether a topic still has restored messages, and its age limit is suspended.</summary>
     public static bool Holds(Topic topic, long timeMicros)
     {
-        long restored = (long)topic.Id;
-        if (topic.Id == topic.Files || !HasAgeLimit(topic) || timeMicros - restored >= Micros
+        long restored = topic.RestoredMicros;
+        if (restored == 0 || !HasAgeLimit(topic) || timeMicros - restored >= Micros
             || !topic.Partitions.Any(one => one.Extents is [{ } oldest, ..] && oldest.FirstMicros < restored))
             return false;
         if (topic.Bytes <= GrowthBytesMax && topic.Partitions.Sum(one => one.Extents.Count) <= GrowthExtentsMax)

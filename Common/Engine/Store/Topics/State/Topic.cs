@@ -12,10 +12,14 @@ internal sealed class Topic : TopicEntry
     // Retention removes whole extents, so a topic has at least this many when it is full.
     private const int Extents = 16;
 
+    private long? _restoredMicros;
+
     /// <summary>Makes a topic without messages.</summary>
     /// <param name="info">Name, ids, and all settings.</param>
-    public Topic(TopicInfo info)
+    /// <param name="restoredMicros">As in its record.</param>
+    public Topic(TopicInfo info, long? restoredMicros = null)
     {
+        _restoredMicros = restoredMicros;
         (Name, Id, Files, Settings) = (info.Name, info.Id, info.Files, info.Settings);
         Slot = ShardSlots.Of(Encoding.ASCII.GetBytes(Name));
         Partitions = [.. Enumerable.Range(0, (int)Settings.Partitions).Select(number => new Partition(this, number))];
@@ -27,8 +31,14 @@ internal sealed class Topic : TopicEntry
     /// <summary>The slot of the name.</summary>
     public int Slot { get; }
 
-    /// <summary>What cursors refer to; a restore changes it.</summary>
-    public ulong Id { get; set; }
+    /// <summary>What cursors refer to; a restore changes it, and so do more partitions.</summary>
+    public ulong Id { get; private set; }
+
+    /// <summary>Whether its id has last changed for more partitions.</summary>
+    public bool HasGrown => _restoredMicros is not null;
+
+    /// <summary>The time of its last restore, which gave it that time as its id; 0: there was none.</summary>
+    public long RestoredMicros => _restoredMicros ?? (Id == Files ? 0 : (long)Id);
 
     /// <summary>What its files are named by; it never changes.</summary>
     public ulong Files { get; }
@@ -37,7 +47,7 @@ internal sealed class Topic : TopicEntry
     public TopicSettings Settings { get; set; }
 
     /// <summary>The partitions, by number.</summary>
-    public Partition[] Partitions { get; }
+    public Partition[] Partitions { get; private set; }
 
     /// <summary>The consumers, by name.</summary>
     public SortedDictionary<string, Consumer> Consumers { get; } = new(StringComparer.Ordinal);
@@ -77,6 +87,18 @@ internal sealed class Topic : TopicEntry
         return extent.Bytes >= bytesMax || (AgeMicros > 0 && timeMicros - extent.FirstMicros > AgeMicros / Extents);
     }
 
+    /// <summary>Takes the id of a restore.</summary>
+    public void Renumber(ulong id) => (Id, _restoredMicros) = (id, null);
+
+    /// <summary>Takes a new id and more partitions.</summary>
+    public void Grow(ulong id, uint partitions)
+    {
+        (_restoredMicros, Id) = (RestoredMicros, id);
+        Settings = new TopicSettings(Settings) { Partitions = partitions };
+        Partitions = [.. Enumerable.Range(0, (int)partitions)
+            .Select(number => Partitions.ElementAtOrDefault(number) ?? new Partition(this, number))];
+    }
+
     /// <summary>Describes it for a client.</summary>
     public TopicInfo Describe(bool withConsumers)
     {
@@ -92,6 +114,11 @@ internal sealed class Topic : TopicEntry
     }
 
     /// <inheritdoc/>
-    public override TopicRecord ToRecord() =>
-        new() { Topic = new TopicInfo { Name = Name, Id = Id, Files = Files, Settings = Settings } };
+    public override TopicRecord ToRecord()
+    {
+        var record = new TopicRecord { Topic = new() { Name = Name, Id = Id, Files = Files, Settings = Settings } };
+        if (_restoredMicros is { } restored)
+            record.RestoredMicros = restored;
+        return record;
+    }
 }

@@ -7,17 +7,28 @@ namespace Chorus.Common.KeyValue;
 /// <summary>Carries out the steps of one command, which <see cref="TopicConditions"/> has allowed.</summary>
 internal readonly struct TopicChanges(TopicState state, LogIndex index, long timeMicros)
 {
+    // Kafka's batches are stored in parts of this size, since a fetch reads whole ones.
+    private const int AppendedBytes = 256 << 10;
+
     /// <summary>Carries out a step.</summary>
     public TopicResult Apply(TopicStep step)
     {
-        Topic topic = state.Find(step.Topic)
-            ?? state.Create(step.Topic, step.Kind == Kind.Create ? step.Settings : null, timeMicros);
+        if (step.Kind == Kind.NewProducer)
+            return new TopicResult { Producer = state.KafkaProducers.NewId(index, timeMicros) };
+        Topic topic = state.Find(step.Topic) ?? state.Create(
+            step.Topic, step.Kind == Kind.Publish ? null : step.Settings, timeMicros,
+            step.Kind == Kind.CreateWithPartitioner ? step.Settings.Partitioner : default);
+        if (step.Kind == Kind.Grow)
+            state.Grow(topic, step.Settings.Partitions, index, timeMicros);
         TopicResult result = TopicConditions.ResultOf(topic);
         switch (step.Kind)
         {
             case Kind.Publish:
-                result.Partition = TopicConditions.PartitionOf(step, topic.Partitions.Length, index);
+                result.Partition = TopicConditions.PartitionOf(step, topic, index);
                 Publish(topic.Partitions[result.Partition], step, result);
+                break;
+            case Kind.Append:
+                Append(topic.Partitions[result.Partition = step.Partition], step, result);
                 break;
             case Kind.Set:
                 state.Configure(topic, step.Settings);
@@ -76,6 +87,24 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         state.Append(partition, messages, count - (int)result.Skipped, timeMicros);
         if (step.Producer.Length > 0)
             state.Producers.Note(partition, step, timeMicros);
+    }
+
+    private void Append(Partition partition, TopicStep step, TopicResult result)
+    {
+        ReadOnlySpan<byte> rest = step.Messages.Span;
+        foreach (KafkaBatch batch in step.Batches)
+        {
+            KafkaBatchResult outcome = state.KafkaProducers.Admit(partition, batch, timeMicros);
+            result.Batches.Add(outcome);
+            for (int left = (int)batch.Count; left > 0;)
+            {
+                int length = MessageBatch.Measure(rest, left, AppendedBytes, out int count);
+                if (outcome.Verdict == KafkaBatchResult.Types.Verdict.Appended)
+                    state.Append(partition, rest[..length], count, timeMicros);
+                rest = rest[length..];
+                left -= count;
+            }
+        }
     }
 
     private void Expire(Topic topic)

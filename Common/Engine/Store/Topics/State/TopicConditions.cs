@@ -17,9 +17,11 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         {
             TopicStep step = steps.Steps[i];
             TopicReply? failure;
+            if (step.Kind == Kind.NewProducer)
+                continue;
             if (state.Find(step.Topic) is { } topic)
                 failure = Check(topic, step, index);
-            else if (step.Kind == Kind.Create || (step.Kind == Kind.Publish && step.TopicId == 0))
+            else if (IsCreation(step) || (step.Kind == Kind.Publish && step.TopicId == 0))
                 failure = CheckNew(step, created ??= []);
             else
                 failure = Fail(Failure.NoTopic, $"there is no topic {step.Topic}");
@@ -32,16 +34,27 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     }
 
     /// <summary>The partition of a publish; it may not exist.</summary>
-    public static uint PartitionOf(TopicStep step, int partitions, LogIndex index) =>
+    public static uint PartitionOf(TopicStep step, Topic topic, LogIndex index) =>
         step.HasPartition ? step.Partition
-        : partitions == 1 ? 0
+        : topic.Partitions.Length == 1 ? 0
         : (uint?)PartitionChoice.Of(
-                partitions, MessageBatch.TryGetFirstKey(step.Messages.Span, out var key), key, step.Producer)
-            ?? (uint)((index.Value * 0x9E3779B97F4A7C15 >> 32) % (ulong)partitions);
+                topic.Partitions.Length, MessageBatch.TryGetFirstKey(step.Messages.Span, out var key), key,
+                step.Producer, partitioner: topic.Settings.Partitioner)
+            ?? (uint)((index.Value * 0x9E3779B97F4A7C15 >> 32) % (ulong)topic.Partitions.Length);
 
     /// <summary>What every result says.</summary>
     public static TopicResult ResultOf(Topic topic) =>
-        new() { TopicId = topic.Id, Partitions = (uint)topic.Partitions.Length };
+        new() { TopicId = topic.Id, Partitions = topic.Settings.Partitions, Partitioner = topic.Settings.Partitioner };
+
+    private static bool IsCreation(TopicStep step) => step.Kind is Kind.Create or Kind.CreateWithPartitioner;
+
+    // Clients of 0.3.0 choose by the slot, so one key would go to two partitions.
+    private static TopicReply? CheckPartitioner(Topic topic, TopicStep step) =>
+        topic.Settings is { Partitioner: not Partitioner.Slot, Partitions: > 1 }
+        && step is { HasPartition: true, KnowsPartitioner: false } && MessageBatch.HasKeys(step.Messages.Span)
+            ? Fail(Failure.OtherPartitioner, $"topic {topic.Name} assigns keys to partitions as Kafka does; publish "
+                + "keys to it with a client of 0.4.0 or later")
+            : null;
 
     private static TopicReply Fail(Failure failure, string message) => new() { Failure = failure, Message = message };
 
@@ -64,35 +77,49 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             return Fail(Failure.Moving, $"the slot of topic {step.Topic} is moving to another group; try again");
         created.Add(step.Topic);
         int partitions =
-            step is { Kind: Kind.Create, Settings.HasPartitions: true } ? (int)step.Settings.Partitions : 1;
+            IsCreation(step) && step.Settings is { HasPartitions: true } ? (int)step.Settings.Partitions : 1;
         if (state.Topics.Count + created.Count > TopicLimits.TopicsMax
             || state.PartitionCount + created.Count - 1 + partitions > TopicLimits.AllPartitionsMax)
         {
             return Fail(Failure.Limit, $"a cluster can have {TopicLimits.TopicsMax} topics with "
                 + $"{TopicLimits.AllPartitionsMax} partitions in all; delete a topic, or add a group");
         }
-        return step.Kind == Kind.Create ? null : step.Partition > 0 ? NoPartition(step, 1) : CheckOrder(step, 0, 0);
+        return IsCreation(step) ? null : step.Partition > 0 ? NoPartition(step, 1) : CheckOrder(step, 0, 0);
     }
 
     private TopicReply? Check(Topic topic, TopicStep step, LogIndex index)
     {
-        if (step.Kind == Kind.Create)
+        if (IsCreation(step))
         {
             TopicReply exists = Fail(Failure.Exists, $"topic {topic.Name} already exists");
             exists.Results.Add(ResultOf(topic));
             return exists;
         }
         if (step.TopicId != 0 && step.TopicId != topic.Id)
-            return Fail(Failure.NoTopic, $"topic {topic.Name} was deleted and created again, or restored");
+        {
+            return Fail(Failure.NoTopic, topic.HasGrown
+                ? $"topic {topic.Name} has got more partitions; open it again"
+                : $"topic {topic.Name} was deleted and created again, or restored");
+        }
         if (step.Partition >= topic.Partitions.Length)
             return NoPartition(step, topic.Partitions.Length);
         return step.Kind switch
         {
-            Kind.Publish => CheckPublish(topic.Partitions[PartitionOf(step, topic.Partitions.Length, index)], step),
+            Kind.Publish =>
+                CheckPartitioner(topic, step) ?? CheckPublish(topic.Partitions[PartitionOf(step, topic, index)], step),
+            Kind.Grow => CheckGrowth(topic, (int)step.Settings.Partitions - topic.Partitions.Length),
             Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.DeleteConsumer => CheckConsumer(topic, step),
             _ => null,
         };
     }
+
+    private TopicReply? CheckGrowth(Topic topic, int added) =>
+        added <= 0 ? Fail(Failure.HasPartitions, TopicRules.HasPartitionsText(topic.Name, topic.Partitions.Length))
+        : state.PartitionCount + added > TopicLimits.AllPartitionsMax
+            || state.PositionCount + (added * topic.Consumers.Count) > TopicLimits.PositionsMax
+            ? Fail(Failure.Limit, $"a cluster can have {TopicLimits.AllPartitionsMax} partitions and "
+                + $"{TopicLimits.PositionsMax} stored offsets; delete a topic or a consumer")
+        : null;
 
     private TopicReply? CheckPublish(Partition partition, TopicStep step)
     {

@@ -65,7 +65,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     {
         if (command.Operation == Operation.KafkaCommit)
             return KafkaOffsets.Apply(_state, index, timeMicros, command, response);
-        if (command.Version == CommandVersions.Retention)
+        if (command.Bytes.SequenceEqual(TopicCommand.NewRules))
         {
             lock (_state.Lock)
                 _state.KeepOldestExtents();
@@ -76,7 +76,10 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             return code;
         lock (_state.Lock)
         {
-            if (Conditions.Check(steps!, index) is { } failure)
+            // This also marks the snapshots, which an older program must refuse.
+            if (steps!.Steps[0].Kind > TopicStep.Types.Kind.NewRules && !_state.KeepsOldestExtents)
+                _state.KeepOldestExtents();
+            if (Conditions.Check(steps, index) is { } failure)
             {
                 failure.WriteTo(response);
                 return Code.ConditionFailed;
@@ -86,7 +89,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
                 return code;
             var changes = new TopicChanges(_state, index, timeMicros);
             var reply = new TopicReply();
-            for (int i = 0; i < steps!.Steps.Count; i++)
+            for (int i = 0; i < steps.Steps.Count; i++)
                 reply.Results.Add(changes.Apply(steps.Steps[i]));
             if (code == Code.Ok)
                 reply.WriteTo(response);
@@ -187,6 +190,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             info.Consumers.Add(named.Info.Clone());
         foreach (ConsumerInfo consumer in info.Consumers)
             KafkaOffsets.Describe(_state, consumer, withMetadata: isNamed);
+        if (query.Search is { } search && search.Partition < topic.Partitions.Length)
+            info.Found = topic.Partitions[search.Partition].Search(search);
         return info;
     }
 

@@ -17,7 +17,7 @@ internal sealed class TopicState
     private Rules? _rules;
 
     /// <summary>Starts without topics.</summary>
-    public TopicState() => Producers = new Producers(Digest);
+    public TopicState() => (Producers, KafkaProducers) = (new Producers(Digest), new KafkaProducers(Digest));
 
     /// <summary>The settings of a topic that names none.</summary>
     public static TopicSettings Defaults => new()
@@ -54,6 +54,9 @@ internal sealed class TopicState
 
     /// <summary>The producers of all partitions.</summary>
     public Producers Producers { get; }
+
+    /// <summary>The same for Kafka's.</summary>
+    public KafkaProducers KafkaProducers { get; }
 
     /// <summary>What this node remembers of deleted topics.</summary>
     public DeletedTopics Deleted { get; } = new();
@@ -106,10 +109,34 @@ internal sealed class TopicState
     /// <param name="name">Not in use.</param>
     /// <param name="settings">Those that differ from the defaults.</param>
     /// <param name="timeMicros">The time of the command.</param>
-    public Topic Create(string name, TopicSettings? settings, long timeMicros)
+    /// <param name="partitioner">Counts instead of that of the settings, which older replicas do not know.</param>
+    public Topic Create(string name, TopicSettings? settings, long timeMicros, Partitioner partitioner = default)
     {
         ulong id = NextId(timeMicros);
-        return Add(new TopicInfo { Name = name, Id = id, Files = id, Settings = Merge(Defaults, settings) });
+        TopicSettings all = Merge(new TopicSettings(Defaults) { Partitioner = partitioner }, settings);
+        return Add(new Topic(new TopicInfo { Name = name, Id = id, Files = id, Settings = all }));
+    }
+
+    /// <summary>Adds partitions. The new id keeps clients from going on with the old number of them.</summary>
+    public void Grow(Topic topic, uint partitions, LogIndex index, long timeMicros)
+    {
+        int before = topic.Partitions.Length;
+        topic.Grow(NextId(timeMicros), partitions);
+        Partition[] added = topic.Partitions[before..];
+        PartitionCount += added.Length;
+        PositionCount += added.Length * topic.Consumers.Count;
+        Digest.Change(topic);
+        Array.ForEach(added, Digest.Change);
+        foreach (Consumer consumer in topic.Consumers.Values)
+        {
+            consumer.Info.Positions.Add(added.Select(partition => new ConsumerPosition
+            {
+                Partition = (uint)partition.Number,
+                Kafka = consumer.Info.Kafka is null ? null : new KafkaPosition { Uncommitted = true },
+            }));
+            consumer.Rebalance(index.Value);
+            Digest.Change(consumer);
+        }
     }
 
     /// <summary>
@@ -121,6 +148,7 @@ internal sealed class TopicState
         AgeMs = some is { HasAgeMs: true } ? some.AgeMs : all.AgeMs,
         Bytes = some is { HasBytes: true } ? some.Bytes : all.Bytes,
         UntilConsumed = some is { HasUntilConsumed: true } ? some.UntilConsumed : all.UntilConsumed,
+        Partitioner = all.Partitioner,
     };
 
     /// <summary>Replaces some settings of a topic.</summary>
@@ -140,6 +168,7 @@ internal sealed class TopicState
             Trim(partition, partition.End, index);
             Digest.Remove(partition);
         }
+        KafkaProducers.Forget(topic);
         Deleted.Add(topic, index);
         _byName.Remove(topic.Name);
         _byFiles.Remove(topic.Files);
@@ -177,6 +206,8 @@ internal sealed class TopicState
         Span<byte> header = stackalloc byte[BatchFrame.HeaderBytes];
         uint checksum = BatchFrame.WriteHeader(header, extent.Key, partition.End, count, timeMicros, messages);
         Sink?.Append(extent.Key, extent.Bytes, header, messages);
+        if (KeepsOldestExtents)
+            extent.NoteTimes(messages, timeMicros);
         int length = header.Length + messages.Length;
         extent.End = partition.End += (ulong)count;
         (extent.Hash, extent.LastMicros) = (BatchFrame.AddToHash(extent.Hash, checksum), timeMicros);
@@ -212,7 +243,7 @@ internal sealed class TopicState
     {
         foreach (Topic topic in Topics)
         {
-            topic.Id = NextId(timeMicros);
+            topic.Renumber(NextId(timeMicros));
             Digest.Change(topic);
             foreach (Consumer consumer in topic.Consumers.Values)
             {
@@ -233,6 +264,7 @@ internal sealed class TopicState
             _ids, .. Topics, .. Topics.SelectMany(topic => topic.Partitions), .. Extents,
             .. Topics.SelectMany(topic => topic.Consumers.Values), .. Producers.All,
         ];
+        entries = entries.Concat(KafkaProducers.All);
         return [.. (_rules is null ? entries : entries.Prepend(_rules)).Select(one => one.ToRecord().ToByteArray())];
     }
 
@@ -242,6 +274,7 @@ internal sealed class TopicState
         _byName.Clear();
         _byFiles.Clear();
         Producers.Clear();
+        KafkaProducers.Clear();
         Digest.Clear();
         Unread.Clear();
         (_ids, _rules, PartitionCount, PositionCount, MemberCount) = (new IdCounter(), null, 0, 0, 0);
@@ -260,15 +293,15 @@ internal sealed class TopicState
                 Deleted.Forget(record.LastId);
                 Digest.Change(_ids);
                 return true;
-            case { Topic: { Settings.Partitions: > 0 and <= TopicLimits.PartitionsMax } info }:
-                Add(info);
+            case { Topic: { Settings.Partitions: > 0 and <= TopicLimits.PartitionsMax } info } record:
+                Add(new Topic(info, record.HasRestoredMicros ? record.RestoredMicros : null));
                 return true;
             case { Partition: { } info } when PartitionOf(new(info.Files, (int)info.Number, 0)) is { } partition:
                 (partition.First, partition.End) = (info.First, info.End);
                 Digest.Change(partition);
                 return true;
-            case { Extent: { } info } when PartitionOf(ExtentKey.Of(info)) is { } partition:
-                partition.Extents.Add(Extent.Of(info));
+            case { Extent: { } info } record when PartitionOf(ExtentKey.Of(info)) is { } partition:
+                partition.Extents.Add(Extent.Of(info, record.HighestTimeMs));
                 Count(partition, (int)info.Bytes);
                 Digest.Change(partition.Extents[^1]);
                 return true;
@@ -277,6 +310,12 @@ internal sealed class TopicState
                 return info.Positions.Count == topic.Partitions.Length;
             case { Producer: { Sequences.Count: > 0 } producer }:
                 Producers.Load(producer);
+                return true;
+            case { KafkaProducerTimes: { } times }:
+                KafkaProducers.Load(times);
+                return true;
+            case { KafkaProducer: { Batches.Count: > 0 } producer }:
+                KafkaProducers.Load(producer);
                 return true;
             default:
                 return false;
@@ -289,9 +328,9 @@ internal sealed class TopicState
         partition.Topic.Bytes += bytes;
     }
 
-    private Topic Add(TopicInfo info)
+    private Topic Add(Topic topic)
     {
-        Topic topic = _byFiles[info.Files] = _byName[info.Name] = new Topic(info);
+        _byFiles[topic.Files] = _byName[topic.Name] = topic;
         topic.KeepsOldestExtents = KeepsOldestExtents;
         PartitionCount += topic.Partitions.Length;
         Digest.Change(topic);

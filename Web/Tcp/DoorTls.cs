@@ -3,9 +3,9 @@ using System.Net.Sockets;
 using System.Security.Authentication;
 using Chorus.Common.Hosting;
 
-namespace Chorus.Doors;
+namespace Chorus.Web;
 
-/// <summary>The TLS handshake of the memcached port.</summary>
+/// <summary>The TLS handshake of the memcached and Kafka ports.</summary>
 internal static class DoorTls
 {
     private static readonly byte[] UseTls = "SERVER_ERROR this port uses TLS\r\n"u8.ToArray();

@@ -4,14 +4,13 @@ using System.Net.Sockets;
 using System.Security.Authentication;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
-using Chorus.Common.Storage;
 using Microsoft.Extensions.Logging;
 using SocketType = System.Net.Sockets.SocketType;
 
-namespace Chorus.Doors;
+namespace Chorus.Web;
 
 /// <summary>
-/// Listens for the connections of a protocol of lines, and serves each on the thread pool. Ends when it is disposed.
+/// Listens for the connections of a protocol over TCP, and serves each on the thread pool. Ends when it is disposed.
 /// </summary>
 internal sealed class DoorServer : IDisposable
 {
@@ -21,15 +20,17 @@ internal sealed class DoorServer : IDisposable
     private const int Backlog = 512;
     private const int RetryMs = 100;
 
+    private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(30);
+
     private readonly string _protocol;
     private readonly ILogger _logger;
-    private readonly Func<DoorConnection, Task> _serve;
+    private readonly Func<DoorClient, Task> _serve;
     private readonly ServerTls? _tls;
     private readonly CancellationTokenSource _stop = new();
     private readonly Socket[] _listeners;
 
     private DoorServer(
-        string protocol, ILogger logger, Func<DoorConnection, Task> serve, ServerTls? tls, Socket[] listeners)
+        string protocol, ILogger logger, Func<DoorClient, Task> serve, ServerTls? tls, Socket[] listeners)
     {
         (_protocol, _logger, _serve, _tls, _listeners) = (protocol, logger, serve, tls, listeners);
         foreach (Socket listener in listeners)
@@ -47,7 +48,7 @@ internal sealed class DoorServer : IDisposable
     /// <param name="tls">TLS for every connection; null: plain text.</param>
     /// <exception cref="ChorusException">The port is in use, or the host is not one of this machine.</exception>
     public static DoorServer Start(
-        string flag, HostEndpoint endpoint, ILogger logger, Func<DoorConnection, Task> serve, ServerTls? tls = null)
+        string flag, HostEndpoint endpoint, ILogger logger, Func<DoorClient, Task> serve, ServerTls? tls = null)
     {
         List<Socket> listeners = [];
         try
@@ -130,16 +131,10 @@ internal sealed class DoorServer : IDisposable
                 : await DoorTls.AcceptAsync(socket, _protocol, _tls, _stop.Token).ConfigureAwait(false);
             if (stream is null)
                 return;
-            using var connection = new DoorConnection(stream, Counters, MemoryBudget.Process, _stop.Token)
-            {
-                Peer = socket.RemoteEndPoint,
-                Socket = socket,
-                Abort = socket.Dispose,
-            };
-            await _serve(connection).ConfigureAwait(false);
+            await _serve(new DoorClient(stream, socket, Counters, _stop.Token)).ConfigureAwait(false);
             // OpenSSL reports an error for a connection that ends without this alert.
             if (stream is SslStream encrypted)
-                await encrypted.ShutdownAsync().WaitAsync(DoorConnection.Patience, _stop.Token).ConfigureAwait(false);
+                await encrypted.ShutdownAsync().WaitAsync(ShutdownTimeout, _stop.Token).ConfigureAwait(false);
         }
         catch (Exception error) when (error is OperationCanceledException or SocketException or IOException
             or ObjectDisposedException or TimeoutException or AuthenticationException)
@@ -156,6 +151,9 @@ internal sealed class DoorServer : IDisposable
         }
     }
 }
+
+/// <summary>A connection that a <see cref="DoorServer"/> has accepted, and will close.</summary>
+internal sealed record DoorClient(Stream Stream, Socket Socket, DoorCounters Counters, CancellationToken Stop);
 
 /// <summary>What a door has counted since the process began. Fields, because many threads add to them.</summary>
 internal sealed class DoorCounters

@@ -1,0 +1,172 @@
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Batch = Chorus.Common.Protocol.KafkaProducerInfo.Types.Batch;
+using Verdict = Chorus.Common.Protocol.KafkaBatchResult.Types.Verdict;
+
+namespace Chorus.Common.KeyValue;
+
+/// <summary>
+/// Kafka's idempotent producers: gives out their ids, and keeps the epoch and the last batches of each in each
+/// partition. They are apart from the <see cref="Producers"/>, so that neither kind displaces the other.
+/// </summary>
+internal sealed class KafkaProducers(TopicDigest digest)
+{
+    /// <summary>Most entries. The simulator must reach the limit.</summary>
+#if CHORUS_SIMULATION
+    public const int CountMax = 12;
+#else
+    public const int CountMax = 65_536;
+#endif
+
+    // An id is its time in microseconds, followed by bits of the index against a move to another group's clock.
+    private const int IndexBits = 11;
+
+    // What a client may have in flight.
+    private const int BatchesMax = 5;
+    private const uint SequenceMask = int.MaxValue;
+    private const long KeptMicros = 7 * 86_400_000_000;
+
+    // A retry may come for this long, so a full table refuses new producers rather than drop such an entry.
+    private const long RetryMicros = 600_000_000;
+
+    // By which the clocks of two groups may differ.
+    private const long ClockMicros = 60_000_000;
+
+    private readonly Dictionary<(ulong Files, uint Partition, ulong Id), LinkedListNode<Entry>> _byId = [];
+    private readonly LinkedList<Entry> _byUse = new();
+    private Times? _times;
+
+    /// <summary>All entries of a snapshot; none before the first command for a producer.</summary>
+    public IEnumerable<TopicEntry> All =>
+        _times is null ? [] : TopicMutants.KafkaProducersOutsideSnapshot ? [_times] : [_times, .. _byUse];
+
+    /// <summary>An id that no producer has had.</summary>
+    public ulong NewId(LogIndex index, long timeMicros)
+    {
+        Times times = _times ??= new Times(new());
+        times.State.LastIdMicros = Math.Max(times.State.LastIdMicros + 1, timeMicros);
+        digest.Change(times);
+        return ((ulong)times.State.LastIdMicros << IndexBits) | (index.Value % (1 << IndexBits));
+    }
+
+    /// <summary>Decides about a batch, and remembers it if the caller is to append it.</summary>
+    public KafkaBatchResult Admit(Partition partition, KafkaBatch batch, long timeMicros)
+    {
+        (ulong, uint, ulong) key = (partition.Topic.Files, (uint)partition.Number, batch.Producer);
+        LinkedListNode<Entry>? node = batch.Producer == 0 ? null : _byId.GetValueOrDefault(key);
+        KafkaProducerInfo? known = node?.Value.State;
+        if (known?.Epoch == batch.Epoch && !TopicMutants.KafkaRepeatsAppended && known.Batches.FirstOrDefault(
+            one => (one.Sequence, one.Count) == (batch.Sequence, batch.Count)) is { } same)
+            return new KafkaBatchResult { Verdict = Verdict.Repeated, Offset = same.Offset };
+        Verdict verdict = batch.Producer == 0 ? Verdict.Appended : Judge(partition.Topic, known, batch);
+        if (verdict == Verdict.Appended && Retention.IsFull(partition.Topic))
+            verdict = Verdict.Full;
+        if (verdict == Verdict.Appended && batch.Producer != 0 && node is null && !TryMakeRoom(timeMicros))
+            verdict = Verdict.Crowded;
+        if (verdict != Verdict.Appended)
+            return new KafkaBatchResult { Verdict = verdict };
+        if (batch.Producer != 0)
+            Note(node, partition, batch, timeMicros);
+        return new KafkaBatchResult { Offset = partition.End };
+    }
+
+    /// <summary>Forgets the producers of a topic that is deleted.</summary>
+    public void Forget(Topic topic)
+    {
+        foreach (Entry entry in _byUse.Where(entry => entry.State.Files == topic.Files).ToArray())
+            Drop(entry);
+    }
+
+    /// <summary>Takes an entry of a snapshot.</summary>
+    public void Load(KafkaProducerTimes state) => digest.Change(_times = new Times(state));
+
+    /// <inheritdoc cref="Load(KafkaProducerTimes)"/>
+    public void Load(KafkaProducerInfo state) => Enqueue(Register(state));
+
+    /// <summary>Forgets all.</summary>
+    public void Clear()
+    {
+        _byId.Clear();
+        _byUse.Clear();
+        _times = null;
+    }
+
+    private Verdict Judge(Topic topic, KafkaProducerInfo? known, KafkaBatch batch)
+    {
+        if (batch.Epoch < known?.Epoch)
+            return TopicMutants.KafkaEpochsIgnored ? Verdict.Appended : Verdict.StaleEpoch;
+        bool isNext = known is null ? batch.Sequence == 0 || MayBeForgotten(topic, batch.Producer)
+            : batch.Epoch > known.Epoch ? batch.Sequence == 0
+            : batch.Sequence == ((known.Batches[^1].Sequence + known.Batches[^1].Count) & SequenceMask)
+                || TopicMutants.KafkaGapsAppended || TopicMutants.KafkaRepeatsAppended;
+        return isNext ? Verdict.Appended : Verdict.OutOfOrder;
+    }
+
+    // A refusal stops a producer that was forgotten. But if any unknown one were accepted, its second batch could
+    // overtake its first, which would then be lost.
+    private bool MayBeForgotten(Topic topic, ulong id)
+    {
+        long forgottenMicros = Math.Max(_times?.State.ForgottenMicros ?? 0, topic.RestoredMicros);
+        bool isOld = forgottenMicros > 0 && (long)(id >> IndexBits) <= forgottenMicros + ClockMicros;
+        return (isOld && !TopicMutants.ForgottenKafkaProducersRefused) || TopicMutants.UnknownKafkaProducersAppended;
+    }
+
+    private bool TryMakeRoom(long timeMicros)
+    {
+        while (_byUse.First?.Value is { } oldest && timeMicros - oldest.State.TimeMicros
+            >= (_byUse.Count < CountMax ? KeptMicros : TopicMutants.RecentKafkaProducersDropped ? 0 : RetryMicros))
+            Drop(oldest);
+        return _byUse.Count < CountMax;
+    }
+
+    private void Note(LinkedListNode<Entry>? node, Partition partition, KafkaBatch batch, long timeMicros)
+    {
+        if (_times is null)
+            Load(new KafkaProducerTimes());
+        if (node is not null)
+            _byUse.Remove(node);
+        node ??= Register(
+            new() { Files = partition.Topic.Files, Partition = (uint)partition.Number, Id = batch.Producer });
+        KafkaProducerInfo state = node.Value.State;
+        if (state.Epoch != batch.Epoch)
+            state.Batches.Clear();
+        if (state.Batches.Count == BatchesMax)
+            state.Batches.RemoveAt(0);
+        (state.Epoch, state.TimeMicros) = (batch.Epoch, timeMicros);
+        state.Batches.Add(new Batch { Sequence = batch.Sequence, Count = batch.Count, Offset = partition.End });
+        Enqueue(node);
+    }
+
+    private LinkedListNode<Entry> Register(KafkaProducerInfo state) =>
+        _byId[(state.Files, state.Partition, state.Id)] = new(new Entry(state));
+
+    private void Enqueue(LinkedListNode<Entry> node)
+    {
+        _byUse.AddLast(node);
+        if (!TopicMutants.KafkaProducersOutsideSnapshot)
+            digest.Change(node.Value);
+    }
+
+    private void Drop(Entry entry)
+    {
+        _byId.Remove((entry.State.Files, entry.State.Partition, entry.State.Id), out LinkedListNode<Entry>? node);
+        _byUse.Remove(node!);
+        digest.Remove(entry);
+        _times!.State.ForgottenMicros = Math.Max(_times.State.ForgottenMicros, entry.State.TimeMicros);
+        digest.Change(_times);
+    }
+
+    private sealed class Entry(KafkaProducerInfo state) : TopicEntry
+    {
+        public KafkaProducerInfo State => state;
+
+        public override TopicRecord ToRecord() => new() { KafkaProducer = state };
+    }
+
+    private sealed class Times(KafkaProducerTimes state) : TopicEntry
+    {
+        public KafkaProducerTimes State => state;
+
+        public override TopicRecord ToRecord() => new() { KafkaProducerTimes = state };
+    }
+}

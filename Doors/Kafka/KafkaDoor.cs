@@ -1,0 +1,39 @@
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Web;
+
+namespace Chorus.Doors;
+
+/// <summary>The store as a Kafka broker.</summary>
+internal static class KafkaDoor
+{
+    /// <summary>Starts to listen.</summary>
+    /// <exception cref="ChorusException">The port is in use, or the host is not one of this machine.</exception>
+    public static IDisposable Start(KafkaOptions options, KeyDoor door, ReplicaSurroundings replica)
+    {
+        var requests = new TopicRequests(door.Store.Routed);
+        var brokers = new KafkaBrokers(options.Advertised, replica.View, door.Store.Client);
+        var port = new KafkaPort(
+            new KafkaClusterStore(requests, brokers, options.Partitions), replica.Tokens, replica.Loggers);
+        var produce = new KafkaProduce(requests.Client);
+        port.AddPipelined(KafkaApi.Produce, produce.BeginAsync);
+        port.Add(KafkaApi.InitProducerId, produce.InitProducerAsync);
+        var admin = new KafkaTopicAdmin(requests, port.Topics, Math.Max(options.Partitions, 1));
+        port.Add(KafkaApi.CreateTopics, admin.CreateAsync);
+        port.Add(KafkaApi.DeleteTopics, admin.DeleteAsync);
+        port.Add(KafkaApi.CreatePartitions, admin.GrowAsync);
+        port.Add(KafkaApi.DeleteRecords, admin.TrimAsync);
+        var configs = new KafkaConfigAdmin(requests, port.Topics, options.Partitions);
+        port.Add(KafkaApi.DescribeConfigs, configs.DescribeAsync);
+        port.Add(KafkaApi.AlterConfigs, configs.AlterAsync);
+        port.Add(KafkaApi.IncrementalAlterConfigs, configs.AlterAsync);
+        port.Listen(options.Endpoint, replica.Tls);
+        return port;
+    }
+}
+
+/// <summary>What the Kafka port of a replica is told.</summary>
+/// <param name="Endpoint">Where it listens.</param>
+/// <param name="Advertised">Where clients are told to connect.</param>
+/// <param name="Partitions">Of a topic that is created at its first use; 0: none is.</param>
+internal sealed record KafkaOptions(HostEndpoint Endpoint, HostEndpoint Advertised, int Partitions);
