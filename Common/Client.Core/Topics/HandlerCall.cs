@@ -29,12 +29,12 @@ internal sealed class HandlerCall
             call._publishes.Add(publish);
     }
 
-    /// <summary>Waits for the publishes that the handler has left under way, and throws if one fails.</summary>
+    /// <summary>Waits for the publishes of the handler, and throws if one fails: nobody may have noticed.</summary>
     public Task EndAsync()
     {
         _hasEnded = true;
         lock (_publishes)
-            return Task.WhenAll([.. _publishes.Where(publish => !publish.IsCompleted)]);
+            return Task.WhenAll(_publishes);
     }
 
     /// <summary>Throws if the handler has returned.</summary>

@@ -41,7 +41,9 @@ public sealed class TopicClient
         options ??= PublishOptions.None;
         byte[]? bytes = value is null ? null : ValueCodec.Encode(Serializer, value);
         Task<PublishResult> publish = Publisher.PublishAsync(options.ToMessage(bytes), options);
-        HandlerCall.Note(publish);
+        // One that expects an offset is meant to fail at times.
+        if (options.ExpectedOffset is null)
+            HandlerCall.Note(publish);
         return publish.WaitAsync(cancellation);
     }
 

@@ -143,7 +143,9 @@ public sealed class KeyValueStoreTests
         using var listener = new ActivityListener
         {
             ShouldListenTo = source => source.Name == KeyValueStore.ActivitySourceName,
-            Sample = (ref _) => ActivitySamplingResult.AllData,
+            // A span would add a header to the messages of other tests.
+            Sample = (ref span) =>
+                span.Parent.TraceId == parent.TraceId ? ActivitySamplingResult.AllData : ActivitySamplingResult.None,
             ActivityStopped = all.Enqueue,
         };
         ActivitySource.AddActivityListener(listener);

@@ -1,0 +1,94 @@
+using System.Collections.Concurrent;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Client;
+
+/// <summary>What holds up the parts of a consumer, for its health check and its log. Event ids 3210 to 3219.</summary>
+internal sealed partial class ConsumerHealth(string topic, string consumer, ILogger logger)
+{
+    private const long RemindMs = 10_000;
+
+    private readonly ConcurrentDictionary<object, (bool IsStalled, string Text)> _problems = new();
+    private readonly string _name = $"consumer {consumer} of topic {topic}";
+    private long _quietUntilMs = long.MinValue;
+
+    /// <summary>The problems that last.</summary>
+    public IEnumerable<(bool IsStalled, string Text)> Problems => _problems.Values;
+
+    /// <summary>Notes a problem of a part without logging it.</summary>
+    public void Set(object part, string problem, bool isStalled = true) =>
+        _problems[part] = (isStalled, $"{_name}: {problem}");
+
+    /// <summary>The part has no problem any more.</summary>
+    public void Clear(object part) => _problems.TryRemove(part, out _);
+
+    /// <summary>The part waits. All partitions meet an outage at once, so it is logged only now and then.</summary>
+    public void Waits(object part, string cause, bool isStalled = true)
+    {
+        Set(part, cause, isStalled);
+        if (Environment.TickCount64 < Volatile.Read(ref _quietUntilMs))
+            return;
+        Volatile.Write(ref _quietUntilMs, Environment.TickCount64 + RemindMs);
+        LogWaiting(logger, _name, cause);
+    }
+
+    /// <summary>A handler has not returned in time.</summary>
+    public void TimedOut(object part, StoredMessage message)
+    {
+        Set(part, $"the handler of message {message.Offset} of partition {message.Partition} is past its timeout");
+        LogTimedOut(logger, _name, message.Offset, message.Partition);
+    }
+
+    /// <summary>A handler has failed, and will be called again.</summary>
+    public void Retries(object part, StoredMessage message, TimeSpan delay, Exception error)
+    {
+        Set(part, $"message {message.Offset} of partition {message.Partition} is being retried", isStalled: false);
+        LogRetry(logger, error, _name, message.Offset, message.Partition, delay);
+    }
+
+    /// <summary>A dead letter is committed.</summary>
+    public void GaveUp(StoredMessage message, string deadLetters, Exception error) =>
+        LogDeadLetter(logger, error, _name, message.Offset, message.Partition, deadLetters);
+
+    /// <summary>A handler has added an effect after it had returned.</summary>
+    public void LateEffect(Exception error) => LogLateEffect(logger, error, _name);
+
+    /// <summary>The member has other partitions than before.</summary>
+    public void Assigned(string partitions) => LogAssigned(logger, _name, partitions);
+
+    /// <summary>The consumer cannot go on.</summary>
+    public void Failed(Exception error)
+    {
+        Set(this, error.Message);
+        string cure = error is TopicGapException gap
+            ? $". Set OnGap, or run Client consumer reset {topic} {consumer} -to start -partition {gap.Partition}"
+            : "";
+        LogFailure(logger, error, _name, error.Message + cure);
+    }
+
+    [LoggerMessage(3210, LogLevel.Information, "{Name} has the partitions [{Partitions}]")]
+    private static partial void LogAssigned(ILogger logger, string name, string partitions);
+
+    [LoggerMessage(3211, LogLevel.Warning, "{Name} waits: {Cause}")]
+    private static partial void LogWaiting(ILogger logger, string name, string cause);
+
+    [LoggerMessage(3212, LogLevel.Warning,
+        "{Name} has failed at message {Offset} of partition {Partition}, and tries again in {Delay}")]
+    private static partial void LogRetry(
+        ILogger logger, Exception error, string name, long offset, int partition, TimeSpan delay);
+
+    [LoggerMessage(3213, LogLevel.Error, "{Name} has moved message {Offset} of partition {Partition} to {DeadLetters}")]
+    private static partial void LogDeadLetter(
+        ILogger logger, Exception error, string name, long offset, int partition, string deadLetters);
+
+    [LoggerMessage(3214, LogLevel.Error,
+        "{Name} has cancelled the handler of message {Offset} of partition {Partition} at its timeout. The partition "
+            + "waits until the handler ends")]
+    private static partial void LogTimedOut(ILogger logger, string name, long offset, int partition);
+
+    [LoggerMessage(3215, LogLevel.Error, "{Name} has a handler that returns before its work is done")]
+    private static partial void LogLateEffect(ILogger logger, Exception error, string name);
+
+    [LoggerMessage(3216, LogLevel.Critical, "{Name} cannot go on, and stops the host: {Why}")]
+    private static partial void LogFailure(ILogger logger, Exception error, string name, string why);
+}

@@ -1,0 +1,49 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>Settings of a hosted consumer.</summary>
+public sealed record HostedConsumerOptions
+{
+    internal static readonly TimeSpan LeaseMax = TimeSpan.FromMilliseconds(TopicLimits.LeaseMsMax);
+
+    /// <summary>How often the handler may fail before the message becomes a dead letter. Default 5.</summary>
+    public int Tries { get; init; } = 5;
+
+    /// <summary>The pause after the first failure. It doubles with each, up to 64 times this. Default 1 s.</summary>
+    public TimeSpan RetryDelay { get; init; } = TimeSpan.FromSeconds(1);
+
+    /// <summary>How long one call of the handler may take, up to a day. Default one minute.</summary>
+    public TimeSpan Timeout { get; init; } = TimeSpan.FromMinutes(1);
+
+    /// <summary>
+    /// In a sharded store it needs the slot of the topic. Default: <c>{orders}.billing.dead</c> for the topic
+    /// <c>orders</c> and the consumer <c>billing</c>; a topic that has a tag gets no braces.
+    /// </summary>
+    public string? DeadLetterTopic { get; init; }
+
+    /// <inheritdoc cref="ConsumeOptions.Lease"/>
+    public TimeSpan Lease { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <inheritdoc cref="ConsumeOptions.BeginsAtEnd"/>
+    public bool BeginsAtEnd { get; init; }
+
+    /// <summary>
+    /// Called for messages that are no longer kept; the consumer continues after them. Null: it fails instead.
+    /// </summary>
+    public Action<TopicGapException>? OnGap { get; init; }
+
+    /// <summary>The key of <c>AddKeyedChorusClient</c>; null for the cluster of <c>AddChorusClient</c>.</summary>
+    public object? ClientKey { get; init; }
+
+    internal void Validate()
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(Tries, 1);
+        ArgumentOutOfRangeException.ThrowIfLessThan(RetryDelay, TimeSpan.Zero);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(RetryDelay, TimeSpan.FromHours(1));
+        ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(Timeout, TimeSpan.Zero);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(Timeout, TimeSpan.FromDays(1));
+        ArgumentOutOfRangeException.ThrowIfLessThan(Lease, TimeSpan.FromMilliseconds(TopicLimits.LeaseMsMin));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(Lease, LeaseMax);
+    }
+}

@@ -1,0 +1,390 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
+using Chorus.Testing;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>Hosted consumers with careless handlers, against replicas in memory.</summary>
+public sealed class HostedConsumerTests : IAsyncLifetime
+{
+    private const string Dead = "{orders}.c.dead";
+
+    private static readonly HostedConsumerOptions Quick =
+        new() { Tries = 3, RetryDelay = TimeSpan.FromMilliseconds(1) };
+
+    private readonly List<IHost> _hosts = [];
+    private readonly ConcurrentQueue<int> _calls = [];
+    private readonly TaskCompletionSource _gate = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private ChorusTestCluster _cluster = null!;
+    private KeyValueStore _store = null!;
+
+    private delegate Task Script(ReceivedMessage<Order> message, KeyValueTransaction effects, CancellationToken token);
+
+    private TopicClient Orders => _store.Topic("orders");
+
+    public async Task InitializeAsync()
+    {
+        _cluster = await ChorusTestCluster.StartAsync(1, () => new KvStateMachine());
+        _store = new KeyValueStore(_cluster.Client);
+    }
+
+    public async Task DisposeAsync()
+    {
+        _gate.TrySetResult();
+        _hosts.ForEach(host => host.Dispose());
+        await _cluster.DisposeAsync();
+    }
+
+    [Fact]
+    public async Task A_failing_message_is_retried_and_then_a_dead_letter_with_its_cause_and_without_its_effects()
+    {
+        await PublishAsync(3);
+
+        await StartAsync((message, effects, _) =>
+        {
+            effects.Publish("done", message.Value).Delete("missing");
+            return message.Value.Id == 1 || _calls.Count == 1 ? throw new IOException("no tea") : Task.CompletedTask;
+        });
+
+        await CommittedAsync();
+        Assert.Equal([0, 0, 1, 1, 1, 2], _calls);
+        Assert.Equal([0, 2], (await ReadAsync("done")).Select(one => one.Value.Id));
+        ReceivedMessage<Order> letter = Assert.Single(await ReadAsync(Dead));
+        Assert.Equal(
+            (1, "k1", "IOException: no tea", "1"),
+            (letter.Value.Id, letter.Key, letter.Headers["chorus-error"], letter.Headers["chorus-offset"]));
+    }
+
+    [Fact]
+    public async Task What_is_not_an_order_is_a_dead_letter_without_a_call_however_large_it_is()
+    {
+        string largest = new('x', (1 << 20) - 8);
+        foreach (string value in (string[])["{", """{"dish":"tea"}""", largest, """{"id":2}"""])
+            await Orders.PublishAsync(value);
+
+        await StartAsync((_, _, _) => Task.CompletedTask);
+
+        await CommittedAsync();
+        Assert.Equal([2], _calls);
+        Assert.Equal(
+            [(1, true), (14, true), (null, true), (largest.Length, false)],
+            (await ReadAsync(Dead)).Select(one => (one.Data?.Length, one.Headers.ContainsKey("chorus-error"))));
+    }
+
+    [Theory]
+    [InlineData("TooLarge")]
+    [InlineData("no partition 9")]
+    [InlineData("does not hold")]
+    [InlineData("commits these effects")]
+    [InlineData("Timeout")]
+    [InlineData("the limit is")]
+    public async Task Work_that_was_refused_or_cut_short_is_not_committed(string cause)
+    {
+        await PublishAsync(1);
+
+        await StartAsync(
+            async (message, effects, token) =>
+            {
+                effects.Set("done", 1);
+                _ = cause switch
+                {
+                    "TooLarge" => effects.Publish("done", new byte[1_100_000]),
+                    "no partition 9" => effects.Publish("done", "", new() { Partition = 9 }),
+                    "does not hold" => effects.IfVersion("missing", new KeyVersion(1)),
+                    "commits these effects" => await _store.TryCommitAsync(effects),
+                    "Timeout" => await Record.ExceptionAsync(() => new TaskCompletionSource().Task.WaitAsync(token)),
+                    _ => (object?)_store.PublishAsync("not-awaited", new byte[1_100_000]),
+                };
+            },
+            cause == "Timeout" ? Quick with { Timeout = TimeSpan.FromMilliseconds(20) } : Quick);
+
+        await CommittedAsync();
+        Assert.Contains(cause, Assert.Single(await ReadAsync(Dead)).Headers["chorus-error"]);
+        Assert.Null(await _store.GetAsync<int?>("done"));
+    }
+
+    [Fact]
+    public async Task An_effect_is_refused_after_its_handler_has_returned()
+    {
+        await PublishAsync(1);
+        KeyValueTransaction? kept = null;
+        await StartAsync((_, effects, _) => Task.FromResult(kept = effects));
+        await CommittedAsync();
+
+        Assert.Throws<InvalidOperationException>(() => kept!.Set("late", 1));
+    }
+
+    [Fact]
+    public async Task Partitions_that_race_for_a_key_lose_no_message()
+    {
+        await PublishAsync(60, partitions: 4);
+
+        await StartAsync(
+            async (_, effects, token) =>
+            {
+                VersionedValue<int>? sum = await _store.GetVersionedAsync<int>("sum", token);
+                (sum is null ? effects.IfAbsent("sum") : effects.IfVersion("sum", sum.Version))
+                    .Set("sum", (sum?.Value ?? 0) + 1);
+            },
+            Quick with { Tries = 1 });
+
+        await CommittedAsync();
+        Assert.Equal(60, await _store.GetAsync<int?>("sum"));
+    }
+
+    [Fact]
+    public async Task A_blocked_handler_holds_up_only_its_partition_and_fails_the_health_check()
+    {
+        await PublishAsync(6, partitions: 2);
+        IHost host = await StartAsync(
+            (message, _, _) => Task.FromResult(message.Partition == 0 && _gate.Task.Wait(Waiting.Patience)),
+            Quick with { Tries = 100, Timeout = TimeSpan.FromMilliseconds(200) });
+
+        await UntilAsync(consumer => consumer.Offsets is [0, 3]);
+        await HealthAsync(host, HealthStatus.Unhealthy, "message 0 of partition 0 is past its timeout");
+
+        _gate.SetResult();
+        await CommittedAsync();
+        await HealthAsync(host, HealthStatus.Healthy, "");
+    }
+
+    [Fact]
+    public async Task Commits_without_effects_are_batched()
+    {
+        await PublishAsync(2_000);
+        ulong before = await _store.SetAsync("index", 0);
+
+        await StartAsync((_, _, _) => Task.CompletedTask);
+
+        await CommittedAsync();
+        Assert.Equal(Enumerable.Range(0, 2_000), _calls);
+        Assert.InRange(await _store.SetAsync("index", 0) - before, 1ul, 1_000ul);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task It_waits_for_cluster_and_topic_and_an_outage_uses_up_no_try(bool handlerReads)
+    {
+        _cluster.Kill("n0");
+        IHost host = await StartAsync(
+            async (message, effects, token) =>
+            {
+                await _gate.Task;
+                if (handlerReads)
+                    await _store.GetAsync<string>("price", token);
+                effects.Publish("done", message.Value);
+            },
+            Quick with { Tries = 1 });
+        await HealthAsync(host, HealthStatus.Unhealthy, "no leader");
+        _cluster.Restart("n0");
+        await HealthAsync(host, HealthStatus.Degraded, "does not exist yet");
+        await PublishAsync(1);
+        Waiting.Until(() => !_calls.IsEmpty, "a message is in hand");
+
+        _cluster.Kill("n0");
+        _gate.SetResult();
+        await HealthAsync(host, HealthStatus.Unhealthy, handlerReads ? "is being retried" : "may or may not");
+        _cluster.Restart("n0");
+
+        await CommittedAsync();
+        Assert.Single(await ReadAsync("done"));
+        Assert.Equal(handlerReads, _calls.Count > 1);
+        await HealthAsync(host, HealthStatus.Healthy, "");
+    }
+
+    [Fact]
+    public async Task A_member_without_a_lease_begins_no_further_message()
+    {
+        await PublishAsync(2);
+        string? leader = null;
+        IHost host = await StartAsync(
+            (_, _, _) => _gate.Task.IsCompleted ? Task.FromResult(leader = _cluster.Leader) : _gate.Task,
+            Quick with { Lease = TimeSpan.FromMilliseconds(100) });
+        Waiting.Until(() => !_calls.IsEmpty, "a message is in hand");
+        _cluster.Kill("n0");
+        await HealthAsync(host, HealthStatus.Unhealthy, "it has no lease");
+
+        _gate.SetResult();
+        await Assert.ThrowsAsync<ClientException>(async () => await Orders.DescribeAsync());
+        _cluster.Restart("n0");
+
+        await CommittedAsync();
+        Assert.Equal([0, 1], _calls);
+        Assert.Equal("n0", leader);
+    }
+
+    [Fact]
+    public async Task It_goes_on_when_its_topic_gets_another_id()
+    {
+        await PublishAsync(1);
+        await StartAsync((_, _, _) => Task.CompletedTask);
+        await CommittedAsync();
+
+        await Orders.DeleteAsync();
+        await new KeyValueStore(_cluster.Client).PublishAsync("orders", new Order(7));
+
+        await CommittedAsync();
+        Assert.Equal([0, 7], _calls);
+    }
+
+    [Fact]
+    public async Task A_new_member_waits_until_the_message_in_hand_is_finished()
+    {
+        await PublishAsync(4, partitions: 2);
+        HostedConsumerOptions options = Quick with { Lease = TimeSpan.FromMilliseconds(600) };
+        await StartAsync((_, effects, _) => _gate.Task, options);
+        Waiting.Until(() => _calls.Count == 2, "both partitions have a message in hand");
+        int taken = 0;
+
+        await StartAsync((_, _, _) => Task.FromResult(Interlocked.Increment(ref taken)), options);
+
+        // The new member's own renewals are the clock: it has looked at the other one far more than three times.
+        HashSet<long> renewals = [];
+        await Waiting.UntilAsync(
+            async () =>
+            {
+                if ((await Orders.Requests.FindAsync("orders", true, default))!.Consumers[0].Members is [_, var added])
+                    renewals.Add(added.ExpiresMicros);
+                return renewals.Count > 25;
+            },
+            "the new member has waited");
+        _gate.SetResult();
+        await CommittedAsync();
+        Assert.Equal([0, 1, 2, 3], _calls.Order());
+        Assert.Equal(1, taken);
+    }
+
+    [Theory]
+    [InlineData(true, 1)]
+    [InlineData(false, 0)]
+    public async Task A_stop_commits_the_message_in_hand_unless_its_time_runs_out(bool hasTime, long committed)
+    {
+        await PublishAsync(2);
+        IHost host = await StartAsync((_, _, token) => Record.ExceptionAsync(() => _gate.Task.WaitAsync(token)));
+        Waiting.Until(() => !_calls.IsEmpty, "a message is in hand");
+        using var time = new CancellationTokenSource();
+
+        Task stopping = host.StopAsync(time.Token);
+        (hasTime ? _gate.SetResult : (Action)time.Cancel)();
+
+        await stopping;
+        await UntilAsync(consumer => consumer.Members == 0);
+        Assert.Equal([committed], (await Orders.DescribeAsync())!.Consumers[0].Offsets);
+        Assert.Equal([0], _calls);
+    }
+
+    [Fact]
+    public async Task A_gap_ends_the_host_with_a_failure_unless_it_may_be_skipped()
+    {
+        await PublishAsync(2);
+        await Orders.ResetConsumerAsync("c", TopicPosition.At(0));
+        await Orders.TrimAsync(TopicPosition.End);
+
+        IHost host = await StartAsync((_, _, _) => Task.CompletedTask);
+
+        var failure = await Assert.ThrowsAsync<ChorusClientException>(() => host.WaitForShutdownAsync());
+        Assert.IsType<TopicGapException>(failure.InnerException);
+        Assert.Equal(1, Environment.ExitCode);
+        Environment.ExitCode = 0;
+        await StartAsync((_, _, _) => Task.CompletedTask, Quick with { OnGap = gap => _calls.Enqueue((int)gap.Until) });
+        await UntilAsync(consumer => consumer.Offsets is [2]);
+        Assert.Equal([2], _calls);
+    }
+
+    [Fact]
+    public async Task A_handler_that_cannot_be_made_keeps_the_host_from_starting()
+    {
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddChorusClient(_cluster.Client).AddChorusConsumer<Order, Handler>("orders", "c");
+        using IHost host = builder.Build();
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => host.StartAsync());
+    }
+
+    [Fact]
+    public async Task Each_trace_follows_its_message_to_the_handler_and_on_to_its_effects()
+    {
+        ConcurrentQueue<Activity> spans = [];
+        using var listener = new ActivityListener
+        {
+            ShouldListenTo = source => source.Name == KeyValueStore.ActivitySourceName,
+            // Other tests run at the same time, and their messages must get no headers.
+            Sample = (ref span) => span.Parent.TraceState == "t=1"
+                ? ActivitySamplingResult.AllDataAndRecorded
+                : ActivitySamplingResult.None,
+            ActivityStopped = spans.Enqueue,
+        };
+        ActivitySource.AddActivityListener(listener);
+        Activity[] requests = await Task.WhenAll(Enumerable.Range(0, 8).Select(async i =>
+        {
+            using Activity request = new Activity("request") { TraceStateString = "t=1" }.Start();
+            await Orders.PublishAsync(new Order(i));
+            return request;
+        }));
+
+        await StartAsync((message, effects, _) => Task.FromResult(effects.Publish("done", message.Value)));
+
+        Waiting.Until(() => spans.Count(span => span.Kind == ActivityKind.Consumer) == 8, "all are handled");
+        foreach ((Activity request, ReceivedMessage<Order> effect) in requests.Zip(await ReadAsync("done")))
+        {
+            Activity send = spans.Single(span => span.Parent == request && span.Kind == ActivityKind.Producer);
+            Activity process = spans.Single(span => span.ParentSpanId == send.SpanId && span.HasRemoteParent);
+            Assert.Equal(("send orders", "process orders"), (send.DisplayName, process.DisplayName));
+            Assert.Equal(send.SpanId, process.Links.Single().Context.SpanId);
+            Assert.Equal((request.TraceId, process.Id), (process.TraceId, effect.Headers["traceparent"]));
+        }
+    }
+
+    private static Task HealthAsync(IHost host, HealthStatus status, string text)
+    {
+        var check = new ConsumerHealthCheck(host.Services);
+        var context = new HealthCheckContext { Registration = new("consumers", check, null, null) };
+        return Waiting.UntilAsync(
+            async () => await check.CheckHealthAsync(context) is var health && health.Status == status
+                && health.Description!.Contains(text),
+            $"the consumer is {status}: {text}");
+    }
+
+    private async Task<IHost> StartAsync(Script script, HostedConsumerOptions? options = null)
+    {
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddSingleton(script).AddSingleton(_calls)
+            .AddChorusClient(_cluster.Client).AddChorusConsumer<Order, Handler>("orders", "c", options ?? Quick);
+        _hosts.Add(builder.Build());
+        await _hosts[^1].StartAsync();
+        return _hosts[^1];
+    }
+
+    private async Task PublishAsync(int count, int partitions = 1)
+    {
+        await Orders.CreateAsync(new TopicOptions { Partitions = partitions });
+        await Task.WhenAll(Enumerable.Range(0, count).Select(
+            i => Orders.PublishAsync(new Order(i), new() { Key = $"k{i}", Partition = i % partitions })));
+    }
+
+    private Task UntilAsync(Func<ConsumerDescription, bool> holds) => Waiting.UntilAsync(
+        async () => await Orders.DescribeAsync() is { Consumers: [var consumer] } && holds(consumer), "the consumer");
+
+    private Task CommittedAsync() => UntilAsync(consumer => consumer.Lag == 0);
+
+    private Task<List<ReceivedMessage<Order>>> ReadAsync(string topic) =>
+        _store.Topic(topic).ReadAsync<Order>(TopicPosition.At(0), new() { StopAtEnd = true }).ToListAsync().AsTask();
+
+    private sealed record Order(int Id);
+
+    private sealed class Handler(Script script, ConcurrentQueue<int> calls) : IMessageHandler<Order>
+    {
+        public Task HandleAsync(
+            ReceivedMessage<Order> message, KeyValueTransaction effects, CancellationToken cancellation)
+        {
+            calls.Enqueue(message.Value.Id);
+            return script(message, effects, cancellation);
+        }
+    }
+}
