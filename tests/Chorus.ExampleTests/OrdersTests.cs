@@ -2,6 +2,8 @@ using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Examples.Orders;
 using Chorus.Testing;
+using Chorus.Tests;
+using Microsoft.Extensions.Hosting;
 
 namespace Chorus.ExampleTests;
 
@@ -12,14 +14,18 @@ public sealed class OrdersTests
     {
         await using ChorusTestCluster cluster = await ChorusTestCluster.StartAsync(3, () => new KvStateMachine());
         var store = new KeyValueStore(cluster.Client);
-        var toEnd = new ConsumeOptions { StopAtEnd = true };
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddChorusClient(cluster.Client).AddChorusConsumer<Order, Billing>(Shop.Orders, "billing");
+        using IHost host = builder.Build();
         await new Shop(store).PlaceAsync("monday", 25).CountAsync();
-        await new Shop(store).BillAsync(toEnd, default);
+        await host.StartAsync();
         cluster.Kill(cluster.WaitForLeader());
 
         var restarted = new Shop(new KeyValueStore(cluster.Client));
         List<Order> placed = await restarted.PlaceAsync("monday", 40).ToListAsync();
-        await restarted.BillAsync(toEnd, default);
+        await Waiting.UntilAsync(
+            async () => await store.Topic(Shop.Orders).DescribeAsync() is { Consumers: [{ Lag: 0 }] }, "all is billed");
+        await host.StopAsync();
 
         List<Order> invoices = await store.Topic(Shop.Invoices)
             .ReadAsync<Order>(TopicPosition.At(0), new() { StopAtEnd = true }).Select(one => one.Value).ToListAsync();

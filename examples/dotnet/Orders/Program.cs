@@ -5,20 +5,27 @@
 //     dotnet run --project examples/dotnet/Orders -- 127.0.0.1:11000 totals
 using Chorus.Common.Client;
 using Chorus.Examples.Orders;
+using Microsoft.Extensions.Hosting;
 
-await using var store = new KeyValueStore(args.FirstOrDefault() ?? "127.0.0.1:11000");
-var shop = new Shop(store);
+string servers = args.FirstOrDefault() ?? "127.0.0.1:11000";
+if (args is [_, "bill"])
+{
+    HostApplicationBuilder builder = Host.CreateApplicationBuilder();
+    builder.Services.AddChorusClient(servers)
+        .AddChorusConsumer<Order, Billing>(Shop.Orders, "billing", new() { Lease = TimeSpan.FromSeconds(3) });
+    await builder.Build().RunAsync();
+    return 0;
+}
+
+await using var store = new KeyValueStore(servers);
 try
 {
     switch (args)
     {
         case [_, "place", var batch, var text] when int.TryParse(text, out int count):
-            await foreach (Order order in shop.PlaceAsync(batch, count))
+            await foreach (Order order in new Shop(store).PlaceAsync(batch, count))
                 Console.WriteLine($"placed {order.Batch} {order.Number}");
             return 0;
-        case [_, "bill"]:
-            while (true)
-                await BillAsync();
         case [_, "totals"]:
             await foreach ((string key, long cents) in store.ListAsync<long>(Shop.Totals))
                 Console.WriteLine($"{key} {cents}");
@@ -32,19 +39,4 @@ catch (ChorusClientException error)
 {
     Console.Error.WriteLine(error.Message);
     return 1;
-}
-
-// After an outage, even with an unknown outcome, billing continues at the stored offsets.
-async Task BillAsync()
-{
-    try
-    {
-        await shop.BillAsync(new ConsumeOptions { Lease = TimeSpan.FromSeconds(3) }, CancellationToken.None);
-    }
-    catch (ChorusClientException error) when (error
-        is ClientException or WriteOutcomeUnknownException or TopicException { Error: TopicError.Unavailable })
-    {
-        Console.Error.WriteLine(error.Message);
-        await Task.Delay(TimeSpan.FromSeconds(1));
-    }
 }

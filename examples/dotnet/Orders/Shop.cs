@@ -5,7 +5,7 @@ namespace Chorus.Examples.Orders;
 public sealed record Order(string Batch, int Number, string Customer, long Cents);
 
 /// <summary>Orders become invoices and add to their customers' totals, each exactly once, whatever is killed.</summary>
-public sealed class Shop(KeyValueStore store)
+public sealed class Shop(ITopics topics)
 {
     // The tag keeps topics and keys in one slot, so the transaction also works in a sharded store.
     public const string Orders = "{shop}/orders";
@@ -19,7 +19,7 @@ public sealed class Shop(KeyValueStore store)
     /// <returns>The orders as they are acknowledged.</returns>
     public async IAsyncEnumerable<Order> PlaceAsync(string batch, int count)
     {
-        TopicClient orders = store.Topic(Orders);
+        TopicClient orders = topics.Topic(Orders);
         await orders.CreateAsync(new TopicOptions { Partitions = 4 });
         foreach (Order[] chunk in Enumerable.Range(1, count).Select(number => OrderOf(batch, number)).Chunk(100))
         {
@@ -29,29 +29,20 @@ public sealed class Shop(KeyValueStore store)
                 yield return order;
         }
     }
+}
 
-    /// <summary>Bills orders. Any number of processes may do this at once; they share the partitions.</summary>
-    public async Task BillAsync(ConsumeOptions options, CancellationToken stop)
+/// <summary>Any number of processes may bill at once; they share the partitions.</summary>
+public sealed class Billing(IKeyValueStore store) : IMessageHandler<Order>
+{
+    // The offset, the total and the invoice are one record of the log: all three are written, or none.
+    // If the total has changed since it was read, the handler is called again.
+    public async Task HandleAsync(
+        ReceivedMessage<Order> message, KeyValueTransaction effects, CancellationToken cancellation)
     {
-        TopicClient orders = store.Topic(Orders);
-        await foreach (ConsumedMessage<Order> message in orders.ConsumeAsync<Order>("billing", options, stop))
-        {
-            // The offset, the total and the invoice are one record of the log: all three are written, or none.
-            // The condition fails if the total has changed since it was read.
-            CommitOutcome outcome;
-            do
-                outcome = await message.CommitAsync(await EffectsAsync(message.Value, stop), stop);
-            while (outcome == CommitOutcome.ConditionFailed);
-        }
-    }
-
-    private async Task<KeyValueTransaction> EffectsAsync(Order order, CancellationToken stop)
-    {
-        string key = Totals + order.Customer;
-        VersionedValue<long>? total = await store.GetVersionedAsync<long>(key, stop);
-        var effects = new KeyValueTransaction();
-        return (total is null ? effects.IfAbsent(key) : effects.IfVersion(key, total.Version))
-            .Set(key, (total?.Value ?? 0) + order.Cents)
-            .Publish(Invoices, order);
+        string key = Shop.Totals + message.Value.Customer;
+        VersionedValue<long>? total = await store.GetVersionedAsync<long>(key, cancellation);
+        (total is null ? effects.IfAbsent(key) : effects.IfVersion(key, total.Version))
+            .Set(key, (total?.Value ?? 0) + message.Value.Cents)
+            .Publish(Shop.Invoices, message.Value);
     }
 }
