@@ -7,7 +7,8 @@ namespace Chorus.SystemTest;
 
 /// <summary>
 /// One part's trouble must stay in that part. In a store of two groups with one replica each, slow readers follow a
-/// topic while the other group is down and callers keep asking for it. <see cref="LockScenario"/> follows.
+/// topic while the other group is down and callers keep asking for it. <see cref="LockScenario"/> and
+/// <see cref="ConsumerScenario"/> follow.
 /// </summary>
 internal sealed class IsolationScenario(Run run, Programs programs)
 {
@@ -49,6 +50,7 @@ internal sealed class IsolationScenario(Run run, Programs programs)
             await GroupDownAsync(home, other, live, dead);
             run.Say("lock holders fail");
             await new LockScenario(run, programs, home, other).PlayAsync();
+            await new ConsumerScenario(run, programs, home, other).PlayAsync();
         }
     }
 

@@ -2,6 +2,9 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using Chorus.SystemTest;
 
+if (args is ["consume", var servers, var topic])
+    return await JobHandler.RunAsync(servers, topic);
+
 // scripts/system-test checks the arguments: ROOT FOLDER SEED SECONDS FAULTS PYTHON KIND [SETTING=VALUE...].
 var run = new Run(
     root: args[0], folder: args[1], seed: (int)long.Parse(args[2], CultureInfo.InvariantCulture),

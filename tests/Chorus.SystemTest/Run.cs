@@ -78,6 +78,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Paces a load, or lets a fault last. No check depends on its length.</summary>
     public Task PauseAsync(int milliseconds) => Task.Delay(milliseconds, Stop);
 
+    /// <summary>The load of a slow handler, in its own process. No check depends on its length.</summary>
+    public static Task WorkAsync(int milliseconds) => Task.Delay(milliseconds);
+
     public Task UntilAsync(string what, Func<bool> holds) => UntilAsync(what, () => Task.FromResult(holds()));
 
     public Task UntilAsync(string what, Func<Task<bool>> holds) =>
