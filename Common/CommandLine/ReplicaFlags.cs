@@ -59,6 +59,8 @@ public sealed class ReplicaFlags
     private readonly FlagOption<int> _priority = Flag.Integer(
         "priority", "0-100", "of two equally up-to-date replicas, the one with the higher priority becomes leader", 50,
         0, ReplicaHostOptions.PriorityMax);
+    private readonly FlagOption<bool> _nonVoter = Flag.Switch(
+        "nonvoter", "join as a replica that serves reads and gets no vote, also when it is replaced");
     private readonly FlagOption<int> _election = Flag.Milliseconds(
         "election", "election timeout: a follower campaigns after one to two times this long without a leader; "
             + "must be the same on every replica", 300, ElectionMsMin, 60_000);
@@ -94,8 +96,8 @@ public sealed class ReplicaFlags
         Option[] options =
         [
             _id, _port, _raft, _hjoin, _join, _hrecov, _feed, _peers, _data, _inMemory, _restored, _logFolder,
-            _logBatch, .. own, _reads, _snapshot, _keep, _keepSeconds, _priority, _election, _heartbeat, _batchWait,
-            _advertise, _insecure, _http, _chaos, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet,
+            _logBatch, .. own, _reads, _snapshot, _keep, _keepSeconds, _priority, _nonVoter, _election, _heartbeat,
+            _batchWait, _advertise, _insecure, _http, _chaos, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet,
             .. _tls.Options, _auth,
         ];
         var root = new RootCommand(description);
@@ -159,6 +161,7 @@ public sealed class ReplicaFlags
             Insecure = parsed.GetValue(_insecure),
             Chaos = parsed.GetValue(_chaos),
             Priority = parsed.GetValue(_priority),
+            NonVoter = parsed.GetValue(_nonVoter),
             BatchWaitMicros = parsed.GetValue(_batchWait) * 1_000L,
             Reads = ReadModes.ParseForServer(parsed.GetValue(_reads)),
             AppliesOnThread = logFolder is not null,

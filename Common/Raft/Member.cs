@@ -32,6 +32,12 @@ public sealed record Member(
 {
     /// <summary>Priority of a member that asked for none.</summary>
     public const byte PriorityDefault = 50;
+
+    /// <summary>
+    /// Whether it stays a learner even when it is replaced. That has no flag of its own, because older versions would
+    /// drop one, but keep these two.
+    /// </summary>
+    internal bool IsNonVoter => IsHeld && Priority == 0;
 }
 
 /// <summary>How a member takes part.</summary>

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 
@@ -80,7 +81,16 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
     public JoinReply? Confirm(Endpoint target, JoinRequest request)
     {
         JoinReply? reply = Ask(target, request.ToByteArray(), ConfirmTimeoutMs, out string trouble);
+        bool isNonVoter = request.ProtocolVersion == JoinRequestHandler.NonVoterVersion;
+        if (isNonVoter && reply is { Code: Code.BadRequest })
+        {
+            // The leader may be of 0.3.0. It can note new addresses, but must not admit the node as a future voter.
+            const uint Version = JoinRequestHandler.ProtocolVersion;
+            return Confirm(target, new JoinRequest(request) { ProtocolVersion = Version, Moved = true });
+        }
         ThrowIfRefused(target, reply);
+        if (isNonVoter && reply?.Members.Any(member => member.Id == request.Member.Id && !member.Held) == true)
+            logger.NonVoterVotes(request.Member.Id);
         if (reply is { Code: Code.Ok })
             return reply;
         logger.JoinUnconfirmed(

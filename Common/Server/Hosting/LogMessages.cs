@@ -68,6 +68,10 @@ internal static partial class LogMessages
         "starting from local data; {Target} did not confirm the membership: {Why}")]
     public static partial void JoinUnconfirmed(this ILogger logger, string target, string why);
 
+    [LoggerMessage(119, LogLevel.Warning,
+        "-nonvoter applies when a node joins, and {Id} has joined with a vote. Client members demote takes it away")]
+    public static partial void NonVoterVotes(this ILogger logger, string id);
+
     [LoggerMessage(114, LogLevel.Warning,
         "{Folder} is not locked, because its file system does not lock files and CHORUS_UNLOCKED=1 is set: a second "
             + "process on it would destroy what this one acknowledges")]

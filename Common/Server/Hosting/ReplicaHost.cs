@@ -30,7 +30,6 @@ namespace Chorus.Common.Hosting;
 public sealed class ReplicaHost(
     ReplicaHostOptions options, Func<StateSetting, HostedState> open, ILoggerFactory loggers)
 {
-    private const uint JoinProtocolVersion = 1;
     private const int DrainTimeoutMs = 2_000;
     private const long HandOverMicrosMax = 2_000_000;
     private const long LastSnapshotMicrosMax = 1_000_000;
@@ -520,6 +519,8 @@ public sealed class ReplicaHost(
             _logger.Joined(joined, target.ToString());
             return joined;
         }
+        if (options.NonVoter)
+            throw ChorusException.Usage("-nonvoter: a non-voter cannot start a cluster", "Use -join, without -peer");
         if (options.Peers.Any(peer => peer.Id.Value != options.Id))
             WaitsFor?.Invoke("the other nodes of -peer");
         FoundingResult? result = new ClusterDiscovery(options, context, sockets, _clock, _logger).Enter(
@@ -553,7 +554,7 @@ public sealed class ReplicaHost(
 
     private JoinRequest RequestFor(ulong incarnation, Guid clusterId) => new()
     {
-        ProtocolVersion = JoinProtocolVersion,
+        ProtocolVersion = options.NonVoter ? JoinRequestHandler.NonVoterVersion : JoinRequestHandler.ProtocolVersion,
         Member = MemberMessage.Of(Self(incarnation)),
         ClusterId = clusterId == Guid.Empty ? ByteString.Empty : ByteString.CopyFrom(clusterId.ToByteArray()),
         StateBase = options.StateBase,
@@ -564,8 +565,8 @@ public sealed class ReplicaHost(
 
     private Member Self(ulong incarnation) => new(
         new NodeId(options.Id), incarnation, MemberKind.Learner, options.AdvertisedPeerEndpoint.ToString(),
-        options.AdvertisedClientEndpoint.ToString(), (byte)options.Priority,
-        options.DistinctTransferAddress, options.DistinctFeedAddress);
+        options.AdvertisedClientEndpoint.ToString(), (byte)(options.NonVoter ? 0 : options.Priority),
+        options.DistinctTransferAddress, options.DistinctFeedAddress, options.NonVoter);
 
     private void CheckBegin(RecordLog log, LogIndex restored)
     {

@@ -107,6 +107,12 @@ public sealed record ReplicaHostOptions
     public int Priority { get; init; } = Member.PriorityDefault;
 
     /// <summary>
+    /// Whether it joins as a learner that gets no vote unless it is promoted by name, also after a replacement. Its
+    /// priority is then 0. A member that votes keeps its vote. Default false.
+    /// </summary>
+    public bool NonVoter { get; init; }
+
+    /// <summary>
     /// What the state machine holds before the first entry, in words such as <c>preload 1000,128</c>; empty:
     /// nothing. Must be the same on every member, so a node with another base is not let in.
     /// </summary>

@@ -36,6 +36,9 @@ internal sealed class Invariants(LeasePromises leases)
     /// <summary>The members by the newest leader, dead or alive. A paused one may know older ones.</summary>
     public Configuration Members => _newest.Members;
 
+    /// <summary>The members whose promotion the operator has ever asked for.</summary>
+    public HashSet<string> Promoted { get; } = [];
+
     /// <summary>Elections that somebody won.</summary>
     public int Elections => _leaders.Count;
 
@@ -156,6 +159,16 @@ internal sealed class Invariants(LeasePromises leases)
         return true;
     }
 
+    private void CheckNonVoters(NodeWatch leader)
+    {
+        foreach (Chorus.Raft.Member member in leader.Node.Configuration.Members)
+        {
+            if (!member.IsNonVoter && leader.Configuration.Find(member.Id) is { IsNonVoter: true }
+                && !Promoted.Contains(member.Id.Value))
+                throw new Violation("a non-voter stays one", $"{leader.Id} has made {member.Id} a {member.Kind}");
+        }
+    }
+
     private void NoteSituations(NodeWatch watch, bool leads)
     {
         RaftNode node = watch.Node;
@@ -191,6 +204,8 @@ internal sealed class Invariants(LeasePromises leases)
             RequireComplete(watch, Committed.LastBefore(term));
             RequireNoLease(watch);
         }
+        if (!isNew && !ReferenceEquals(watch.Configuration, watch.Node.Configuration))
+            CheckNonVoters(watch);
         if (term >= _newest.Term)
             _newest = (term, watch.Node.Configuration);
         CheckTime(watch, isNew);

@@ -23,11 +23,12 @@ internal sealed class AdminClient(Cluster cluster, SeededRandom random, int firs
     /// <param name="node">The machine.</param>
     /// <param name="kind">What it wants to be.</param>
     /// <param name="done">Gets the answer.</param>
-    public void Join(Machine node, Kind kind, Action<JoinReply> done)
+    /// <param name="isNonVoter">Whether it asks to stay a learner.</param>
+    public void Join(Machine node, Kind kind, Action<JoinReply> done, bool isNonVoter = false)
     {
         JoinRequest request = new()
         {
-            ProtocolVersion = 1,
+            ProtocolVersion = isNonVoter ? 2u : 1u,
             Member = new Member
             {
                 Id = node.Name,
@@ -35,7 +36,7 @@ internal sealed class AdminClient(Cluster cluster, SeededRandom random, int firs
                 Kind = kind,
                 PeerAddress = node.PeerAddress,
                 ClientAddress = node.ClientAddress,
-                Priority = 50,
+                Priority = isNonVoter ? 0u : 50u,
                 TransferAddress = node.TransferAddress,
                 FeedAddress = node.FeedAddress,
             },

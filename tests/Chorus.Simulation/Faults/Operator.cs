@@ -63,6 +63,8 @@ internal sealed class Operator
     /// <summary>Lets the first node's cluster grow to its size.</summary>
     public void AddAll(IReadOnlyList<SimulatedNode> nodes)
     {
+        if (_context.Plan.HasNonVoters)
+            KeepReplacingLast();
         if (nodes.Count == 0)
             return;
         IsIdle = false;
@@ -169,6 +171,15 @@ internal sealed class Operator
             LoseFounder();
     });
 
+    // The last node loses its data again and again: it becomes a non-voter, and must stay one.
+    private void KeepReplacingLast() => _context.Events.After(_random.Exponential(500_000), () =>
+    {
+        if (_cluster.Nodes.Count < 4 || _context.Events.Now > _context.Plan.DurationMicros)
+            return;
+        TryReplace(_cluster.Nodes[^1]);
+        KeepReplacingLast();
+    });
+
     /// <summary>Whether the cluster can do without a node's data.</summary>
     public bool MayLose(SimulatedNode node) =>
         IsIdle && _cluster.Leader is { } leader && leader != node && MayReplace(leader, node);
@@ -210,13 +221,17 @@ internal sealed class Operator
         if (node.Process is null && node.IsRetired)
             node.Wipe();
         _context.Trace.Add(node.Name, "is to join");
+        // The replacement of a non-voter must stay one without asking.
+        Configuration members = _context.Invariants.Members;
+        bool isNonVoter = _context.Plan.HasNonVoters && members.Voters.Count >= 3
+            && members.Find(new NodeId(node.Name)) is not { IsNonVoter: true };
         _admin.Join(node, Kind.Learner, _ =>
         {
             node.Bootstrap = node.Process is null ? null : node.Bootstrap;
             node.IsRetired = false;
             node.Start();
             then();
-        });
+        }, isNonVoter);
     }
 
     private void Remove(SimulatedNode node, System.Action then)
@@ -232,7 +247,7 @@ internal sealed class Operator
         List<SimulatedNode> leaving = [];
         foreach (SimulatedNode node in _cluster.Nodes.Where(_ => _random.Chance(0.6)))
         {
-            if (members.Find(new NodeId(node.Name)) is not { } member)
+            if (members.Find(new NodeId(node.Name)) is not { IsNonVoter: false } member)
                 continue;
             bool leaves = _random.Chance(0.15) && !node.IsLeader && members.Voters.Count > 2;
             changes.Add(Of(leaves ? Action.Remove
@@ -258,7 +273,12 @@ internal sealed class Operator
         });
     }
 
-    private static MemberChange Of(Action action, SimulatedNode node) => new() { Action = action, Id = node.Name };
+    private MemberChange Of(Action action, SimulatedNode node)
+    {
+        if (action == Action.Promote)
+            _context.Invariants.Promoted.Add(node.Name);
+        return new() { Action = action, Id = node.Name };
+    }
 
     // It learns of its removal from nobody, and bothers the others for a while.
     private void Retire(SimulatedNode node) => _context.Events.After(_random.Exponential(500_000), () =>

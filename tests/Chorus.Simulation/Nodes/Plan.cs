@@ -40,6 +40,9 @@ internal sealed class Plan
     /// <summary>In most seeds this far into their million, replicas take restart snapshots.</summary>
     public const ulong LastSeedWithoutRestartSnapshots = 60_000;
 
+    /// <summary>Above it, nodes that join a cluster of three or more voters are non-voters.</summary>
+    public const ulong LastSeedWithoutNonVoters = 70_000;
+
     /// <summary>Seeds after this one are runs of a sharded store: see <see cref="Shards.ShardedRun"/>.</summary>
     public const ulong LastUnshardedSeed = 1_000_000;
 
@@ -116,6 +119,7 @@ internal sealed class Plan
             BatchWaitMicros = random.Pick([0, 500, TickMicros, TickMicros]);
         if (seed > LastSeedWithoutFillSteps)
             Log = Log with { FillStepBytes = 4 << 10 };
+        HasNonVoters = seed is > LastSeedWithoutNonVoters and <= LastUnshardedSeed;
         ManagesResources = seed > LastSeedWithoutQuota;
         if (ManagesResources && State.KnowsEdits)
             MemoryQuotaBytes = random.Pick([0L, 1_000, 2_000]);
@@ -252,6 +256,9 @@ internal sealed class Plan
 
     /// <summary>Whether <see cref="Faults.LateVoter"/> strikes.</summary>
     public bool HasLateVoter { get; }
+
+    /// <summary>See <see cref="LastSeedWithoutNonVoters"/>.</summary>
+    public bool HasNonVoters { get; }
 
     /// <summary>Observers that the first configuration names and nobody has started: they must not matter.</summary>
     public int SilentObservers { get; }

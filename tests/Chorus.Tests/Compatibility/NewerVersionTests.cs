@@ -138,10 +138,10 @@ public sealed class NewerVersionTests : IDisposable
         using var context = new ZmqContext();
         var request = JoinRequest.Parser.ParseFrom(
             MessageSamples.All.Single(sample => sample.Name == "join/request").Frames[0]);
-        request.ProtocolVersion = 2;
+        request.ProtocolVersion = 3;
         JoinReply reply = Join(context, replica, request);
         Assert.Equal(Code.BadRequest, reply.Code);
-        Assert.Contains("version 2", reply.Message, StringComparison.Ordinal);
+        Assert.Contains("version 3", reply.Message, StringComparison.Ordinal);
         Assert.Contains("version 1", reply.Message, StringComparison.Ordinal);
         Assert.Contains("Install", reply.Cure, StringComparison.Ordinal);
     }

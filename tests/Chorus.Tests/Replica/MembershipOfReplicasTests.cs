@@ -102,6 +102,31 @@ public sealed class MembershipOfReplicasTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_non_voter_stays_one_over_a_restart_and_a_replacement_until_it_is_promoted()
+    {
+        RunningReplica StartReader(string folder, bool asks) => _replicas["d"] = new(
+            "d", Path.Combine(_folder.Path, folder), _replicas["b"], change: given => given with { NonVoter = asks });
+
+        foreach ((string folder, bool asks) in new[] { ("d", true), ("d", false), ("new", false) })
+        {
+            if (folder == "new")
+            {
+                await UntilAsync(() => !Member("d").RecentlyActive, "the lost one to be silent");
+                Assert.Equal(Code.Ok, (await ChangeAsync("a", Of(Action.Replace, "d"))).Code);
+            }
+            RunningReplica reader = StartReader(folder, asks);
+            await reader.UntilAsync(status => status.AppliedIndex >= Leader().LastIndex, "it has caught up");
+            Assert.True(Member("d").Member is { Held: true, Priority: 0 } && Voters().Length == 3, $"{Member("d")}");
+            _replicas.Remove("d");
+            reader.Dispose();
+        }
+
+        StartReader("new", asks: true);
+        await Waiting.UntilAsync(async () => (await ChangeAsync("a", Of(Action.Promote, "d"))).IsOk, "the promotion");
+        await UntilAsync(() => Voters().Length == 4, "it votes");
+    }
+
+    [Fact]
     public async Task What_would_leave_no_quorum_is_refused_with_the_names_of_those_that_are_missing()
     {
         string[] others = [.. _replicas.Keys.Where(id => id != Leader().Id)];

@@ -110,7 +110,8 @@ internal sealed class StatusReport(
                 continue;
             status.MatchIndex = peer.Match.Value;
             status.RecentlyActive = peer.RecentlyActive;
-            status.WaitsFor = (member.IsHeld ? null : replica.Survey.Learners?.WaitOf(member)) ?? Text(peer);
+            status.WaitsFor = member.IsNonVoter ? ""
+                : (member.IsHeld ? null : replica.Survey.Learners?.WaitOf(member)) ?? Text(peer);
             status.RoundTrip = trips.Of(peer.Id)?.Describe();
         }
         if (member.Kind == MemberKind.Observer && replica.Ports.Reports?.Find(member) is { } report)

@@ -15,6 +15,10 @@ internal sealed class JoinRequestHandler(
     /// <summary>Version of the join protocol.</summary>
     public const uint ProtocolVersion = 1;
 
+    /// <summary>The version in which a non-voter joins. Leaders before 0.4.0, which would promote it, refuse it.
+    /// </summary>
+    public const uint NonVoterVersion = 2;
+
     private const int FramesPerRound = 16;
 
     /// <summary>Takes what has arrived on the join socket.</summary>
@@ -131,7 +135,7 @@ internal sealed class JoinRequestHandler(
             new NodeId(request.Member.Id), request.Member.Incarnation,
             IsObserver(request.Member) ? MemberKind.Observer : MemberKind.Learner, request.Member.PeerAddress,
             request.Member.ClientAddress, (byte)request.Member.Priority, request.Member.TransferAddress,
-            request.Member.FeedAddress);
+            request.Member.FeedAddress, request.ProtocolVersion == NonVoterVersion && !IsObserver(request.Member));
         if (request.Moved)
             membership.Move(wanted, Tell);
         else
@@ -143,7 +147,7 @@ internal sealed class JoinRequestHandler(
 
     private OperatorAnswer? Objection(JoinRequest request)
     {
-        if (request.ProtocolVersion != ProtocolVersion)
+        if (request.ProtocolVersion is not (ProtocolVersion or NonVoterVersion))
         {
             return new(Code.BadRequest,
                 $"the node uses version {request.ProtocolVersion} of the join protocol, this cluster version "

@@ -114,7 +114,7 @@ internal sealed class MemberChanges(ReplicaOptions options, RaftNode node)
             return new(Code.Refused, $"{known.Id} is still running with its registered data directory",
                 $"Stop it first if it is to be replaced; to remove its vote, use Client members demote {known.Id}");
         }
-        return Put(known with { Incarnation = 0, Kind = MemberKind.Learner, IsHeld = false }, ref next);
+        return Put(known with { Incarnation = 0, Kind = MemberKind.Learner, IsHeld = known.IsNonVoter }, ref next);
     }
 
     // One that lags becomes a voter by itself as soon as it has caught up.

@@ -79,7 +79,7 @@ internal sealed class MembershipChangeHandler(
                 "Remove one first (Client members remove ID)"));
             return;
         }
-        Member next = known is null ? wanted : wanted with { Kind = KindOf(known, wanted), IsHeld = known.IsHeld };
+        Member next = known is null ? wanted : Rejoined(known, wanted);
         if (next == known)
         {
             WhenCommitted(new OperatorAnswer(Code.Ok), done);
@@ -230,8 +230,13 @@ internal sealed class MembershipChangeHandler(
                     || node.Peers.Any(peer => peer.Id == member.Id && !peer.RecentlyActive));
 
     // Nobody knows what a data directory that takes a seat for the first time has forgotten: it begins as a learner.
-    private static MemberKind KindOf(Member known, Member wanted) =>
-        known.Incarnation == 0 ? wanted.Kind : known.Kind;
+    // Only then can it ask to stay one.
+    private static Member Rejoined(Member known, Member wanted) => wanted with
+    {
+        Kind = known.Incarnation == 0 ? wanted.Kind : known.Kind,
+        IsHeld = known.IsHeld || (known.Incarnation == 0 && wanted.IsHeld),
+        Priority = known.IsNonVoter ? known.Priority : wanted.Priority,
+    };
 
     private OperatorAnswer Done() => new(Code.Ok, Payload: node.Configuration.Target.ToString());
 
