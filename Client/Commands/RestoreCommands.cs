@@ -31,8 +31,9 @@ internal sealed class RestoreCommands(CommandContext context)
         "feed", "its feed address (default: the port of -raft + 4000)");
     private readonly FlagOption<bool> _dryRun = Flag.Switch(
         "dry-run", "read and verify everything and show the result, but write nothing");
-    private readonly FlagOption<LogIndex?> _to = Flag.Value<LogIndex?>(
-        "to", "INDEX", "last log index to restore (default: all)", text => ParseIndex(text), null, null);
+    private readonly FlagOption<LogPoint?> _to = Flag.Value<LogPoint?>(
+        "to", "INDEX|TIME", "last log index to restore, or the state just before a time such as 2030-01-31T12:00:00Z, "
+            + "or 10m for ten minutes ago (default: all)", text => LogPoint.Parse("-to", text), null, null);
     private readonly FlagOption<string?> _group = Flag.Text(
         "group", "NAME", "the group to restore from the backup of a sharded store").WithoutVariable();
     private readonly FlagOption<bool> _allowMissing = Flag.Switch(
@@ -62,15 +63,28 @@ internal sealed class RestoreCommands(CommandContext context)
             .WithExamples(
                 new("Client restore /backup/kv -data data/node0 -id node0 -dry-run", "verify it first"),
                 new("Client restore /backup/kv -data data/node0 -id node0", "create the data directory"),
-                new("Client restore /backup/kv -data data/node0 -id node0 -to 4711", "as it was at index 4711"))
+                new("Client restore /backup/kv -data data/node0 -id node0 -to 4711", "as it was at index 4711"),
+                new("Client restore data/log0 -data data/past -id past -to 10m", "as it was ten minutes ago"))
             .Does((parsed, stop) =>
             {
                 (string folder, LogIndex? end) = ChooseGroup(FolderOf(parsed, source), parsed.GetValue(_group));
                 string data = DataOf(parsed);
                 RefuseReplica(folder);
-                return Task.FromResult(
-                    Run(parsed, folder, data, parsed.GetValue(_to) ?? end, isForced: false, stop));
+                LogIndex? to = parsed.GetValue(_to) is { } point ? point.Index ?? IndexAt(point, folder, end) : end;
+                return Task.FromResult(Run(parsed, folder, data, to, isForced: false, stop));
             });
+    }
+
+    // Unlike an index, a time may lie after the end, because the cluster was idle.
+    private LogIndex? IndexAt(LogPoint time, string source, LogIndex? end)
+    {
+        LogFolder folder = LogFolder.Open(source);
+        LogIndex last = time.LastBeforeTime(folder);
+        if (last < (end ?? folder.Commit))
+            return last;
+        context.Terminal.Error.WriteLine(
+            $"warning: {folder.Location} ends before {time.Text}, so all of it is restored. It may lack later writes");
+        return end;
     }
 
     private Command ForceRecovery()
@@ -216,11 +230,6 @@ internal sealed class RestoreCommands(CommandContext context)
     private static string ParseName(string text) => NodeId.IsValidForNew(text)
         ? text
         : throw ChorusException.Usage($"-id: '{text}' is not a valid node name", ReplicaHostOptions.NameRule);
-
-    private static LogIndex ParseIndex(string text) =>
-        ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong index) && index > 0
-            ? new LogIndex(index)
-            : throw ChorusException.Usage($"-to: '{text}' is not an index", "Use an integer of 1 or more");
 
     private static string Given(string name, string value) => value.Length > 0 ? $" {name} {value}" : "";
 

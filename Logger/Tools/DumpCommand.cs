@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text;
+using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -11,8 +12,11 @@ namespace Chorus.Logger.Tools;
 internal sealed class DumpCommand(ToolContext context)
 {
     private readonly Argument<string> _folder = ToolFlags.Folder("DIR");
-    private readonly FlagOption<LogIndex?> _from = ToolFlags.Index("from", "first index (default: the first kept)");
-    private readonly FlagOption<LogIndex?> _to = ToolFlags.Index("to", "last index (default: the last)");
+    private readonly FlagOption<LogPoint?> _from = ToolFlags.Point(
+        "from", "first index, or a time such as 2030-01-31T12:00:00Z, or 10m for ten minutes ago (default: the first "
+            + "kept)");
+    private readonly FlagOption<LogPoint?> _to =
+        ToolFlags.Point("to", "last index, or the time before which it stops (default: the last)");
     private readonly FlagOption<RecordKind?> _kind = Flag.Value<RecordKind?>(
         "kind", "KIND", "only command, configuration, session or noop", ToolFlags.ParseKind, null, null);
     private readonly FlagOption<string?> _key = Flag.Text(
@@ -31,26 +35,41 @@ internal sealed class DumpCommand(ToolContext context)
         command.SetAction(Run);
         return command.WithExamples(
             new("Logger dump data/log0 -from 1000 -to 1010", "eleven records"),
+            new("Logger dump data/log0 -from 10m", "the last ten minutes"),
             new("Logger dump data/log0 -key user/ -o ndjson", "every command on keys that begin with user/"),
             new("Logger dump data/node0 -kind configuration", "how the membership of the cluster changed"));
     }
 
     private int Run(ParseResult parsed, CancellationToken stop)
     {
-        var filter = new RecordFilter(parsed.GetValue(_kind), parsed.GetValue(_key));
+        (LogPoint? start, LogPoint? end) = (parsed.GetValue(_from), parsed.GetValue(_to));
+        var filter = new RecordFilter(parsed.GetValue(_kind), parsed.GetValue(_key))
+        {
+            FromMicros = start is { Index: null } ? start.TimeMicros : long.MinValue,
+            UntilMicros = end is { Index: null } ? end.TimeMicros : long.MaxValue,
+        };
+        if (filter.FromMicros > filter.UntilMicros)
+            throw ChorusException.Usage($"-from {start!.Text} is after -to {end!.Text}", "Swap them");
         ToolFormat format = parsed.GetValue(ToolFlags.StreamFormat);
         bool asTable = format == ToolFormat.Table || (format == ToolFormat.Any && context.IsTerminal);
-        LogIndex to = parsed.GetValue(_to) ?? new LogIndex(ulong.MaxValue - 1);
+        LogIndex to = end?.Index ?? new LogIndex(ulong.MaxValue - 1);
         if (AppliedLogReader.FindOne(parsed.GetValue(_folder)!) is { } file)
         {
-            new AppliedLogTool(context, file, stop).Dump(
-                parsed.GetValue(_from) ?? new LogIndex(1), to, filter, asTable);
+            new AppliedLogTool(context, file, stop).Dump(start?.Index ?? new LogIndex(1), to, filter, asTable);
             return ExitCodes.Ok;
         }
         LogFolder folder = LogFolder.Open(parsed.GetValue(_folder)!);
         LogExtent extent = folder.Extent;
-        LogIndex from = parsed.GetValue(_from) ?? extent.First;
+        LogIndex from = start?.Index ?? start?.FirstAtTime(folder) ?? extent.First;
+        if (start is { Index: null } && from == extent.First && from.Value > 1)
+        {
+            throw ChorusException.Failed(
+                "not_kept", $"{folder.Location} begins with record {from}, which is not before {start.Text}",
+                $"Use -from {from}, or another folder");
+        }
         CheckRange(folder, from, to);
+        if (end is { Index: null } && end.FirstAtTime(folder) is var after && after <= extent.Limit.Index)
+            to = new LogIndex(Math.Max(after.Value, from.Value) - 1);
         LogIndex last = LogIndex.Min(to, extent.Limit.Index);
         using var reader = new LogReader(folder.Storage);
         RecordTable? table = asTable ? new RecordTable(extent.Limit.Index, folder.Commit, context.Width) : null;
@@ -93,8 +112,14 @@ internal sealed class RecordFilter(RecordKind? kind, string? keyPrefix)
 {
     private readonly byte[]? _prefix = keyPrefix is null ? null : Encoding.UTF8.GetBytes(keyPrefix);
 
+    public long FromMicros { get; init; } = long.MinValue;
+
+    public long UntilMicros { get; init; } = long.MaxValue;
+
     public bool Accepts(in RecordHeader header, ReadOnlySpan<byte> content)
     {
+        if (header.TimeMicros < FromMicros || header.TimeMicros >= UntilMicros)
+            return false;
         if (kind is { } wanted && ToolFlags.NameOf(header.Kind) != ToolFlags.NameOf(wanted))
             return false;
         return _prefix is null

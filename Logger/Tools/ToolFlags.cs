@@ -1,8 +1,7 @@
 using System.CommandLine;
-using System.Globalization;
+using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
-using Chorus.Raft;
 
 namespace Chorus.Logger.Tools;
 
@@ -24,17 +23,9 @@ internal static class ToolFlags
             + "read-only, so its process may be running",
     };
 
-    /// <summary>A flag with an index; null where it is not given.</summary>
-    public static FlagOption<LogIndex?> Index(string name, string help) => Flag.Value<LogIndex?>(
-        name,
-        "INDEX",
-        help,
-        text => ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong index)
-            && index is > 0 and < ulong.MaxValue
-            ? new LogIndex(index)
-            : throw ChorusException.Usage($"-{name}: '{text}' is not an index", "Use an integer of 1 or more"),
-        null,
-        null);
+    /// <summary>A flag with an index or a time; null where it is not given.</summary>
+    public static FlagOption<LogPoint?> Point(string name, string help) =>
+        Flag.Value<LogPoint?>(name, "INDEX|TIME", help, text => LogPoint.Parse($"-{name}", text), null, null);
 
     /// <summary>The name of a kind in flags and in answers.</summary>
     public static string NameOf(RecordKind kind) => kind switch

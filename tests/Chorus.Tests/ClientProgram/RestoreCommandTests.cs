@@ -4,6 +4,7 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Tests.Backup;
+using Chorus.Tests.LoggerProgram;
 
 namespace Chorus.Tests.ClientProgram;
 
@@ -50,6 +51,26 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Contains("Client topic set brief -age none", _program.Error, StringComparison.Ordinal);
         ReplayedState state = StateReplay.Run(Path.Combine(_program.Folder, "new"), null, true, default);
         Assert.Equal([600_000ul, 7 * 86_400_000], state.Store.Topics.Topics.Select(topic => topic.Settings.AgeMs));
+    }
+
+    [Theory]
+    [InlineData("2023-11-14T22:13:30Z", 9, "")]
+    [InlineData("2023-11-14T22:13:30.000001Z", 10, "")]
+    [InlineData("1h", 20, "ends before 1h")]
+    [InlineData("2023-11-14", null, "no state from before")]
+    public void A_time_restores_the_state_just_before_it(string time, int? index, string message)
+    {
+        string folder = Path.Combine(_program.Folder, "log");
+        using (NodeDirectory directory = NodeDirectory.Open(folder, "log0", isObserver: true))
+        {
+            SampleLog.Write(folder, 20, commit: 20);
+            directory.SetCluster(LogFolder.Open(folder).Extent.ClusterId);
+        }
+
+        int code = _program.Run("restore", "log", "-to", time, "-data", "new", "-id", "n0", "-dry-run", "-o", "json");
+
+        Assert.Contains(message, _program.Error, StringComparison.Ordinal);
+        Assert.Equal(index, code == ExitCodes.Ok ? (int)JsonNode.Parse(_program.Out)!["index"]! : null);
     }
 
     [Fact]
