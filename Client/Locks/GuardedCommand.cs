@@ -14,6 +14,7 @@ namespace Chorus.Client.Locks;
 internal sealed class GuardedCommand(Terminal terminal) : IDisposable
 {
     private const int NotStartedExitCode = 127;
+    private const int BrokenPipe = 13;
 
     // $1 is an environment variable of the command, by which its orphans are found. The input is the command's process
     // id, then names of signals.
@@ -55,6 +56,8 @@ internal sealed class GuardedCommand(Terminal terminal) : IDisposable
         {
             if (OperatingSystem.IsLinux())
             {
+                // .NET ignores SIGPIPE, and so would the command. A handler that does nothing is not inherited.
+                _ = Signal(BrokenPipe, NativeLibrary.GetExport(NativeLibrary.GetMainProgramHandle(), "getpid"));
                 string[] arguments = ["-c", Guard, "chorus-lock-guard", $"{mark}=1"];
                 _guard = Process.Start(new ProcessStartInfo("/bin/sh", arguments) { RedirectStandardInput = true });
             }
@@ -97,6 +100,10 @@ internal sealed class GuardedCommand(Terminal terminal) : IDisposable
         EndGuard();
         _process?.Dispose();
     }
+
+    [DllImport("libc", EntryPoint = "signal")]
+    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
+    private static extern nint Signal(int signal, nint handler);
 
     private void Forward(PosixSignalContext context)
     {
