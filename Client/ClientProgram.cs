@@ -51,8 +51,8 @@ internal static class ClientProgram
         AddOne("lock", () => new LockCommand(context).Create());
         AddOne("export", () => new ExportCommand(context).Create());
         AddOne("import", () => new ImportCommand(context).Create());
-        AddOne("publish", () => new PublishCommand(context).Create());
-        AddOne("subscribe", () => new SubscribeCommand(context).Create());
+        Add(["publish", "pub"], () => [new PublishCommand(context).Create()]);
+        Add(["subscribe", "sub"], () => [new SubscribeCommand(context).Create()]);
         AddOne("topic", () => new TopicCommands(context).Create());
         AddOne("consumer", () => new ConsumerCommands(context).Create());
         Add(["status", "transfer-leader"], () => ClusterCommands.All(context));

@@ -67,7 +67,7 @@ internal sealed class LaunchCommands(CommandContext commands)
     }
 
     private Command List() => Define(
-        new Command("list", "Shows the address, process, role and applied index of each node."),
+        new Command("list", "Shows the address, process, role and applied index of each node.").AlsoCalled("ls"),
         async (_, context, answer) =>
         {
             await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);

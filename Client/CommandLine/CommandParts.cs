@@ -36,6 +36,14 @@ internal static class CommandParts
         return command;
     }
 
+    /// <summary>Gives a command other names.</summary>
+    public static Command AlsoCalled(this Command command, params string[] names)
+    {
+        foreach (string name in names)
+            command.Aliases.Add(name);
+        return command;
+    }
+
     /// <summary>Gives a flag another name; its variable keeps the first one.</summary>
     public static FlagOption<T> WithAlias<T>(this FlagOption<T> flag, string name)
     {

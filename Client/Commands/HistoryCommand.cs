@@ -27,8 +27,8 @@ internal sealed class HistoryCommand(CommandContext context)
     private readonly FlagOption<double> _rate = Flag.Number(
         "rate", "N", "maximum number of operations per second", 200, 0.1, 1e6);
     private readonly FlagOption<int> _count = Flag.Number(
-        "count", "N",
-            "stop after N operations, or at the time limit if that comes first", int.MaxValue, 1, int.MaxValue);
+        "count", "N", "record at most N operations of all clients together; -time still applies", int.MaxValue, 1,
+        int.MaxValue);
     private readonly FlagOption<ulong> _seed = Flag.Number<ulong>(
         "seed", "N", "seed of the random choices", 1, 0, 1_000_000_000_000_000);
 

@@ -174,6 +174,8 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         }
         if (!result.IsSuccess)
             return answer.Fail(result);
+        foreach (string topic in topics?.NewTopics ?? [])
+            terminal.Error.WriteLine(TopicOperations.CreatedNote(topic));
         IEnumerable<string> lines = found.OfType<KeyEntry>()
             .Select(one => $"{text.OneLine(one.Key.Span)} {text.OneLine(one.Value.Span)}");
         answer.Tell(string.Join('\n', lines.Prepend("OK")), () =>

@@ -36,9 +36,11 @@ internal sealed class KeyringCommands
     private static Command Create(CommandContext context, string name, string description)
     {
         var commands = new KeyringCommands(context);
+        // In 'keys ls', ls is a prefix.
+        Command list = name == "keys" ? commands.List() : commands.List().AlsoCalled("ls");
         return new Command(name, description)
         {
-            commands.New(), commands.Trust(), commands.List(), commands.Rotate(),
+            commands.New(), commands.Trust(), list, commands.Rotate(),
             TokenCommand.Create(context, commands._keyring), RevokeCommand.Create(context, commands._keyring),
         };
     }
@@ -228,8 +230,10 @@ internal sealed class KeyringCommands
 
     private Task<int> Tell(ParseResult parsed, string what, params KeyFile[] keys)
     {
+        // Scripts take what stands in the parentheses.
+        string label = _context.Terminal.IsOutputTerminal ? "public key " : "";
         _context.AnswerFor(parsed).Tell(
-            string.Join('\n', keys.Select(key => $"{key.Name}: {what} ({key.PublicKey})")),
+            string.Join('\n', keys.Select(key => $"{key.Name}: {what} ({label}{key.PublicKey})")),
             () => new JsonObject
             {
                 ["done"] = what,

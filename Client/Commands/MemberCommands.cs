@@ -20,7 +20,7 @@ internal static class MemberCommands
     public static Command Create(CommandContext context) => new("members",
         "Lists and changes the members of the cluster.")
     {
-        List(context),
+        List(context).AlsoCalled("ls"),
         Add(context),
         Change(context, "remove", Action.Remove,
             "Removes members from the cluster. A leader transfers leadership first. Each removed voter shrinks the "
@@ -138,6 +138,7 @@ internal static class MemberCommands
         {
             string remark = member.Member.Id == leader.Id ? "leads"
                 : member.Leaving ? "is leaving"
+                : member.Member is { Held: true, Priority: 0 } ? "non-voter"
                 : member.WaitsFor.Length > 0 ? $"waits: {member.WaitsFor}" : "";
             bool isLagKnown = ClusterStatus.IsLagKnown(leader, member);
             table.Add(

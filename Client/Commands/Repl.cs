@@ -6,6 +6,7 @@ using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Prompt;
 using Chorus.Client.Topics;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 
@@ -251,22 +252,26 @@ internal sealed class Repl(
 
     private static Task<int>? TryRunTopics(TopicOperations topics, List<string> words) => words switch
     {
-        ["publish", ..] when TopicWords.Step(words, topics.Text) is { } step => topics.PublishAsync(step),
-        ["subscribe", string name, .. var flags] when flags is [] or ["-from", _] =>
-            new Subscription(topics, topics.Topic(name))
-            {
-                From = flags is [_, string from] ? TopicWords.Position("-from", from) : null,
-                StopsAtEnd = true,
-            }.RunAsync(),
-        ["topic", "list"] => topics.ListAsync(""),
-        ["topic", "show", string name] => topics.ShowAsync(name),
-        ["consumer", "list"] => topics.ListConsumersAsync(null),
-        ["consumer", "list", string name] => topics.ListConsumersAsync(name),
+        ["publish" or "pub", .. var rest] when TopicWords.Step(["publish", .. rest], topics.Text) is { } step =>
+            topics.PublishAsync(step),
+        ["subscribe" or "sub", string name, .. var flags] when flags is [] or ["-from", _] =>
+            SubscribeAsync(topics, name, flags is [_, string from] ? TopicWords.Position("-from", from) : null),
+        ["topic", "list" or "ls"] => topics.ListAsync(""),
+        ["topic", "show" or "describe", string name] => topics.ShowAsync(name),
+        ["consumer", "list" or "ls"] => topics.ListConsumersAsync(null),
+        ["consumer", "list" or "ls", string name] => topics.ListConsumersAsync(name),
         ["topic" or "consumer", ..] => throw ChorusException.Usage(
             "the REPL has only topic list, topic show TOPIC and consumer list [TOPIC]",
             $"Run Client {words[0]} for the other commands."),
         _ => null,
     };
+
+    private static async Task<int> SubscribeAsync(TopicOperations topics, string name, TopicPosition? from)
+    {
+        using var printer = new MessagePrinter(topics);
+        return await new Subscription(topics, topics.Topic(name), printer) { From = from, StopsAtEnd = true }.RunAsync()
+            .ConfigureAwait(false);
+    }
 
     private Task<int> RunWordsAsync(List<string> words)
     {

@@ -26,7 +26,7 @@ internal static class TopCommand
     {
         FlagOption<double> every = Flag.Seconds("every", "refresh interval", 1, 0.1, 3600);
         FlagOption<int> count = Flag.Integer(
-            "count", "N", "stop after N refreshes (default: never)", 0, 0, int.MaxValue);
+            "count", "N", "show the cluster N times, then exit (default: until Ctrl-C)", 0, 0, int.MaxValue);
         return new Command(
             "top", "Shows the cluster live: the leader, the source and lag of each member, write throughput and "
                 + "latency, topics, consumer lag, and recent events. It runs until Ctrl-C, or for -count refreshes.")

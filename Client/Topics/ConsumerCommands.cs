@@ -14,7 +14,7 @@ internal sealed class ConsumerCommands(CommandContext context)
 
     public Command Create() => new("consumer", "Shows, moves and deletes the stored offsets of consumers.")
     {
-        List(), Reset(), Delete(),
+        List().AlsoCalled("ls", "show", "describe"), Reset(), Delete(),
     };
 
     private Command List()
@@ -46,8 +46,11 @@ internal sealed class ConsumerCommands(CommandContext context)
                 {
                     TopicClient topic = topics.Topic(parsed.GetRequiredValue(_topic));
                     string name = NameOf(parsed);
+                    bool isNew = await topics.FindConsumerAsync(topic.Name, name).ConfigureAwait(false) is null;
                     await topic.ResetConsumerAsync(name, parsed.GetValue(to)!, parsed.GetValue(partition), topics.Stop)
                         .ConfigureAwait(false);
+                    if (isNew)
+                        topics.NoteNewConsumer(topic.Name, name);
                     return await topics.ListConsumersAsync(topic.Name, name).ConfigureAwait(false);
                 });
     }

@@ -5,17 +5,16 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
-using Google.Protobuf;
 
 namespace Chorus.Client.Topics;
 
 /// <summary>Publishes the lines of standard input, pipelined. The number of a line is its sequence.</summary>
 /// <param name="topics">The cluster and the terminal.</param>
 /// <param name="topic">The topic.</param>
-/// <param name="message">Has the key and the headers of all lines; its value is replaced.</param>
+/// <param name="format">Makes a message of a line.</param>
 /// <param name="options">Names the producer.</param>
 internal sealed class LinePublisher(
-    TopicOperations topics, TopicClient topic, TopicMessage message, PublishOptions options)
+    TopicOperations topics, TopicClient topic, LineFormat format, PublishOptions options)
 {
     // Memory of the unacknowledged lines; at this limit no more are read.
     private const int WindowBytes = 16 << 20;
@@ -24,12 +23,12 @@ internal sealed class LinePublisher(
     // The tag and the length of a message in its batch.
     private const int FramingBytes = 4;
 
-    private readonly Queue<(Task<PublishResult> Result, int Bytes)> _pending = new();
+    private readonly Queue<(Task<PublishResult> Result, int Bytes, long Line)> _pending = new();
     private long _pendingBytes;
     private long _acknowledged;
     private long _duplicates;
-
-    private int LineBytesMax => TopicLimits.BatchBytesMax * (topics.Text.IsHex ? 2 : 1);
+    private long _lines;
+    private int? _partitions;
 
     public async Task<int> RunAsync()
     {
@@ -54,7 +53,7 @@ internal sealed class LinePublisher(
 
     private async Task PublishAllAsync()
     {
-        var input = new InputLines(topics.Terminal.InBytes, LineBytesMax);
+        var input = new InputLines(topics.Terminal.InBytes, format.LineBytesMax);
         while (await ReadAsync(input).ConfigureAwait(false) is { Count: > 0 } lines)
         {
             foreach (byte[] line in lines)
@@ -63,7 +62,8 @@ internal sealed class LinePublisher(
                     await AwaitOldestAsync().ConfigureAwait(false);
                 try
                 {
-                    Publish(line);
+                    await PublishAsync(line, _lines + 1).ConfigureAwait(false);
+                    _lines++;
                 }
                 catch (ChorusException)
                 {
@@ -86,23 +86,35 @@ internal sealed class LinePublisher(
         return await reading.ConfigureAwait(false);
     }
 
-    private void Publish(byte[] line)
+    private async ValueTask PublishAsync(byte[] line, long number)
     {
-        long number = _acknowledged + _pending.Count + 1;
         if (number == 1)
             line = WithoutByteOrderMark(line);
-        if (topics.Text.IsHex && line.Length <= LineBytesMax)
-            line = FromHex(line, number);
-        message.Value = UnsafeByteOperations.UnsafeWrap(line);
-        int bytes = message.CalculateSize() + FramingBytes;
+        if ((line.Length > format.LineBytesMax ? throw TooLarge(number) : format.Read(line, number)) is not { } read)
+            return;
+        int bytes = read.Message.CalculateSize() + FramingBytes;
         if (bytes > TopicLimits.BatchBytesMax)
-        {
-            throw ChorusException.Failed(
-                "too_large", $"line {number} exceeds the limit of {TopicLimits.BatchBytesMax} bytes for a message",
-                "Shorten it");
-        }
-        _pending.Enqueue((topic.Publisher.PublishAsync(message, options with { Sequence = number }), bytes));
+            throw TooLarge(number);
+        _partitions ??= await OpenAsync().ConfigureAwait(false);
+        int? partition = options.Partition ?? read.Partition ?? (read.Origin % _partitions);
+        _pending.Enqueue((
+            topic.Publisher.PublishAsync(read.Message, options with { Sequence = number, Partition = partition }),
+            bytes, number));
         _pendingBytes += bytes + BytesPerLine;
+    }
+
+    private static ChorusException TooLarge(long number) => ChorusException.Failed(
+        "too_large", $"line {number} exceeds the limit of {TopicLimits.BatchBytesMax} bytes for a message",
+        "Shorten it");
+
+    // The number of partitions.
+    private async Task<int> OpenAsync()
+    {
+        if (await topic.Requests.FindAsync(topic.Name, false, topics.Stop).ConfigureAwait(false) is { } found)
+            return found.Partitions.Count;
+        TopicResult created = await topic.Requests.OpenAsync(topic.Name).ConfigureAwait(false);
+        topics.Warn(TopicOperations.CreatedNote(topic.Name));
+        return (int)created.Partitions;
     }
 
     // Values are bytes, so they are not converted. Without a mark they may only look like UTF-16.
@@ -111,22 +123,10 @@ internal sealed class LinePublisher(
         const string Cure = "Convert it with iconv -f utf-16 -t utf-8, or use -hex for binary values";
         if (UserText.EncodingOf(line, out int markBytes) is UTF8Encoding)
             return line[markBytes..];
-        if (markBytes > 0 || topics.Text.IsHex)
+        if (markBytes > 0 || !format.IsRaw)
             throw ChorusException.Usage("the input is UTF-16", Cure);
         topics.Warn($"warning: the input looks like UTF-16, and is published byte by byte. {Cure}.");
         return line;
-    }
-
-    private static byte[] FromHex(byte[] line, long number)
-    {
-        try
-        {
-            return Convert.FromHexString(Encoding.Latin1.GetString(line));
-        }
-        catch (FormatException)
-        {
-            throw ChorusException.Usage($"line {number} is not hexadecimal", "Write two digits for each byte");
-        }
     }
 
     private async ValueTask AwaitAllAsync()
@@ -147,10 +147,11 @@ internal sealed class LinePublisher(
     {
         ChorusException cause =
             error is ChorusClientException known ? TopicErrors.Explain(known) : CommandErrors.Explain(error);
+        long first = _pending.Count > 0 ? _pending.Peek().Line : _lines + 1;
         string again = "To continue without duplicates, publish all lines again with "
             + (options.IsBrief ? $"-producer {options.Producer} within ten minutes" : "the same -producer");
         return new ChorusException(
-            cause.ExitCode, cause.Code, $"line {_acknowledged + 1} is the first that may be missing: {cause.Message}",
+            cause.ExitCode, cause.Code, $"line {first} is the first that may be missing: {cause.Message}",
             cause.Cure.Length > 0 ? $"{cause.Cure.TrimEnd('.')}. {again}" : again);
     }
 }

@@ -11,7 +11,11 @@ using Chorus.Common.Protocol;
 namespace Chorus.Client.Topics;
 
 /// <summary>Prints pages of messages, one line for each message and one write for each page.</summary>
-internal sealed class MessagePrinter(TopicOperations topics)
+/// <param name="topics">The terminal and the format.</param>
+/// <param name="count">How many messages are wanted.</param>
+/// <param name="namesTopics">Whether each line names its topic.</param>
+internal sealed class MessagePrinter(TopicOperations topics, long count = long.MaxValue, bool namesTopics = false)
+    : IDisposable
 {
     private const string TimeForm = "yyyy-MM-ddTHH:mm:ss.ffffffZ";
 
@@ -26,21 +30,46 @@ internal sealed class MessagePrinter(TopicOperations topics)
         [.. Enumerable.Range(0, 32).Where(code => code != '\t').Select(code => (byte)code), (byte)0x7F, (byte)0xC2]);
 
     private readonly ArrayBufferWriter<byte> _lines = new();
+    private readonly SemaphoreSlim _turn = new(1);
     private readonly OutputPipe? _pipe = topics.Terminal.OpenPipe();
     private (long Micros, string Text) _time = (-1, "");
     private bool _hasReplaced;
+    private long _printed;
+    private bool _isClosed;
 
-    /// <summary>Prints and flushes a page, which may be empty.</summary>
+    /// <summary>Whether no more messages are wanted.</summary>
+    public bool IsDone => _isClosed || _printed == count;
+
+    /// <summary>Cuts a page, which may be empty, to what is still wanted, and prints it. Thread-safe.</summary>
     /// <returns>False if the reader of the output has closed it.</returns>
-    public async Task<bool> PrintAsync(List<StoredMessage> page)
+    public async Task<bool> PrintAsync(string topic, List<StoredMessage> page)
+    {
+        await _turn.WaitAsync(CancellationToken.None).ConfigureAwait(false);
+        try
+        {
+            int wanted = (int)Math.Min(page.Count, count - _printed);
+            page.RemoveRange(wanted, page.Count - wanted);
+            _isClosed = _isClosed || !await WriteAsync(topic, page).ConfigureAwait(false);
+            _printed += wanted;
+            return !_isClosed;
+        }
+        finally
+        {
+            _turn.Release();
+        }
+    }
+
+    public void Dispose() => _turn.Dispose();
+
+    private async Task<bool> WriteAsync(string topic, List<StoredMessage> page)
     {
         if (page.Count == 0)
             return _pipe is not { IsClosed: true };
         _lines.ResetWrittenCount();
         if (topics.Answer.IsJson)
-            AddJson(page);
+            AddJson(topic, page);
         else
-            page.ForEach(message => AddValue(message.Field(TopicMessage.ValueFieldNumber).GetValueOrDefault().Span));
+            page.ForEach(message => AddValue(topic, message));
         Task<bool> write = Task.Run(Write, CancellationToken.None);
         await ((Task)write).WaitAsync(topics.Stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await ((Task)write).WaitAsync(LastWrite).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -90,6 +119,25 @@ internal sealed class MessagePrinter(TopicOperations topics)
         json.WriteEndObject();
     }
 
+    private static bool FitObject(IList<TopicHeader> headers) =>
+        headers.All(header => Utf8.IsValid(header.Name.Span) && Utf8.IsValid(header.Value.Span))
+        && (headers.Count < 2 || headers.DistinctBy(header => header.Name).Count() == headers.Count);
+
+    // For publish -json: the object loses the order of repeats, and a name there may end in _hex by itself.
+    private static void AddHeaderList(Utf8JsonWriter json, IEnumerable<TopicHeader> headers)
+    {
+        json.WriteStartArray("header_list");
+        foreach (TopicHeader header in headers)
+        {
+            json.WriteStartObject();
+            AddBytes(json, "name", header.Name.Span, isHex: false);
+            if (header.HasValue)
+                AddBytes(json, "value", header.Value.Span, isHex: false);
+            json.WriteEndObject();
+        }
+        json.WriteEndArray();
+    }
+
     private static void AddHeaderValue(Utf8JsonWriter json, TopicHeader header)
     {
         if (!header.HasValue)
@@ -109,8 +157,11 @@ internal sealed class MessagePrinter(TopicOperations topics)
         return true;
     }
 
-    private void AddValue(ReadOnlySpan<byte> value)
+    private void AddValue(string topic, StoredMessage message)
     {
+        ReadOnlySpan<byte> value = message.Field(TopicMessage.ValueFieldNumber).GetValueOrDefault().Span;
+        if (namesTopics)
+            Encoding.UTF8.GetBytes($"{topic}\t", _lines);
         if (topics.Text.IsHex)
             Encoding.UTF8.GetBytes(topics.Text.Show(value), _lines);
         else if (IsPrintable(value))
@@ -126,7 +177,7 @@ internal sealed class MessagePrinter(TopicOperations topics)
         _lines.Write("\n"u8);
     }
 
-    private void AddJson(List<StoredMessage> page)
+    private void AddJson(string topic, List<StoredMessage> page)
     {
         using var json = new Utf8JsonWriter(_lines, JsonOptions);
         foreach (StoredMessage stored in page)
@@ -138,6 +189,8 @@ internal sealed class MessagePrinter(TopicOperations topics)
                 _time = (stored.TimeMicros, time.ToString(TimeForm, CultureInfo.InvariantCulture));
             }
             json.WriteStartObject();
+            if (namesTopics)
+                json.WriteString("topic"u8, topic);
             json.WriteNumber("partition"u8, stored.Partition);
             json.WriteNumber("offset"u8, stored.Offset);
             json.WriteString("time"u8, _time.Text);
@@ -149,6 +202,8 @@ internal sealed class MessagePrinter(TopicOperations topics)
                 AddBytes(json, "value", message.Value.Span, topics.Text.IsHex);
             if (message.Headers.Count > 0)
                 AddHeaders(json, message.Headers);
+            if (!FitObject(message.Headers))
+                AddHeaderList(json, message.Headers);
             json.WriteEndObject();
             json.Flush();
             json.Reset();

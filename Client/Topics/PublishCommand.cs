@@ -30,27 +30,60 @@ internal sealed class PublishCommand(CommandContext context)
             : throw ChorusException.Usage($"-producer: the name must have 1 to {TopicLimits.NameLengthMax} characters"),
         null, null).WithoutVariable();
 
+    private readonly FlagOption<string?> _file =
+        Flag.Text("file", "FILE", "one message with these bytes; - is standard input").WithoutVariable();
+
+    private readonly FlagOption<string?> _separator = Flag.Value<string?>(
+        "key-separator", "TEXT", @"each line is a key, this text (\t for a tab) and a value",
+        text => text.Length == 0 ? throw ChorusException.Usage("-key-separator: the text is empty")
+            : text == @"\t" ? "\t" : text,
+        null, null).WithoutVariable();
+
+    private readonly FlagOption<bool> _json =
+        Flag.Switch("json", "each line is a message as subscribe -o json prints it").WithoutVariable();
+
     public Command Create() => new Command(
         "publish", "Publishes a message, or each line of standard input in order, and creates the topic if it is "
             + "missing. It stops at the first failure, and names the first line that may be missing.")
     {
         _topic, _value,
     }
+        .AlsoCalled("pub")
         .Does(
-            context, [context.Hex, _key, _headers, _partition, _producer],
+            context, [context.Hex, _key, _headers, _partition, _producer, _file, _separator, _json],
             [
                 new("Client publish orders 'two coffees'", "one message"),
                 new("Client publish orders paid -key order7 -header source=shop", "with a key and a header"),
                 new("Client publish orders -producer june < june.txt", "run it again, and no line is added twice"),
+                new("Client publish photos -file cat.jpg", "one message"),
+                new("Client subscribe orders -stop-at-end -o json | Client publish copy -json", "copy a topic"),
             ],
             RunAsync);
 
-    private Task<int> RunAsync(ParseResult parsed, TopicOperations topics)
+    private static async Task<byte[]> ReadFileAsync(TopicOperations topics, string name)
     {
+        await using FileStream? file = name == "-" ? null : File.OpenRead(topics.Terminal.PathOfFile(name));
+        byte[] bytes = new byte[TopicLimits.BatchBytesMax + 1];
+        Stream input = file ?? topics.Terminal.InBytes;
+        int length = await input.ReadAtLeastAsync(bytes, bytes.Length, false, topics.Stop)
+            .AsTask().WaitAsync(topics.Stop).ConfigureAwait(false);
+        return length < bytes.Length ? bytes[..length] : throw ChorusException.Failed(
+            "too_large", $"-file: {KeyText.Printable(name)} exceeds the limit of {length - 1} bytes for a message",
+            "Store it elsewhere, and publish its address");
+    }
+
+    private async Task<int> RunAsync(ParseResult parsed, TopicOperations topics)
+    {
+        (string? text, string? file) = (parsed.GetValue(_value), parsed.GetValue(_file));
+        (string? separator, bool isJson) = (parsed.GetValue(_separator), parsed.GetValue(_json));
+        if (new[] { text, file, separator }.Count(one => one is not null) + (isJson ? 1 : 0) > 1)
+            throw ChorusException.Usage("only one of VALUE, -file, -key-separator and -json can be given");
+        if (separator is not null && parsed.GetValue(_key) is not null)
+            throw ChorusException.Usage("-key and -key-separator cannot be used together");
         TopicClient topic = topics.Topic(parsed.GetRequiredValue(_topic));
         TopicMessage message = TopicWords.Message(topics.Text, parsed.GetValue(_key), parsed.GetValue(_headers) ?? []);
         (int? partition, string? producer) = (parsed.GetValue(_partition), parsed.GetValue(_producer));
-        if (parsed.GetValue(_value) is not { } value)
+        if (text is null && file is null)
         {
             var options = new PublishOptions
             {
@@ -58,14 +91,17 @@ internal sealed class PublishCommand(CommandContext context)
                 Producer = producer ?? $"lines-{Guid.NewGuid():N}"[..22],
                 IsBrief = producer is null,
             };
-            return new LinePublisher(topics, topic, message, options).RunAsync();
+            var format = new LineFormat(message, topics.Text.IsHex, isJson, separator);
+            return await new LinePublisher(topics, topic, format, options).RunAsync().ConfigureAwait(false);
         }
-        TopicStep step = TopicWords.Publish(topic.Name, message, topics.Text.Read(value, "value"), partition);
+        byte[] value =
+            file is null ? topics.Text.Read(text!, "value") : await ReadFileAsync(topics, file).ConfigureAwait(false);
+        TopicStep step = TopicWords.Publish(topic.Name, message, value, partition);
         if (producer is not null)
         {
             (step.Producer, step.Lasting) = (producer, true);
             step.Sequences.Add(1);
         }
-        return topics.PublishAsync(step);
+        return await topics.PublishAsync(step).ConfigureAwait(false);
     }
 }

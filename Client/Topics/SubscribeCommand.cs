@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Chorus.Client.CommandLine;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -8,13 +9,21 @@ namespace Chorus.Client.Topics;
 /// <summary><c>subscribe</c>.</summary>
 internal sealed class SubscribeCommand(CommandContext context)
 {
-    private readonly Argument<string> _topic = TopicCommandParts.TopicArgument();
+    private readonly Argument<string[]> _topics = new("TOPIC")
+    {
+        Description = "name of the topic; with several, each line begins with its topic and a tab",
+        Arity = ArgumentArity.OneOrMore,
+    };
 
     private readonly FlagOption<TopicPosition?> _from = Flag.Value(
         "from", TopicWords.Positions,
         "the first message; TIME is like 2030-01-31T12:00:00Z, @1896091200, or 10m for ten minutes ago (default: end; "
             + "start with -stop-at-end, and for a new consumer)",
         TopicCommandParts.PositionOf("-from"), null, null).WithoutVariable();
+
+    private readonly FlagOption<int?> _last = Flag.Value<int?>(
+        "last", "N", "begin with the newest N messages that the replicas have of each topic",
+        text => Flag.ParseNumber("-last", text, 1, int.MaxValue), null, null).WithoutVariable();
 
     private readonly FlagOption<long> _count = Flag.Value(
         "count", "N", "stop after N messages (default: never)",
@@ -33,31 +42,48 @@ internal sealed class SubscribeCommand(CommandContext context)
     private readonly FlagOption<bool> _skipGaps =
         Flag.Switch("skip-gaps", "warn about messages that are no longer kept, instead of failing").WithoutVariable();
 
-    public Command Create()
+    public Command Create() => new Command(
+        "subscribe", "Prints the values of a topic's messages, one per line, each partition in order; -o json adds "
+            + "offsets, keys, headers and times. It runs until Ctrl-C, unless -count or -stop-at-end ends it.")
     {
-        Command command = new Command(
-            "subscribe", "Prints the values of a topic's messages, one per line, each partition in order; -o json adds "
-                + "offsets, keys, headers and times. It runs until Ctrl-C, unless -count or -stop-at-end ends it.")
+        _topics,
+    }
+        .AlsoCalled("consume", "sub")
+        .Does(
+            context, [context.Hex, _from, _last, _count, _partition, _consumer, _stopAtEnd, _skipGaps],
+            [
+                new("Client subscribe orders", "new messages"),
+                new("Client subscribe orders refunds -last 10", "ten of each, then new ones"),
+                new("Client subscribe orders -from start -stop-at-end -o json", "all that are kept"),
+                new("Client subscribe orders -consumer billing", "continue where billing has stopped"),
+            ],
+            RunAsync);
+
+    private async Task<int> RunAsync(ParseResult parsed, TopicOperations topics)
+    {
+        if (parsed.GetValue(_last) is not null && (parsed.GetValue(_from), parsed.GetValue(_consumer)) != (null, null))
+            throw ChorusException.Usage("-last cannot be used with -from or -consumer");
+        TopicClient[] all = [.. parsed.GetRequiredValue(_topics).Distinct().Select(topics.Topic)];
+        using var end = CancellationTokenSource.CreateLinkedTokenSource(topics.Stop);
+        using var printer = new MessagePrinter(topics, parsed.GetValue(_count), namesTopics: all.Length > 1);
+        await Task.WhenAll(all.Select(FollowAsync)).ConfigureAwait(false);
+        return ExitCodes.Ok;
+
+        async Task FollowAsync(TopicClient topic)
         {
-            _topic,
+            Task running = new Subscription(topics with { Stop = end.Token }, topic, printer)
+            {
+                From = parsed.GetValue(_from),
+                Last = parsed.GetValue(_last),
+                Partition = parsed.GetValue(_partition),
+                Consumer = parsed.GetValue(_consumer),
+                StopsAtEnd = parsed.GetValue(_stopAtEnd),
+                SkipsGaps = parsed.GetValue(_skipGaps),
+            }.RunAsync();
+            await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (running.IsFaulted || printer.IsDone)
+                await end.CancelAsync().ConfigureAwait(false);
+            await running.ConfigureAwait(false);
         }
-            .Does(
-                context, [context.Hex, _from, _count, _partition, _consumer, _stopAtEnd, _skipGaps],
-                [
-                    new("Client subscribe orders", "new messages"),
-                    new("Client subscribe orders -from start -stop-at-end -o json", "all that are kept"),
-                    new("Client subscribe orders -consumer billing", "continue where billing has stopped"),
-                ],
-                (parsed, topics) => new Subscription(topics, topics.Topic(parsed.GetRequiredValue(_topic)))
-                {
-                    From = parsed.GetValue(_from),
-                    Count = parsed.GetValue(_count),
-                    Partition = parsed.GetValue(_partition),
-                    Consumer = parsed.GetValue(_consumer),
-                    StopsAtEnd = parsed.GetValue(_stopAtEnd),
-                    SkipsGaps = parsed.GetValue(_skipGaps),
-                }.RunAsync());
-        command.Aliases.Add("consume");
-        return command;
     }
 }

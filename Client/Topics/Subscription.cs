@@ -1,19 +1,19 @@
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Topics;
 
 /// <summary>Prints the messages of a topic page by page. A consumer commits each page after it is flushed.</summary>
-internal sealed class Subscription(TopicOperations topics, TopicClient topic)
+internal sealed class Subscription(TopicOperations topics, TopicClient topic, MessagePrinter printer)
 {
-    private readonly MessagePrinter _printer = new(topics);
-    private long _printed;
     private bool _wasMissing;
 
     /// <summary>The first message; null for the default.</summary>
     public TopicPosition? From { get; init; }
 
-    public long Count { get; init; } = long.MaxValue;
+    /// <summary>How many of the newest messages come first; replaces <see cref="From"/>.</summary>
+    public int? Last { get; init; }
 
     public int? Partition { get; init; }
 
@@ -65,36 +65,63 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic)
 
     private async Task ReadAsync()
     {
-        if (From is null && !StopsAtEnd && topics.Terminal.IsOutputTerminal)
+        if (From is null && Last is null && !StopsAtEnd && topics.Terminal.IsOutputTerminal)
             topics.Warn("printing new messages; -from start also prints earlier ones");
         TopicPosition from = From ?? (StopsAtEnd ? TopicPosition.Beginning : TopicPosition.End);
-        await foreach (List<StoredMessage> page in new TopicReading(
-            topic.Requests, topic.Name, Options(new ReadOptions()))
-            .ReadAsync(from, Partition, topics.Stop).ConfigureAwait(false))
+        var reading = new TopicReading(topic.Requests, topic.Name, Options(new ReadOptions()));
+        if (Last is { } count)
+            from = await FindLastAsync(reading, count).ConfigureAwait(false);
+        await foreach (List<StoredMessage> page in
+            reading.ReadAsync(from, Partition, topics.Stop).ConfigureAwait(false))
         {
-            if (!await PrintAsync(page).ConfigureAwait(false) || _printed == Count)
+            if (!await printer.PrintAsync(topic.Name, page).ConfigureAwait(false) || printer.IsDone)
                 return;
         }
+    }
+
+    // Partitions have no common offsets, so the newest messages of several are chosen by their times.
+    private async Task<TopicPosition> FindLastAsync(TopicReading reading, int count)
+    {
+        TopicInfo found = await reading.FindAsync(!StopsAtEnd, topics.Stop).ConfigureAwait(false);
+        long[] ends = [.. found.Partitions.Select(partition => (long)partition.End)];
+        long[] offsets = [.. found.Partitions.Select(one => Math.Max((long)one.First, (long)one.End - count))];
+        TopicPosition candidates = TopicPosition.At(found.Id, offsets);
+        if (Partition is not null || ends.Length == 1)
+            return candidates;
+        var newest = new PriorityQueue<int, (long Time, long Offset)>();
+        await foreach (List<StoredMessage> page in
+            new TopicReading(topic.Requests, topic.Name, new ReadOptions { StopAtEnd = true, OnGap = _ => { } })
+                .ReadAsync(candidates, null, topics.Stop).ConfigureAwait(false))
+        {
+            foreach (StoredMessage message in page.Where(message => message.Offset < ends[message.Partition]))
+            {
+                newest.Enqueue(message.Partition, (message.TimeMicros, message.Offset));
+                if (newest.Count > count)
+                    newest.Dequeue();
+            }
+        }
+        foreach ((int partition, (_, long offset)) in newest.UnorderedItems)
+            ends[partition] = Math.Min(ends[partition], offset);
+        return TopicPosition.At(found.Id, ends);
     }
 
     private async Task ConsumeAsync(string consumer)
     {
         ConsumeOptions options = Options(new ConsumeOptions());
-        if (From is not null)
-            await CreateConsumerAsync(consumer, From, options).ConfigureAwait(false);
+        await CreateConsumerAsync(consumer, options).ConfigureAwait(false);
         await foreach ((List<StoredMessage> page, OwnedPartition owned) in
             new ConsumerMembership(topic, consumer, options).ReadAsync(topics.Stop).ConfigureAwait(false))
         {
             if (owned.IsLost)
                 continue;
-            if (!await PrintAsync(page).ConfigureAwait(false))
+            if (!await printer.PrintAsync(topic.Name, page).ConfigureAwait(false))
                 return;
             if (page.Count > 0)
                 await CommitAsync(page, owned).ConfigureAwait(false);
-            if (_printed == Count)
+            if (printer.IsDone)
                 return;
         }
-        if (await FindAsync(consumer).ConfigureAwait(false) is { Members: > 0, Lag: > 0 })
+        if (await topics.FindConsumerAsync(topic.Name, consumer).ConfigureAwait(false) is { Members: > 0, Lag: > 0 })
         {
             topics.Warn(
                 $"note: other members of consumer {consumer} own partitions that were not read here. One that has "
@@ -102,38 +129,28 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic)
         }
     }
 
-    private async Task<ConsumerDescription?> FindAsync(string consumer) =>
-        (await topics.DescribeAsync(topic.Name).ConfigureAwait(false)).Consumers
-            .FirstOrDefault(one => one.Name == consumer);
-
     // The same command line must continue where it stopped, so the position never moves a consumer that exists.
-    private async Task CreateConsumerAsync(string consumer, TopicPosition from, ConsumeOptions options)
+    private async Task CreateConsumerAsync(string consumer, ConsumeOptions options)
     {
         await new TopicReading(topic.Requests, topic.Name, options).FindAsync(!StopsAtEnd, topics.Stop)
             .ConfigureAwait(false);
-        if (await FindAsync(consumer).ConfigureAwait(false) is not null)
+        if (await topics.FindConsumerAsync(topic.Name, consumer).ConfigureAwait(false) is not null)
         {
-            topics.Warn($"note: consumer {consumer} exists, so -from is ignored; Client consumer reset moves it");
+            if (From is not null)
+                topics.Warn($"note: consumer {consumer} exists, so -from is ignored; Client consumer reset moves it");
             return;
         }
         try
         {
-            if (!_wasMissing || from != TopicPosition.End)
-                await topic.ResetConsumerAsync(consumer, from, null, topics.Stop).ConfigureAwait(false);
+            // Otherwise the join that follows creates it, at the oldest message.
+            if (From is not null && (!_wasMissing || From != TopicPosition.End))
+                await topic.ResetConsumerAsync(consumer, From, null, topics.Stop).ConfigureAwait(false);
+            topics.NoteNewConsumer(topic.Name, consumer);
         }
         catch (TopicException error) when (error.Error == TopicError.Fenced)
         {
             // Another process has created it meanwhile.
         }
-    }
-
-    // Cuts the page to what is still wanted. False if the output is closed.
-    private Task<bool> PrintAsync(List<StoredMessage> page)
-    {
-        int wanted = (int)Math.Min(page.Count, Count - _printed);
-        page.RemoveRange(wanted, page.Count - wanted);
-        _printed += wanted;
-        return _printer.PrintAsync(page);
     }
 
     // Not cancelled by Ctrl-C: the page has been printed.
@@ -146,7 +163,7 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic)
                 == CommitOutcome.Committed)
                 return;
         }
-        catch (ChorusClientException error) when (error is not TopicException && _printed < Count && !StopsAtEnd)
+        catch (ChorusClientException error) when (error is not TopicException && !printer.IsDone && !StopsAtEnd)
         {
             cause = error.Message;
         }

@@ -26,7 +26,7 @@ internal sealed class TopicCommands(CommandContext context)
 
     public Command Create() => new("topic", "Creates, shows, changes and deletes topics.")
     {
-        New(), List(), Show(), Set(), Trim(), Delete(),
+        New(), List().AlsoCalled("ls"), Show().AlsoCalled("describe"), Set(), Trim(), Delete(),
     };
 
     private static bool Fits(TopicOptions wanted, TopicOptions actual) => actual == new TopicOptions

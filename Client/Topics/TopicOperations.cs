@@ -11,6 +11,9 @@ namespace Chorus.Client.Topics;
 internal sealed record TopicOperations(
     Terminal Terminal, ClusterAccess Cluster, Answer Answer, KeyText Text, CancellationToken Stop)
 {
+    /// <summary>Says that a publish has created a topic, whose name may be mistyped.</summary>
+    public static string CreatedNote(string topic) => $"note: created topic {topic} with the default settings";
+
     /// <summary>The client of a topic, whether or not it exists.</summary>
     public TopicClient Topic(string name) =>
         new(Cluster.Topics, TopicWords.Name("topic", name), JsonStateSerializer.Default);
@@ -20,10 +23,21 @@ internal sealed record TopicOperations(
         await Topic(name).DescribeAsync(Stop).ConfigureAwait(false)
             ?? throw new TopicException(TopicError.NoTopic, $"there is no topic {name}");
 
+    /// <summary>Describes a consumer of a topic that must exist; null if there is none.</summary>
+    public async Task<ConsumerDescription?> FindConsumerAsync(string topic, string consumer) =>
+        (await DescribeAsync(topic).ConfigureAwait(false)).Consumers.FirstOrDefault(one => one.Name == consumer);
+
+    /// <summary>Says that a command has created a consumer, whose name may be mistyped.</summary>
+    public void NoteNewConsumer(string topic, string consumer) =>
+        Warn($"note: created consumer {consumer} of topic {topic}");
+
     /// <summary>Publishes one message, and prints its place.</summary>
     public async Task<int> PublishAsync(TopicStep step)
     {
+        bool isNew = await Cluster.Topics.FindAsync(step.Topic, false, Stop).ConfigureAwait(false) is null;
         TopicResult result = await Cluster.Topics.ApplyAsync(step, Stop).ConfigureAwait(false);
+        if (isNew)
+            Warn(CreatedNote(step.Topic));
         Answer.Tell(
             result.Skipped > 0
                 ? $"nothing was added: producer {KeyText.Printable(step.Producer)} has already published its message"

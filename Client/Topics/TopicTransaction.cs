@@ -18,11 +18,20 @@ internal sealed class TopicTransaction(ClusterAccess cluster, TopicStep[] steps)
             .Select(step => (JsonNode)TopicViews.Place(step.First.Topic, step.Second)),
     ];
 
+    /// <summary>The topics that did not exist before.</summary>
+    public SortedSet<string> NewTopics { get; } = new(StringComparer.Ordinal);
+
     /// <summary>Sends them together with any number of edits.</summary>
     /// <returns>Success, or the failed condition of a key.</returns>
     /// <exception cref="ChorusException">Any other failure.</exception>
     public async ValueTask<ClientResult> SendAsync(IReadOnlyList<KeyEdit> edits)
     {
+        foreach (string topic in steps.Select(step => step.Topic).Distinct())
+        {
+            if (await TopicErrors.GuardAsync(cluster.Topics.FindAsync(topic, false, CancellationToken.None).AsTask())
+                .ConfigureAwait(false) is null)
+                NewTopics.Add(topic);
+        }
         (TopicReply? reply, ClientResult result) = await TopicErrors
             .GuardAsync(cluster.Topics.TransactAsync([.. edits], steps, CancellationToken.None).AsTask())
             .ConfigureAwait(false);

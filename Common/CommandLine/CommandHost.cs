@@ -179,12 +179,21 @@ public static class CommandHost
         string what = isFlag ? $"unknown flag '{name}'"
             : command.Subcommands.Count > 0 ? $"unknown command '{name}'"
             : $"unexpected argument '{name}'";
+        if (!isFlag && nearest is null && NestedCommands(command, name) is { Length: > 0 } nested)
+            return ChorusException.Usage($"{what}; did you mean {string.Join(" or ", nested)}?", HelpHint(parsed));
         string message = nearest is null ? what : $"{what}; did you mean '{(isFlag ? "-" : "")}{nearest}'?";
         string hint = isFlag && command.Arguments.Count > 0
             ? $"Write -- before an argument that begins with a hyphen. {HelpHint(parsed)}"
             : HelpHint(parsed);
         return ChorusException.Usage(message, hint);
     }
+
+    private static string[] NestedCommands(Command command, string name) =>
+    [
+        .. from parent in command.Subcommands
+           where parent.Subcommands.Any(child => child.Name == name || child.Aliases.Contains(name))
+           select $"'{parent.Name} {name}'",
+    ];
 
     private static string NeedsValue(Option option) =>
         $"{option.Name} needs a value: {option.Name} {option.HelpName}";

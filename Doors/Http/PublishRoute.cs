@@ -32,9 +32,9 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
                 "Publish less at once, or store the data elsewhere and publish its address"));
         }
         string producer = ProducerOf(context, messages);
-        TopicResult? opened = await OpenAsync(context, topic, messages.Length).ConfigureAwait(false);
-        IGrouping<int?, int>[] parts =
-            [.. Divide(messages, messages.Length > 1 ? (int)opened!.Partitions : null, producer)];
+        bool divides = messages is not [{ Origin: null }];
+        TopicResult? opened = await OpenAsync(context, topic, divides).ConfigureAwait(false);
+        IGrouping<int?, int>[] parts = [.. Divide(messages, divides ? (int)opened!.Partitions : null, producer)];
         if (offset is not null && parts.Length > 1)
             throw new ProblemException(Problem.BadRequest("offset needs one partition", "Add ?partition=N"));
         TopicResult[] results = await PublishAsync([.. parts.Select(StepOf)]).ConfigureAwait(false);
@@ -108,19 +108,19 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
                 TopicReply.Types.Failure.NoPartition, $"the topic has no partition {highest}"));
         }
         int any = Random.Shared.Next(count);
-        int? PartitionOf(PostedMessage one) =>
-            one.Partition ?? PartitionChoice.Of(count, one.Message.HasKey, one.Message.Key.Span, producer) ?? any;
+        int? PartitionOf(PostedMessage one) => one.Partition ?? (one.Origin % count)
+            ?? PartitionChoice.Of(count, one.Message.HasKey, one.Message.Key.Span, producer) ?? any;
         return Enumerable.Range(0, messages.Length).GroupBy(index => PartitionOf(messages[index]));
     }
 
     // The cluster creates the topic and chooses the partition of a single message itself.
-    private async ValueTask<TopicResult?> OpenAsync(HttpContext context, string topic, int messages)
+    private async ValueTask<TopicResult?> OpenAsync(HttpContext context, string topic, bool divides)
     {
         var conditions = TopicConditions.Of(context);
         if (conditions.MustBeMissing)
             throw new ProblemException(Problem.BadRequest("a publish cannot have If-None-Match: *", "Use ?offset"));
         if (!conditions.MustExist)
-            return messages > 1 ? await requests.OpenAsync(topic).ConfigureAwait(false) : null;
+            return divides ? await requests.OpenAsync(topic).ConfigureAwait(false) : null;
         // A step with the id of its topic does not create one.
         TopicInfo? found = await requests.FindAsync(topic, false, context.RequestAborted).ConfigureAwait(false);
         conditions.Check(found is not null);

@@ -31,6 +31,7 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
     public static Problem? Of(Exception error) => error switch
     {
         ProblemException refused => refused.Problem,
+        JsonFieldException => BadRequest(error.Message, "/openapi.json describes the body"),
         ClientException failed => Of(failed.Result),
         WriteOutcomeUnknownException => new(
             StatusCodes.Status504GatewayTimeout, "outcome_unknown", "Outcome unknown", error.Message,

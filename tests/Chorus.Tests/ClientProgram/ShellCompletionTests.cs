@@ -5,7 +5,7 @@ namespace Chorus.Tests.ClientProgram;
 public sealed class ShellCompletionTests
 {
     [Theory]
-    [InlineData("pu", "put publish")]
+    [InlineData("pu", "put publish pub")]
     [InlineData("del", "delete del")]
     [InlineData("hel", "help")]
     [InlineData("get -hel", "-help")]

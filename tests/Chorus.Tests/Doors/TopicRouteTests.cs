@@ -13,6 +13,21 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
     public void Dispose() => _stop.Dispose();
 
     [Fact]
+    public async Task A_batch_takes_the_lines_that_subscribe_prints()
+    {
+        await AskAsync(
+            "POST copied/messages?batch",
+            """
+            {"topic":"t","partition":5,"offset":9,"time":"1970-01-01T00:00:01.000123Z","value_hex":"ff"}
+            {"partition":2,"offset":0,"key":"k","headers":{"a":"2"},"repeated_headers":{"a":["1","2"]}}
+
+            """);
+        JsonArray messages = (await AskAsync("GET copied/messages"))["messages"]!.AsArray();
+        Assert.Equal((1000, "/w=="), ((int)messages[0]!["producer_time_ms"]!, (string)messages[0]!["value_base64"]!));
+        Assert.Equal(["1", "2"], messages[1]!["headers"]!.AsArray().Select(header => (string)header!["value"]!));
+    }
+
+    [Fact]
     public async Task A_message_comes_back_with_all_its_fields()
     {
         await AskAsync("POST fields/messages?key=%FF&header=a=b=c&producer_time_ms=7", "one\n");

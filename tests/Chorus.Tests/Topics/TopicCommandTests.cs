@@ -56,6 +56,96 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
     }
 
     [Fact]
+    public void What_subscribe_prints_is_published_with_its_keys_headers_and_times()
+    {
+        Store.Run("topic", "create", "source", "-partitions", "4");
+        const string Input = """
+            {"key_hex":"ff","value":"a\nb","producer_time_ms":7,"headers":{"id_hex":"ab","none":null},"partition":3}
+
+            {"value_base64":"/w==","partition":3,"headers":[{"name":"a"},{"name":"b","value_hex":"ff"},{"name":"a"}]}
+            """;
+        Assert.Equal(0, WithInput(Input, "pub", "source", "-json"));
+        JsonNode[] source = Json("sub", "source", "-stop-at-end");
+
+        Assert.Equal(0, WithInput(Program.Out, "publish", "copy", "-json"));
+
+        Assert.Contains("created topic copy", Program.Error, StringComparison.Ordinal);
+        JsonNode[] copy = Json("subscribe", "copy", "-stop-at-end");
+        long published = DateTimeOffset.Parse((string)source[1]["time"]!, null).ToUnixTimeMilliseconds();
+        Assert.Equal([7, published], copy.Select(message => (long)message["producer_time_ms"]!));
+        foreach (string field in (string[])["key_hex", "value", "value_hex", "headers", "header_list"])
+        {
+            Assert.Contains(source, message => message[field] is not null);
+            Assert.Equal(source.Select(one => $"{one[field]}"), copy.Select(one => $"{one[field]}"));
+        }
+        Assert.Equal(2, WithInput("{}\n\n{\"id\":2}\n", "publish", "copy", "-json"));
+        Assert.Matches("^.*line 3 is the first .* line 3 is not a message", Program.Error);
+    }
+
+    [Fact]
+    public void A_file_is_one_message_and_lines_may_have_keys()
+    {
+        File.WriteAllBytes(Path.Combine(Program.Folder, "blob"), [0xEF, 0xBB, 0xBF, 10, 0]);
+        File.WriteAllBytes(Path.Combine(Program.Folder, "huge"), new byte[2 << 20]);
+
+        Store.Run("publish", "files", "-file", "blob");
+        Assert.Equal(0, WithInput("a\t1\t2\r\n\nb\t\n", "publish", "files", "-key-separator", @"\t"));
+
+        Assert.Empty(Program.Error);
+        Assert.Equal(
+            [" efbbbf0a00", "61 310932", "62 "],
+            Json("subscribe", "files", "-stop-at-end", "-hex").Select(one => $"{one["key"]} {one["value"]}"));
+        Assert.Equal(2, WithInput("no key\n", "publish", "files", "-key-separator", "="));
+        Assert.Equal(2, Store.TryRun("publish", "files", "value", "-file", "blob"));
+        Refused("exceeds the limit", "publish", "files", "-file", "huge");
+    }
+
+    [Fact]
+    public void The_last_messages_are_the_newest_of_all_partitions_and_several_topics_share_a_count()
+    {
+        Store.Run("topic", "create", "wide", "-partitions", "3");
+        foreach ((int number, int partition) in ((int[])[0, 1, 1, 2, 0, 2]).Index())
+            Store.Run("publish", "wide", $"{number}", "-partition", $"{partition}");
+        Assert.Equal(0, WithInput(Lines(0, 2), "publish", "narrow"));
+
+        Assert.Equal(
+            ["narrow\t0", "narrow\t1", "wide\t3", "wide\t4", "wide\t5"],
+            Store.Run("subscribe", "wide", "narrow", "-last", "3", "-count", "5").TrimEnd().Split('\n').Order());
+        Assert.Equal("2\n", Store.Run("subscribe", "wide", "-last", "1", "-partition", "1", "-stop-at-end"));
+        JsonNode[] first = Json("subscribe", "wide", "narrow", "-consumer", "c", "-count", "3");
+        JsonNode[] rest = Json("subscribe", "wide", "narrow", "-consumer", "c", "-stop-at-end");
+        Assert.Equal(8, first.Concat(rest).Select(one => $"{one["topic"]} {one["value"]}").Distinct().Count());
+        Assert.Equal((3, 5), (first.Length, rest.Length));
+        Refused("no topic absent", "subscribe", "wide", "absent", "-stop-at-end");
+    }
+
+    [Theory]
+    [InlineData("created topic said1", "publish", "said1", "x")]
+    [InlineData("created topic said2", "txn", "publish said2 x")]
+    [InlineData("created consumer a", "subscribe", "said", "-consumer", "a", "-stop-at-end")]
+    [InlineData("created consumer b", "consumer", "reset", "said", "b", "-to", "end")]
+    public void A_command_says_once_what_it_has_created(string note, params string[] args)
+    {
+        Store.Run("topic", "create", "said");
+
+        Store.Run(args);
+        Assert.Contains(note, Program.Error, StringComparison.Ordinal);
+        Store.Run(args);
+        Assert.Empty(Program.Error);
+    }
+
+    [Fact]
+    public void The_words_of_other_tools_work_or_lead_to_the_right_one()
+    {
+        Store.Run("topic", "create", "words");
+
+        Assert.Equal(Store.Run("topic", "show", "words"), Store.Run("topic", "describe", "words"));
+        Assert.Equal(Store.Run("topic", "list", "words"), Store.Run("topic", "ls", "words"));
+        Assert.Equal(2, Program.Run("describe", "words"));
+        Assert.Contains("did you mean 'topic describe'", Program.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_failure_names_the_line_and_the_producer_with_which_to_continue()
     {
         Assert.Equal(1, WithInput($"a\nb\n{new string('x', 3 << 20)}\nd\n", "publish", "stops"));

@@ -2,12 +2,11 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
 using Chorus.Common.Messaging;
-using Chorus.Web;
 using Google.Protobuf;
 
-namespace Chorus.Doors;
+namespace Chorus.Common.Client;
 
-/// <summary>An object in the body of a request. Unknown fields are refused, and null counts as absent.</summary>
+/// <summary>An object that a user wrote. Unknown fields are refused, and null counts as absent.</summary>
 internal readonly struct JsonFields
 {
     private readonly JsonElement _json;
@@ -25,7 +24,8 @@ internal readonly struct JsonFields
         _json.TryGetProperty(name, out JsonElement value) && value.ValueKind != JsonValueKind.Null ? value : null;
 
     /// <summary>Parses a body; an empty one counts as an empty object.</summary>
-    public static JsonElement Parse(byte[] body) => TryParse(body) ?? throw Invalid("the body must be JSON in UTF-8");
+    public static JsonElement Parse(ReadOnlySpan<byte> body) =>
+        TryParse(body) ?? throw Invalid("the body must be JSON in UTF-8");
 
     /// <summary>The same; null if it is not JSON.</summary>
     public static JsonElement? TryParse(ReadOnlySpan<byte> body)
@@ -48,8 +48,7 @@ internal readonly struct JsonFields
         return null;
     }
 
-    public static ProblemException Invalid(string detail) =>
-        new(Problem.BadRequest(detail, "/openapi.json describes the body"));
+    public static JsonFieldException Invalid(string detail) => new(detail);
 
     public long? Integer(string name, long least, long most) => this[name] switch
     {
@@ -73,13 +72,26 @@ internal readonly struct JsonFields
         _ => throw Invalid($"{name} must be a string"),
     };
 
-    /// <summary>The text of <c>NAME</c>, or the bytes of <c>NAME_base64</c>.</summary>
-    public ByteString? Bytes(string name) => (Text(name), this[name + "_base64"]) switch
-    {
-        (null, null) => null,
-        ({ } text, null) => ByteString.CopyFromUtf8(text),
-        (null, { ValueKind: JsonValueKind.String } encoded) when encoded.TryGetBytesFromBase64(out byte[]? bytes) =>
-            UnsafeByteOperations.UnsafeWrap(bytes),
-        _ => throw Invalid($"{name}_base64 must be a string in base 64, and excludes {name}"),
-    };
+    /// <summary>The text of <c>NAME</c>, or the bytes of <c>NAME_base64</c> or <c>NAME_hex</c>.</summary>
+    /// <param name="name">The field.</param>
+    /// <param name="isHex">Whether <c>NAME</c> itself is hexadecimal.</param>
+    public ByteString? Bytes(string name, bool isHex = false) =>
+        (Text(name), this[name + "_base64"], Text(name + "_hex")) switch
+        {
+            (null, null, null) => null,
+            ({ } text, null, null) => isHex ? FromHex(name, text) : ByteString.CopyFromUtf8(text),
+            (null, null, { } hex) => FromHex(name + "_hex", hex),
+            (null, { ValueKind: JsonValueKind.String } encoded, null)
+                when encoded.TryGetBytesFromBase64(out byte[]? bytes) => UnsafeByteOperations.UnsafeWrap(bytes),
+            (_, null, _) => throw Invalid($"{name}_hex excludes {name}"),
+            _ => throw Invalid($"{name}_base64 must be a string in base 64, and excludes {name}"),
+        };
+
+    private static ByteString FromHex(string name, string text) =>
+        text.Length % 2 == 0 && text.All(char.IsAsciiHexDigit)
+            ? UnsafeByteOperations.UnsafeWrap(Convert.FromHexString(text))
+            : throw Invalid($"{name} must have two hexadecimal digits for each byte");
 }
+
+/// <summary>The JSON that a user wrote is not what was expected.</summary>
+internal sealed class JsonFieldException(string message) : FormatException(message);

@@ -1,0 +1,88 @@
+using System.Text.Json;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+
+namespace Chorus.Common.Client;
+
+/// <summary>A message that a user wants to publish, and its partition if the user names one.</summary>
+internal readonly record struct PostedMessage(TopicMessage Message, int? Partition)
+{
+    /// <summary>The latest time of a producer.</summary>
+    public static readonly long TimeMsMax = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
+
+    private static readonly string[] HeaderFields =
+        ["name", "name_base64", "name_hex", "value", "value_base64", "value_hex"];
+
+    private static readonly string[] Fields =
+    [
+        "key", "key_base64", "key_hex", "value", "value_base64", "value_hex", "headers", "producer_time_ms",
+        "partition", "topic", "offset", "time", "repeated_headers", "header_list",
+    ];
+
+    /// <summary>The partition from which a message without a key was read, if it is a copy.</summary>
+    public int? Origin { get; private init; }
+
+    /// <summary>Reads a message, also one that <c>Client subscribe</c> or the HTTP interface has printed.</summary>
+    /// <param name="json">An object.</param>
+    /// <param name="isHex">Whether <c>key</c> and <c>value</c> are hexadecimal.</param>
+    /// <exception cref="JsonFieldException">It is not a message.</exception>
+    public static PostedMessage Read(JsonElement json, bool isHex = false)
+    {
+        var fields = new JsonFields(json, Fields);
+        var message = new TopicMessage
+        {
+            TimeMs = fields.Integer("producer_time_ms", -TimeMsMax, TimeMsMax) ?? TimeOf(fields.Text("time")),
+            Headers = { HeadersOf(fields["header_list"] ?? fields["headers"], fields["repeated_headers"]) },
+        };
+        if (fields.Bytes("key", isHex) is { } key)
+            message.Key = key;
+        if (fields.Bytes("value", isHex) is { } value)
+            message.Value = value;
+        int? partition = (int?)fields.Integer("partition", 0, TopicLimits.PartitionsMax - 1);
+        // Beside an offset, topic and partition say where the message was read.
+        if (fields["offset"] is not null)
+            return new(message, null) { Origin = message.HasKey ? null : partition };
+        return fields["topic"] is null
+            ? new(message, partition)
+            : throw JsonFields.Invalid("a message cannot choose its topic");
+    }
+
+    private static long TimeOf(string? text) => text is null
+        ? 0
+        : TimeText.Time(text)?.ToUnixTimeMilliseconds()
+            ?? throw JsonFields.Invalid("time must be like 2030-01-31T12:00:00Z");
+
+    private static IEnumerable<TopicHeader> HeadersOf(JsonElement? json, JsonElement? repeated) => json switch
+    {
+        null => [],
+        { ValueKind: JsonValueKind.Array } list =>
+            from one in list.EnumerateArray()
+            let fields = new JsonFields(one, HeaderFields)
+            select HeaderOf(
+                fields.Bytes("name") ?? throw JsonFields.Invalid("a header has no name"), fields.Bytes("value")),
+        // As Client 0.3.0 prints them, without header_list.
+        { ValueKind: JsonValueKind.Object } map when repeated is { ValueKind: JsonValueKind.Object } all =>
+            map.EnumerateObject().ExceptBy(all.EnumerateObject().Select(pair => pair.Name), pair => pair.Name)
+                .Select(pair => HeaderOf(pair.Name, pair.Value))
+                .Concat(all.EnumerateObject().SelectMany(pair => pair.Value.ValueKind == JsonValueKind.Array
+                    ? pair.Value.EnumerateArray().Select(value => HeaderOf(pair.Name, value))
+                    : throw InvalidHeaders())),
+        { ValueKind: JsonValueKind.Object } map =>
+            map.EnumerateObject().Select(pair => HeaderOf(pair.Name, pair.Value)),
+        _ => throw InvalidHeaders(),
+    };
+
+    private static TopicHeader HeaderOf(string name, JsonElement value) =>
+        HeaderOf(ByteString.CopyFromUtf8(name), value.ValueKind switch
+        {
+            JsonValueKind.String => ByteString.CopyFromUtf8(value.GetString()),
+            JsonValueKind.Null => null,
+            _ => throw InvalidHeaders(),
+        });
+
+    private static TopicHeader HeaderOf(ByteString name, ByteString? value) =>
+        value is null ? new() { Name = name } : new() { Name = name, Value = value };
+
+    private static JsonFieldException InvalidHeaders() =>
+        JsonFields.Invalid("headers must be an object of strings, or an array of names and values");
+}
