@@ -62,10 +62,8 @@ public sealed class RestoreCommandTests : IDisposable
     {
         string folder = Path.Combine(_program.Folder, "log");
         using (NodeDirectory directory = NodeDirectory.Open(folder, "log0", isObserver: true))
-        {
-            SampleLog.Write(folder, 20, commit: 20);
-            directory.SetCluster(LogFolder.Open(folder).Extent.ClusterId);
-        }
+            directory.SetCluster(new Guid("00112233-4455-6677-8899-aabbccddeeff"));
+        SampleLog.Write(folder, 20, commit: 20);
 
         int code = _program.Run("restore", "log", "-to", time, "-data", "new", "-id", "n0", "-dry-run", "-o", "json");
 
