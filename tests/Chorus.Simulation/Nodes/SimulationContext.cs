@@ -12,6 +12,7 @@ internal sealed class SimulationContext
 {
     public SimulationContext(ulong seed, TextWriter? live)
     {
+        Seed = seed;
         Random = new SeededRandom(seed * 0x9E3779B97F4A7C15 + 0x1234567);
         Events = new EventQueue();
         Trace = new Trace(Events, live);
@@ -28,11 +29,13 @@ internal sealed class SimulationContext
     public SimulationContext(SimulationContext world, Guid clusterId)
     {
         (Random, Events, Trace, Network) = (world.Random.Fork(), world.Events, world.Trace, world.Network);
-        (Plan, ClusterId) = (world.Plan, clusterId);
+        (Seed, Plan, ClusterId) = (world.Seed, world.Plan, clusterId);
         Invariants = new Invariants(new LeasePromises(Plan.PromiseMicros));
         History = new History(Events, Invariants.Committed);
         Applied = new AppliedLog(History);
     }
+
+    public ulong Seed { get; }
 
     public SeededRandom Random { get; }
 

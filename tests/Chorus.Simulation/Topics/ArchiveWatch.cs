@@ -106,7 +106,7 @@ internal sealed class ArchiveWatch
                     TopicPage page = Fetch(topic, number, offset);
                     next = page.State == PageState.Trimmed ? page.First : page.Next;
                     if (page.State == PageState.Unavailable)
-                        next = Logger.Archive!.Find(topic.Id, number)!.FirstAfter(offset);
+                        next = Logger.Archive!.Find(topic.Files, number)!.FirstAfter(offset);
                     next = next > offset ? next : partition.End;
                     if (page.State == PageState.Ok && page.Next > offset)
                         continue;

@@ -7,11 +7,13 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
 {
     public string Name => name;
 
-    public ulong Id => id;
+    public ulong Id { get; private set; } = id;
+
+    public ulong Files { get; } = id;
 
     public TopicSettings Settings => settings;
 
-    public ModelPartition[] Partitions { get; } =
+    public ModelPartition[] Partitions { get; private set; } =
         [.. Enumerable.Range(0, (int)settings.Partitions).Select(_ => new ModelPartition())];
 
     /// <summary>All batches, oldest first.</summary>
@@ -26,6 +28,13 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
     public bool IsTooLarge => settings is { UntilConsumed: false, Bytes: > 0 } && Batches.Count > 0
         && Batches.Where(batch => batch.End > Partitions[batch.Partition].First).Sum(batch => batch.Bytes)
             > (settings.Bytes * 1.125) + Batches.Max(batch => batch.Bytes);
+
+    /// <summary>Takes more partitions, and the id that comes with them.</summary>
+    public void Grow(ulong next, uint partitions)
+    {
+        (Id, settings.Partitions) = (next, partitions);
+        Partitions = [.. Enumerable.Range(0, (int)partitions).Select(i => Partitions.ElementAtOrDefault(i) ?? new())];
+    }
 
     /// <summary>Whether messages of a time are among the oldest, which a size limit may remove.</summary>
     public bool MayDrop(long timeMicros, ulong limit) => timeMicros <= DroppedMicros

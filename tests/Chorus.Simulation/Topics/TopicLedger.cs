@@ -21,6 +21,7 @@ internal sealed class TopicLedger
     private readonly Dictionary<ulong, ModelTopic> _byId = [];
     private readonly Dictionary<(string Stream, long Number), ulong> _offsets = [];
     private readonly Dictionary<ByteString, ByteString> _keys = [];
+    private readonly KafkaProducerLedger _kafka = new();
 
     public TopicLedger(AppliedLog log, Situations seen)
     {
@@ -36,7 +37,7 @@ internal sealed class TopicLedger
     public IReadOnlyCollection<ModelTopic> Topics => _byName.Values;
 
     /// <summary>Also the deleted ones, in the order of their creation.</summary>
-    public IReadOnlyCollection<ModelTopic> AllTopics => _byId.Values;
+    public IReadOnlyCollection<ModelTopic> AllTopics => [.. _byId.Values.Distinct()];
 
     /// <summary>A message of a stream.</summary>
     public static TopicMessage MessageOf(string stream, long number, int bytes) => new()
@@ -48,6 +49,9 @@ internal sealed class TopicLedger
 
     /// <summary>The topic that has a name now; null if none has.</summary>
     public ModelTopic? Find(string name) => _byName.GetValueOrDefault(name);
+
+    /// <summary>The topic that has had an id.</summary>
+    public ModelTopic Find(ulong id) => _byId[id];
 
     /// <summary>Whether a message has been published.</summary>
     public bool Has(string stream, long number) => _offsets.ContainsKey((stream, number));
@@ -79,8 +83,8 @@ internal sealed class TopicLedger
         _seen.NoteIf(page.State == PageState.Ok && page.End < fetch.Offset, Situation.ReaderAheadOfReplica);
         bool isRight = page.State switch
         {
-            PageState.NoTopic => topic.IsDeleted,
-            _ when page.TopicId != 0 && page.TopicId != topic.Id => false,
+            PageState.NoTopic => topic.IsDeleted || fetch.TopicId != topic.Id,
+            _ when page.TopicId != 0 && _byId[page.TopicId] != topic => false,
             PageState.Trimmed => fetch.Offset < page.First && page.First <= partition.First,
             PageState.Ok => HasAllMessages(partition, fetch, page),
             _ => page.Batches.Count == 0,
@@ -133,13 +137,25 @@ internal sealed class TopicLedger
 
     private void Apply(TopicStep step, TopicResult result, long timeMicros)
     {
+        if (step.Kind == Kind.NewProducer)
+        {
+            _kafka.Begin(result.Producer, timeMicros);
+            return;
+        }
         ModelTopic topic = Find(step.Topic) ?? Create(step, result.TopicId);
-        if (result.TopicId != topic.Id || (step.TopicId != 0 && step.TopicId != topic.Id))
+        if ((step.Kind == Kind.Grow ? !_byId.TryAdd(result.TopicId, topic) : result.TopicId != topic.Id)
+            || (step.TopicId != 0 && step.TopicId != topic.Id))
             throw new Violation("an id names one topic", $"{step.Kind} for {step.TopicId} changes {topic.Id}");
         switch (step.Kind)
         {
             case Kind.Publish:
                 Publish(topic, step, result, timeMicros);
+                break;
+            case Kind.Append:
+                Append(topic, step, result, timeMicros);
+                break;
+            case Kind.Grow:
+                topic.Grow(result.TopicId, step.Settings.Partitions);
                 break;
             case Kind.Commit:
                 Commit(topic.Partitions[step.Partition].Positions[step.Consumer], step);
@@ -192,6 +208,23 @@ internal sealed class TopicLedger
         }
         if (MessageBatch.Skip(step.Messages.Span, (int)result.Skipped).Length is > 0 and int bytes)
             topic.Batches.Add(((int)result.Partition, partition.End, BatchFrame.HeaderBytes + bytes, timeMicros));
+    }
+
+    private void Append(ModelTopic topic, TopicStep step, TopicResult result, long timeMicros)
+    {
+        ModelPartition partition = topic.Partitions[step.Partition];
+        var rest = new Queue<TopicMessage>(TopicMessages.Parser.ParseFrom(step.Messages).Messages);
+        foreach ((KafkaBatch batch, KafkaBatchResult outcome) in step.Batches.Zip(result.Batches))
+        {
+            var own = new TopicMessages();
+            own.Messages.Add(Enumerable.Range(0, (int)batch.Count).Select(_ => rest.Dequeue()));
+            _kafka.Check(topic, step.Partition, batch, outcome, timeMicros);
+            if (outcome.Verdict != KafkaBatchResult.Types.Verdict.Appended)
+                continue;
+            partition.Messages.AddRange(own.Messages.Select(message => (message, timeMicros)));
+            topic.Batches.Add(
+                ((int)step.Partition, partition.End, BatchFrame.HeaderBytes + own.CalculateSize(), timeMicros));
+        }
     }
 
     private static void Commit(ModelPosition position, TopicStep step)

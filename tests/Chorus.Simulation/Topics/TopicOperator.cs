@@ -4,7 +4,7 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 namespace Chorus.Simulation.Topics;
 
 /// <summary>Creates the topics, and now and then trims, resizes or deletes one.</summary>
-internal sealed class TopicOperator(TopicCaller caller)
+internal sealed class TopicOperator(TopicCaller caller, bool hasKafka)
 {
     /// <summary>Trimmed by size or age.</summary>
     public const string Feed = "feed";
@@ -15,11 +15,13 @@ internal sealed class TopicOperator(TopicCaller caller)
     /// <summary>Has many extents, which mostly outlast the run.</summary>
     public const string Archive = "archive";
 
+    /// <summary>Of Kafka's producers, in the runs that have them; it gets more partitions.</summary>
+    public const string Events = "events";
+
     /// <summary>In a field that its steps do not use; it tells its trims from those of a leader.</summary>
     public const string Signature = "operator";
 
-    private static readonly string[] Names = [Feed, Jobs, Archive];
-
+    private readonly string[] _names = hasKafka ? [Feed, Jobs, Archive, Events] : [Feed, Jobs, Archive];
     private readonly double _thinkMicros = caller.Random.Pick([200_000.0, 700_000, 5_000_000]);
 
     /// <summary>Goes on for as long as the workload runs.</summary>
@@ -27,15 +29,17 @@ internal sealed class TopicOperator(TopicCaller caller)
     {
         if (!caller.IsRunning)
             return;
-        TopicStep step = Missing() is { } name ? Create(name) : Change();
+        TopicStep step = Missing() is { } name ? Create(name)
+            : hasKafka && caller.Random.Chance(0.3) ? ChangeEvents()
+            : Change();
         caller.Write(TopicCommand.Write(step), _ => caller.After(Missing() is null ? _thinkMicros : 1_000, Think));
     }
 
-    private string? Missing() => Array.Find(Names, name => caller.Ledger.Find(name) is null);
+    private string? Missing() => Array.Find(_names, name => caller.Ledger.Find(name) is null);
 
     private TopicStep Create(string name) => new()
     {
-        Kind = Kind.Create,
+        Kind = name == Events ? Kind.CreateWithPartitioner : Kind.Create,
         Topic = name,
         Settings = new TopicSettings
         {
@@ -50,6 +54,13 @@ internal sealed class TopicOperator(TopicCaller caller)
 
     private ulong SizeOf(string name) =>
         caller.Random.Pick<ulong>(name == Archive ? [24_000, 64_000] : [2_000, 6_000, 16_000]);
+
+    private TopicStep ChangeEvents() => new()
+    {
+        Kind = caller.Random.Pick([Kind.Grow, Kind.Delete]),
+        Topic = Events,
+        Settings = new TopicSettings { Partitions = 2 + (uint)caller.Random.Next(4) },
+    };
 
     private TopicStep Change()
     {

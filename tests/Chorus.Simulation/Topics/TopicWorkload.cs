@@ -17,6 +17,7 @@ internal sealed class TopicWorkload
     private readonly Action _pass;
     private readonly MessageFaults _faults;
     private readonly TopicProducer[] _producers;
+    private readonly KafkaProducer[] _kafka;
     private readonly TopicMember[] _members;
     private readonly TopicReader[] _readers;
 
@@ -36,7 +37,11 @@ internal sealed class TopicWorkload
         _readers = [new(new(cluster, "r0")), new(new(cluster, "r1"))];
         Array.ForEach(_members, member => member.Think());
         Array.ForEach(_readers, reader => reader.Think());
-        new TopicOperator(new(cluster, "admin")).Think();
+        // Their first command ends the rules of version 3, which the other seeds go on trying.
+        int kafkaProducers = cluster.Context.Seed % 4 == 3 ? 3 : 0;
+        _kafka = [.. Enumerable.Range(0, kafkaProducers).Select(i => new KafkaProducer(new(cluster, $"k{i}")))];
+        Array.ForEach(_kafka, producer => producer.Think());
+        new TopicOperator(new(cluster, "admin"), hasKafka: _kafka.Length > 0).Think();
     }
 
     private IEnumerable<SimulatedNode> Replicas => _cluster.Nodes.Where(node => !node.IsRetired);
@@ -48,6 +53,7 @@ internal sealed class TopicWorkload
     public void Drain()
     {
         Await(() => !_producers.All(producer => producer.IsIdle) ? "a publish is not acknowledged"
+            : !_kafka.All(producer => producer.IsIdle) ? "a batch of Kafka is not acknowledged"
             : Positions().Any(one => one.Position.Offset < one.Partition.End) ? "a consumer lags"
             : _faults.IsReplacing ? "members are replaced"
             : null);
