@@ -84,7 +84,7 @@ internal static class TopicWords
             Messages = new TopicMessages { Messages = { whole } }.ToByteString(),
         };
         if (partition is { } number)
-            step.Partition = (uint)number;
+            (step.Partition, step.KnowsPartitioner) = ((uint)number, whole.HasKey);
         return step;
     }
 

@@ -96,9 +96,22 @@ public sealed class TopicClient
         TryAsync(new TopicStep { Kind = Kind.Create, Settings = options?.ToSettings() }, Failure.Exists, cancellation);
 
     /// <summary>Changes the settings that are not null. Lower limits remove messages at once.</summary>
-    public async ValueTask ConfigureAsync(TopicOptions options, CancellationToken cancellation = default) =>
-        await TryAsync(new TopicStep { Kind = Kind.Set, Settings = options.ToSettings() }, null, cancellation)
-            .ConfigureAwait(false);
+    /// <remarks>
+    /// The number of partitions can only be raised. That moves keys to other partitions and gives the topic a new id,
+    /// so running readers and publishes fail once, and stored positions no longer fit. Consumers keep their offsets.
+    /// </remarks>
+    public async ValueTask ConfigureAsync(TopicOptions options, CancellationToken cancellation = default)
+    {
+        if (options.Partitions is { } partitions
+            && (await Requests.FindAsync(Name, false, cancellation).ConfigureAwait(false))?.Partitions.Count
+                != partitions)
+        {
+            var grow = new TopicStep { Kind = Kind.Grow, Settings = new() { Partitions = (uint)partitions } };
+            await TryAsync(grow, null, cancellation).ConfigureAwait(false);
+        }
+        var set = new TopicStep { Kind = Kind.Set, Settings = (options with { Partitions = null }).ToSettings() };
+        await TryAsync(set, null, cancellation).ConfigureAwait(false);
+    }
 
     /// <summary>Describes the topic and its consumers; null if it does not exist.</summary>
     public async ValueTask<TopicDescription?> DescribeAsync(CancellationToken cancellation = default) =>

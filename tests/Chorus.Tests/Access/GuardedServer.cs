@@ -19,7 +19,7 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
     public const string Collection = "access";
 
     private readonly TemporaryDirectory _folder = new();
-    private readonly int[] _ports = FreePorts.Take(2);
+    private readonly int[] _ports = FreePorts.Take(3);
     private readonly List<User> _users = [];
     private readonly HttpClient _http;
 
@@ -38,7 +38,9 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
         ];
         _http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{_ports[0]}/") };
         Process = new ReplicaProcess("a", Path.Combine(_folder.Path, "a"));
-        Process.Start("-keyring", Keys.Path, "-auth", "-http", $":{_ports[0]}", "-memcached", $":{_ports[1]}");
+        Process.Start(
+            "-keyring", Keys.Path, "-auth", "-http", $":{_ports[0]}", "-memcached", $":{_ports[1]}", "-kafka",
+            KafkaAddress);
         Store = new KvClient(new ChorusClientOptions
         {
             Servers = [Process.Client],
@@ -49,6 +51,8 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
     }
 
     internal KeyFolder Keys { get; }
+
+    internal string KafkaAddress => $"127.0.0.1:{_ports[2]}";
 
     internal ReplicaProcess Process { get; }
 

@@ -147,10 +147,12 @@ public sealed class TopicStateTests
         ulong Number() => _random.Next(10) switch { 0 => ulong.MaxValue, < 4 => (ulong)_random.Next(20), _ => 0 };
         ulong sequence = 1 + (ulong)_random.Next(50);
         TopicStep step = Publish(_random.Next(2) == 0 ? "" : "p", sequence, sequence + 1);
-        step.MergeFrom(Member(_random.Next(4) == 0 ? Kind.Publish : (Kind)_random.Next(1, 13), _random.Next(3)));
+        step.MergeFrom(Member(_random.Next(4) == 0 ? Kind.Publish : (Kind)_random.Next(1, 17), _random.Next(3)));
         (step.Topic, step.Generation, step.From) = ($"t{_random.Next(3)}", Number(), Number());
         step.Settings = new() { AgeMs = Number() * 10, Bytes = Number() * 20, UntilConsumed = _random.Next(2) == 0 };
-        if (step.Kind == Kind.Create)
+        if (step.Kind == Kind.Append)
+            step.Batches.Add(new KafkaBatch { Count = 2, Producer = Number(), Sequence = (uint)Number() });
+        if (step.Kind is Kind.Create or Kind.Grow)
             step.Settings.Partitions = (uint)Number();
         if (_random.Next(3) == 0)
             step.Partition = (uint)Number();

@@ -1,0 +1,47 @@
+using Chorus.Tests.Access;
+using Confluent.Kafka;
+using Message = Confluent.Kafka.Message<string?, string?>;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>Tokens, roles and prefixes at the Kafka port.</summary>
+[Collection(GuardedServer.Collection)]
+public sealed class KafkaAccessTests(GuardedServer server)
+{
+    [Fact]
+    public async Task A_token_may_use_the_topics_that_its_role_and_prefixes_allow()
+    {
+        using var writer = As("limited-writer").Producer(("enable.idempotence", "true"));
+        await writer.ProduceAsync("own/kafka", new Message { Value = "v" });
+        Assert.Equal("v", As("reader").Read("own/kafka", 1)[0].Message.Value);
+
+        using var reader = As("reader").Producer();
+        var refusal = await Assert.ThrowsAsync<ProduceException<string?, string?>>(
+            () => reader.ProduceAsync("own/kafka", new Message()));
+        Assert.Equal(ErrorCode.TopicAuthorizationFailed, refusal.Error.Code);
+        using IAdminClient limited = As("limited-writer").Admin();
+        Assert.Equal(
+            ErrorCode.TopicAuthorizationFailed, limited.GetMetadata("other", Waiting.Patience).Topics[0].Error.Code);
+        using IAdminClient monitor = As("monitor").Admin();
+        Assert.Empty(monitor.GetMetadata(Waiting.Patience).Topics);
+    }
+
+    [Theory]
+    [InlineData("sasl_plaintext", "the token is unknown or revoked")]
+    [InlineData("plaintext", "the connection has sent no token")]
+    public void Without_a_valid_token_a_client_learns_nothing(string protocol, string reason)
+    {
+        using IAdminClient admin = As("stranger").Admin(("security.protocol", protocol));
+        Waiting.Until(
+            () =>
+            {
+                Assert.Throws<KafkaException>(() => admin.GetMetadata(TimeSpan.FromMilliseconds(200)));
+                return server.Log.Split('\n').Any(line => line.Contains("Kafka") && line.Contains(reason));
+            },
+            "the refusal is logged");
+    }
+
+    private KafkaClients As(string user) => new(
+        server.KafkaAddress, ("security.protocol", "sasl_plaintext"), ("sasl.mechanism", "PLAIN"),
+        ("sasl.username", user), ("sasl.password", server[user].Token), ("log_level", "0"));
+}

@@ -1,0 +1,171 @@
+using System.Buffers.Binary;
+using System.IO.Compression;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
+using Chorus.Doors;
+using Chorus.Tests.Properties;
+using Chorus.Web;
+using CsCheck;
+using Google.Protobuf;
+using K4os.Compression.LZ4.Streams;
+using Snappier;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>Kafka's fields and record batches, written and read.</summary>
+public sealed class KafkaCodecTests
+{
+    private static readonly Gen<ByteString?> Field = Gen.Select(
+        Gen.Int[0, 3], Gen.Byte.Array[0, 200], (kind, bytes) => kind == 0 ? null : ByteString.CopyFrom(bytes));
+
+    private static readonly Gen<TopicMessages> Batches = Gen
+        .Select(Field, Field, Gen.Select(Field, Field).Array[0, 3], Gen.Long[1, 1L << 50], MessageOf).Array[1, 8]
+        .Select(messages => new TopicMessages { Messages = { messages } });
+
+    private readonly MemoryBudget _budget = new(64 << 20);
+
+    [Fact]
+    public void Fields_are_read_as_they_were_written() =>
+        Gen.Select(Gen.Bool, Gen.Long.Array[0, 200], Gen.Byte.Array[0, 300], Gen.Int[0, 20_000]).Holds(200, input =>
+        {
+            (bool isFlexible, long[] numbers, byte[] bytes, int expected) = input;
+            using var output = new PooledBuffer(_budget);
+            var writer = new KafkaWriter(output, isFlexible);
+            writer.Structs(numbers, number => writer.Int64(number).String(number < 0 ? null : $"é{number}"))
+                .Bytes(expected, () => bytes.CopyTo(output.Append(bytes.Length)));
+            var reader = new KafkaReader(output.Written, isFlexible);
+            Assert.Equal(
+                numbers.Select(number => (number, number < 0 ? null : $"é{number}")),
+                reader.Structs(() => (reader.Int64(), reader.NullableString())));
+            Assert.Equal(bytes, reader.Bytes().ToArray());
+            Assert.True(reader.Rest.IsEmpty);
+        });
+
+    [Fact]
+    public void Any_bytes_are_read_or_called_malformed() =>
+        Gen.Select(Gen.Bool, Property.Bytes("\0\0\0\u0001\u0002", 0, 60)).Holds(1_000, input =>
+        {
+            var reader = new KafkaReader(input.Item2, input.Item1);
+            Assert.True(Record.Exception(
+                () => reader.Structs(() => (reader.String(), reader.Bytes(), reader.Array(reader.Int32))))
+                is null or InvalidDataException);
+        });
+
+    [Fact]
+    public void Messages_survive_a_record_batch_with_each_compression() =>
+        Gen.Select(Batches, Gen.Int[0, 5]).Holds(200, input =>
+        {
+            using var read = new PooledBuffer(_budget);
+            Assert.Equal(default, RecordBatchReader.Read(Encode(input.Item1, input.Item2), read, new KafkaBatch()));
+            Assert.Equal(input.Item1, TopicMessages.Parser.ParseFrom(read.Written.Span));
+        });
+
+    [Fact]
+    public void A_damaged_batch_is_refused_or_gives_valid_messages()
+    {
+        Gen.Select(Batches, Gen.Int[0, 5], Gen.Int[0, 1 << 20], Gen.Byte).Holds(1_000, input =>
+        {
+            byte[] bytes = Encode(input.Item1, input.Item2);
+            bytes[input.Item3 % Math.Min(bytes.Length, input.Item3 % 2 == 0 ? 100 : int.MaxValue)] = input.Item4;
+            using var read = new PooledBuffer(_budget);
+            var batch = new KafkaBatch();
+            if (RecordBatchReader.Read(Seal(bytes), read, batch).Error == KafkaError.None)
+                Assert.Equal((int)batch.Count, MessageBatch.Count(read.Written.Span));
+        });
+        Assert.Equal(0, _budget.UsedBytes);
+    }
+
+    [Fact]
+    public async Task A_partition_has_one_command_under_way_and_its_waiting_batches_share_the_next()
+    {
+        (var lanes, var store) = (new AppendLanes(), new HeldStore());
+        Task<Appended>[] appends = [.. Enumerable.Range(0, 3).Select(i =>
+        {
+            var messages = new PooledBuffer(_budget);
+            new TopicMessages { Messages = { new TopicMessage() } }.WriteTo(messages);
+            return lanes.AppendAsync(store, _budget, ("t", 0), new() { Count = 1, Sequence = (uint)i }, messages);
+        })];
+        Assert.Single(store.Steps);
+        store.Outcome.SetResult(new ClientResult(Code.OutcomeUnknown, default, 0, "", ""));
+        Assert.All(
+            await Task.WhenAll(appends),
+            one => Assert.Equal((KafkaError.RequestTimedOut, -1), (one.Outcome.Error, one.Offset)));
+        Assert.Equal(["0", "1,2"], store.Steps.Select(step => string.Join(',', step.Batches.Select(b => b.Sequence))));
+    }
+
+    private static TopicMessage MessageOf(
+        ByteString? key, ByteString? value, (ByteString? Name, ByteString? Value)[] headers, long timeMs)
+    {
+        var message = new TopicMessage { TimeMs = timeMs };
+        if (key is not null)
+            message.Key = key;
+        if (value is not null)
+            message.Value = value;
+        foreach ((ByteString? name, ByteString? content) in headers)
+        {
+            message.Headers.Add(content is null ? new TopicHeader() : new TopicHeader { Value = content });
+            message.Headers[^1].Name = name ?? ByteString.Empty;
+        }
+        return message;
+    }
+
+    private static byte[] Seal(byte[] batch)
+    {
+        BinaryPrimitives.WriteInt32BigEndian(batch.AsSpan(RecordBatch.LengthAt), batch.Length - 12);
+        BinaryPrimitives.WriteUInt32BigEndian(batch.AsSpan(RecordBatch.ChecksumAt), RecordBatch.ChecksumOf(batch));
+        return batch;
+    }
+
+    private static byte[] Through(Func<Stream, Stream> open, byte[] plain)
+    {
+        var output = new MemoryStream();
+        using (Stream stream = open(output))
+            stream.Write(plain);
+        return output.ToArray();
+    }
+
+    private static byte[] XerialBlock(byte[] plain)
+    {
+        byte[] block = Snappy.CompressToArray(plain);
+        return [0, 0, (byte)(block.Length >> 8), (byte)block.Length, .. block];
+    }
+
+    // The codecs 0 to 4, and as 5 snappy in Java's frames.
+    private byte[] Encode(TopicMessages messages, int codec)
+    {
+        var page = new TopicPage { Batches = { new TopicBatch { Offset = 5, Messages = messages.ToByteString() } } };
+        using var output = new PooledBuffer(_budget);
+        RecordBatchWriter.Write(output, new FetchedPage(page.ToByteArray()), 5, 1, int.MaxValue);
+        byte[] plain = output.Written[RecordBatch.HeaderBytes..].ToArray();
+        using var zstd = new ZstdSharp.Compressor();
+        byte[] records = codec switch
+        {
+            0 => plain,
+            1 => Through(stream => new GZipStream(stream, CompressionLevel.Fastest), plain),
+            2 => Snappy.CompressToArray(plain),
+            3 => Through(stream => LZ4Stream.Encode(stream), plain),
+            4 => zstd.Wrap(plain).ToArray(),
+            _ => [0x82, .. "SNAPPY"u8, 0, 0, 0, 0, 1, 0, 0, 0, 1, .. plain.Chunk(500).SelectMany(XerialBlock)],
+        };
+        byte[] batch = [.. output.Written.Span[..RecordBatch.HeaderBytes], .. records];
+        batch[RecordBatch.AttributesAt + 1] = (byte)(codec == 5 ? 2 : codec);
+        return Seal(batch);
+    }
+
+    private sealed class HeldStore : ICommandClient
+    {
+        public List<TopicStep> Steps { get; } = [];
+
+        public TaskCompletionSource<ClientResult> Outcome { get; } = new();
+
+        public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation)
+        {
+            Steps.Add(new StoreCommand(command.Span).ReadTopicSteps()!.Steps[0]);
+            return new(Outcome.Task);
+        }
+
+        public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation) =>
+            throw new NotSupportedException();
+    }
+}
