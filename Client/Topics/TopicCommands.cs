@@ -12,6 +12,10 @@ internal sealed class TopicCommands(CommandContext context)
 {
     private readonly Argument<string> _topic = TopicCommandParts.TopicArgument();
 
+    private readonly FlagOption<int?> _partitions = Flag.Value<int?>(
+        "partitions", "N", "number of partitions; raising it moves keys and ends running readers (a new topic: 1)",
+        text => Flag.ParseNumber("-partitions", text, 1, TopicLimits.PartitionsMax), null, null).WithoutVariable();
+
     private readonly FlagOption<TimeSpan?> _age = Flag.Value<TimeSpan?>(
         "age", "DURATION", "remove older messages, such as 12h; or none (a new topic: 7d)",
         text => TopicWords.Age(text), null, null).WithoutVariable();
@@ -39,25 +43,22 @@ internal sealed class TopicCommands(CommandContext context)
 
     private TopicOptions OptionsOf(ParseResult parsed) => new()
     {
+        Partitions = parsed.GetValue(_partitions),
         Age = parsed.GetValue(_age),
         Bytes = parsed.GetValue(_size),
         UntilConsumed =
             parsed.GetResult(_untilConsumed) is { Implicit: false } ? parsed.GetValue(_untilConsumed) : null,
     };
 
-    private Command New()
-    {
-        FlagOption<int?> partitions = Flag.Value<int?>(
-            "partitions", "N", "number of partitions; it cannot be changed later",
-            text => Flag.ParseNumber("-partitions", text, 1, TopicLimits.PartitionsMax), null, "1").WithoutVariable();
-        return new Command(
+    private Command New() =>
+        new Command(
             "create", "Creates a topic. If it exists with the given settings, nothing changes. The first publish "
                 + "creates a topic with the defaults.")
         {
             _topic,
         }
             .Does(
-                context, [partitions, _age, _size, _untilConsumed],
+                context, [_partitions, _age, _size, _untilConsumed],
                 [
                     new("Client topic create orders -partitions 4 -age 30d -size 20G", "keep 30 days, up to 20 GiB"),
                     new("Client topic create jobs -until-consumed", "a work queue"),
@@ -65,21 +66,20 @@ internal sealed class TopicCommands(CommandContext context)
                 async (parsed, topics) =>
                 {
                     string name = parsed.GetRequiredValue(_topic);
-                    TopicOptions options = OptionsOf(parsed) with { Partitions = parsed.GetValue(partitions) };
+                    TopicOptions options = OptionsOf(parsed);
                     if (!await topics.Topic(name).CreateAsync(options, topics.Stop).ConfigureAwait(false))
                     {
                         if (!Fits(options, (await topics.DescribeAsync(name).ConfigureAwait(false)).Options))
                         {
                             throw ChorusException.Failed(
                                 "exists", $"topic {name} already exists with other settings",
-                                "Client topic set changes its limits. For other partitions, use a new topic");
+                                "Client topic set changes its limits, and adds partitions");
                         }
                         topics.Warn($"note: topic {name} already exists");
                     }
                     await DiskSpaceCheck.WarnAsync(topics, name).ConfigureAwait(false);
                     return await topics.ShowAsync(name).ConfigureAwait(false);
                 });
-    }
 
     private Command List()
     {
@@ -96,7 +96,7 @@ internal sealed class TopicCommands(CommandContext context)
 
     private Command Set() =>
         new Command("set", "Changes the limits of a topic. Lower limits remove messages at once.") { _topic }.Does(
-            context, [_age, _size, _untilConsumed],
+            context, [_partitions, _age, _size, _untilConsumed],
             [
                 new("Client topic set orders -age none -size 100G", "keep the newest 100 GiB"),
                 new("Client topic set jobs -until-consumed=false", "remove messages by age and size again"),
@@ -105,7 +105,7 @@ internal sealed class TopicCommands(CommandContext context)
             {
                 (string name, TopicOptions options) = (parsed.GetRequiredValue(_topic), OptionsOf(parsed));
                 if (options == new TopicOptions())
-                    throw ChorusException.Usage("there is nothing to set", "Pass -age, -size or -until-consumed");
+                    throw ChorusException.Usage("there is nothing to set", "Pass -age, -size or another setting");
                 await OldLeaderCheck.RequireAsync(topics, name, options).ConfigureAwait(false);
                 await topics.Topic(name).ConfigureAsync(options, topics.Stop).ConfigureAwait(false);
                 await DiskSpaceCheck.WarnAsync(topics, name).ConfigureAwait(false);

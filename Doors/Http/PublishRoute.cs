@@ -34,7 +34,7 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         string producer = ProducerOf(context, messages);
         bool divides = messages is not [{ Origin: null }];
         TopicResult? opened = await OpenAsync(context, topic, divides).ConfigureAwait(false);
-        IGrouping<int?, int>[] parts = [.. Divide(messages, divides ? (int)opened!.Partitions : null, producer)];
+        IGrouping<int?, int>[] parts = [.. Divide(messages, divides ? opened : null, producer)];
         if (offset is not null && parts.Length > 1)
             throw new ProblemException(Problem.BadRequest("offset needs one partition", "Add ?partition=N"));
         TopicResult[] results = await PublishAsync([.. parts.Select(StepOf)]).ConfigureAwait(false);
@@ -67,7 +67,7 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
             if (producer.Length > 0)
                 step.Sequences.Add(1);
             if (part.Key is { } partition)
-                step.Partition = (uint)partition;
+                (step.Partition, step.KnowsPartitioner) = ((uint)partition, part.Any(i => messages[i].Message.HasKey));
             if (offset is { } expected)
                 step.Offset = (ulong)expected;
             return step;
@@ -98,10 +98,12 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
     }
 
     // The indexes of the messages by partition. Those without a key stay together, and a retry puts them where it did.
-    private static IEnumerable<IGrouping<int?, int>> Divide(PostedMessage[] messages, int? partitions, string producer)
+    private static IEnumerable<IGrouping<int?, int>> Divide(
+        PostedMessage[] messages, TopicResult? topic, string producer)
     {
-        if (partitions is not { } count)
+        if (topic is null)
             return Enumerable.Range(0, messages.Length).GroupBy(index => messages[index].Partition);
+        int count = (int)topic.Partitions;
         if (messages.Max(one => one.Partition) is { } highest && highest >= count)
         {
             throw new ProblemException(TopicProblems.Of(
@@ -109,7 +111,8 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         }
         int any = Random.Shared.Next(count);
         int? PartitionOf(PostedMessage one) => one.Partition ?? (one.Origin % count)
-            ?? PartitionChoice.Of(count, one.Message.HasKey, one.Message.Key.Span, producer) ?? any;
+            ?? PartitionChoice.Of(count, one.Message.HasKey, one.Message.Key.Span, producer, 1, topic.Partitioner)
+            ?? any;
         return Enumerable.Range(0, messages.Length).GroupBy(index => PartitionOf(messages[index]));
     }
 
@@ -124,7 +127,7 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         // A step with the id of its topic does not create one.
         TopicInfo? found = await requests.FindAsync(topic, false, context.RequestAborted).ConfigureAwait(false);
         conditions.Check(found is not null);
-        return new TopicResult { TopicId = found!.Id, Partitions = (uint)found.Partitions.Count };
+        return TopicRequests.ResultOf(found!);
     }
 
     // A transaction cannot name a producer, so with one each partition gets its own command.

@@ -168,7 +168,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         {
             throw new ProblemException(new Problem(
                 StatusCodes.Status409Conflict, "partitions_fixed", "The number of partitions cannot be changed",
-                $"topic {step.Topic} has {partitions}", "Leave partitions out, or create another topic"));
+                $"topic {step.Topic} has {partitions}", "Leave partitions out; Client topic set can add some"));
         }
         step.Settings.ClearPartitions();
         (step.Kind, step.TopicId) = (Kind.Set, topicId);

@@ -5,7 +5,7 @@ namespace Chorus.Common.Client;
 /// <summary>Settings of a topic. What is null gets its default, or stays as it is.</summary>
 public sealed record TopicOptions
 {
-    /// <summary>The number of partitions, 1 to 256; it cannot be changed later. Default 1.</summary>
+    /// <summary>The number of partitions, 1 to 256; it can be raised later. Default 1.</summary>
     public int? Partitions { get; init; }
 
     /// <summary>How long messages are kept; <see cref="TimeSpan.Zero"/> for no limit. Default seven days.</summary>

@@ -63,11 +63,15 @@ internal sealed class TopicRequests(ICommandClient client)
         return found.FirstOrDefault();
     }
 
+    /// <summary>What the result of every step says about a topic.</summary>
+    public static TopicResult ResultOf(TopicInfo topic) =>
+        new() { TopicId = topic.Id, Partitions = topic.Settings.Partitions, Partitioner = topic.Settings.Partitioner };
+
     /// <summary>The id and the partitions of a topic, which is created if it is missing.</summary>
     public async ValueTask<TopicResult> OpenAsync(string name)
     {
         if (await FindAsync(name, false, default).ConfigureAwait(false) is { } found)
-            return new TopicResult { TopicId = found.Id, Partitions = found.Settings.Partitions };
+            return ResultOf(found);
         TopicReply reply = await TryAsync(new TopicStep { Kind = Kind.Create, Topic = name }, default)
             .ConfigureAwait(false);
         return reply.Failure is Failure.None or Failure.Exists ? reply.Results[0] : throw TopicException.Of(reply);

@@ -95,6 +95,10 @@ public sealed class KafkaAdminTests(KafkaServer server) : IDisposable
             Assert.Equal(topic, clients.Read(topic, 1)[0].Message.Value);
         }
         using IAdminClient admin = clients.Admin();
+        store.Run("topic", "set", topics[1], "-partitions", "2");
+        Assert.Equal(2, admin.GetMetadata(topics[1], Waiting.Patience).Topics[0].Partitions.Count);
+        Assert.Equal(1, store.TryRun("topic", "set", topics[1], "-partitions", "1"));
+        Assert.Contains("can only be raised", store.Program.Error, StringComparison.Ordinal);
         Assert.Equal(topics.Order(), admin.GetMetadata(Waiting.Patience).Topics.Select(one => one.Topic).Order());
     }
 
