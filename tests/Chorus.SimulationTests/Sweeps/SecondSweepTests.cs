@@ -8,5 +8,5 @@ public sealed class SecondSweepTests
     public void A_cluster_under_faults_keeps_every_promise(int first, int last) => Seeds.AssertClean(first, last);
 
     [Fact]
-    public void A_non_voter_stays_one_when_it_is_replaced() => Seeds.AssertClean(70_001, 70_003);
+    public void A_cluster_with_non_voters_keeps_every_promise() => Seeds.AssertClean(70_002, 70_004);
 }
