@@ -2,10 +2,12 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
 using Chorus.Testing;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Tests.Topics;
 
@@ -219,15 +221,19 @@ public sealed class HostedConsumerTests : IAsyncLifetime
         Assert.Equal("n0", leader);
     }
 
-    [Fact]
-    public async Task It_goes_on_when_its_topic_gets_another_id()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task It_goes_on_when_its_topic_grows_or_is_created_again(bool grows)
     {
         await PublishAsync(1);
         await StartAsync((_, _, _) => Task.CompletedTask);
         await CommittedAsync();
 
-        await Orders.DeleteAsync();
-        await new KeyValueStore(_cluster.Client).PublishAsync("orders", new Order(7));
+        var grow = new TopicStep { Kind = Kind.Grow, Topic = "orders", Settings = new() { Partitions = 2 } };
+        await Orders.Requests.ApplyAsync(grows ? grow : new() { Kind = Kind.Delete, Topic = "orders" }, default);
+        await new KeyValueStore(_cluster.Client)
+            .PublishAsync("orders", new Order(7), new() { Partition = grows ? 1 : 0 });
 
         await CommittedAsync();
         Assert.Equal([0, 7], _calls);
