@@ -55,7 +55,7 @@ internal sealed class SimulatedRun
     /// <summary>Runs a seed.</summary>
     public static SimulationResult Run(ulong seed, SimulationOptions options)
     {
-        if (Plan.KindOf(seed) is RunKind.Sharded or RunKind.ShardedTopics)
+        if (Plan.KindOf(seed) is not (RunKind.Cluster or RunKind.Topics))
             return Shards.ShardedRun.Run(seed, options);
         SimulatedRun simulation = new(seed, options);
         string? failure = null;

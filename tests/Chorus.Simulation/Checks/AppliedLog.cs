@@ -31,6 +31,9 @@ internal sealed class AppliedLog(History history)
     /// <summary>Learns index, time and outcome of each command when it is first applied.</summary>
     public Action<ulong, long, Applied>? Observer { get; set; }
 
+    /// <summary>Learns each command that a leader finds due.</summary>
+    public Action<byte[]>? Planned { get; set; }
+
     /// <summary>The cluster begins with the state of a backup.</summary>
     public void Load(Action<KvStateMachine> backup)
     {

@@ -26,7 +26,8 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
     public TopicMachine? Topics { get; init; }
 
     public T? FindPart<T>()
-        where T : class => Shards as T ?? Topics as T ?? (Quota is null ? null : inner as T);
+        where T : class => Shards as T ?? Topics as T ?? (Topics is null ? null : inner.Find<KafkaGroupMachine>() as T)
+            ?? (Quota is null ? null : inner as T);
 
     public ulong Digest => inner.Digest;
 
@@ -52,7 +53,13 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
 
     public byte VersionOf(ReadOnlySpan<byte> command) => inner.VersionOf(command);
 
-    public IReadOnlyList<byte[]> Due(long timeMicros) => inner.Due(timeMicros);
+    public IReadOnlyList<byte[]> Due(long timeMicros)
+    {
+        IReadOnlyList<byte[]> commands = inner.Due(timeMicros);
+        foreach (byte[] command in commands)
+            log.Planned?.Invoke(command);
+        return commands;
+    }
 
     public bool IsDigest(ulong digest) => inner.IsDigest(digest);
 

@@ -72,6 +72,18 @@ internal enum Situation : byte
     // In sharded runs with topics.
     TopicRefusedInMovingSlot,
     MoveRefusedForTopic,
+
+    // In runs with Kafka's consumer groups.
+    MemberLeft,
+    SessionEnded,
+    LatecomerRemoved,
+    SilentLeaderRemoved,
+    StaticMemberReplaced,
+    MembersRemovedByMove,
+    MembersRemovedByRebind,
+    CommitRefusedByApply,
+    CommitRefusedByFence,
+    StaleCommitStoredElsewhere,
 }
 
 /// <summary>Counts how often situations occurred.</summary>
@@ -88,7 +100,8 @@ internal sealed class Situations
         < Situation.SlotsServedByTarget => RunKind.Cluster,
         < Situation.BatchAcknowledged => RunKind.Sharded,
         < Situation.TopicRefusedInMovingSlot => RunKind.Topics,
-        _ => RunKind.ShardedTopics,
+        < Situation.MemberLeft => RunKind.ShardedTopics,
+        _ => RunKind.KafkaGroups,
     });
 
     /// <summary>It occurs.</summary>

@@ -61,13 +61,14 @@ internal static class MutantSwitch
         RunKind.Cluster => NamesIn(typeof(Mutants)),
         RunKind.Sharded => NamesIn(typeof(ShardMutants)),
         RunKind.Topics => [.. NamesIn(typeof(TopicMutants)).Where(name => name != OfShardedTopics)],
+        RunKind.KafkaGroups => NamesIn(typeof(KafkaGroupMutants)),
         _ => [OfShardedTopics],
     };
 
     /// <summary>Turns one on or off.</summary>
     public static void Set(string name, bool isOn) =>
-        (typeof(Mutants).GetField(name) ?? typeof(ShardMutants).GetField(name) ?? typeof(TopicMutants).GetField(name))!
-            .SetValue(null, isOn);
+        new[] { typeof(Mutants), typeof(ShardMutants), typeof(TopicMutants), typeof(KafkaGroupMutants) }
+            .Select(type => type.GetField(name)).OfType<FieldInfo>().Single().SetValue(null, isOn);
 
     private static string[] NamesIn(Type type) =>
     [

@@ -54,6 +54,9 @@ internal sealed class Plan
     /// <summary>Seeds after this one are runs of a sharded store with topics.</summary>
     public const ulong LastUnshardedTopicSeed = 3_000_000;
 
+    /// <summary>Higher seeds run Kafka's consumer groups in a sharded store.</summary>
+    public const ulong LastSeedWithoutKafkaGroups = 4_000_000;
+
     public Plan(SeededRandom random, ulong seed)
     {
         Topics = seed > LastSeedWithoutTopics ? new TopicPlan(random) : null;
@@ -170,7 +173,7 @@ internal sealed class Plan
     /// <summary>The plan of a seed; all groups of a sharded store share it.</summary>
     public static Plan Of(SeededRandom random, ulong seed)
     {
-        Plan plan = KindOf(seed) is RunKind.Sharded or RunKind.ShardedTopics
+        Plan plan = KindOf(seed) is not (RunKind.Cluster or RunKind.Topics)
             ? new Plan(random, hasTopics: seed > LastUnshardedTopicSeed)
             : new Plan(random, seed);
         if (seed % LastUnshardedSeed > LastSeedWithoutRestartSnapshots && plan.State.KnowsEdits)
@@ -187,7 +190,8 @@ internal sealed class Plan
         <= LastUnshardedSeed => RunKind.Cluster,
         <= LastSeedWithoutTopics => RunKind.Sharded,
         <= LastUnshardedTopicSeed => RunKind.Topics,
-        _ => RunKind.ShardedTopics,
+        <= LastSeedWithoutKafkaGroups => RunKind.ShardedTopics,
+        _ => RunKind.KafkaGroups,
     };
 
     private static Workload WorkloadOf(SeededRandom random) => new()
@@ -327,6 +331,7 @@ internal enum RunKind
     Sharded,
     Topics,
     ShardedTopics,
+    KafkaGroups,
 }
 
 /// <summary>When replicas take snapshots, and how little of their log they keep.</summary>

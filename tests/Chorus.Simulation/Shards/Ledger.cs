@@ -45,6 +45,12 @@ internal sealed class Ledger
     /// <summary>Writes that were acknowledged.</summary>
     public int Acknowledged { get; private set; }
 
+    /// <summary>Called with each command when it is first applied.</summary>
+    public Action<SimulatedGroup, AppliedLog.Applied>? CommandApplied { get; set; }
+
+    /// <summary>Called with each command that a leader finds due.</summary>
+    public Action<byte[]>? CommandPlanned { get; set; }
+
     private Situations Situations => _store.Situations;
 
     /// <summary>The slot of a key.</summary>
@@ -121,8 +127,11 @@ internal sealed class Ledger
 
     private static bool Serves(ShardTable? table, int slot) => table is { State.Unbound: false } && table.Serves(slot);
 
-    private void Follow(SimulatedGroup group) =>
+    private void Follow(SimulatedGroup group)
+    {
         group.Context.Applied.Observer = (index, time, applied) => Applied(group, index, time, applied);
+        group.Context.Applied.Planned = command => CommandPlanned?.Invoke(command);
+    }
 
     private void Applied(SimulatedGroup group, ulong index, long timeMicros, AppliedLog.Applied applied)
     {
@@ -139,14 +148,15 @@ internal sealed class Ledger
             Stepped(group, index, timeMicros, step, ShardReply.Parser.ParseFrom(applied.Answer));
         else if (NumberOf(applied.Command) is > 0 and var number)
             Wrote(group, index, timeMicros, applied, number);
-        else if (new StoreCommand(applied.Command).Part == StorePart.Topics)
+        else if (new StoreCommand(applied.Command).ChangesTopics)
         {
             Situations.NoteIf(
                 TopicReply.Parser.ParseFrom(applied.Answer).Failure == TopicReply.Types.Failure.Moving,
                 Situation.TopicRefusedInMovingSlot);
         }
-        else
+        else if (new StoreCommand(applied.Command).IsExpiry)
             Expired(group, index, timeMicros, applied);
+        CommandApplied?.Invoke(group, applied);
         if (group.State.Topics.Topics.FirstOrDefault(topic => group.Table?.Serves(topic.Slot) == false) is { } left)
             throw new Violation("a topic keeps its slot", $"{group.Name} has {left.Name}, and does not serve it");
     }

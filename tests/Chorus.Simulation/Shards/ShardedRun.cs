@@ -1,4 +1,5 @@
 using Chorus.Simulation.Checks;
+using Chorus.Simulation.KafkaGroups;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.World;
 
@@ -17,6 +18,7 @@ internal sealed class ShardedRun
     private readonly string[] _machines;
     private readonly ShardNemesis _nemesis;
     private readonly ShardOperator _operator;
+    private readonly RunKind _kind;
     private bool _isOver;
 
     private ShardedRun(ulong seed, SimulationOptions options)
@@ -25,7 +27,8 @@ internal sealed class ShardedRun
         _random = _store.World.Random.Fork();
         _machines = [.. Enumerable.Range(1, 3 + _random.Next(3)).Select(i => $"u{i}")];
         _nemesis = new ShardNemesis(_store, _machines);
-        _operator = new ShardOperator(_store) { Restores = seed % 5 == 0 && _store.World.Plan.Topics is null };
+        _kind = Plan.KindOf(seed);
+        _operator = new ShardOperator(_store) { Restores = seed % 5 == 0 && _kind != RunKind.ShardedTopics };
     }
 
     /// <summary>Runs a seed.</summary>
@@ -59,9 +62,10 @@ internal sealed class ShardedRun
     {
         // A restore ends every subscription.
         StoreSubscriber? subscriber = _operator.Restores ? null : new StoreSubscriber(_store);
-        Task<StoreClient>[] clients = [.. _machines.Select(RunClientAsync)];
+        KafkaGroupWorkload? kafka = _kind == RunKind.KafkaGroups ? new(_store, _machines) : null;
+        Task<StoreClient>[] clients = [.. (kafka is null ? _machines : _machines[..1]).Select(RunClientAsync)];
         Task[] actors = [.. clients, _operator.RunAsync(() => _isOver)];
-        if (_store.World.Plan.Topics is not null)
+        if (_kind == RunKind.ShardedTopics)
             actors = [.. actors, new TopicCreator(_store).RunAsync(() => _isOver)];
         Array.ForEach(actors, _store.Watch);
         _store.RunFor(_store.World.Plan.DurationMicros);
@@ -78,6 +82,7 @@ internal sealed class ShardedRun
                 Insist(client, $"write slot {slot.Number}", () => client.SetAsync(slot.Keys[0]));
             Insist(client, "list the keys", () => client.ListAsync(0));
         }
+        kafka?.Finish();
         _store.Await("all replicas converge", () => _store.Groups.All(group => group.HasConverged));
         _store.Await("the subscriber gets all changes", () => subscriber?.HasAll != false);
         subscriber?.Check();
