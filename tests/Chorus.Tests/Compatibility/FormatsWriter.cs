@@ -57,6 +57,7 @@ internal static class FormatsWriter
         {
             groups += WriteGroup(
                 folder, TopicFormats.RetentionDirectory, [TopicCommand.NewRules, .. TopicFormats.Commands()]);
+            groups += WriteGroup(folder, KafkaGroupFormats.Directory, KafkaGroupFormats.Commands());
         }
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
