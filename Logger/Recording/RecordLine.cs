@@ -41,6 +41,9 @@ internal static class RecordLine
             case RecordKind.Command or RecordKind.SessionCommand
                 when TopicStepText.Read(header.Kind, payload) is { } steps:
                 return $"{head} command topics {TopicStepText.Of(steps, ValueWidth)}";
+            case RecordKind.Command or RecordKind.SessionCommand
+                when KafkaGroupText.Read(header.Kind, payload) is { } text:
+                return $"{head} command kafka {text}";
             default:
                 return $"{head} {ToolFlags.NameOf(header.Kind)} {Bytes(payload)}";
         }

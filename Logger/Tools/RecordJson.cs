@@ -76,6 +76,11 @@ internal static class RecordJson
         {
             json.WriteString("operation", "topics");
         }
+        else if (KafkaGroupText.Read(kind, payload) is { } text)
+        {
+            json.WriteString("operation", "kafka");
+            json.WriteString("text", text);
+        }
         else if (payload.Length > 0)
         {
             WriteBytes(json, "payload", payload);

@@ -47,6 +47,8 @@ internal sealed class RecordTable(LogIndex last, LogIndex? commit, int width)
             return session.ToText();
         if (ShardStepText.Read(kind, payload) is { } step)
             return $"shards {step.Text}";
+        if (KafkaGroupText.Read(kind, payload) is { } text)
+            return $"kafka {text}";
         if (!CommandPayload.TryRead(kind, payload, out ReadOnlySpan<byte> bytes)
             || !KvCommandView.TryRead(bytes, out KvCommandView command))
         {
