@@ -41,6 +41,8 @@ internal sealed class KvstoreCommand
     private readonly FlagOption<int> _kafkaPartitions = Flag.Integer(
         "kafka-partitions", "N", "partitions of a topic that a Kafka client creates by using it; 0: it creates none", 1,
         0, TopicLimits.PartitionsMax);
+    private readonly FlagOption<int> _kafkaGroupDelay = Flag.Milliseconds(
+        "kafka-group-delay", "how long the first members of a Kafka consumer group wait for more", 3_000, 0, 600_000);
     private readonly FlagOption<HostEndpoint?> _cs733 = Flag.Endpoint(
         "cs733", "serve the protocol of the cs733 course project at this address (default: off)");
 
@@ -53,7 +55,7 @@ internal sealed class KvstoreCommand
             "Kvstore", "Kvstore: one replica of a replicated key-value store.",
             command._preload, command._discard, command._keyMax, command._valueMax, command._maxMemory,
             command._memcached, command._flush, command._kafka, command._kafkaAdvertise, command._kafkaPartitions,
-            command._cs733);
+            command._kafkaGroupDelay, command._cs733);
         root.SetAction((parsed, stop) =>
         {
             KvstoreOptions options = command.Read(parsed);
@@ -110,7 +112,8 @@ internal sealed class KvstoreCommand
         }
         advertised ??= endpoint.IsLoopback ? endpoint : endpoint.At(host.AdvertisedHost);
         return !advertised.Value.IsWildcard
-            ? new KafkaOptions(endpoint, advertised.Value, parsed.GetValue(_kafkaPartitions))
+            ? new KafkaOptions(
+                endpoint, advertised.Value, parsed.GetValue(_kafkaPartitions), parsed.GetValue(_kafkaGroupDelay))
             : throw ChorusException.Usage(
                 $"-kafka: {advertised} means every interface, so clients cannot be told where to connect",
                 "Add -kafka-advertise with the host and port by which they reach this server");

@@ -43,8 +43,10 @@ internal static class TopicViews
             foreach ((int number, PartitionDescription partition) in topic.Partitions.Index())
             {
                 table.Add(
-                    topic.Name, consumer.Name, $"{number}", $"{consumer.Offsets[number]}", $"{partition.End}",
-                    Units.Count(consumer.Lags[number]), consumer.Owners[number] ?? "-");
+                    topic.Name, consumer.Name, $"{number}",
+                    consumer.Uncommitted[number] ? "-" : $"{consumer.Offsets[number]}", $"{partition.End}",
+                    Units.Count(consumer.Lags[number]),
+                    consumer.Owners[number] ?? (consumer.Members > 0 ? "kafka" : "-"));
             }
         }
         return table.ToString();
@@ -72,7 +74,8 @@ internal static class TopicViews
     // Within a topic, lag is released as the distance from the end, so what can be read has a field of its own.
     private static JsonObject PartNode(TopicDescription topic, ConsumerDescription consumer)
     {
-        long[] distances = [.. topic.Partitions.Zip(consumer.Offsets, (partition, offset) => partition.End - offset)];
+        long[] distances =
+            [.. topic.Partitions.Zip(consumer.Offsets, (partition, offset) => Math.Max(0, partition.End - offset))];
         JsonObject node = Node(topic, consumer with { Lag = distances.Sum(), Lags = distances });
         node["readable_lag"] = consumer.Lag;
         return node;

@@ -16,7 +16,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
     {
         ["consumer"] = consumer.Name,
         ["lag"] = consumer.Positions.Sum(position => TopicDescription.LagOf(topic, position)),
-        ["members"] = consumer.Members.Count,
+        ["members"] = TopicDescription.MembersOf(consumer),
     };
 
     public async Task GetAsync(HttpContext context)

@@ -39,7 +39,9 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
     /// <exception cref="ProblemException">They were refused.</exception>
     public static async Task<TopicResult[]> ApplyAsync(TopicRequests requests, params TopicStep[] steps)
     {
-        TopicReply reply = (await requests.TryAsync([], steps, default).ConfigureAwait(false)).Reply!;
+        TopicReply reply = steps is [{ Kind: Kind.Reset } reset]
+            ? await requests.TryAsync(reset, default).ConfigureAwait(false)
+            : (await requests.TryAsync([], steps, default).ConfigureAwait(false)).Reply!;
         return reply.Failure == Failure.None ? [.. reply.Results] : throw new ProblemException(TopicProblems.Of(reply));
     }
 

@@ -27,6 +27,7 @@ internal static class KafkaDoor
         port.Add(KafkaApi.DescribeConfigs, configs.DescribeAsync);
         port.Add(KafkaApi.AlterConfigs, configs.AlterAsync);
         port.Add(KafkaApi.IncrementalAlterConfigs, configs.AlterAsync);
+        KafkaGroups.AddTo(port, door.Store.Routed, options.GroupDelayMs);
         port.Listen(options.Endpoint, replica.Tls);
         return port;
     }
@@ -36,4 +37,5 @@ internal static class KafkaDoor
 /// <param name="Endpoint">Where it listens.</param>
 /// <param name="Advertised">Where clients are told to connect.</param>
 /// <param name="Partitions">Of a topic that is created at its first use; 0: none is.</param>
-internal sealed record KafkaOptions(HostEndpoint Endpoint, HostEndpoint Advertised, int Partitions);
+/// <param name="GroupDelayMs">How long the first members of a group wait for more.</param>
+internal sealed record KafkaOptions(HostEndpoint Endpoint, HostEndpoint Advertised, int Partitions, int GroupDelayMs);

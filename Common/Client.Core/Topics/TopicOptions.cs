@@ -62,15 +62,20 @@ public sealed record TopicDescription(
     internal static long LagOf(TopicInfo topic, ConsumerPosition position)
     {
         PartitionInfo range = topic.Partitions[(int)position.Partition];
-        return (long)(range.End - Math.Max(topic.Archived ? 0 : range.First, position.Offset));
+        return (long)KafkaGroupRules.LagOf(topic.Settings, position, topic.Archived ? 0 : range.First, range.End);
     }
+
+    /// <summary>The processes of a consumer, with those of the Kafka group whose offsets it holds.</summary>
+    internal static int MembersOf(ConsumerInfo consumer) =>
+        consumer.Members.Count + (int)(consumer.Kafka?.Members ?? 0);
 
     private static ConsumerDescription Of(ConsumerInfo consumer, TopicInfo topic) => new(
         consumer.Name, [.. consumer.Positions.Select(position => (long)position.Offset)],
         [.. consumer.Positions.Select(position => position.Owner.Length > 0 ? position.Owner : null)],
-        consumer.Members.Count, consumer.Positions.Sum(position => LagOf(topic, position)))
+        MembersOf(consumer), consumer.Positions.Sum(position => LagOf(topic, position)))
     {
         Lags = [.. consumer.Positions.Select(position => LagOf(topic, position))],
+        Uncommitted = [.. consumer.Positions.Select(position => position.Kafka is { Uncommitted: true })],
     };
 }
 
@@ -91,4 +96,7 @@ public sealed record ConsumerDescription(
 {
     /// <summary>The lag in each partition.</summary>
     internal IReadOnlyList<long> Lags { get; init; } = [];
+
+    /// <summary>For each partition, whether the consumer is a Kafka group that has no offset there.</summary>
+    internal IReadOnlyList<bool> Uncommitted { get; init; } = [];
 }

@@ -22,8 +22,8 @@ internal sealed class TopicRequests(ICommandClient client)
 
     /// <summary>Sends a step. The reply may be a failure.</summary>
     public async ValueTask<TopicReply> TryAsync(TopicStep step, CancellationToken cancellation) =>
-        (await TryAsync(OperationOf(step.Kind), TopicCommand.Write(step), cancellation)
-            .ConfigureAwait(false)).Reply!;
+        await KafkaGroupCheck.RunAsync(client, step, cancellation).ConfigureAwait(false)
+        ?? (await TryAsync(OperationOf(step.Kind), TopicCommand.Write(step), cancellation).ConfigureAwait(false)).Reply!;
 
     /// <summary>Sends a step, and throws if it is refused.</summary>
     public async ValueTask<TopicResult> ApplyAsync(TopicStep step, CancellationToken cancellation) =>
@@ -78,24 +78,38 @@ internal sealed class TopicRequests(ICommandClient client)
     }
 
     /// <summary>Describes the topics of all groups that begin with a prefix, by name.</summary>
-    public async ValueTask<IReadOnlyList<TopicInfo>> ListAsync(string prefix, CancellationToken cancellation)
+    public ValueTask<IReadOnlyList<TopicInfo>> ListAsync(string prefix, CancellationToken cancellation) =>
+        ListAsync(prefix, new TopicQuery { Prefix = true, Consumers = true }, cancellation);
+
+    /// <summary>The same with a query that says which consumers are wanted.</summary>
+    public async ValueTask<IReadOnlyList<TopicInfo>> ListAsync(
+        string prefix, TopicQuery query, CancellationToken cancellation) =>
+    [
+        .. (await ReadAllAsync(TopicCommand.Query(prefix, query), cancellation).ConfigureAwait(false))
+            .SelectMany(result => ListOf(result)).OrderBy(topic => topic.Name, StringComparer.Ordinal),
+    ];
+
+    /// <summary>Sends a listing to every group of the store.</summary>
+    public async ValueTask<ClientResult[]> ReadAllAsync(byte[] query, CancellationToken cancellation)
     {
-        byte[] query = TopicCommand.Query(prefix, new TopicQuery { Prefix = true, Consumers = true });
         var routed = client as RoutedClient;
         if (routed is not { IsSharded: true })
         {
             ClientResult result = await _traced.SendAsync("list", query, false, cancellation).ConfigureAwait(false);
             if (routed is null || !RefusalReason.IsMoved(result.Code, result.Payload.Span))
-                return ListOf(result);
+                return [result];
         }
         await routed.Router.Routes.RefreshAsync().WaitAsync(cancellation).ConfigureAwait(false);
         ShardLayout layout = routed.Router.Routes.Layout
             ?? throw new TopicException(TopicError.Unavailable, "no group has sent the shard map; try again");
-        ClientResult[] results = await Task.WhenAll(layout.Present.Select(group => routed.Groups.ReadAsync(
+        return await Task.WhenAll(layout.Present.Select(group => routed.Groups.ReadAsync(
             group, RouteStamp.Of(group).AddTo(query), new ShardCall(Cancellation: cancellation)).AsTask()))
             .ConfigureAwait(false);
-        return [.. results.SelectMany(result => ListOf(result)).OrderBy(topic => topic.Name, StringComparer.Ordinal)];
     }
+
+    /// <summary>Reads the response to a TOPIC_QUERY, and throws if it is a failure.</summary>
+    public static TopicInfo[] ListOf(in ClientResult result) =>
+        [.. TopicList.Parser.ParseFrom(Explain(result).EnsureAnswered().Payload.Span).Topics];
 
     private static string OperationOf(Kind kind) =>
         kind == Kind.Publish ? "publish" : kind.ToString().ToLowerInvariant();
@@ -105,9 +119,6 @@ internal sealed class TopicRequests(ICommandClient client)
         result is { Code: Code.BadRequest, Message: KvCommandView.UnknownOperation }
             ? result with { Message = "the server has no topics", Cure = "Use Kvstore 0.3.0 or later" }
             : result;
-
-    private static TopicInfo[] ListOf(in ClientResult result) =>
-        [.. TopicList.Parser.ParseFrom(Explain(result).EnsureAnswered().Payload.Span).Topics];
 
     private async ValueTask<(TopicReply? Reply, ClientResult Result)> TryAsync(
         string operation, byte[] command, CancellationToken cancellation)

@@ -105,7 +105,8 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
         }
     }
 
-    private static void Fail(IEnumerable<KafkaPartition> partitions, Error error)
+    /// <summary>Gives an error to the partitions that have none yet.</summary>
+    public static void Fail(IEnumerable<KafkaPartition> partitions, Error error)
     {
         foreach (KafkaPartition one in partitions.Where(one => one.Error == Error.None))
             one.Error = error;

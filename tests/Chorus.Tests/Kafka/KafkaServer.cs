@@ -13,7 +13,8 @@ public sealed class KafkaServer : ICollectionFixture<KafkaServer>, IDisposable
     public KafkaServer()
     {
         Clients = new KafkaClients($"127.0.0.1:{Port}");
-        _server = new RunningServer("-kafka", $":{Port}", "-kafka-partitions", $"{Partitions}");
+        _server = new RunningServer(
+            "-kafka", $":{Port}", "-kafka-partitions", $"{Partitions}", "-kafka-group-delay", "0");
         _server.AwaitAsync("readyz").Wait();
     }
 

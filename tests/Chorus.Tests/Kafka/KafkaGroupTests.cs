@@ -1,0 +1,155 @@
+using System.Net;
+using System.Text.Json.Nodes;
+using Chorus.Tests.Shards;
+using Confluent.Kafka;
+using Confluent.Kafka.Admin;
+using Message = Confluent.Kafka.Message<string?, string?>;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>The requests of consumer groups, as librdkafka uses them. A group has the name of its topic.</summary>
+[Collection(KafkaServer.Collection)]
+public sealed class KafkaGroupTests(KafkaServer server)
+{
+    private readonly KafkaClients _clients = server.Clients;
+    private readonly string _name = KafkaServer.NewName();
+
+    private string ConsumerPath => $"topic/{_name}/consumer/{_name}";
+
+    [Theory]
+    [InlineData("range")]
+    [InlineData("cooperative-sticky")]
+    public async Task Members_share_the_partitions_and_go_on_where_the_last_one_has_committed(string strategy)
+    {
+        await PublishAsync(_clients, _name, "a");
+        using var first = new GroupMember(_clients, _name, ("partition.assignment.strategy", strategy));
+        Waiting.Poll(() => first.Values.Count == 3, "the first member reads all");
+        var second = new GroupMember(_clients, _name, ("partition.assignment.strategy", strategy));
+        using (second)
+        {
+            Waiting.Poll(
+                () => second.Partitions.Length > 0 && first.Partitions.Length == 3 - second.Partitions.Length,
+                "both have partitions");
+            await PublishAsync(_clients, _name, "b");
+            Waiting.Poll(() => first.Values.Count + second.Values.Count == 6, "both read");
+            Assert.Equal(2, (int)JsonNode.Parse(await server.Http.GetStringAsync(ConsumerPath))!["members"]!);
+            Assert.Equal(HttpStatusCode.Conflict, (await server.Http.DeleteAsync(ConsumerPath)).StatusCode);
+        }
+        await PublishAsync(_clients, _name, "c");
+        Waiting.Poll(() => first.Values.Count + second.Values.Count == 9, "the first takes over");
+
+        Assert.Equal("a0 a1 a2 b0 b1 b2 c0 c1 c2", string.Join(' ', first.Values.Concat(second.Values).Order()));
+        first.Dispose();
+        await PublishAsync(_clients, _name, "d");
+        Assert.Equal(3, (int)JsonNode.Parse(await server.Http.GetStringAsync(ConsumerPath))!["lag"]!);
+    }
+
+    [Fact]
+    public async Task A_static_member_is_replaced_without_a_rebalance()
+    {
+        await PublishAsync(_clients, _name, "a");
+        using var old = new GroupMember(_clients, _name, ("group.instance.id", "one"));
+        Waiting.Poll(() => old.Values.Count == 3, "the leader reads all");
+        using var other = new GroupMember(_clients, _name);
+        Waiting.Poll(() => other.Partitions.Length > 0 && old.Assignments == 2, "both have partitions");
+
+        using var next = new GroupMember(_clients, _name, ("group.instance.id", "one"));
+
+        Waiting.Poll(() => next.Partitions.Length > 0 && !old.Errors.IsEmpty, "the old process is fenced");
+        Assert.Equal([0, 1, 2], next.Partitions.Concat(other.Partitions).Order());
+        Assert.Equal(1, other.Assignments);
+    }
+
+    [Fact]
+    public async Task An_operator_lists_describes_changes_and_deletes_a_group()
+    {
+        await PublishAsync(_clients, _name, "a");
+        using IAdminClient admin = _clients.Admin();
+        TopicPartition[] partitions = [new(_name, 0), new(_name, 1)];
+        Task AlterAsync() =>
+            admin.AlterConsumerGroupOffsetsAsync([new(_name, [new TopicPartitionOffset(partitions[1], 42, 7)])]);
+        Task ForgetAsync() => admin.DeleteConsumerGroupOffsetsAsync(_name, partitions[..1]);
+        async Task<ConsumerGroupDescription> DescribeAsync() =>
+            (await admin.DescribeConsumerGroupsAsync([_name])).ConsumerGroupDescriptions[0];
+        using (var member = new GroupMember(_clients, _name, ("client.id", "kitchen")))
+        {
+            Waiting.Poll(() => member.Values.Count == 3, "the member reads all");
+            Assert.True(await DescribeAsync() is
+            {
+                State: ConsumerGroupState.Stable, PartitionAssignor: "range",
+                Members: [{ ClientId: "kitchen", Host: "/127.0.0.1", Assignment.TopicPartitions.Count: 3 }],
+            });
+            Assert.Equal(
+                ErrorCode.UnknownMemberId,
+                (await Assert.ThrowsAsync<AlterConsumerGroupOffsetsException>(AlterAsync)).Results[0].Partitions[0]
+                    .Error.Code);
+            Assert.Equal(
+                ErrorCode.GroupSubscribedToTopic,
+                (await Assert.ThrowsAsync<DeleteConsumerGroupOffsetsException>(ForgetAsync)).Result.Partitions[0]
+                    .Error.Code);
+            Assert.Equal(ErrorCode.NonEmptyGroup, await FailToDeleteAsync(admin));
+        }
+        await AlterAsync();
+        await ForgetAsync();
+
+        Assert.Equal(
+            [(1, 42, 7), (2, 1, -1)],
+            (await admin.ListConsumerGroupOffsetsAsync([new(_name, null)]))[0].Partitions
+                .Select(one => (one.Partition.Value, one.Offset.Value, one.LeaderEpoch)));
+        var empty = new ListConsumerGroupsOptions { MatchStates = [ConsumerGroupState.Empty] };
+        Assert.Contains((await admin.ListConsumerGroupsAsync(empty)).Valid, group => group.GroupId == _name);
+        await admin.DeleteGroupsAsync([_name]);
+        Assert.Equal(ConsumerGroupState.Dead, (await DescribeAsync()).State);
+        Assert.Equal(ErrorCode.GroupIdNotFound, await FailToDeleteAsync(admin));
+    }
+
+    [Fact]
+    public void A_transactional_producer_is_refused_at_once_with_the_reason()
+    {
+        using var producer = _clients.Producer(("transactional.id", _name), ("log_level", "0"));
+
+        var refusal = Assert.ThrowsAny<KafkaException>(() => producer.InitTransactions(Waiting.Patience));
+
+        Assert.Equal(ErrorCode.TransactionalIdAuthorizationFailed, refusal.Error.Code);
+        Assert.Contains("no Kafka transactions", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_group_and_its_topic_may_be_in_different_clusters()
+    {
+        int port = FreePorts.Take(1)[0];
+        using var store = new RunningStore("-kafka", $":{port}", "-kafka-partitions", "3", "-kafka-group-delay", "0");
+        store.Init();
+        store.Join("b");
+        store.Wait();
+        (string topic, string group) = (ShardedTopicTests.TopicIn(0), ShardedTopicTests.TopicIn(1023));
+        var clients = new KafkaClients($"127.0.0.1:{port}");
+        await PublishAsync(clients, topic, "a");
+        string[] reset = ["consumer", "reset", topic, group, "-to", "0", "-partition", "1"];
+        using (var member = new GroupMember(clients, topic, ("group.id", group)))
+        {
+            Waiting.Poll(() => member.Values.Count == 3, "the member reads all");
+            Assert.NotEqual(0, store.TryRun(reset));
+            Assert.Contains("Kafka group with running members", store.Program.Error, StringComparison.Ordinal);
+            using IAdminClient admin = clients.Admin();
+            Assert.Equal(ConsumerGroupState.Stable, Assert.Single((await admin.ListConsumerGroupsAsync()).Valid).State);
+        }
+
+        store.Run(reset);
+
+        using var next = new GroupMember(clients, topic, ("group.id", group));
+        Waiting.Poll(() => !next.Values.IsEmpty, "the member reads one again");
+        Assert.Equal(["a1"], next.Values);
+    }
+
+    /// <summary>Publishes one message to each of three partitions.</summary>
+    internal static async Task PublishAsync(KafkaClients clients, string topic, string prefix)
+    {
+        using var producer = clients.Producer();
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(
+            number => producer.ProduceAsync(new TopicPartition(topic, number), new Message { Value = prefix + number })));
+    }
+
+    private async Task<ErrorCode> FailToDeleteAsync(IAdminClient admin) =>
+        (await Assert.ThrowsAsync<DeleteGroupsException>(() => admin.DeleteGroupsAsync([_name]))).Results[0].Error.Code;
+}
