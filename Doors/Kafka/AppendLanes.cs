@@ -2,7 +2,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
 using Chorus.Web;
-using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
 using Verdict = Chorus.Common.Protocol.KafkaBatchResult.Types.Verdict;
 
 namespace Chorus.Doors;
@@ -53,9 +52,9 @@ internal sealed class AppendLanes
     // Only error 7 leaves open whether the batch is stored. Clients retry after all but error 3.
     private static KafkaOutcome FailureOf(in ClientResult result) => result.Code switch
     {
-        Code.ConditionFailed when TopicReply.Parser.ParseFrom(result.Payload.Span) is
-            { Failure: Failure.NoTopic or Failure.NoPartition } reply =>
-            new(KafkaError.UnknownTopicOrPartition, reply.Message),
+        // An APPEND has no other condition.
+        Code.ConditionFailed =>
+            new(KafkaError.UnknownTopicOrPartition, TopicReply.Parser.ParseFrom(result.Payload.Span).Message),
         Code.NotLeader => new(KafkaError.NotLeaderOrFollower, result.Message),
         Code.DiskFull => new(KafkaError.KafkaStorageError, result.Message),
         // The batch is valid, so the last two come from a leader that is not upgraded yet.

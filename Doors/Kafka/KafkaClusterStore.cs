@@ -26,7 +26,7 @@ internal sealed class KafkaClusterStore(TopicRequests requests, KafkaBrokers bro
         _pages.FetchAsync(topic, fetch, cancellation);
 
     public ValueTask<IReadOnlyList<TopicInfo>> ListAsync(CancellationToken cancellation) =>
-        requests.ListAsync("", cancellation);
+        requests.ListAsync("", new TopicQuery { Prefix = true }, cancellation);
 
     public async ValueTask<bool> TryCreateAsync(string topic)
     {
