@@ -3,6 +3,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Web;
 
 namespace Chorus.Logger;
 
@@ -56,6 +57,10 @@ internal sealed class LoggerCommand
         Background.NiceMax);
     private readonly FlagOption<HostEndpoint?> _http = Flag.Endpoint(
         "http", "serve health, status and metrics over HTTP at this address (default: off)");
+    private readonly FlagOption<IReadOnlyList<HostEndpoint>> _kafka = Flag.Endpoints(
+        "kafka", "serve the archived messages of each cluster to Kafka's clients here, read-only (default: off)");
+    private readonly FlagOption<IReadOnlyList<HostEndpoint>> _kafkaAdvertise = Flag.Endpoints(
+        "kafka-advertise", "the addresses that Kafka's clients are told (default: -kafka, at the host of -advertise)");
     private readonly TlsFlags _tls = new();
     private readonly FlagOption<bool> _auth = TrustedTokens.NewFlag();
     private readonly FlagOption<bool> _chaos = Flag.Switch(
@@ -89,7 +94,7 @@ internal sealed class LoggerCommand
     [
         _id, _raft, _join, _hrecov, _feed, _logFolder, _format, _keep, _newRecord, _upstream, _advertise, _insecure,
         _nice, _chaos, _http, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet, .. _tls.Options, _auth,
-        _shards, _flushPause,
+        _shards, _flushPause, _kafka, _kafkaAdvertise,
     ];
 
     private LoggerOptions Read(ParseResult parsed) => new()
@@ -108,6 +113,7 @@ internal sealed class LoggerCommand
         Insecure = parsed.GetValue(_insecure),
         Nice = parsed.GetValue(_nice),
         Http = parsed.GetValue(_http),
+        Kafka = KafkaPortsOf(parsed),
         Tls = _tls.Read(parsed),
         RequiresTokens = TrustedTokens.IsRequired(parsed, _auth),
         CpuProfile = parsed.GetValue(_cpuProfile),
@@ -144,6 +150,22 @@ internal sealed class LoggerCommand
                 Folder = RecordFolder.Find(folders[folders.Count > 1 ? i : 0], id, isBase: folders.Count == 1),
                 Upstream = upstream.Count > 0 ? upstream[i] : "",
             }),
+        ];
+    }
+
+    private ArchivePort[] KafkaPortsOf(ParseResult parsed)
+    {
+        IReadOnlyList<string> ids = parsed.GetValue(_id)!;
+        IReadOnlyList<HostEndpoint> ports = OfEach(parsed, _kafka, ids.Count);
+        IReadOnlyList<HostEndpoint> advertised = OfEach(parsed, _kafkaAdvertise, ids.Count);
+        FlagChecks.Require(
+            ports.Count >= advertised.Count, "-kafka-advertise requires -kafka",
+            "Add -kafka :9592, or drop -kafka-advertise");
+        return
+        [
+            .. ports.Select((port, i) => new ArchivePort(
+                ids[i], parsed.GetValue(_shards), port,
+                advertised.Count > 0 ? advertised[i] : port.IsLoopback ? port : port.At(parsed.GetValue(_advertise)))),
         ];
     }
 

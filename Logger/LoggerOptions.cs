@@ -1,6 +1,7 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Raft;
+using Chorus.Web;
 using static Chorus.Common.Hosting.FlagChecks;
 
 namespace Chorus.Logger;
@@ -28,10 +29,13 @@ internal sealed record LoggerOptions
     /// <summary>Where health, figures and status are served by HTTP; null: nowhere.</summary>
     public HostEndpoint? Http { get; init; }
 
-    /// <summary>The TLS files of the HTTP port; null: it speaks plain text.</summary>
+    /// <summary>Where Kafka's clients connect.</summary>
+    public IReadOnlyList<ArchivePort> Kafka { get; init; } = [];
+
+    /// <summary>The TLS files of the HTTP and Kafka ports; null: they speak plain text.</summary>
     public TlsFiles? Tls { get; init; }
 
-    /// <summary>Whether the HTTP port requires a token.</summary>
+    /// <summary>Whether those ports require a token.</summary>
     public bool RequiresTokens { get; init; }
 
     /// <summary>File of the CPU trace; null: none.</summary>
@@ -119,8 +123,22 @@ internal sealed record LoggerOptions
         Require(
             listeners.All(listener => listener.Endpoint.Port != Http?.Port),
             $"-http: another flag uses port {Http?.Port}", "Choose a different port");
-        if (Tls is not null && Http is null)
-            throw TlsFiles.Unused("-http");
+        if (Tls is not null && Http is null && Kafka.Count == 0)
+            throw TlsFiles.Unused("-http or -kafka");
+        HashSet<int> used = [.. listeners.Select(listener => listener.Endpoint.Port), Http?.Port ?? 0];
+        foreach ((_, _, HostEndpoint at, HostEndpoint advertised) in Kafka)
+        {
+            Require(used.Add(at.Port), $"-kafka: another flag uses port {at.Port}", "Choose a different port");
+            Require(
+                at.IsLoopback || Insecure || Tls?.ClientCa is not null || (RequiresTokens && Tls is not null),
+                $"-kafka: {at} can be reached from other machines, and lacks authentication or encryption",
+                "Use -auth with TLS, add -insecure if the network is trusted, or listen on this machine only, "
+                    + $"as in -kafka :{at.Port}");
+            Require(
+                !advertised.IsWildcard,
+                $"-kafka: {advertised} means every interface, so clients cannot be told where to connect",
+                "Add -kafka-advertise with the host and port by which they reach this server");
+        }
     }
 }
 

@@ -28,6 +28,7 @@ internal static class LoggerProcess
             using var tokens = TrustedTokens.Open(options.RequiresTokens, options.Insecure, logging.Factory);
             using IDisposable? web =
                 LoggerWeb.Start(name, options.Http, tls, tokens, view, logging.Factory, stop, GuardOf(options));
+            using var kafka = LoggerKafka.Start(options.Kafka, tls, tokens, view, logging.Factory);
             using var manager = new ServiceManager(stop);
             // It records whatever clusters it finds, now or later.
             manager.Ready();

@@ -40,20 +40,23 @@ public sealed class LoggerView
             }),
         ];
 
+    /// <summary>The archive of the record with a name, or all archives.</summary>
+    internal IEnumerable<ArchiveReads> Archives(string? record) =>
+        _records.Where(one => record is null || one.Id == record).Select(one => one.Topics).OfType<ArchiveReads>();
+
     /// <summary>Describes an archived topic, with the offsets that are here; null if there is none.</summary>
-    internal TopicInfo? DescribeTopic(string name) =>
-        _records.Select(record => record.Topics?.Describe(name)).OfType<TopicInfo>().MaxBy(topic => topic.Id);
+    internal TopicInfo? DescribeTopic(string name, string? record = null) =>
+        Archives(record).Select(topics => topics.Describe(name)).OfType<TopicInfo>().MaxBy(topic => topic.Id);
 
     /// <summary>
     /// Reads a page of an archived topic from the disk, without waiting for messages. If several clusters have the name
     /// and the fetch has no id, the newest topic is meant.
     /// </summary>
-    internal FetchedPage FetchTopic(string name, TopicFetch fetch)
+    internal FetchedPage FetchTopic(string name, TopicFetch fetch, string? record = null)
     {
-        var exact =
-            new TopicFetch(fetch) { TopicId = fetch.TopicId != 0 ? fetch.TopicId : DescribeTopic(name)?.Id ?? 0 };
-        return _records.Select(record => record.Topics).OfType<ArchiveReads>()
-            .Select(topics => new FetchedPage(topics.Fetch(name, exact)))
+        ulong id = fetch.TopicId != 0 ? fetch.TopicId : DescribeTopic(name, record)?.Id ?? 0;
+        var exact = new TopicFetch(fetch) { TopicId = id };
+        return Archives(record).Select(topics => new FetchedPage(topics.Fetch(name, exact)))
             .OrderByDescending(page => (page.TopicId != 0, page.IsLagging)).FirstOrDefault()
             ?? new FetchedPage(new TopicPage { Lagging = true, Next = fetch.Offset }.ToByteArray());
     }

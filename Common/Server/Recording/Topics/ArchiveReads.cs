@@ -13,6 +13,16 @@ internal sealed class ArchiveReads(TopicArchive archive)
     private readonly ExtentReader _reader = new(archive.Storage);
     private readonly PageBuilder _page = new();
 
+    /// <summary>Whether the archive knows its topics.</summary>
+    public bool IsLoaded => archive.IsLoaded;
+
+    /// <summary>Describes all topics, also deleted ones, as far as they are here.</summary>
+    public TopicInfo[] List()
+    {
+        lock (archive.Lock)
+            return [.. archive.Topics.Select(topic => Describe(topic, partition => partition.First))];
+    }
+
     /// <summary>Describes the newest topic with a name, as far as it is here; null if there is none.</summary>
     public TopicInfo? Describe(string name)
     {

@@ -1,0 +1,129 @@
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+using Chorus.Tests.Log;
+using Chorus.Tests.LoggerProgram;
+using Chorus.Web;
+using Confluent.Kafka;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>The Kafka port of a Logger, as librdkafka uses it.</summary>
+public sealed class KafkaLoggerTests : IDisposable
+{
+    private const string Topic = "orders";
+
+    private static readonly TopicPartition First = new(Topic, 0);
+
+    private readonly TemporaryDirectory _folder = new();
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public async Task Each_cluster_has_its_own_port_which_serves_the_history_and_refuses_writes_and_groups()
+    {
+        using RunningReplica a = new("a", Folder("a")), b = new("b", Folder("b"));
+        using var logger = new RunningLogger(
+            RunningLogger.Cluster("log0", Folder("log0"), a.Join),
+            RunningLogger.Cluster("log1", Folder("log1"), b.Join));
+        HostEndpoint[] ports = FreePorts.Endpoints(2);
+        using LoggerKafka kafka = Serve(logger, ports);
+        await PublishAsync(a, "one", "two");
+        await PublishAsync(b, "other");
+        Waiting.Poll(() => EndAt(logger, "log0") == 2 && EndAt(logger, "log1") == 1, "all is archived");
+        await TrimAsync(a, 2);
+        var clients = new KafkaClients($"{ports[0]}");
+
+        using var consumer = clients.Consumer(("auto.offset.reset", "earliest"));
+        consumer.Assign(First);
+        Assert.Equal(["one", "two"], KafkaClients.Take(consumer, 2).Select(one => one.Message.Value));
+        await PublishAsync(a, "three");
+        Message<string?, string?> last = KafkaClients.Take(consumer, 1)[0].Message;
+        Assert.Equal("three", last.Value);
+        Assert.Equal(2, consumer.OffsetsForTimes([new(First, last.Timestamp)], Waiting.Patience)[0].Offset.Value);
+        Assert.Equal("other", new KafkaClients($"{ports[1]}").Read(Topic, 1)[0].Message.Value);
+        using IAdminClient admin = clients.Admin();
+        Assert.Equal(Topic, admin.GetMetadata(Waiting.Patience).Topics.Single().Topic);
+
+        Assert.Equal(ErrorCode.GroupAuthorizationFailed, Assert.ThrowsAny<KafkaException>(consumer.Commit).Error.Code);
+        using var member = clients.Consumer();
+        member.Subscribe(Topic);
+        Assert.Equal(ErrorCode.GroupAuthorizationFailed, ErrorOf(member));
+        using var producer = clients.Producer();
+        var refusal = await Assert.ThrowsAnyAsync<KafkaException>(() => producer.ProduceAsync(First, last));
+        Assert.Equal(ErrorCode.PolicyViolation, refusal.Error.Code);
+    }
+
+    [Fact]
+    public async Task Messages_that_the_logger_has_missed_are_an_error()
+    {
+        HostEndpoint[] own = FreePorts.Endpoints(5), ports = FreePorts.Endpoints(1);
+        LoggerCluster log0;
+        using (var replica = new RunningReplica("a", Folder("a"), endpoints: own))
+        {
+            using (var first = new RunningLogger(log0 = RunningLogger.Cluster("log0", Folder("log0"), replica.Join)))
+            {
+                await PublishAsync(replica, "kept");
+                Waiting.Poll(() => EndAt(first, "log0") == 1, "it is archived");
+            }
+            await TrimAsync(replica, 1);
+            await PublishAsync(replica, "lost");
+            await TrimAsync(replica, 2);
+            await PublishAsync(replica, "after");
+        }
+        // A replica keeps trimmed files for a while.
+        foreach (string file in Directory.GetFiles(Folder("a"), "*.messages", SearchOption.AllDirectories)
+            .Order(StringComparer.Ordinal).SkipLast(1))
+            File.Delete(file);
+        using var back = new RunningReplica("a", Folder("a"), endpoints: own);
+        using var logger = new RunningLogger(log0);
+        using LoggerKafka kafka = Serve(logger, ports);
+        Waiting.Poll(() => EndAt(logger, "log0") == 3, "the rest is archived");
+
+        using var consumer = new KafkaClients($"{ports[0]}").Consumer(("auto.offset.reset", "error"));
+        consumer.Assign(new TopicPartitionOffset(First, Offset.Beginning));
+        Assert.Equal("kept", KafkaClients.Take(consumer, 1)[0].Message.Value);
+        Assert.Equal(ErrorCode.Local_AutoOffsetReset, ErrorOf(consumer));
+        consumer.Assign(new TopicPartitionOffset(First, 2));
+        Assert.Equal("after", KafkaClients.Take(consumer, 1)[0].Message.Value);
+    }
+
+    [Theory]
+    [InlineData("-kafka :9592,:9593", "-kafka has 2 values")]
+    [InlineData("-kafka :14003", "-kafka: another flag uses port 14003")]
+    [InlineData("-kafka 192.0.2.1:9592", "-auth with TLS")]
+    [InlineData("-kafka 0.0.0.0:9592 -insecure", "-kafka-advertise")]
+    [InlineData("-kafka-advertise :9592", "requires -kafka")]
+    public void Flags_that_cannot_work_are_refused(string flags, string message)
+    {
+        ToolRun run = ToolRun.Of(["-id", "log0", "-raft", ":12003", .. flags.Split(' ')]);
+        Assert.Equal(ExitCodes.Usage, run.Code);
+        Assert.Contains(message, run.Error);
+    }
+
+    private static LoggerKafka Serve(RunningLogger logger, HostEndpoint[] ports) => LoggerKafka.Start(
+        ports.Select((port, i) => new ArchivePort($"log{i}", false, port, port)), null, null, logger.View,
+        NullLoggerFactory.Instance);
+
+    private static ErrorCode ErrorOf(IConsumer<string?, string?> consumer) =>
+        Assert.Throws<ConsumeException>(() => consumer.Consume(Waiting.Patience)).Error.Code;
+
+    private static ulong? EndAt(RunningLogger logger, string record) =>
+        logger.View.DescribeTopic(Topic, record)?.Partitions[0].End;
+
+    private static async Task PublishAsync(RunningReplica replica, params string[] values)
+    {
+        await using var store = new KeyValueStore(replica.Caller);
+        foreach (string value in values)
+            await store.Topic(Topic).PublishAsync(value);
+    }
+
+    private static async Task TrimAsync(RunningReplica replica, long before)
+    {
+        await using var store = new KeyValueStore(replica.Caller);
+        await store.Topic(Topic).TrimAsync(TopicPosition.At(before), partition: 0);
+    }
+
+    private string Folder(string name) => Path.Combine(_folder.Path, name);
+}
