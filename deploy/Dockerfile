@@ -16,7 +16,7 @@ ENV PATH=/chorus:$PATH DOTNET_EnableDiagnostics=0
 USER 1654
 WORKDIR /data
 VOLUME /data
-EXPOSE 11000 12000 13000 14000 16000 18000
+EXPOSE 9092 11000 12000 13000 14000 16000 18000
 # /livez does not depend on other nodes: it fails only when the process hangs.
 # TLS is tried first, because a TLS port logs plain text as a warning. The certificate need not name 127.0.0.1.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["sh", "-c", \

@@ -1,5 +1,7 @@
 # Three replicas, a Logger, Prometheus and Grafana: docker compose -f deploy/compose.yaml up
 # Clients at localhost:11000, the cluster's page at http://localhost:18000, Grafana at http://localhost:3000.
+# Kafka's clients on this machine use localhost:9092, and localhost:9592 for the Logger's history; KAFKA_PORT and HISTORY_PORT
+# choose others. Those in containers of this network use node1:9092,node2:9092.
 name: chorus
 
 x-node: &node
@@ -28,6 +30,7 @@ x-environment: &environment
   CHORUS_RAFT: 0.0.0.0:12000
   CHORUS_HJOIN: 0.0.0.0:13000
   CHORUS_HTTP: 0.0.0.0:18000
+  CHORUS_KAFKA: 0.0.0.0:9092
   # No keys: only these containers are in the network, and only this machine reaches the ports below.
   CHORUS_INSECURE: "true"
 
@@ -37,9 +40,14 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
-    environment: {<<: *environment, CHORUS_ID: node0, CHORUS_ADVERTISE: node0}
+    environment:
+      <<: *environment
+      CHORUS_ID: node0
+      CHORUS_ADVERTISE: node0
+      # With a loopback address, it sends its clients to no other replica, and the others send none to it.
+      CHORUS_KAFKA_ADVERTISE: 127.0.0.1:${KAFKA_PORT:-9092}
     volumes: ["node0:/data"]
-    ports: ["127.0.0.1:11000:11000", "127.0.0.1:18000:18000"]
+    ports: ["127.0.0.1:11000:11000", "127.0.0.1:18000:18000", "127.0.0.1:${KAFKA_PORT:-9092}:9092"]
   node1:
     <<: *replica
     environment: {<<: *environment, CHORUS_ID: node1, CHORUS_ADVERTISE: node1}
@@ -58,9 +66,12 @@ services:
       CHORUS_RAFT: 0.0.0.0:12000
       CHORUS_JOIN: node0:13000
       CHORUS_HTTP: 0.0.0.0:18000
+      CHORUS_KAFKA: 0.0.0.0:9592
+      CHORUS_KAFKA_ADVERTISE: 127.0.0.1:${HISTORY_PORT:-9592}
       CHORUS_INSECURE: "true"
       CHORUS_LOGFOLDER: /data
     volumes: ["logger:/data"]
+    ports: ["127.0.0.1:${HISTORY_PORT:-9592}:9592"]
     depends_on: [node0]
 
   prometheus:

@@ -20,6 +20,8 @@ internal sealed class BootFlags
     private readonly FlagOption<string?> _loggers = Flag.Text("loggers", "N", "also start N Loggers (default 0)");
     private readonly FlagOption<string?> _port = Flag.Text(
         "port", "PORT", $"client port of node0; all other ports follow from it (default {ClusterPlan.PortDefault})");
+    private readonly FlagOption<string?> _kafka = Flag.Text(
+        "kafka", "PORT", "serve Kafka's clients: node N at PORT + N, Logger N 500 higher; on Kubernetes 9092");
     private readonly FlagOption<string?> _rsh = Flag.Text(
         "rsh", "COMMAND", "runs a shell on a machine, as in COMMAND HOST sh -s (default ssh)");
     private readonly FlagOption<string?> _context = Flag.Text(
@@ -43,7 +45,8 @@ internal sealed class BootFlags
 
     public IEnumerable<Option> All =>
     [
-        _on, _program, _programs, _groups, _loggers, _port, _rsh, _context, _namespace, _image, _components, _manifests,
+        _on, _program, _programs, _groups, _loggers, _port, _kafka, _rsh, _context, _namespace, _image, _components,
+        _manifests,
     ];
 
     /// <summary>Reads and checks each option by itself.</summary>
@@ -74,6 +77,7 @@ internal sealed class BootFlags
             Groups = parsed.Given(_groups, 1, ClusterPlan.GroupsMax),
             Loggers = parsed.Given(_loggers, 0, ClusterPlan.NodesMax),
             Port = parsed.Given(_port, 1024, 59_999),
+            Kafka = parsed.Given(_kafka, 0, 64_999),
             Rsh = parsed.Given(_rsh) is { } rsh ? Anchored(rsh, folder) : null,
             Flags = flags.Length > 0 ? flags : null,
             Keyring = namesKeyring ? Full(Keyring.ChosenFolder) : null,

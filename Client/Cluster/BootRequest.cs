@@ -21,6 +21,8 @@ internal sealed record BootRequest(int Count)
 
     public int? Port { get; init; }
 
+    public int? Kafka { get; init; }
+
     public string? Rsh { get; init; }
 
     public IReadOnlyList<string>? Flags { get; init; }
@@ -57,6 +59,7 @@ internal sealed record BootRequest(int Count)
         }
         if (plan.IsSharded && plan.Program != ClusterPlan.Kvstore)
             throw ChorusException.Usage($"{plan.Program} cannot be sharded: only Kvstore can have several groups");
+        CheckKafka(plan);
         int highest = plan.Processes.SelectMany(process => plan.PortsOf(process).All).Max();
         if (highest > IPEndPoint.MaxPort)
             throw ChorusException.Usage($"-port: {plan.Port} needs ports up to {highest}", "Choose a lower one");
@@ -73,6 +76,7 @@ internal sealed record BootRequest(int Count)
             Programs = Programs ?? "",
             Loggers = Loggers ?? 0,
             Port = Port ?? plan.Port,
+            Kafka = Kafka ?? 0,
             Rsh = Rsh ?? plan.Rsh,
             Flags = Flags ?? [],
             Context = Context ?? "",
@@ -98,8 +102,8 @@ internal sealed record BootRequest(int Count)
     public ChorusException? Conflict(ClusterPlan plan, ClusterFolder folder)
     {
         GroupPlan first = plan.Groups[0];
-        string cure = $"boot {first.Count} without options continues it, and upgrade changes its programs and flags; "
-            + "for another cluster name another -dir, or remove this one after shutdown";
+        string cure = $"boot {first.Count} without options continues it, and upgrade changes its programs, flags "
+            + "and -kafka; for another cluster name another -dir, or remove this one after shutdown";
         if (Count != first.Count)
             return ChorusException.Failed("other_cluster", $"{folder.Path} holds a cluster of {first.Count}", cure);
         (string Name, bool Differs)[] options =
@@ -110,6 +114,7 @@ internal sealed record BootRequest(int Count)
             ("-groups", (Groups ?? plan.Groups.Count) != plan.Groups.Count),
             ("-loggers", (Loggers ?? plan.Loggers) != plan.Loggers),
             ("-port", (Port ?? plan.Port) != plan.Port),
+            ("-kafka", (Kafka ?? plan.Kafka) != plan.Kafka),
             ("-rsh", (Rsh ?? plan.Rsh) != plan.Rsh),
             ("-keyring", (Keyring ?? plan.Keyring) != plan.Keyring),
             ("-context", (Context ?? plan.Context) != plan.Context),
@@ -127,6 +132,28 @@ internal sealed record BootRequest(int Count)
 
     /// <summary>A plan without <see cref="Conflict"/>, with what may change: the place of the manifests.</summary>
     public ClusterPlan Continue(ClusterPlan plan) => plan with { Manifests = Manifests ?? plan.Manifests };
+
+    private static void CheckKafka(ClusterPlan plan)
+    {
+        if (plan.Kafka == 0)
+            return;
+        bool isKubernetes = plan.Target == TargetKind.Kubernetes;
+        int[] ports = [.. plan.Processes.SelectMany(process => plan.PortsOf(process).All)];
+        FlagChecks.Require(plan.Program == ClusterPlan.Kvstore, $"-kafka: {plan.Program} has no topics");
+        FlagChecks.Require(
+            !isKubernetes || plan.Kafka == ClusterPlan.KafkaPortDefault,
+            $"-kafka must be {ClusterPlan.KafkaPortDefault} on Kubernetes, where every pod has its own address");
+        FlagChecks.Require(
+            ports.Distinct().Count() == ports.Length,
+            $"-kafka: the ports from {plan.Kafka} on include one that the cluster uses", "Choose another one");
+        // Your own manifests may list the component.
+        FlagChecks.Require(
+            !plan.MakesKeys || ServerFlags.Has(plan.Flags, "tls-cert") || plan.Components.Contains("tls")
+                || plan.Manifests.Length > 0,
+            "-kafka needs TLS here, because its clients send a token from other machines",
+            (isKubernetes ? "Boot with -components tls" : "Add -tls-cert and -tls-key after --")
+                + ", or boot with -- -insecure if the network is trusted");
+    }
 
     private void CheckTarget(ClusterPlan plan)
     {

@@ -71,6 +71,7 @@ internal sealed class ClusterFolder(string path)
         One("program", plan.Program);
         One("loggers", plan.Loggers);
         One("port", plan.Port);
+        One("kafka", plan.Kafka);
         One("rsh", plan.Rsh);
         foreach ((int number, GroupPlan group) in plan.Groups.Index())
         {
@@ -132,6 +133,7 @@ internal sealed class ClusterFolder(string path)
             Program = One("program"),
             Loggers = Number(One("loggers")),
             Port = Number(One("port")),
+            Kafka = Many("kafka").Select(Number).FirstOrDefault(),
             Rsh = One("rsh"),
             Groups = [.. prefixes.Select(Group)],
             JoinedGroups = Many("joined_groups").Select(Number).FirstOrDefault(),

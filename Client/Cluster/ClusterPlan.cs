@@ -43,6 +43,7 @@ internal sealed record ClusterPlan
     public const string DiskStorage = "DiskStorage";
     public const string Logger = "Logger";
     public const int PortDefault = 11000;
+    public const int KafkaPortDefault = 9092;
 
     /// <summary>The ports of Loggers begin this far above those of the nodes.</summary>
     public const int NodesMax = 500;
@@ -72,6 +73,9 @@ internal sealed record ClusterPlan
 
     /// <summary>The client port of the first node.</summary>
     public int Port { get; init; } = PortDefault;
+
+    /// <summary>The Kafka port of the first node; 0 if the servers have none.</summary>
+    public int Kafka { get; init; }
 
     /// <summary>Whether all ports lie within 100 of <see cref="Port"/>. Not stored: only chaos tests use it.</summary>
     public bool HasCompactPorts { get; init; }
@@ -186,14 +190,16 @@ internal sealed record ClusterPlan
         int first = Port + (process.Group * GroupPorts) + (process.Number * step);
         if (HasCompactPorts)
             return new(first, first + 20, process.Number == 0 ? Port + 80 : null, first + 40, first + 60, null);
+        int? kafka = Kafka > 0 ? Kafka + first - Port : null;
         return process.IsLogger
-            ? new(null, first + 1500, null, first + 3500, first + 5500, first + 7500)
-            : new(first, first + 1000, first + 2000, first + 3000, first + 5000, first + 7000);
+            ? new(null, first + 1500, null, first + 3500, first + 5500, first + 7500, kafka + NodesMax)
+            : new(first, first + 1000, first + 2000, first + 3000, first + 5000, first + 7000, kafka);
     }
 }
 
 /// <summary>The ports of a process; null where it has none of that kind.</summary>
-internal readonly record struct ServerPorts(int? Client, int Raft, int? Join, int Transfer, int Feed, int? Http)
+internal readonly record struct ServerPorts(
+    int? Client, int Raft, int? Join, int Transfer, int Feed, int? Http, int? Kafka = null)
 {
-    public IEnumerable<int> All => new[] { Client, Raft, Join, Transfer, Feed, Http }.OfType<int>();
+    public IEnumerable<int> All => new[] { Client, Raft, Join, Transfer, Feed, Http, Kafka }.OfType<int>();
 }

@@ -41,11 +41,16 @@ internal sealed partial class KubernetesManifests
     public void Check()
     {
         foreach (string name in _plan.Components.Where(name => !_files.ContainsKey($"{name}/{Kustomization}")
-            || name is "base" or "keys" or "insecure" or "loggers" or "diskstorage"))
+            || name is "base" or "keys" or "insecure" or "loggers" or "diskstorage" or "kafka"))
         {
             throw ChorusException.Usage(
                 $"-components: '{name}' cannot be added",
-                "Use one-machine, logfolder or tls; -loggers, -program and '-- -insecure' choose the others");
+                "Use one-machine, logfolder or tls; -loggers, -kafka, -program and '-- -insecure' choose the others");
+        }
+        if (_plan.Kafka > 0 && !_files.ContainsKey($"kafka/{Kustomization}"))
+        {
+            throw ChorusException.Usage(
+                "-manifests: there is no component kafka", "Update your copy of deploy/kubernetes from this version");
         }
         if (UsesKeys && !_files.GetValueOrDefault($"keys/{Kustomization}", "").Contains(KubernetesKeys.TrustedSecret))
         {
@@ -100,6 +105,8 @@ internal sealed partial class KubernetesManifests
             added.Add("loggers");
         if (_plan.Program == ClusterPlan.DiskStorage)
             added.Add("diskstorage");
+        if (_plan.Kafka > 0)
+            added.Add("kafka");
         if (!_plan.MakesKeys)
             added.Add("insecure");
         return added.Union(listed).Where(name => name != "keys" || _plan.MakesKeys)

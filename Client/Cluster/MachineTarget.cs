@@ -191,6 +191,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         string Row(string node, string address, string process, string role, string applied) =>
             $"{node.PadRight(width)} {address,-22} {process,-11} {role,-10} {applied}";
         ServerProcess first = ServerProcess.Node(0);
+        IEnumerable<string> kafka = plan.NodesOf(0).Select(node => plan.EndpointOf(node, plan.Kafka + node.Number));
         string[] lines =
         [
             Row("NODE", "ADDRESS", "PROCESS", "ROLE", "APPLIED"),
@@ -203,6 +204,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
                 $"{one.Status?.AppliedIndex as object ?? "-"}")),
             $"live page: {ServerFlags.HttpScheme(plan.Flags)}://"
                 + $"{plan.EndpointOf(first, plan.PortsOf(first).Http ?? 0)}/{ServerFlags.PageNeeds(plan)}",
+            .. plan.Kafka > 0 ? [$"Kafka's clients: {string.Join(',', kafka)}"] : (string[])[],
             .. KeyringOf(plan) is { } keys ? [$"clients need: export {Keyring.FolderVariable}={keys}"] : (string[])[],
         ];
         return Task.FromResult(string.Join('\n', lines));
@@ -326,6 +328,9 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
             throw ChorusException.Failed(
                 "address_in_use", $"port {taken} is in use on {plan.AddressOf(process)}, and {process.Name} needs it",
                 plan.HasCompactPorts ? "Choose another port_start with -config"
+                    : taken == plan.PortsOf(process).Kafka
+                        ? $"Stop the program that listens there, or give {(plan.HasFormed ? "upgrade" : "boot")} "
+                            + "another -kafka; 0 means none"
                     : plan.HasFormed ? "Stop the program that listens there"
                     : "Stop the program that listens there, or choose other ports with -port");
         }

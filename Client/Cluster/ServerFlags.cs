@@ -46,6 +46,7 @@ internal static class ServerFlags
         Add("-raft", process, ports.Raft);
         Add("-hjoin", process, ports.Join);
         Add("-http", process, ports.Http);
+        Add("-kafka", process, ports.Kafka);
         if (keyring.Length > 0 && !Has(plan.Flags, "keyring"))
             line.AddRange("-keyring", keyring);
         line.AddRange(process.IsLogger ? ForLoggers(plan) : plan.Flags);
@@ -68,6 +69,8 @@ internal static class ServerFlags
     /// <summary>Refuses the flags that have another value on every node, which the tool sets.</summary>
     public static void RefuseReserved(IReadOnlyList<string> flags)
     {
+        if (Has(flags, "kafka"))
+            throw ChorusException.Usage("-kafka cannot follow --", "Write -kafka 9092 before it");
         foreach (string name in Reserved.Where(name => Has(flags, name)))
             throw ChorusException.Usage($"-{name} cannot follow --: it is set for each node", "Leave it out");
     }

@@ -12,6 +12,8 @@ internal sealed class UpgradeFlags
     private readonly FlagOption<string?> _image = Flag.Text("image", "IMAGE", "the new container image on Kubernetes");
     private readonly FlagOption<string?> _manifests = Flag.Text(
         "manifests", "FOLDER", "your new copy of deploy/kubernetes");
+    private readonly FlagOption<string?> _kafka = Flag.Text(
+        "kafka", "PORT", "open or move the Kafka ports, as with boot; 0 closes them");
     private readonly FlagOption<string?> _on = Flag.Text(
         "on", "k8s", "only restart the pods of manifests that you have applied yourself; needs no -dir");
     private readonly FlagOption<string?> _context = Flag.Text(
@@ -25,7 +27,7 @@ internal sealed class UpgradeFlags
         Arity = ArgumentArity.ZeroOrMore,
     };
 
-    public IEnumerable<Option> All => [_programs, _image, _manifests, _on, _context, _namespace];
+    public IEnumerable<Option> All => [_programs, _image, _manifests, _kafka, _on, _context, _namespace];
 
     /// <summary>Reads what is to change.</summary>
     /// <param name="parsed">The command line.</param>
@@ -39,7 +41,10 @@ internal sealed class UpgradeFlags
             ExplicitFlags.FullPath(parsed.Given(_programs), folder),
             parsed.Given(_image),
             ExplicitFlags.FullPath(parsed.Given(_manifests), folder),
-            flags.Length > 0 || parsed.Tokens.Any(token => token.Type == TokenType.DoubleDash) ? flags : null);
+            flags.Length > 0 || parsed.Tokens.Any(token => token.Type == TokenType.DoubleDash) ? flags : null)
+        {
+            Kafka = parsed.Given(_kafka, 0, 64_999),
+        };
         return parsed.Given(_on) is null || request == new UpgradeRequest(null, null, null, null)
             ? request
             : throw ChorusException.Usage(

@@ -5,6 +5,8 @@ namespace Chorus.Client.Cluster;
 /// <summary>What <c>upgrade</c> changes in a plan; null where it stays as it is.</summary>
 internal sealed record UpgradeRequest(string? Programs, string? Image, string? Manifests, IReadOnlyList<string>? Flags)
 {
+    public int? Kafka { get; init; }
+
     /// <summary>The changed plan.</summary>
     /// <exception cref="ChorusException">The change does not apply, or cannot be made one node at a time.</exception>
     public ClusterPlan Apply(ClusterPlan plan)
@@ -19,6 +21,7 @@ internal sealed record UpgradeRequest(string? Programs, string? Image, string? M
             Programs = Programs ?? plan.Programs,
             Image = Image ?? plan.Image,
             Manifests = Manifests ?? plan.Manifests,
+            Kafka = Kafka ?? plan.Kafka,
             Flags = Flags ?? plan.Flags,
         };
         ServerFlags.RefuseReserved(Flags ?? []);
@@ -31,6 +34,7 @@ internal sealed record UpgradeRequest(string? Programs, string? Image, string? M
         }
         if (ServerFlags.IsOn(plan.Flags, "inmem") || ServerFlags.IsOn(changed.Flags, "inmem"))
             throw ChorusException.Usage("nodes with -inmem cannot be upgraded: a restart loses their data");
+        BootRequest.CheckSize(changed);
         return changed;
     }
 }

@@ -78,8 +78,10 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
     {
         using var timeout = new CancellationTokenSource(StatusTimeout);
         Status? status = await client.StatusAsync(address, timeout.Token).ConfigureAwait(false);
-        // The loopback address of another machine is of no use to the clients of this one.
+        // The loopback address of another machine is of no use to the clients of this one. Clients that
+        // come through a tunnel or a published port, in turn, reach no other address.
         peer.Broker = HostEndpoint.TryParse(status?.KafkaAddress, out HostEndpoint door, out _)
+            && door.IsLoopback == _own.Address.IsLoopback
             && (!door.IsLoopback || HostEndpoint.Parse(address, "a member").IsLoopback)
                 ? new KafkaBroker(door)
                 : null;

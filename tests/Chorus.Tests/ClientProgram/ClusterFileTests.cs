@@ -105,7 +105,22 @@ public sealed class ClusterFileTests : IDisposable
         Assert.Distinct(largest.Processes.SelectMany(process => largest.PortsOf(process).All));
     }
 
+    [Fact]
+    public void Each_server_gets_its_own_Kafka_port_until_an_upgrade_closes_them()
+    {
+        var folder = new ClusterFolder(_program.Folder);
+        folder.Write(new BootRequest(2) { Groups = 2, Loggers = 1, Kafka = 9092 }.NewPlan());
+        string PortsOf(ClusterPlan plan) => string.Join(' ', plan.Processes.Select(
+            process => ServerFlags.ValueOf(ServerFlags.Of(plan, process, "x", "", process), "kafka")?[^5..]));
+        Assert.Equal(":9092 :9093 :9112 :9113 :9592", PortsOf(folder.Read()!));
+        Assert.Empty(PortsOf(new UpgradeRequest(null, null, null, null) { Kafka = 0 }.Apply(folder.Read()!)).Trim());
+    }
+
     [Theory]
+    [InlineData("boot 3 -kafka 10999", "include one that the cluster uses")]
+    [InlineData("boot 3 -kafka 9092 -program DiskStorage", "has no topics")]
+    [InlineData("boot 3 -kafka 9092 -on k8s", "-components tls")]
+    [InlineData("boot 3 -- -kafka :9092", "before it")]
     [InlineData("boot 0", "N must be an integer")]
     [InlineData("boot 3 4", "unexpected argument")]
     [InlineData("boot 3 -rsh ssh", "-rsh needs -on ssh")]

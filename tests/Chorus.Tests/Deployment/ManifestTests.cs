@@ -11,6 +11,7 @@ public sealed partial class ManifestTests
     private static readonly string[] Manifests =
     [
         "base/service.yaml", "base/statefulset.yaml", "base/budget.yaml", "loggers/statefulset.yaml", "load/job.yaml",
+        "kafka/service.yaml",
     ];
 
     [Fact]
