@@ -56,37 +56,32 @@ public sealed class KafkaLoggerTests : IDisposable
     }
 
     [Fact]
-    public async Task Messages_that_the_logger_has_missed_are_an_error()
+    public async Task A_logger_without_its_cluster_serves_what_it_has_and_a_gap_is_an_error()
     {
-        HostEndpoint[] own = FreePorts.Endpoints(5), ports = FreePorts.Endpoints(1);
         LoggerCluster log0;
-        using (var replica = new RunningReplica("a", Folder("a"), endpoints: own))
+        using (var replica = new RunningReplica("a", Folder("a")))
         {
-            using (var first = new RunningLogger(log0 = RunningLogger.Cluster("log0", Folder("log0"), replica.Join)))
-            {
-                await PublishAsync(replica, "kept");
-                Waiting.Poll(() => EndAt(first, "log0") == 1, "it is archived");
-            }
-            await TrimAsync(replica, 1);
-            await PublishAsync(replica, "lost");
-            await TrimAsync(replica, 2);
-            await PublishAsync(replica, "after");
+            using var first = new RunningLogger(log0 = RunningLogger.Cluster("log0", Folder("log0"), replica.Join));
+            await using KeyValueStore store = StoreOf(replica);
+            // Its files are so small that each message gets its own.
+            await store.Topic(Topic).CreateAsync(new TopicOptions { Bytes = 4 << 20 });
+            await PublishAsync(replica, [.. "abc".Select(letter => new string(letter, 900_000))]);
+            Waiting.Poll(() => EndAt(first, "log0") == 3, "all is archived");
         }
-        // A replica keeps trimmed files for a while.
-        foreach (string file in Directory.GetFiles(Folder("a"), "*.messages", SearchOption.AllDirectories)
-            .Order(StringComparer.Ordinal).SkipLast(1))
-            File.Delete(file);
-        using var back = new RunningReplica("a", Folder("a"), endpoints: own);
-        using var logger = new RunningLogger(log0);
+        string[] files = Directory.GetFiles(log0.Folder, "*.messages", SearchOption.AllDirectories);
+        Assert.Equal(3, files.Length);
+        File.Delete(files.Order(StringComparer.Ordinal).ElementAt(1));
+        File.Delete(Path.Combine(log0.Folder, "archive"));
+        HostEndpoint[] ports = FreePorts.Endpoints(1);
+        using var logger = new RunningLogger(log0 with { JoinEndpoint = null });
         using LoggerKafka kafka = Serve(logger, ports);
-        Waiting.Poll(() => EndAt(logger, "log0") == 3, "the rest is archived");
 
         using var consumer = new KafkaClients($"{ports[0]}").Consumer(("auto.offset.reset", "error"));
         consumer.Assign(new TopicPartitionOffset(First, Offset.Beginning));
-        Assert.Equal("kept", KafkaClients.Take(consumer, 1)[0].Message.Value);
+        Assert.Equal('a', KafkaClients.Take(consumer, 1)[0].Message.Value![0]);
         Assert.Equal(ErrorCode.Local_AutoOffsetReset, ErrorOf(consumer));
         consumer.Assign(new TopicPartitionOffset(First, 2));
-        Assert.Equal("after", KafkaClients.Take(consumer, 1)[0].Message.Value);
+        Assert.Equal('c', KafkaClients.Take(consumer, 1)[0].Message.Value![0]);
     }
 
     [Theory]
@@ -112,16 +107,19 @@ public sealed class KafkaLoggerTests : IDisposable
     private static ulong? EndAt(RunningLogger logger, string record) =>
         logger.View.DescribeTopic(Topic, record)?.Partitions[0].End;
 
+    private static KeyValueStore StoreOf(RunningReplica replica) =>
+        new(new ChorusClientOptions { Servers = [replica.ClientAddress], Timeout = Waiting.Patience });
+
     private static async Task PublishAsync(RunningReplica replica, params string[] values)
     {
-        await using var store = new KeyValueStore(replica.Caller);
+        await using KeyValueStore store = StoreOf(replica);
         foreach (string value in values)
             await store.Topic(Topic).PublishAsync(value);
     }
 
     private static async Task TrimAsync(RunningReplica replica, long before)
     {
-        await using var store = new KeyValueStore(replica.Caller);
+        await using KeyValueStore store = StoreOf(replica);
         await store.Topic(Topic).TrimAsync(TopicPosition.At(before), partition: 0);
     }
 
