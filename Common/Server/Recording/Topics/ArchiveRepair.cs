@@ -22,6 +22,7 @@ internal sealed class ArchiveRepair(
     private Exception? _errorOfPass;
     private long _pauseMicros;
     private long _retryAtMicros;
+    private bool _hasUnsavedDamage;
     private volatile string _files = "";
 
     /// <summary>Files that are damaged or missing. Any thread.</summary>
@@ -69,6 +70,10 @@ internal sealed class ArchiveRepair(
     {
         // A file that was removed or replaced may still be open.
         archive.Flush();
+        // After a kill in the middle of a repair the file looks whole, and only the index says that it is not synced.
+        if (_hasUnsavedDamage)
+            archive.Save();
+        _hasUnsavedDamage = false;
         lock (archive.Lock)
         {
             // The oldest are the next that the replicas trim.
@@ -92,9 +97,12 @@ internal sealed class ArchiveRepair(
         archive.NoteChange();
         logger.ArchiveFindsDamage(name, Describe(found));
         (_pauseMicros, _retryAtMicros) = (0, 0);
-        // So that a restart knows it, too. Further damage waits for the next regular index.
-        if (wasWhole)
-            archive.Save();
+        // So that a restart knows it, too. Further damage waits for the next pass or index.
+        _hasUnsavedDamage = true;
+        if (!wasWhole)
+            return;
+        archive.Save();
+        _hasUnsavedDamage = false;
     }
 
     private string Describe(IReadOnlyCollection<ArchivedExtent> extents) =>
