@@ -6,6 +6,7 @@
 . "$root/scripts/native.sh"
 linters=$root/artifacts/linters
 kubernetes=$root/artifacts/kubernetes
+kafka_node=$root/artifacts/kafka-node
 
 # has TOOL
 has() {
@@ -13,6 +14,8 @@ has() {
     libzmq) "$root/scripts/setup" --check ;;
     pyzmq) python3 -c 'import zmq' || /usr/bin/python3 -c 'import zmq' ;;
     memcached-clients) command -v memccapable && /usr/bin/python3 -c 'import pymemcache' ;;
+    kafka-python) /usr/bin/python3 -c 'import kafka' ;;
+    kafka-node) (cd "$kafka_node" && node -e 'import("kafkajs"); import("@platformatic/kafka")') ;;
     ruff | mypy) command -v "$1" || [ -x "$linters/bin/$1" ] ;;
     namespaces) [ "$(id -u)" = 0 ] && command -v tc && unshare -n true ;;
     sshd) has namespaces && [ -x /usr/sbin/sshd ] && command -v ssh ;;
@@ -36,6 +39,11 @@ install_tool() {
     libzmq) "$root/scripts/setup" ;;
     pyzmq) apt_install python3-zmq ;;
     memcached-clients) apt_install libmemcached-tools python3-pymemcache ;;
+    kafka-python) apt_install python3-kafka ;;
+    # Platformatic 1.35 needs Node 20.19, and version 2 needs Node 22.
+    kafka-node)
+      command -v npm || apt_install npm
+      npm install --prefix "$kafka_node" --ignore-scripts --no-audit --no-fund kafkajs@2.2.4 @platformatic/kafka@1.35.0 ;;
     ruff | mypy) micromamba create -y -p "$linters" --override-channels -c conda-forge ruff mypy ;;
     namespaces) apt_install iproute2 ;;
     sshd) apt_install openssh-server openssh-client ;;

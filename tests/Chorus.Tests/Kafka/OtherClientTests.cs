@@ -1,0 +1,52 @@
+using System.Diagnostics;
+using Chorus.Tests.House;
+using Confluent.Kafka;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>The clients that are not built on librdkafka publish, and read in a group, with their defaults.</summary>
+[Collection(KafkaServer.Collection)]
+[Trait("Run", "long")]
+public sealed class OtherClientTests(KafkaServer server)
+{
+    [Fact]
+    [Trait("Needs", "kafka-python")]
+    public Task Kafka_python_publishes_and_consumes() => RunAsync("kafka_python.py", "/usr/bin/python3");
+
+    [Theory]
+    [Trait("Needs", "kafka-node")]
+    [InlineData("kafkajs.mjs")]
+    [InlineData("platformatic.mjs")]
+    public Task A_client_for_node_publishes_and_consumes(string script) =>
+        RunAsync(script, "node", "--input-type=module");
+
+    private async Task RunAsync(string script, string program, params string[] flags)
+    {
+        string topic = KafkaServer.NewName();
+        string[] values = [.. Enumerable.Range(10, 20).Select(number => $"{number}")];
+        // Node looks for the packages of a script on standard input in its folder, where scripts/test installs them.
+        using Process client = Process.Start(
+            new ProcessStartInfo(program, [.. flags, "-", server.Clients.Servers, topic, .. values])
+            {
+                WorkingDirectory = program == "node" ? Path.Combine(Repository.Root, "artifacts", "kafka-node") : "",
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+                RedirectStandardError = true,
+            })!;
+        Task<string> output = client.StandardOutput.ReadToEndAsync(), errors = client.StandardError.ReadToEndAsync();
+        await client.StandardInput.WriteAsync(Repository.Read($"tests/Chorus.Tests/Kafka/Clients/{script}"));
+        client.StandardInput.Close();
+        await client.WaitForExitAsync().WaitAsync(2 * Waiting.Patience)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        client.Kill();
+        await client.WaitForExitAsync();
+        Assert.True(client.ExitCode == 0, await output + await errors);
+        Assert.Equal(values, (await output).Split('\n', StringSplitOptions.RemoveEmptyEntries).Order());
+
+        using var outsider = server.Clients.Consumer(("group.id", topic));
+        List<TopicPartitionOffset> committed = outsider.Committed(
+            Enumerable.Range(0, KafkaServer.Partitions).Select(number => new TopicPartition(topic, number)),
+            Waiting.Patience);
+        Assert.Equal(values.Length, committed.Sum(one => one.Offset.Value));
+    }
+}
