@@ -11,7 +11,8 @@ var run = new Run(
     time: TimeSpan.FromSeconds(double.Parse(args[3], CultureInfo.InvariantCulture)),
     onlyFaults: args[4].Split(',', StringSplitOptions.RemoveEmptyEntries), python: args[5])
 {
-    IsSharded = args[6] == "sharded",
+    IsSharded = args[6] is "sharded" or "kafka-sharded",
+    HasKafka = args[6] is "kafka" or "kafka-sharded",
     HasTopics = args[6] == "topics",
     IsIsolationOnly = args[6] == "isolation",
     Soak = args[6] == "soak" ? new Soak(args[7..]) : null,

@@ -44,6 +44,12 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether the order pipeline runs instead of the load on keys.</summary>
     public bool HasTopics { get; init; }
 
+    /// <summary>Whether <see cref="KafkaScenario"/> runs.</summary>
+    public bool HasKafka { get; init; }
+
+    /// <summary>Whether the ports do without TLS and tokens.</summary>
+    public bool HasPlainPorts => HasKafka && seed % 2 == 0;
+
     /// <summary>Whether <see cref="IsolationScenario"/> runs alone.</summary>
     public bool IsIsolationOnly { get; init; }
 

@@ -5,18 +5,20 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Chorus.SystemTest;
 
-/// <summary>The certificate of all HTTP and memcached ports, and the token of their callers.</summary>
+/// <summary>The certificate of all HTTP, memcached and Kafka ports, and the token of their callers.</summary>
 internal static class PortAccess
 {
     private static readonly ConcurrentBag<string> Thumbprints = [];
-    private static string _pem = "";
+
+    /// <summary>The file with the certificate and its key.</summary>
+    public static string Pem { get; private set; } = "";
 
     /// <summary>A writer's token, limited to the keys of the model. Null without a keyring.</summary>
     public static string? Token { get; private set; }
 
     /// <summary>What every server is started with.</summary>
     public static string[] Flags =>
-        ["-tls-cert", _pem, "-tls-key", _pem, .. Token is null ? [] : (string[])["-auth"]];
+        ["-tls-cert", Pem, "-tls-key", Pem, .. Token is null ? [] : (string[])["-auth"]];
 
     /// <summary>Accepts only the certificates of this run.</summary>
     public static SslClientAuthenticationOptions Tls => new()
@@ -31,7 +33,7 @@ internal static class PortAccess
     {
         string file = Path.Combine(run.Folder, "writer.token");
         Token = File.Exists(file) ? File.ReadAllText(file).Trim() : null;
-        _pem = Path.Combine(run.Folder, "tls.pem");
+        Pem = Path.Combine(run.Folder, "tls.pem");
         RenewCertificate();
     }
 
@@ -41,7 +43,7 @@ internal static class PortAccess
         using X509Certificate2 certificate = new CertificateRequest("CN=localhost", key, HashAlgorithmName.SHA256)
             .CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(365));
         Thumbprints.Add(certificate.Thumbprint);
-        File.WriteAllText($"{_pem}.new", $"{certificate.ExportCertificatePem()}\n{key.ExportPkcs8PrivateKeyPem()}\n");
-        File.Move($"{_pem}.new", _pem, overwrite: true);
+        File.WriteAllText($"{Pem}.new", $"{certificate.ExportCertificatePem()}\n{key.ExportPkcs8PrivateKeyPem()}\n");
+        File.Move($"{Pem}.new", Pem, overwrite: true);
     }
 }

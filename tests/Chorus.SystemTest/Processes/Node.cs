@@ -16,6 +16,7 @@ internal sealed class Node
             programs.NewAddress(), programs.NewAddress(), programs.NewAddress(), programs.NewAddress(),
             programs.NewAddress(), programs.NewAddress());
         Cs733 = run.Soak is null ? "" : programs.NewAddress();
+        Kafka = run.HasKafka ? programs.NewAddress() : "";
         Identity =
         [
             "-id", name, "-data", Data, "-port", Port, "-raft", programs.NewAddress(), "-hrecov", Transfer,
@@ -28,9 +29,11 @@ internal sealed class Node
             "-snapshot", "1M", "-keep", run.IsSharded ? "2G" : "1M", "-keepfor", "0",
         ];
         string[] doors = program != "Kvstore" ? []
+            : run.HasKafka ? ["-kafka", Kafka]
             : run.Soak is null ? ["-memcached", Memcached]
             : ["-memcached", Memcached, "-cs733", Cs733];
-        _flags = [.. Identity, "-hjoin", Join, "-http", Http, .. tuning, .. PortAccess.Flags, .. flags, .. doors];
+        string[] access = run.HasPlainPorts ? [] : PortAccess.Flags;
+        _flags = [.. Identity, "-hjoin", Join, "-http", Http, .. tuning, .. access, .. flags, .. doors];
     }
 
     public string Name { get; }
@@ -53,6 +56,8 @@ internal sealed class Node
     public string Http { get; }
 
     public string Memcached { get; }
+
+    public string Kafka { get; }
 
     /// <summary>Only in a soak: the protocol has no authentication.</summary>
     public string Cs733 { get; }

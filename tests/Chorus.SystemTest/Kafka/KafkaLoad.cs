@@ -1,0 +1,120 @@
+using System.Collections.Concurrent;
+using Confluent.Kafka;
+
+namespace Chorus.SystemTest;
+
+/// <summary>Idempotent producers of librdkafka, and the offsets at which their messages were acknowledged.</summary>
+internal sealed class KafkaLoad(Run run)
+{
+    public const int PartitionsEach = 2;
+
+    // Within the prefix of the token.
+    public static readonly string[] Topics = [.. "abcd".Select(letter => Store.Prefix + letter)];
+
+    public static readonly TopicPartition[] Partitions =
+        [.. Topics.SelectMany(topic => Enumerable.Range(0, PartitionsEach).Select(n => new TopicPartition(topic, n)))];
+
+    private readonly Dictionary<TopicPartition, ConcurrentDictionary<long, string>> _acknowledged =
+        Partitions.ToDictionary(partition => partition, _ => new ConcurrentDictionary<long, string>());
+
+    private volatile bool _isEnding;
+
+    /// <summary>The offset after the highest acknowledged one of each partition.</summary>
+    public Dictionary<TopicPartition, long> Ends =>
+        _acknowledged.ToDictionary(one => one.Key, one => one.Value.Keys.DefaultIfEmpty(-1).Max() + 1);
+
+    public ClientConfig ConfigOf(string servers, string name)
+    {
+        var config = new ClientConfig { BootstrapServers = servers, ClientId = name, ReconnectBackoffMaxMs = 500 };
+        if (run.HasPlainPorts)
+            return config;
+        (config.SecurityProtocol, config.SslCaLocation) = (SecurityProtocol.Ssl, PortAccess.Pem);
+        config.SslEndpointIdentificationAlgorithm = SslEndpointIdentificationAlgorithm.None;
+        if (PortAccess.Token is { } token)
+        {
+            (config.SecurityProtocol, config.SaslMechanism) = (SecurityProtocol.SaslSsl, SaslMechanism.Plain);
+            (config.SaslUsername, config.SaslPassword) = (name, token);
+        }
+        return config;
+    }
+
+    public void Log(string name, object line)
+    {
+        lock (_acknowledged)
+            File.AppendAllText(Path.Combine(run.Folder, "clients.out"), $"{run.Now.TotalSeconds:F1} {name}: {line}\n");
+    }
+
+    /// <summary>Publishes until <see cref="End"/>. It never gives a message up, so all must be acknowledged.</summary>
+    public async Task ProduceAsync(string servers, string name, CompressionType compression)
+    {
+        var config = new ProducerConfig(ConfigOf(servers, name))
+        {
+            EnableIdempotence = true,
+            MessageTimeoutMs = 0,
+            CompressionType = compression,
+            // After a fault, several batches of a partition are then under way.
+            BatchNumMessages = 8,
+        };
+        using IProducer<Null, string> producer = new ProducerBuilder<Null, string>(config)
+            .SetLogHandler((_, line) => Log(name, line.Message)).Build();
+        Random random = run.RandomFor(name);
+        Dictionary<TopicPartition, long> last = [];
+        for (int number = 0; !_isEnding; number++)
+        {
+            var message = new Message<Null, string> { Value = $"{name} {number}".PadRight(random.Next(500)) };
+            producer.Produce(Partitions[random.Next(Partitions.Length)], message, report =>
+            {
+                (TopicPartition partition, long offset) = (report.TopicPartition, report.Offset);
+                string? fault = report.Error.IsError ? $"failed: {report.Error}"
+                    : offset <= last.GetValueOrDefault(partition, -1) ? "has overtaken an earlier message"
+                    : !_acknowledged[partition].TryAdd(offset, message.Value) ? "shares its offset with another" : null;
+                if (fault is not null)
+                    run.Fail(new ViolationException($"{message.Value.TrimEnd()} at {partition} @{offset} {fault}"));
+                last[partition] = offset;
+                run.Count("acknowledged messages");
+            });
+            if (number % 4 == 0)
+                await run.PauseAsync(40);
+        }
+        await run.UntilAsync("all messages are acknowledged", () => producer.Flush(TimeSpan.Zero) == 0);
+    }
+
+    public void End() => _isEnding = true;
+
+    /// <summary>After the producers have ended: a reader has seen just the acknowledged messages.</summary>
+    public void Verify(string reader, TopicPartition partition, List<string> values)
+    {
+        ConcurrentDictionary<long, string> expected = _acknowledged[partition];
+        Run.Expect(values.Count == expected.Count, $"{reader} has {values.Count} of {expected.Count} in {partition}");
+        foreach ((int offset, string value) in values.Index())
+            Run.Expect(expected.GetValueOrDefault(offset) == value, $"{reader} has {value} at {partition} @{offset}");
+    }
+
+    /// <summary>Reads all partitions at a replica or a Logger, and verifies them.</summary>
+    public async Task VerifyAsync(string reader, string servers)
+    {
+        var config = new ConsumerConfig(ConfigOf(servers, "verifier"))
+        {
+            GroupId = Store.Prefix + "verifier",
+            EnableAutoCommit = false,
+            AutoOffsetReset = AutoOffsetReset.Error,
+            CheckCrcs = true,
+        };
+        using IConsumer<Null, string> consumer = new ConsumerBuilder<Null, string>(config)
+            .SetLogHandler((_, line) => Log(reader, line.Message)).Build();
+        consumer.Assign(Partitions.Select(partition => new TopicPartitionOffset(partition, 0)));
+        Dictionary<TopicPartition, List<string>> read = Partitions.ToDictionary(one => one, _ => new List<string>());
+        await run.UntilAsync($"{reader} has served all messages", () =>
+        {
+            while (consumer.Consume(100) is { } result)
+                read[result.TopicPartition].Add(result.Message.Value);
+            return read.All(one => one.Value.Count >= _acknowledged[one.Key].Count);
+        });
+        foreach ((TopicPartition partition, List<string> values) in read)
+        {
+            Verify(reader, partition, values);
+            long end = consumer.QueryWatermarkOffsets(partition, Run.Deadline).High;
+            Run.Expect(end == values.Count, $"{reader} has {end - values.Count} further messages in {partition}");
+        }
+    }
+}
