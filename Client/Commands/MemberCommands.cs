@@ -138,7 +138,7 @@ internal static class MemberCommands
         {
             string remark = member.Member.Id == leader.Id ? "leads"
                 : member.Leaving ? "is leaving"
-                : member.Member is { Held: true, Priority: 0 } ? "non-voter"
+                : member.Member is { Held: true, Priority: byte.MaxValue } ? "non-voter"
                 : member.WaitsFor.Length > 0 ? $"waits: {member.WaitsFor}" : "";
             bool isLagKnown = ClusterStatus.IsLagKnown(leader, member);
             table.Add(

@@ -34,10 +34,12 @@ public sealed record Member(
     public const byte PriorityDefault = 50;
 
     /// <summary>
-    /// Whether it stays a learner even when it is replaced. That has no flag of its own, because older versions would
-    /// drop one, but keep these two.
+    /// Marks a non-voter, and is above what a node can ask for. Older versions would drop a flag of its own.
     /// </summary>
-    internal bool IsNonVoter => IsHeld && Priority == 0;
+    internal const byte PriorityOfNonVoter = byte.MaxValue;
+
+    /// <summary>Whether it stays a learner even when it is replaced.</summary>
+    internal bool IsNonVoter => IsHeld && Priority == PriorityOfNonVoter;
 }
 
 /// <summary>How a member takes part.</summary>

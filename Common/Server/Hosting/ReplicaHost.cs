@@ -565,8 +565,8 @@ public sealed class ReplicaHost(
 
     private Member Self(ulong incarnation) => new(
         new NodeId(options.Id), incarnation, MemberKind.Learner, options.AdvertisedPeerEndpoint.ToString(),
-        options.AdvertisedClientEndpoint.ToString(), (byte)(options.NonVoter ? 0 : options.Priority),
-        options.DistinctTransferAddress, options.DistinctFeedAddress, options.NonVoter);
+        options.AdvertisedClientEndpoint.ToString(), (byte)options.Priority,
+        options.DistinctTransferAddress, options.DistinctFeedAddress);
 
     private void CheckBegin(RecordLog log, LogIndex restored)
     {

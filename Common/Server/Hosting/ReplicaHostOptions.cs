@@ -107,8 +107,8 @@ public sealed record ReplicaHostOptions
     public int Priority { get; init; } = Member.PriorityDefault;
 
     /// <summary>
-    /// Whether it joins as a learner that gets no vote unless it is promoted by name, also after a replacement. Its
-    /// priority is then 0. A member that votes keeps its vote. Default false.
+    /// Whether it joins as a learner that gets no vote unless it is promoted by name, also after a replacement. A
+    /// member that votes keeps its vote. Default false.
     /// </summary>
     public bool NonVoter { get; init; }
 

@@ -116,7 +116,7 @@ public sealed class MembershipOfReplicasTests : IAsyncLifetime
             }
             RunningReplica reader = StartReader(folder, asks);
             await reader.UntilAsync(status => status.AppliedIndex >= Leader().LastIndex, "it has caught up");
-            Assert.True(Member("d").Member is { Held: true, Priority: 0 } && Voters().Length == 3, $"{Member("d")}");
+            Assert.True(Member("d").Member is { Held: true, Priority: 255 } && Voters().Length == 3, $"{Member("d")}");
             _replicas.Remove("d");
             reader.Dispose();
         }
@@ -124,6 +124,24 @@ public sealed class MembershipOfReplicasTests : IAsyncLifetime
         StartReader("new", asks: true);
         await Waiting.UntilAsync(async () => (await ChangeAsync("a", Of(Action.Promote, "d"))).IsOk, "the promotion");
         await UntilAsync(() => Voters().Length == 4, "it votes");
+    }
+
+    [Fact]
+    public async Task A_demoted_member_of_priority_0_votes_again_when_it_is_replaced()
+    {
+        RunningReplica StartLowest(string folder) => _replicas["d"] = new(
+            "d", Path.Combine(_folder.Path, folder), _replicas["b"], change: given => given with { Priority = 0 });
+
+        RunningReplica lost = StartLowest("d");
+        await UntilAsync(() => Voters().Length == 4, "it votes");
+        await Waiting.UntilAsync(async () => (await ChangeAsync("a", Of(Action.Demote, "d"))).IsOk, "the demotion");
+        _replicas.Remove("d");
+        lost.Dispose();
+        await UntilAsync(() => !Member("d").RecentlyActive, "the lost one to be silent");
+        Assert.Equal(Code.Ok, (await ChangeAsync("a", Of(Action.Replace, "d"))).Code);
+
+        StartLowest("new");
+        await UntilAsync(() => Voters().Length == 4, "its replacement votes");
     }
 
     [Fact]

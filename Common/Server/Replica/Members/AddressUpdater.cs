@@ -63,7 +63,7 @@ internal sealed class AddressUpdater(
     private JoinRequest RequestFor(Member wanted) => new()
     {
         ProtocolVersion = JoinRequestHandler.ProtocolVersion,
-        Member = MemberMessage.Of(wanted),
+        Member = MemberMessage.Of(wanted.Priority == Member.PriorityOfNonVoter ? wanted with { Priority = 0 } : wanted),
         ClusterId = ByteString.CopyFrom(options.ClusterId.ToByteArray()),
         StateBase = options.StateBase,
         Moved = true,

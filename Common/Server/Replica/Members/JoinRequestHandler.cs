@@ -135,7 +135,9 @@ internal sealed class JoinRequestHandler(
             new NodeId(request.Member.Id), request.Member.Incarnation,
             IsObserver(request.Member) ? MemberKind.Observer : MemberKind.Learner, request.Member.PeerAddress,
             request.Member.ClientAddress, (byte)request.Member.Priority, request.Member.TransferAddress,
-            request.Member.FeedAddress, request.ProtocolVersion == NonVoterVersion && !IsObserver(request.Member));
+            request.Member.FeedAddress);
+        if (request.ProtocolVersion == NonVoterVersion && !IsObserver(request.Member))
+            wanted = wanted with { IsHeld = true, Priority = Member.PriorityOfNonVoter };
         if (request.Moved)
             membership.Move(wanted, Tell);
         else

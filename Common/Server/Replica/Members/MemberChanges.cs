@@ -124,6 +124,7 @@ internal sealed class MemberChanges(ReplicaOptions options, RaftNode node)
         return known with
         {
             IsHeld = false,
+            Priority = known.IsNonVoter ? Member.PriorityDefault : known.Priority,
             Kind = known.Kind == MemberKind.Voter || isReady ? MemberKind.Voter : MemberKind.Learner,
         };
     }

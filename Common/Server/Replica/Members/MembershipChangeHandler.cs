@@ -230,13 +230,17 @@ internal sealed class MembershipChangeHandler(
                     || node.Peers.Any(peer => peer.Id == member.Id && !peer.RecentlyActive));
 
     // Nobody knows what a data directory that takes a seat for the first time has forgotten: it begins as a learner.
-    // Only then can it ask to stay one.
-    private static Member Rejoined(Member known, Member wanted) => wanted with
+    private static Member Rejoined(Member known, Member wanted)
     {
-        Kind = known.Incarnation == 0 ? wanted.Kind : known.Kind,
-        IsHeld = known.IsHeld || (known.Incarnation == 0 && wanted.IsHeld),
-        Priority = known.IsNonVoter ? known.Priority : wanted.Priority,
-    };
+        // A member that votes does not lose its vote by asking.
+        bool isNonVoter = known.IsNonVoter || (wanted.IsNonVoter && (known.Incarnation == 0 || known.IsHeld));
+        return wanted with
+        {
+            Kind = known.Incarnation == 0 ? wanted.Kind : known.Kind,
+            IsHeld = known.IsHeld || isNonVoter,
+            Priority = isNonVoter ? Member.PriorityOfNonVoter : wanted.IsNonVoter ? known.Priority : wanted.Priority,
+        };
+    }
 
     private OperatorAnswer Done() => new(Code.Ok, Payload: node.Configuration.Target.ToString());
 
