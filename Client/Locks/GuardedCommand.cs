@@ -37,6 +37,8 @@ internal sealed class GuardedCommand(Terminal terminal) : IDisposable
         for signal in STOP STOP KILL; do send "$1" $signal; done
         """;
 
+    private static readonly TimeSpan KillPatience = TimeSpan.FromSeconds(5);
+
     private readonly Lock _gate = new();
     private readonly List<PosixSignalRegistration> _signals = [];
     private Process? _guard;
@@ -90,7 +92,14 @@ internal sealed class GuardedCommand(Terminal terminal) : IDisposable
         if (!Tell(!exit.IsCompleted ? "STOP" : isEnded || _wasSignalled ? "exited" : "leave"))
             _process.Kill(entireProcessTree: true);
         EndGuard();
-        await exit.ConfigureAwait(false);
+        await exit.WaitAsync(KillPatience, CancellationToken.None)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!exit.IsCompleted)
+        {
+            throw new ChorusException(
+                ExitCodes.CheckFailed, "lock_lost", $"the lock was lost, and process {_process.Id} cannot be ended",
+                "End it yourself. Another user's process is out of reach: put sudo before Client, not after --");
+        }
         return isEnded ? null : _process.ExitCode;
     }
 

@@ -52,6 +52,8 @@ internal sealed class LockCommand(CommandContext context)
         string[] words = parsed.GetRequiredValue(_command);
         if (name.Length == 0 || words[0].Length == 0 || !words.Append(name).All(word => ByteText.IsText(word)))
             throw ChorusException.Usage("the name and the command must be UTF-8, and not empty");
+        if (!DistributedLock.IsName(name))
+            throw ChorusException.Usage(DistributedLock.NameRule, "Choose another name");
         TimeSpan lease = TimeSpan.FromSeconds(parsed.GetValue(_lease));
         await using ClusterAccess cluster = context.Open(parsed, stop);
         await using var store = new KeyValueStore(cluster.Routed!);

@@ -44,6 +44,9 @@ internal sealed class StopSignals : IDisposable
 
     private void Handle(PosixSignalContext context)
     {
+        // A handler that was registered later runs first, and may have passed the signal on to another process.
+        if (context.Cancel)
+            return;
         bool isFirst = Interlocked.CompareExchange(ref _firstTimestamp, Stopwatch.GetTimestamp(), 0) == 0;
         context.Cancel = isFirst || Stopwatch.GetElapsedTime(_firstTimestamp) < Patience;
         if (!isFirst)

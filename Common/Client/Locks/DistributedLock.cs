@@ -12,6 +12,8 @@ namespace Chorus.Common.Client;
 /// </summary>
 public sealed class DistributedLock
 {
+    internal const string NameRule = "the name of a lock must not contain {} or begin with }";
+
     internal static readonly TimeSpan LeaseDefault = TimeSpan.FromSeconds(15);
     internal static readonly TimeSpan LeaseMin = TimeSpan.FromSeconds(1);
     internal static readonly TimeSpan LeaseMax = TimeSpan.FromDays(1);
@@ -21,6 +23,8 @@ public sealed class DistributedLock
     internal DistributedLock(ICommandClient client, string name, TimeSpan lease, string holder)
     {
         ArgumentException.ThrowIfNullOrEmpty(name);
+        if (!IsName(name))
+            throw new ArgumentException(NameRule, nameof(name));
         ArgumentOutOfRangeException.ThrowIfLessThan(lease, LeaseMin);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(lease, LeaseMax);
         (Client, Requests, Host) = (client, new TracedRequests(client), LockHost.Of(client));
@@ -122,6 +126,9 @@ public sealed class DistributedLock
             changes?.Dispose();
         }
     }
+
+    /// <summary>Whether a name can be the tag that keeps the queue in one slot.</summary>
+    internal static bool IsName(string name) => name[0] != '}' && !name.Contains("{}", StringComparison.Ordinal);
 
     /// <summary>Extends the lease of a key, which keeps its version.</summary>
     internal byte[] Renewal(ReadOnlyMemory<byte> key, ulong version) =>

@@ -95,8 +95,9 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
         }
         ulong version = other?.Version ?? result.Index;
         // The lease may have begun long ago. A holder must not start with its last moments.
-        if (other is not null || owner.Host.Time.GetElapsedTime(sent) > owner.Lease / 3)
+        while (other is not null || (result.IsOk && owner.Host.Time.GetElapsedTime(sent) > owner.Lease / 3))
         {
+            other = null;
             sent = owner.Host.Time.GetTimestamp();
             result = await owner.Requests.WriteAsync("lock", owner.Renewal(owner.Key, version), cancellation)
                 .ConfigureAwait(false);

@@ -16,6 +16,7 @@ public sealed class LockCommandTests : IDisposable
         await using var store = new KeyValueStore(_servers.Home.ClientAddress);
         Assert.Equal(7, Lock("--", "sh", "-c", "echo $CHORUS_LOCK_VERSION > token; exit 7"));
         Assert.Equal(128 + 13, Lock("--", "sh", "-c", "kill -PIPE $$"));
+        Assert.Equal(2, _servers.Program.Run(["lock", "a{}b", "--", "true"]));
         Assert.Equal(127, Lock("--", "no-such-program"));
         await using (HeldLock held = (await store.Lock("job", holder: "ann").TryAcquireAsync())!)
         {
