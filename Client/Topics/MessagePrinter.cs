@@ -121,6 +121,7 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
 
     private static bool FitObject(IList<TopicHeader> headers) =>
         headers.All(header => Utf8.IsValid(header.Name.Span) && Utf8.IsValid(header.Value.Span))
+        && !headers.Any(header => header.Name.Span.EndsWith("_hex"u8))
         && (headers.Count < 2 || headers.DistinctBy(header => header.Name).Count() == headers.Count);
 
     // For publish -json: the object loses the order of repeats, and a name there may end in _hex by itself.

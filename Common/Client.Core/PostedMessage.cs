@@ -1,4 +1,6 @@
+using System.Buffers;
 using System.Text.Json;
+using System.Text.Unicode;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
@@ -34,6 +36,9 @@ internal readonly record struct PostedMessage(TopicMessage Message, int? Partiti
             TimeMs = fields.Integer("producer_time_ms", -TimeMsMax, TimeMsMax) ?? TimeOf(fields.Text("time")),
             Headers = { HeadersOf(fields["header_list"] ?? fields["headers"], fields["repeated_headers"]) },
         };
+        if (fields["offset"] is not null && fields["header_list"] is null
+            && fields["headers"] is { ValueKind: JsonValueKind.Object })
+            DecodeHex(message.Headers);
         if (fields.Bytes("key", isHex) is { } key)
             message.Key = key;
         if (fields.Bytes("value", isHex) is { } value)
@@ -45,6 +50,19 @@ internal readonly record struct PostedMessage(TopicMessage Message, int? Partiti
         return fields["topic"] is null
             ? new(message, partition)
             : throw JsonFields.Invalid("a message cannot choose its topic");
+    }
+
+    // Client 0.3.0 prints a binary header as NAME_hex.
+    private static void DecodeHex(IEnumerable<TopicHeader> headers)
+    {
+        foreach (TopicHeader header in headers.Where(one => one.HasValue && one.Name.Span.EndsWith("_hex"u8)))
+        {
+            byte[] bytes = new byte[header.Value.Length / 2];
+            // Text would not have been printed in this way.
+            if (Convert.FromHexString(header.Value.ToStringUtf8(), bytes, out _, out _) == OperationStatus.Done
+                && !Utf8.IsValid(bytes))
+                (header.Name, header.Value) = (ByteString.CopyFrom(header.Name.Span[..^4]), ByteString.CopyFrom(bytes));
+        }
     }
 
     private static long TimeOf(string? text) => text is null

@@ -78,6 +78,8 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
             Assert.Contains(source, message => message[field] is not null);
             Assert.Equal(source.Select(one => $"{one[field]}"), copy.Select(one => $"{one[field]}"));
         }
+        Assert.Equal(0, WithInput("""{"offset":0,"headers":{"sig_hex":"ff00"}}""", "publish", "old", "-json"));
+        Assert.Equal("sig", (string?)Json("sub", "old", "-stop-at-end")[0]["header_list"]![0]!["name"]);
         Assert.Equal(2, WithInput("{}\n\n{\"id\":2}\n", "publish", "copy", "-json"));
         Assert.Matches("^.*line 3 is the first .* line 3 is not a message", Program.Error);
     }
