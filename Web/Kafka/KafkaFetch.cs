@@ -26,7 +26,7 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
         (_, int waitMs, int bytesMin, int bytesMax) = (body.Int32(), body.Int32(), body.Int32(), body.Int32());
         // The isolation level and the session.
         _ = (body.Int8(), request.Version >= 7 ? body.Int64() : 0);
-        Subscription[] topics = body.Structs(ReadTopic);
+        Subscription[] topics = WithoutRepeats(body.Structs(ReadTopic));
         request.ReleaseBody();
         await OpenAsync(topics).ConfigureAwait(false);
         Slot[] slots = [.. topics.SelectMany(topic => topic.Slots)];
@@ -49,6 +49,18 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
             budget.Release(pageBytes);
         }
     }
+
+    // Each topic costs a lookup, and each partition a wait. Clients may list a topic in several pieces.
+    private static Subscription[] WithoutRepeats(Subscription[] topics) =>
+    [
+        .. topics.GroupBy(topic => (topic.Name, topic.Uuid), (id, pieces) =>
+        {
+            var whole = new Subscription(id.Name, id.Uuid);
+            whole.Slots = [.. pieces.SelectMany(piece => piece.Slots).DistinctBy(slot => slot.Partition)
+                .Select(slot => new Slot(whole, slot.Partition, slot.Offset, slot.BytesMax))];
+            return whole;
+        }),
+    ];
 
     private static void Rotate<T>(T[] items, uint turn)
     {

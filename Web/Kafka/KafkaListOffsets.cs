@@ -18,8 +18,8 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
         _ = (body.Int32(), version >= 2 ? body.Int8() : 0);
         (string Name, (int Partition, int Epoch, long TimeMs)[] Partitions)[] asked = body.Structs(
             () => (body.String(), body.Structs(() => (body.Int32(), version >= 4 ? body.Int32() : -1, body.Int64()))));
-        FoundTopic[] found =
-            await KafkaTopics.ForEachAsync(asked, one => topics.FindAsync(request, one.Name)).ConfigureAwait(false);
+        FoundTopic[] found = await KafkaTopics.ForEachOnceAsync(
+            asked.Select(one => one.Name), name => topics.FindAsync(request, name)).ConfigureAwait(false);
         HashSet<(string, int)> seen = [];
         response.Throttle(version >= 2).Length(asked.Length);
         foreach (var (topic, (name, partitions)) in found.Zip(asked))

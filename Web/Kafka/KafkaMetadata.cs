@@ -103,7 +103,8 @@ internal sealed class KafkaMetadata(IKafkaStore store, KafkaTopics topics)
     private async Task<Entry[]> FindAsync(KafkaRequest request, (Guid Uuid, string? Name)[] asked, bool mayCreate)
     {
         bool isResolved = await topics.TryResolveAsync(request, asked.Select(one => one.Uuid)).ConfigureAwait(false);
-        return await KafkaTopics.ForEachAsync(asked.Distinct(), async one =>
+        var distinct = asked.DistinctBy(one => (one.Uuid, one.Uuid == Guid.Empty ? one.Name : null));
+        return await KafkaTopics.ForEachAsync(distinct, async one =>
         {
             FoundTopic found = one.Uuid == Guid.Empty
                 ? await OpenAsync(request, one.Name ?? "", mayCreate).ConfigureAwait(false)

@@ -23,6 +23,14 @@ internal sealed class KafkaTopics(IKafkaStore store)
         return [.. results];
     }
 
+    /// <summary>The same, where equal entries share one result: a request may name a large topic many times.</summary>
+    public static Task<TResult[]> ForEachOnceAsync<T, TResult>(IEnumerable<T> entries, Func<T, Task<TResult>> map)
+        where T : notnull
+    {
+        Dictionary<T, Task<TResult>> begun = [];
+        return ForEachAsync(entries, entry => begun.GetValueOrDefault(entry) ?? (begun[entry] = map(entry)));
+    }
+
     /// <summary>The UUID of a topic. Unlike its id, it survives new partitions and restores.</summary>
     public Guid UuidOf(TopicInfo topic)
     {
