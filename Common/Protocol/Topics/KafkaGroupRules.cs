@@ -51,7 +51,7 @@ internal static class KafkaGroupRules
     {
         Kind.Invite or Kind.Add or Kind.Join => step is
         {
-            ProtocolType.Length: > 0,
+            ProtocolType.Length: > 0 and <= byte.MaxValue,
             Member: { Id.Length: > 0, Protocols.Count: > 0 and <= ProtocolsMax, Assignment.IsEmpty: true },
         },
         Kind.Sync => step.Caller is not null,

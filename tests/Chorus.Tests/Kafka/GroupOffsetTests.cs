@@ -36,8 +36,10 @@ public sealed class GroupOffsetTests
         Assert.Equal((Error.None, 2), (Commit("", 2), Fetch(0).Offset));
         Assert.Equal(Error.UnknownTopicOrPartition, Commit("", 2, partition: 2));
 
+        Commit("", 99);
         Native(new() { Kind = Kind.Set, Settings = new() { UntilConsumed = true } });
-        Assert.Equal(Error.OffsetOutOfRange, Commit("", 11));
+        Assert.Equal((10, Error.OffsetOutOfRange), (Fetch(0).Offset, Commit("", 11)));
+        Commit("", 2);
         Assert.Equal(18ul, Consumer.LagOf(isArchived: false));
     }
 

@@ -28,7 +28,8 @@ internal static class KafkaOffsets
         lock (state.Lock)
         {
             // This also marks the snapshots, which an older program must refuse.
-            state.KeepOldestExtents();
+            if (!state.KeepsOldestExtents)
+                state.KeepOldestExtents();
             if (commit.Kind == Kind.Store && state.KafkaGroups?.CheckCommit(commit.Group, commit.Caller) is { } error)
                 (reply.Checked, reply.Error) = (true, KafkaGroupMutants.CommitsCheckedOnce ? Error.None : error);
             if (state.Find(Encoding.UTF8.GetString(command.Key)) is not { } topic)
@@ -68,6 +69,19 @@ internal static class KafkaOffsets
                 position.Kafka = null;
             else if (!step.HasPartition || step.Partition == position.Partition)
                 position.Kafka = new KafkaPosition { Fence = Math.Max(position.Kafka?.Fence ?? 0, step.Generation) };
+        }
+    }
+
+    /// <summary>A topic that now keeps unconsumed messages must not take later ones for consumed.</summary>
+    public static void NoteSettings(TopicState state, Topic topic)
+    {
+        foreach (Consumer consumer in topic.Consumers.Values)
+        {
+            if (!topic.Settings.UntilConsumed || consumer.Info.Kafka is null)
+                continue;
+            foreach (ConsumerPosition position in consumer.Info.Positions)
+                position.Offset = Math.Min(position.Offset, topic.Partitions[position.Partition].End);
+            state.Digest.Change(consumer);
         }
     }
 

@@ -32,6 +32,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 break;
             case Kind.Set:
                 state.Configure(topic, step.Settings);
+                KafkaOffsets.NoteSettings(state, topic);
                 break;
             case Kind.Delete:
                 state.Delete(topic, index);
