@@ -126,6 +126,27 @@ public sealed class TopicStateTests
         Assert.Equal((uint)skipped, Write(step).Results[0].Skipped);
     }
 
+    [Fact]
+    public void The_file_of_a_partition_that_is_still_to_come_is_not_trimmed()
+    {
+        var key = new ExtentKey(Write(Publish("", 1)).Results[0].TopicId, 1, 0);
+        Assert.False(_store.Topics.IsTrimmed(key));
+
+        Write(new TopicStep { Kind = Kind.Delete, Topic = "t" });
+        Assert.True(_store.Topics.IsTrimmed(key));
+    }
+
+    [Fact]
+    public void After_more_partitions_a_lower_sequence_is_no_duplicate()
+    {
+        Write(Publish("p", 8));
+        Write(new TopicStep { Kind = Kind.Grow, Topic = "t", Settings = new() { Partitions = 2 } });
+
+        TopicResult result = Write(new TopicStep(Publish("p", 7)) { Partition = 0 }).Results[0];
+
+        Assert.Equal((0u, 1ul), (result.Skipped, result.Offset));
+    }
+
     private static (ulong, int, int, int, long) Measure(TopicState state) => (
         state.Digest.Value, state.PartitionCount, state.PositionCount, state.MemberCount,
         state.Topics.Sum(topic => topic.Bytes));

@@ -65,7 +65,7 @@ internal sealed class ArchiveReads(TopicArchive archive)
             {
                 piece.Trimmed = archive.Find(extent.Files, (int)extent.Partition) is { } partition
                     ? extent.First < partition.TrimmedUntil
-                    : extent.Files <= archive.SourceLastId;
+                    : extent.Files <= archive.SourceLastId && archive.Find(extent.Files, 0) is not { IsDeleted: false };
             }
             return piece;
         }

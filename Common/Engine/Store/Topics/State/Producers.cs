@@ -60,6 +60,13 @@ internal sealed class Producers(TopicDigest digest)
         Expire(_lasting, timeMicros - LastingMicros);
     }
 
+    /// <summary>Drops the entries of a topic.</summary>
+    public void Forget(Topic topic)
+    {
+        foreach (var node in _byName.Values.Where(one => one.Value.State.Files == topic.Files).ToArray())
+            Drop(node);
+    }
+
     /// <summary>Takes an entry of a snapshot.</summary>
     public void Load(TopicRecord.Types.Producer state) => Enqueue(Register(state));
 
@@ -84,11 +91,14 @@ internal sealed class Producers(TopicDigest digest)
     private void Expire(LinkedList<Entry> list, long beforeMicros)
     {
         while (list.First?.Value is { } oldest && (list.Count > CountMax || oldest.State.TimeMicros < beforeMicros))
-        {
-            list.RemoveFirst();
-            _byName.Remove((oldest.State.Files, oldest.State.Partition, oldest.State.Name));
-            digest.Remove(oldest);
-        }
+            Drop(list.First);
+    }
+
+    private void Drop(LinkedListNode<Entry> node)
+    {
+        node.List!.Remove(node);
+        _byName.Remove((node.Value.State.Files, node.Value.State.Partition, node.Value.State.Name));
+        digest.Remove(node.Value);
     }
 
     private sealed class Entry(TopicRecord.Types.Producer state) : TopicEntry

@@ -102,8 +102,10 @@ internal sealed class TopicState
             : null;
 
     /// <summary>Whether an extent has existed, and was removed. One that is still to come has not.</summary>
-    public bool IsTrimmed(ExtentKey key) =>
-        PartitionOf(key) is { } partition ? key.First < partition.End && Find(key) is null : key.Files <= LastId;
+    public bool IsTrimmed(ExtentKey key) => PartitionOf(key) is { } partition
+        ? key.First < partition.End && Find(key) is null
+        // A topic that exists may still get that partition.
+        : key.Files <= LastId && !_byFiles.ContainsKey(key.Files);
 
     /// <summary>Creates a topic.</summary>
     /// <param name="name">Not in use.</param>
@@ -122,6 +124,8 @@ internal sealed class TopicState
     {
         int before = topic.Partitions.Length;
         topic.Grow(NextId(timeMicros), partitions);
+        // A repeat may now go to another partition, where a higher sequence would make it pass for a duplicate.
+        Producers.Forget(topic);
         Partition[] added = topic.Partitions[before..];
         PartitionCount += added.Length;
         PositionCount += added.Length * topic.Consumers.Count;
