@@ -23,7 +23,8 @@ internal sealed class TopicRequests(ICommandClient client)
     /// <summary>Sends a step. The reply may be a failure.</summary>
     public async ValueTask<TopicReply> TryAsync(TopicStep step, CancellationToken cancellation) =>
         await KafkaGroupCheck.RunAsync(client, step, cancellation).ConfigureAwait(false)
-        ?? (await TryAsync(OperationOf(step.Kind), TopicCommand.Write(step), cancellation).ConfigureAwait(false)).Reply!;
+        ?? (await TryAsync(OperationOf(step.Kind), TopicCommand.Write(step), cancellation).ConfigureAwait(false))
+            .Reply!;
 
     /// <summary>Sends a step, and throws if it is refused.</summary>
     public async ValueTask<TopicResult> ApplyAsync(TopicStep step, CancellationToken cancellation) =>

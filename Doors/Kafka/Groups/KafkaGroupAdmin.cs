@@ -3,6 +3,7 @@ using Chorus.Common.Protocol;
 using Chorus.Web;
 using static Chorus.Doors.KafkaGroups;
 using Error = Chorus.Common.Protocol.KafkaGroupError;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Doors;
 
@@ -32,7 +33,8 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
             response.Structs(keys, key =>
             {
                 (KafkaError error, string? message) = RefusalOf(request, type, key);
-                WriteBroker(response.String(key), error == KafkaError.None ? leader : null).Error(error).String(message);
+                WriteBroker(response.String(key), error == KafkaError.None ? leader : null);
+                response.Error(error).String(message);
             });
             return;
         }
@@ -188,7 +190,7 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
             return Error.NonEmptyGroup;
         foreach (TopicInfo topic in consumed)
         {
-            var step = new TopicStep { Kind = TopicStep.Types.Kind.DeleteConsumer, Topic = topic.Name, Consumer = name };
+            var step = new TopicStep { Kind = Kind.DeleteConsumer, Topic = topic.Name, Consumer = name };
             TopicReply reply = await topics.TryAsync(step, request.Closed).ConfigureAwait(false);
             if (reply.Failure == TopicReply.Types.Failure.Fenced)
                 return Error.NonEmptyGroup;

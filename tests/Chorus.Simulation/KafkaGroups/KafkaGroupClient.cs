@@ -131,12 +131,12 @@ internal sealed class KafkaGroupClient(
     {
         static string Label(int generation, string id, string instance) =>
             $"{generation} {(instance.Length > 0 ? instance : id)}:";
-        int shift = _random.Next(100);
+        (int shift, int count) = (_random.Next(100), generation.Members.Count);
         IEnumerable<KafkaMember> assignments = generation.Members.Select((member, rank) => new KafkaMember
         {
             Id = member.Id,
-            Assignment = ByteString.CopyFromUtf8(Label(generation.Generation, member.Id, member.Instance) + string.Concat(
-                KafkaGroupWorkload.Assigned.Where(number => (number + shift) % generation.Members.Count == rank))),
+            Assignment = ByteString.CopyFromUtf8(Label(generation.Generation, member.Id, member.Instance)
+                + string.Concat(KafkaGroupWorkload.Assigned.Where(i => (i + shift) % count == rank))),
         });
         KafkaGroupReply reply = await _door.Members.SyncAsync(group.Name, _caller, assignments, default);
         if (reply.Error != Error.None)

@@ -84,7 +84,7 @@ internal sealed class KafkaGroupLedger(SimulatedStore store, string name)
             return;
         _server = serves ? cluster : null;
         KafkaGroupInfo before = Info;
-        Info = (serves ? KafkaGroupReply.Parser.ParseFrom(response.WrittenSpan).Groups.FirstOrDefault() : null) ?? new();
+        Info = serves && KafkaGroupReply.Parser.ParseFrom(response.WrittenSpan).Groups is [{ } found] ? found : new();
         if (step is not null)
             CheckStep(step, before);
         else

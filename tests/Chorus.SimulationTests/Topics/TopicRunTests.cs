@@ -15,12 +15,17 @@ public sealed class TopicRunTests(ITestOutputHelper output)
 {
     private const int HuntedSeeds = 300;
 
-    public static TheoryData<string> Mutants =>
-        [.. MutantSwitch.NamesOf(RunKind.Topics), .. MutantSwitch.NamesOf(RunKind.ShardedTopics)];
+    private static readonly RunKind[] Kinds = [RunKind.Topics, RunKind.ShardedTopics, RunKind.KafkaGroups];
+
+    public static TheoryData<string> Mutants => [.. Kinds.SelectMany(MutantSwitch.NamesOf)];
 
     [Fact]
     public void Topics_under_faults_keep_every_promise() =>
         Assert.NotEqual(0, Sweep(RunKind.Topics, 10)[Situation.BatchAcknowledged]);
+
+    [Fact]
+    public void Kafka_groups_under_faults_keep_every_promise() =>
+        Assert.NotEqual(0, Sweep(RunKind.KafkaGroups, 5)[Situation.SessionEnded]);
 
     [Theory]
     // Log time stood still under a leader that had caught up with records from a clock that was ahead.
@@ -39,6 +44,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [Trait("Run", "long")]
     [InlineData(nameof(RunKind.Topics), 200)]
     [InlineData(nameof(RunKind.ShardedTopics), 40)]
+    [InlineData(nameof(RunKind.KafkaGroups), 60)]
     public void A_long_sweep_meets_every_situation(string name, int seeds)
     {
         RunKind kind = Enum.Parse<RunKind>(name);
@@ -52,7 +58,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [MemberData(nameof(Mutants))]
     public void A_broken_rule_of_topics_is_found(string mutant)
     {
-        RunKind kind = MutantSwitch.NamesOf(RunKind.Topics).Contains(mutant) ? RunKind.Topics : RunKind.ShardedTopics;
+        RunKind kind = Kinds.First(one => MutantSwitch.NamesOf(one).Contains(mutant));
         MutantSwitch.Set(mutant, true);
         try
         {
@@ -83,6 +89,11 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     }
 
     private static SimulationResult Run(RunKind kind, int number) => SimulatedRun.Run(
-        (kind == RunKind.Topics ? Plan.LastSeedWithoutTopics : Plan.LastUnshardedTopicSeed) + (ulong)number,
+        (ulong)number + kind switch
+        {
+            RunKind.Topics => Plan.LastSeedWithoutTopics,
+            RunKind.ShardedTopics => Plan.LastUnshardedTopicSeed,
+            _ => Plan.LastSeedWithoutKafkaGroups,
+        },
         new SimulationOptions());
 }

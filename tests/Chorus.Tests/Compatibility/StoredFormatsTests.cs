@@ -103,8 +103,8 @@ public sealed class StoredFormatsTests : IDisposable
     public void A_stored_Kafka_group_has_its_members_and_offsets()
     {
         const string Directory = KafkaGroupFormats.Directory;
-        KvStateMachine store =
-            StateReplay.Run(StoredFormats.Copy(4, Directory, _folder.Path), null, withUncommitted: false, default).Store;
+        KvStateMachine store = StateReplay.Run(
+            StoredFormats.Copy(4, Directory, _folder.Path), null, withUncommitted: false, default).Store;
         Assert.Equal(StoredFormats.Expected(4, Directory), $"{store.Digest:x16}");
         Assert.Equal(2, store.Topics.KafkaGroups!.MembersOf("billing"));
         Assert.Equal(7ul, store.Topics.Find("orders")!.Consumers["billing"].Info.Positions[0].Offset);

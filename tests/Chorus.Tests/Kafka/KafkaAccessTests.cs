@@ -27,6 +27,22 @@ public sealed class KafkaAccessTests(GuardedServer server)
     }
 
     [Theory]
+    [InlineData("limited-writer", "own/group", ErrorCode.NoError)]
+    [InlineData("limited-writer", "other", ErrorCode.GroupAuthorizationFailed)]
+    [InlineData("reader", "own/group", ErrorCode.GroupAuthorizationFailed)]
+    public async Task A_group_needs_a_writer_whose_prefixes_cover_its_name(string user, string group, ErrorCode code)
+    {
+        using var writer = As("limited-writer").Producer();
+        await writer.ProduceAsync("own/consumed", new Message());
+        using var consumer = As(user).Consumer(("group.id", group), ("auto.offset.reset", "earliest"));
+        consumer.Subscribe("own/consumed");
+
+        Exception? refusal = Record.Exception(() => consumer.Commit(KafkaClients.Take(consumer, 1)[0]));
+
+        Assert.Equal(code, refusal is null ? ErrorCode.NoError : ((KafkaException)refusal).Error.Code);
+    }
+
+    [Theory]
     [InlineData("sasl_plaintext", "the token is unknown or revoked")]
     [InlineData("plaintext", "the connection has sent no token")]
     public void Without_a_valid_token_a_client_learns_nothing(string protocol, string reason)

@@ -59,6 +59,10 @@ public sealed class KafkaAdminTests(KafkaServer server) : IDisposable
     {
         Kcat("one\ntwo\n", "-P");
         Assert.Equal(["one", "two"], Kcat("", "-C", "-e", "-q").Split('\n')[..^1].Order());
+        string[] inGroup = ["-G", _topic, "-X", "auto.offset.reset=earliest", "-e", "-q", _topic];
+        Assert.Equal(["one", "two"], Kcat("", inGroup).Split('\n')[..^1].Order());
+        Kcat("three\n", "-P");
+        Assert.Equal("three\n", Kcat("", inGroup));
     }
 
     [Fact]

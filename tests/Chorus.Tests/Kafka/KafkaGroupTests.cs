@@ -1,5 +1,9 @@
 using System.Net;
 using System.Text.Json.Nodes;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Doors;
+using Chorus.Tests.Log;
 using Chorus.Tests.Shards;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
@@ -142,12 +146,32 @@ public sealed class KafkaGroupTests(KafkaServer server)
         Assert.Equal(["a1"], next.Values);
     }
 
-    /// <summary>Publishes one message to each of three partitions.</summary>
-    internal static async Task PublishAsync(KafkaClients clients, string topic, string prefix)
+    [Fact]
+    public async Task A_door_that_reads_at_its_follower_sends_heartbeats_to_the_leader()
+    {
+        using TemporaryDirectory one = new(), two = new();
+        using var leader = new RunningReplica("a", one.Path);
+        using var follower = new RunningReplica("b", two.Path, join: leader);
+        await follower.UntilVotersAsync(2);
+        await using var door = new ChorusClient(new ChorusClientOptions
+        {
+            Servers = [follower.ClientAddress],
+            ReadFrom = follower.ClientAddress,
+            Timeout = Waiting.Patience,
+        });
+        byte[] heartbeat = KafkaGroupCommand.Heartbeat("g", KafkaHeartbeat.Types.Kind.Plain, new() { Id = "m" });
+
+        ClientResult result = await door.Routed.ReadAsync(heartbeat, ReadMode.Index);
+
+        Assert.Equal(KafkaGroupError.UnknownMemberId, KafkaGroupRequests.ReplyOf(result).Error);
+    }
+
+    // One message to each of three partitions.
+    private static async Task PublishAsync(KafkaClients clients, string topic, string prefix)
     {
         using var producer = clients.Producer();
         await Task.WhenAll(Enumerable.Range(0, 3).Select(
-            number => producer.ProduceAsync(new TopicPartition(topic, number), new Message { Value = prefix + number })));
+            i => producer.ProduceAsync(new TopicPartition(topic, i), new Message { Value = prefix + i })));
     }
 
     private async Task<ErrorCode> FailToDeleteAsync(IAdminClient admin) =>
