@@ -65,7 +65,7 @@ internal sealed class LockCommand(CommandContext context)
         // The lock is lost after 2/3 of its lease, and can expire after 4/5.
         return await child.WaitAsync(grace: lease / 15, held.Lost).ConfigureAwait(false) ?? throw new ChorusException(
             ExitCodes.CheckFailed, "lock_lost", $"the lock {KeyText.Printable(name)} was lost; the command was ended",
-            "Check Client status. A longer -lease outlasts longer outages");
+            "Its key was deleted, or could not be renewed in time. A longer -lease outlasts longer outages");
     }
 
     private async Task<HeldLock> AcquireAsync(

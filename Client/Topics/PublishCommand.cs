@@ -77,7 +77,11 @@ internal sealed class PublishCommand(CommandContext context)
         (string? text, string? file) = (parsed.GetValue(_value), parsed.GetValue(_file));
         (string? separator, bool isJson) = (parsed.GetValue(_separator), parsed.GetValue(_json));
         if (new[] { text, file, separator }.Count(one => one is not null) + (isJson ? 1 : 0) > 1)
-            throw ChorusException.Usage("only one of VALUE, -file, -key-separator and -json can be given");
+        {
+            throw ChorusException.Usage(
+                "only one of VALUE, -file, -key-separator and -json can be given",
+                "-file sends one message. For the lines of a file, write < FILE");
+        }
         if (separator is not null && parsed.GetValue(_key) is not null)
             throw ChorusException.Usage("-key and -key-separator cannot be used together");
         TopicClient topic = topics.Topic(parsed.GetRequiredValue(_topic));

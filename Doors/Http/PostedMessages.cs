@@ -66,7 +66,8 @@ internal static class PostedMessages
             if (rest.Span[..length].ContainsAnyExcept(" \t\r\n"u8))
             {
                 yield return JsonFields.TryParse(rest.Span[..length]) ?? throw JsonFields.Invalid(
-                    $"the body must be JSON in UTF-8: it is no array, and line {number} is no message");
+                    $"the body must be JSON in UTF-8: it is no array, and line {number} is no message. "
+                        + "For lines, give curl --data-binary, because -d joins them");
             }
             rest = rest[length..];
         }
