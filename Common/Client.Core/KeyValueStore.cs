@@ -185,8 +185,16 @@ public sealed class KeyValueStore : IKeyValueStore, ITopics, IAsyncDisposable, I
         Topic(topic).PublishAsync(value, options, cancellation);
 
     /// <inheritdoc/>
-    public Task FlushAsync(CancellationToken cancellation = default) =>
-        Task.WhenAll(_topics.Values.Select(topic => topic.Publisher.FlushAsync())).WaitAsync(cancellation);
+    public async Task FlushAsync(CancellationToken cancellation = default)
+    {
+        (Publisher Publisher, Task Flush)[] flushes =
+            [.. _topics.Values.Select(topic => (topic.Publisher, topic.Publisher.FlushAsync()))];
+        Task all = Task.WhenAll(flushes.Select(one => one.Flush)).WaitAsync(cancellation);
+        await all.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!all.IsCanceled)
+            Array.ForEach(flushes, one => one.Publisher.MarkReported(one.Flush));
+        await all.ConfigureAwait(false);
+    }
 
     /// <inheritdoc/>
     public TopicClient Topic(string name) => _topics.GetOrAdd(

@@ -61,13 +61,23 @@ internal sealed class Publisher(TopicRequests requests, string topic)
         return MessageTrace.IsOn ? TraceAsync(message, options) : Enqueue(message, options);
     }
 
-    /// <summary>Waits for the messages that are queued, and throws if one has failed since the last flush.</summary>
+    /// <summary>Waits for the messages that are queued, and throws if one has failed that is not reported.</summary>
     public Task FlushAsync()
     {
         lock (_lock)
         {
             (Task own, _pending) = (_pending.Close(), new PendingPublishes());
-            return _flush = _flush.IsCompleted ? own : Task.WhenAll(_flush, own);
+            return _flush = _flush.IsCompletedSuccessfully ? own : Task.WhenAll(_flush, own);
+        }
+    }
+
+    /// <summary>A caller has got the outcome of this flush, so the next one need not throw it.</summary>
+    public void MarkReported(Task flush)
+    {
+        lock (_lock)
+        {
+            if (_flush == flush)
+                _flush = Task.CompletedTask;
         }
     }
 

@@ -78,6 +78,19 @@ public sealed class PublishingTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_cancelled_flush_leaves_its_failure_to_the_next()
+    {
+        _cluster.Kill("n0");
+        Task lost = _store.PublishAsync("t", "tea");
+        Task cancelled = _store.Topic("t").Publisher.FlushAsync();
+        await Assert.ThrowsAnyAsync<ChorusClientException>(() => Task.WhenAll(lost, cancelled));
+
+        await Assert.ThrowsAnyAsync<ChorusClientException>(() => _store.FlushAsync());
+
+        await _store.FlushAsync();
+    }
+
+    [Fact]
     public void State_machines_read_only_exact_names_as_they_always_did() =>
         Assert.Equal(0, JsonStateSerializer.Default.Read<Line>("""{"dishId":7}"""u8).DishId);
 
