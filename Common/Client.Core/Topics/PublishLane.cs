@@ -29,6 +29,7 @@ internal sealed class PublishLane(
     private ulong _sequence;
     private ulong _lastSent;
     private ulong _failedSequence;
+    private Exception? _failure;
     private bool _isRunning;
     private bool _wasBatchFull;
 
@@ -37,6 +38,12 @@ internal sealed class PublishLane(
 
     /// <summary>Whether it may be dropped.</summary>
     public bool IsIdle => !_isRunning && _failedSequence == 0;
+
+    /// <summary>The sequence of the first message that has failed or has no result yet; 0 if there is none.</summary>
+    public ulong FirstUnsettled => _failedSequence != 0 ? _failedSequence
+        : _sent.TryPeek(out Batch? batch) ? batch.Messages[0].Sequence
+        : _queued.TryPeek(out Publication? queued) ? queued.Sequence
+        : 0;
 
     private bool HasRoom => _sent.Count < WindowBatches
         || (!isNamed && _wasBatchFull && _sent.Sum(batch => batch.Step.Messages.Length) < WindowBytes);
@@ -61,8 +68,10 @@ internal sealed class PublishLane(
         _ = RunAsync();
     }
 
-    private static TopicException Overtakes() => new(
-        TopicError.OutOfOrder, "the message was not published, because an earlier one of its producer has failed");
+    /// <summary>The refusal of a message that follows a failed one, with that failure as its cause.</summary>
+    public TopicException Overtakes() => new(
+        TopicError.OutOfOrder, "the message was not published, because an earlier one of its producer has failed",
+        _failure);
 
     private async Task RunAsync()
     {
@@ -109,6 +118,8 @@ internal sealed class PublishLane(
         if (isAfterFailure)
             return false;
         (_isDraining, _failedSequence) = (true, isNamed ? batch.Messages[0].Sequence : 0);
+        if (reply is not { Failure: Failure.OutOfOrder })
+            _failure = error;
         while (_queued.TryDequeue(out Publication? queued))
             queued.Fail(error is WriteOutcomeUnknownException ? Overtakes() : error);
         if (reply is { Failure: Failure.NoTopic })

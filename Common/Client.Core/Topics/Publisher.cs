@@ -46,6 +46,10 @@ internal sealed class Publisher(TopicRequests requests, string topic)
 
     private readonly Lock _lock = new();
     private readonly Dictionary<(int Partition, string? Producer), PublishLane> _lanes = [];
+
+    // The unsettled lanes of named producers from before the topic got more partitions.
+    private readonly Dictionary<string, List<PublishLane>> _retired = [];
+    private (ulong Files, uint Partitions) _shape;
     private PendingPublishes _pending = new();
     private Task _flush = Task.CompletedTask;
     private List<Publication>? _unrouted;
@@ -120,11 +124,18 @@ internal sealed class Publisher(TopicRequests requests, string topic)
 
     private async Task OpenAsync()
     {
-        Task<TopicResult> opening = requests.OpenAsync(topic).AsTask();
+        Task<(TopicResult Topic, ulong Files)> opening = requests.OpenWithFilesAsync(topic).AsTask();
         await ((Task)opening).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         lock (_lock)
         {
-            _opened = opening.IsCompletedSuccessfully ? opening.Result : null;
+            _opened = opening.IsCompletedSuccessfully ? opening.Result.Topic : null;
+            if (_opened is not null)
+            {
+                // A topic that was deleted or restored owes nothing to the old one.
+                if (opening.Result.Files != _shape.Files || _opened.Partitions <= _shape.Partitions)
+                    _retired.Clear();
+                _shape = (opening.Result.Files, _opened.Partitions);
+            }
             Exception? error = opening.Exception?.InnerException;
             // Only the creation is in doubt.
             if (error is WriteOutcomeUnknownException or null)
@@ -140,8 +151,27 @@ internal sealed class Publisher(TopicRequests requests, string topic)
         }
     }
 
+    // Keys have moved, so in any partition a later message could make the repeat of a failed one a duplicate.
+    private PublishLane? FindOvertaken(Publication publication)
+    {
+        if (publication.Options.Producer is not { } producer
+            || !_retired.TryGetValue(producer, out List<PublishLane>? lanes))
+            return null;
+        if (lanes.Find(lane => lane.FirstUnsettled != 0 && lane.FirstUnsettled < publication.Sequence) is { } overtaken)
+            return overtaken;
+        lanes.RemoveAll(lane => lane.FirstUnsettled <= publication.Sequence);
+        if (lanes.Count == 0)
+            _retired.Remove(producer);
+        return null;
+    }
+
     private void Route(Publication publication)
     {
+        if (FindOvertaken(publication) is { } overtaken)
+        {
+            publication.Fail(overtaken.Overtakes());
+            return;
+        }
         (TopicResult opened, PublishOptions options) = (_opened!, publication.Options);
         int count = (int)opened.Partitions;
         (ByteString? key, string producer) = (publication.Key, options.Producer ?? "");
@@ -168,12 +198,17 @@ internal sealed class Publisher(TopicRequests requests, string topic)
         lane.Add(publication);
     }
 
-    // The topic was deleted or restored: the next message looks it up again.
+    // The topic was deleted or restored, or has got more partitions: the next message looks it up again.
     private void Forget(TopicResult opened)
     {
         if (!ReferenceEquals(opened, _opened))
             return;
         _opened = null;
+        foreach (((_, string? producer), PublishLane lane) in _lanes)
+        {
+            if (producer is not null && !lane.IsIdle && !_retired.TryAdd(producer, [lane]))
+                _retired[producer].Add(lane);
+        }
         _lanes.Clear();
     }
 

@@ -40,12 +40,21 @@ public enum TopicError
 }
 
 /// <summary>An operation on a topic was refused, and has changed nothing.</summary>
-/// <param name="error">Why.</param>
-/// <param name="message">The cause, and what to do about it.</param>
-public class TopicException(TopicError error, string message) : ChorusClientException(message)
+public class TopicException : ChorusClientException
 {
+    /// <summary>Makes a refusal.</summary>
+    /// <param name="error">Why.</param>
+    /// <param name="message">The cause, and what to do about it.</param>
+    public TopicException(TopicError error, string message)
+        : this(error, message, null)
+    {
+    }
+
+    internal TopicException(TopicError error, string message, Exception? inner)
+        : base(message, inner) => Error = error;
+
     /// <summary>Why it was refused.</summary>
-    public TopicError Error => error;
+    public TopicError Error { get; }
 
     internal static TopicException Of(TopicReply reply) => new(
         Enum.TryParse(reply.Failure.ToString(), out TopicError error) && Enum.IsDefined(error)

@@ -69,13 +69,19 @@ internal sealed class TopicRequests(ICommandClient client)
         new() { TopicId = topic.Id, Partitions = topic.Settings.Partitions, Partitioner = topic.Settings.Partitioner };
 
     /// <summary>The id and the partitions of a topic, which is created if it is missing.</summary>
-    public async ValueTask<TopicResult> OpenAsync(string name)
+    public async ValueTask<TopicResult> OpenAsync(string name) =>
+        (await OpenWithFilesAsync(name).ConfigureAwait(false)).Topic;
+
+    /// <summary>The same with <see cref="TopicInfo.Files"/>, which stays when the topic gets more partitions.</summary>
+    public async ValueTask<(TopicResult Topic, ulong Files)> OpenWithFilesAsync(string name)
     {
         if (await FindAsync(name, false, default).ConfigureAwait(false) is { } found)
-            return ResultOf(found);
+            return (ResultOf(found), found.Files);
         TopicReply reply = await TryAsync(new TopicStep { Kind = Kind.Create, Topic = name }, default)
             .ConfigureAwait(false);
-        return reply.Failure is Failure.None or Failure.Exists ? reply.Results[0] : throw TopicException.Of(reply);
+        return reply.Failure is Failure.None or Failure.Exists
+            ? (reply.Results[0], reply.Results[0].TopicId)
+            : throw TopicException.Of(reply);
     }
 
     /// <summary>Describes the topics of all groups that begin with a prefix, by name.</summary>

@@ -90,6 +90,30 @@ public sealed class PublishingTests : IAsyncLifetime
         await _store.FlushAsync();
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_named_producer_must_repeat_what_failed_only_if_its_topic_has_grown(bool grows)
+    {
+        TopicClient topic = _store.Topic("t");
+        Task<PublishResult> PublishAsync(int sequence) =>
+            topic.PublishAsync("", new() { Producer = "import", Sequence = sequence, Key = "k" });
+        await PublishAsync(1);
+        if (!grows && await topic.DeleteAsync())
+            await topic.CreateAsync(new() { Partitions = 2 });
+        await topic.ConfigureAsync(new() { Partitions = 2 });
+        TopicException failure = await Assert.ThrowsAsync<TopicException>(() => PublishAsync(2));
+
+        if (grows)
+        {
+            Assert.Same(failure, (await Assert.ThrowsAsync<TopicException>(() => PublishAsync(3))).InnerException);
+            await PublishAsync(2);
+        }
+
+        await PublishAsync(3);
+        Assert.Equal(grows ? 3 : 1, (await topic.DescribeAsync())!.Partitions.Sum(partition => partition.End));
+    }
+
     [Fact]
     public void State_machines_read_only_exact_names_as_they_always_did() =>
         Assert.Equal(0, JsonStateSerializer.Default.Read<Line>("""{"dishId":7}"""u8).DishId);
