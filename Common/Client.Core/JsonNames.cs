@@ -57,7 +57,7 @@ internal struct JsonNames
         .. (type.PolymorphismOptions?.DerivedTypes ?? [])
             .Select(derived => type.Options.GetTypeInfo(derived.DerivedType)).Prepend(type)
             .SelectMany(one => one.Properties).DistinctBy(member => member.Name)
-            .Select(member => new Member(member.Name, member.CustomConverter is null ? member.PropertyType : null)),
+            .Select(member => new Member(member)),
     ];
 
     // A leading underscore counts: a database's _id is not the id.
@@ -112,20 +112,23 @@ internal struct JsonNames
         Span<bool> hasExact = stackalloc bool[members.Length];
         List<(int Member, Rename Rename)>? similar = null;
         bool isEmpty = true;
+        // Such a type keeps foreign members, and writes them back under their own names.
+        bool keepsOthers = Array.Exists(members, member => member.IsExtensionData);
         while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
         {
             isEmpty = false;
             int i = Find(ref reader, members, out bool isExact);
             if (isExact)
                 hasExact[i] = true;
+            else if (keepsOthers)
+                i = -1;
             else if (i >= 0)
                 (similar ??= []).Add((i, new((int)reader.TokenStartIndex + 1, reader.ValueSpan.Length, members[i])));
             reader.Read();
             VisitValue(ref reader, i < 0 ? null : members[i].Type, type.Options);
         }
         _isForeign = reader.CurrentDepth == 0 && !isEmpty && members.Length > 0 && similar is null
-            && !hasExact.Contains(true) && type.PolymorphismOptions is null
-            && !type.Properties.Any(member => member.IsExtensionData);
+            && !hasExact.Contains(true) && type.PolymorphismOptions is null && !keepsOthers;
         for (int i = 0; i < similar?.Count; i++)
         {
             if (!hasExact[similar[i].Member])
@@ -133,14 +136,16 @@ internal struct JsonNames
         }
     }
 
-    private sealed class Member(string name, Type? type)
+    private sealed class Member(JsonPropertyInfo property)
     {
-        public byte[] Name { get; } = Encoding.UTF8.GetBytes(name);
+        public byte[] Name { get; } = Encoding.UTF8.GetBytes(property.Name);
 
-        public JsonEncodedText Encoded { get; } = JsonEncodedText.Encode(name);
+        public JsonEncodedText Encoded { get; } = JsonEncodedText.Encode(property.Name);
 
         /// <summary>Null if a converter of its own reads it.</summary>
-        public Type? Type => type;
+        public Type? Type { get; } = property.CustomConverter is null ? property.PropertyType : null;
+
+        public bool IsExtensionData { get; } = property.IsExtensionData;
     }
 
     private readonly record struct Rename(int At, int Length, Member To);

@@ -64,10 +64,18 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
     {
         if (!AdaptsNames && !isStrict)
             return Read<T>(bytes);
-        ReadOnlySpan<byte> adapted = JsonNames.Adapt(bytes, TypeOf<T>(_options), out bool isForeign);
-        return isStrict && isForeign
-            ? throw new JsonException($"the object has none of the members of {typeof(T).Name}")
-            : Read<T>(adapted);
+        try
+        {
+            ReadOnlySpan<byte> adapted = JsonNames.Adapt(bytes, TypeOf<T>(_options), out bool isForeign);
+            return isStrict && isForeign
+                ? throw new JsonException($"the object has none of the members of {typeof(T).Name}")
+                : Read<T>(adapted);
+        }
+        catch (Exception error) when (!isStrict && error is not OutOfMemoryException)
+        {
+            // A member with a similar name may mean something else, and 0.3.0 has ignored it.
+            return Read<T>(bytes);
+        }
     }
 
     /// <summary>The same bytes as <see cref="Write"/>, for a value that must arrive whole.</summary>

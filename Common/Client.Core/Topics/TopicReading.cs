@@ -39,7 +39,8 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             {
                 return await request().ConfigureAwait(false);
             }
-            catch (ChorusClientException error) when (options is { WaitsForCluster: true, OnUnavailable: { } report }
+            catch (ChorusClientException error) when (
+                options is { WaitsForCluster: true, StopAtEnd: false, OnUnavailable: { } report }
                 && error is WriteOutcomeUnknownException or TopicException { Error: TopicError.Unavailable }
                     or ClientException { Result.Code: not (Code.BadRequest or Code.Refused or Code.TooLarge) })
             {

@@ -115,6 +115,26 @@ public sealed class PublishingTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Similar_names_are_left_alone_if_the_type_keeps_them_or_cannot_read_them()
+    {
+        await _store.SetAsync("open", """{"dish_id":7}""");
+        await _store.SetAsync("other", """{"dishId":"a1"}""");
+
+        Assert.Equal(7, (await _store.GetAsync<OpenLine>("open"))!.Others!["dish_id"].GetInt32());
+        Assert.Equal(new Line(0), await _store.GetAsync<Line>("other"));
+    }
+
+    [Fact]
+    public async Task A_reader_that_stops_at_the_end_does_not_wait_for_its_cluster()
+    {
+        _cluster.Kill("n0");
+        var options = new ReadOptions { StopAtEnd = true, OnUnavailable = _ => Assert.Fail("it waits") };
+
+        await Assert.ThrowsAsync<ClientException>(
+            () => _store.Topic("t").ReadAsync<string>(TopicPosition.Beginning, options).FirstAsync().AsTask());
+    }
+
+    [Fact]
     public void State_machines_read_only_exact_names_as_they_always_did() =>
         Assert.Equal(0, JsonStateSerializer.Default.Read<Line>("""{"dishId":7}"""u8).DishId);
 
@@ -127,4 +147,10 @@ public sealed class PublishingTests : IAsyncLifetime
     private record Line(int DishId);
 
     private sealed record Extra(int DishId) : Line(DishId);
+
+    private sealed record OpenLine(int DishId)
+    {
+        [JsonExtensionData]
+        public Dictionary<string, JsonElement>? Others { get; set; }
+    }
 }
