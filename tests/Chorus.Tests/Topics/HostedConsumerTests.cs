@@ -260,6 +260,7 @@ public sealed class HostedConsumerTests : IAsyncLifetime
                 return renewals.Count > 25;
             },
             "the new member has waited");
+        await HealthAsync(_hosts[1], HealthStatus.Degraded, "hand over");
         _gate.SetResult();
         await CommittedAsync();
         Assert.Equal([0, 1, 2, 3], _calls.Order());
@@ -301,6 +302,66 @@ public sealed class HostedConsumerTests : IAsyncLifetime
         await StartAsync((_, _, _) => Task.CompletedTask, Quick with { OnGap = gap => _calls.Enqueue((int)gap.Until) });
         await UntilAsync(consumer => consumer.Offsets is [2]);
         Assert.Equal([2], _calls);
+    }
+
+    [Fact]
+    public async Task A_member_gives_up_its_retries_with_the_partition()
+    {
+        await PublishAsync(2, partitions: 2);
+        HostedConsumerOptions options =
+            Quick with { Lease = TimeSpan.FromMilliseconds(600), RetryDelay = TimeSpan.FromHours(1) };
+        await StartAsync((_, _, _) => throw new IOException("no tea"), options);
+        Waiting.Until(() => _calls.Count == 2, "both partitions wait for a retry");
+
+        await StartAsync((_, _, _) => Task.CompletedTask, options);
+
+        await UntilAsync(consumer => consumer.Lag <= 1);
+    }
+
+    [Fact]
+    public async Task A_timeout_in_an_outage_uses_up_no_try()
+    {
+        await PublishAsync(1);
+        IHost host = await StartAsync(
+            (_, _, token) =>
+            {
+                if (_calls.Count == 1)
+                    _cluster.Kill("n0");
+                return _gate.Task.WaitAsync(token);
+            },
+            Quick with { Tries = 1, Timeout = TimeSpan.FromMilliseconds(200) });
+
+        Waiting.Until(() => _calls.Count > 1, "the handler is called again");
+        await HealthAsync(host, HealthStatus.Unhealthy, "");
+    }
+
+    [Fact]
+    public void A_publish_behind_one_that_met_an_outage_has_met_it_too() => Assert.True(
+        ConsumerContext.IsOutage(new TopicException(TopicError.OutOfOrder, "", new WriteOutcomeUnknownException(""))));
+
+    [Fact]
+    public async Task Missing_JSON_code_ends_the_host()
+    {
+        await PublishAsync(1);
+
+        IHost host = await StartAsync((_, _, _) => throw new MissingJsonTypeException(typeof(Order)));
+
+        var failure = await Assert.ThrowsAsync<ChorusClientException>(() => host.WaitForShutdownAsync());
+        Environment.ExitCode = 0;
+        Assert.IsType<MissingJsonTypeException>(failure.InnerException);
+    }
+
+    [Fact]
+    public async Task A_dead_letter_with_a_key_enters_a_topic_of_Kafka_clients()
+    {
+        var settings = new TopicSettings { Partitions = 2, Partitioner = Chorus.Common.Protocol.Partitioner.Murmur2 };
+        await Orders.Requests.ApplyAsync(new() { Kind = Kind.Create, Topic = Dead, Settings = settings }, default);
+        await PublishAsync(1);
+
+        await StartAsync((_, _, _) => throw new IOException("no tea"));
+
+        await CommittedAsync();
+        Assert.Equal("k0", Assert.Single(await ReadAsync(Dead)).Key);
     }
 
     [Fact]

@@ -27,7 +27,7 @@ internal sealed record ConsumerContext(
     {
         WriteOutcomeUnknownException => true,
         ClientException refusal => refusal.Result.Code is not (Code.BadRequest or Code.TooLarge),
-        TopicException refusal => refusal.Error
+        TopicException { Error: not TopicError.OutOfOrder } refusal => refusal.Error
             is TopicError.Unavailable or TopicError.Full or TopicError.Limit or TopicError.Fenced or TopicError.Other,
         _ => error is not null && IsOutage(error.InnerException),
     };

@@ -42,7 +42,9 @@ internal sealed partial class ConsumerHealth(string topic, string consumer, ILog
     /// <summary>A handler has failed, and will be called again.</summary>
     public void Retries(object part, StoredMessage message, TimeSpan delay, Exception error)
     {
-        Set(part, $"message {message.Offset} of partition {message.Partition} is being retried", isStalled: false);
+        Set(
+            part, $"message {message.Offset} of partition {message.Partition} is being retried",
+            isStalled: ConsumerContext.IsOutage(error));
         LogRetry(logger, error, _name, message.Offset, message.Partition, delay);
     }
 

@@ -6,7 +6,7 @@ namespace Chorus.Common.Client;
 
 /// <summary>
 /// Whether the hosted consumers make progress. It fails while one waits for its cluster, or for a handler that is past
-/// its timeout. Degraded: one repeats a message, or waits for its topic to be created.
+/// its timeout. Degraded: one repeats a message, or waits for a handover or for its topic to be created.
 /// </summary>
 /// <param name="services">Has the consumers.</param>
 public sealed class ConsumerHealthCheck(IServiceProvider services) : IHealthCheck

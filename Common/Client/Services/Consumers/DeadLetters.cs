@@ -50,6 +50,7 @@ internal static class DeadLetters
             Kind = TopicStep.Types.Kind.Publish,
             Topic = name,
             Partition = 0,
+            KnowsPartitioner = letter.HasKey,
             Messages = new TopicMessages { Messages = { letter } }.ToByteString(),
         })];
         if (await commits.CommitAsync((ulong)stored.Offset + 1, [], publishes).ConfigureAwait(false)

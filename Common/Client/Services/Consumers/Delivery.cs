@@ -12,8 +12,8 @@ internal interface IDelivery
     Task CheckHandlerAsync();
 
     /// <summary>Returns when the message is handled, a dead letter, or committed by another member.</summary>
-    /// <exception cref="OperationCanceledException">The consumer stops, and the message will come again.</exception>
-    Task DeliverAsync(StoredMessage stored, PartitionCommits commits);
+    /// <exception cref="OperationCanceledException">It is released, and the message will come again.</exception>
+    Task DeliverAsync(StoredMessage stored, PartitionCommits commits, CancellationToken released);
 }
 
 /// <summary>Calls a handler for a message until it succeeds, or has had its tries.</summary>
@@ -32,7 +32,7 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
     }
 
     /// <inheritdoc/>
-    public async Task DeliverAsync(StoredMessage stored, PartitionCommits commits)
+    public async Task DeliverAsync(StoredMessage stored, PartitionCommits commits, CancellationToken released)
     {
         try
         {
@@ -41,7 +41,8 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
                 var message = new ReceivedMessage<T>(context.Topic, stored);
                 using Activity? span = MessageTrace.StartProcess(context.Topic.Name, context.Name, message);
                 Exception? malformed = Decode(message);
-                if ((malformed ?? await TryAsync(message, stored, commits).ConfigureAwait(false)) is not { } error)
+                if ((malformed ?? await TryAsync(message, stored, commits, released).ConfigureAwait(false))
+                    is not { } error)
                     return;
                 TracedRequests.Fail(span, error.GetType().FullName);
                 // A handler that has met an outage of the cluster says nothing about its message.
@@ -53,7 +54,7 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
                 span?.Stop();
                 TimeSpan delay = context.Options.RetryDelay * (1 << Math.Min(failures, DoublingsMax));
                 context.Health.Retries(commits, stored, delay, error);
-                await Task.Delay(delay, context.Stopping).ConfigureAwait(false);
+                await Task.Delay(delay, released).ConfigureAwait(false);
             }
         }
         finally
@@ -83,7 +84,8 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
         .Select(step => (step.Key, step.Version, step.Options?.ExpectedOffset)));
 
     // One try; null if it has succeeded. Losing a race for a key is no failure, as long as the conditions change.
-    private async Task<Exception?> TryAsync(ReceivedMessage<T> message, StoredMessage stored, PartitionCommits commits)
+    private async Task<Exception?> TryAsync(
+        ReceivedMessage<T> message, StoredMessage stored, PartitionCommits commits, CancellationToken released)
     {
         ulong next = (ulong)stored.Offset + 1;
         try
@@ -105,15 +107,19 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
                 if (conditions == failed)
                     return new InvalidOperationException("a condition of the handler's effects does not hold");
                 failed = conditions;
+                released.ThrowIfCancellationRequested();
                 if (conflicts >= ConflictsUntilWarning)
                     context.Health.Waits(commits, "the conditions of its effects keep failing", isStalled: false);
                 // The handler may have changed the value.
                 Decode(message);
             }
         }
-        catch (Exception error)
+        // Missing JSON code is a fault of the program, which would turn every message into a dead letter.
+        catch (Exception error) when (error.GetBaseException() is not MissingJsonTypeException)
         {
             context.Aborted.ThrowIfCancellationRequested();
+            if (error is OperationCanceledException)
+                released.ThrowIfCancellationRequested();
             return error;
         }
     }
@@ -146,7 +152,11 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
             publishes = call.EndAsync();
         }
         if (deadline.IsCancellationRequested)
+        {
+            // The handler may have waited for the cluster. Then this throws the outage, which uses up no try.
+            await context.DescribeAsync().ConfigureAwait(false);
             throw new TimeoutException($"the handler has taken longer than its Timeout of {context.Options.Timeout}");
+        }
         await publishes.ConfigureAwait(false);
         return call.Effects;
     }

@@ -94,7 +94,10 @@ internal sealed class HostedMember(ConsumerContext context, IDelivery delivery)
         }
         if (_handover is null && !context.Stopping.IsCancellationRequested)
             StartWorkers();
-        context.Health.Clear(this);
+        if (_handover is null)
+            context.Health.Clear(this);
+        else
+            context.Health.Set(this, "it waits for other members to hand over its partitions", isStalled: false);
 
         // The new owners wait for further renewals. So a slow handler gets a longer lease, and no renewal.
         if (!await FinishAsync(_interval).ConfigureAwait(false))

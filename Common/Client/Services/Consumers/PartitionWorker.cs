@@ -44,7 +44,7 @@ internal sealed class PartitionWorker : IDisposable
                 foreach (StoredMessage message in page)
                 {
                     released.ThrowIfCancellationRequested();
-                    await delivery.DeliverAsync(message, commits).ConfigureAwait(false);
+                    await delivery.DeliverAsync(message, commits, released).ConfigureAwait(false);
                 }
             }
         }
