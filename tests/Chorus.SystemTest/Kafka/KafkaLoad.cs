@@ -8,8 +8,9 @@ internal sealed class KafkaLoad(Run run)
 {
     public const int PartitionsEach = 2;
 
-    // Within the prefix of the token.
-    public static readonly string[] Topics = [.. "abcd".Select(letter => Store.Prefix + letter)];
+    // Within the prefix of the token, and in both groups of a sharded store.
+    public static readonly string[] Topics =
+        Array.ConvertAll(["bills", "audit", "orders", "returns"], name => Store.Prefix + name);
 
     public static readonly TopicPartition[] Partitions =
         [.. Topics.SelectMany(topic => Enumerable.Range(0, PartitionsEach).Select(n => new TopicPartition(topic, n)))];
