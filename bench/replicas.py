@@ -105,7 +105,7 @@ class Replicas(harness.Cluster):
         return ["-raft", f":{self.raft + i}", "-hrecov", f":{self.transfer + i}", "-feed", f":{self.feed + i}", "-data", f"{self.dir}/node{i}"]
 
     def door(self, flag, i=0):
-        return self.base + DOORS + VOTERS_MAX * ["-http", "-memcached"].index(flag) + i
+        return self.base + DOORS + VOTERS_MAX * ["-http", "-memcached", "-kafka"].index(flag) + i
 
     def get(self, path, i=0):
         """The body of a response of replica i by HTTP. Any status but 200 is an OSError."""

@@ -1,5 +1,6 @@
-// bench/topics runs this: TopicsBench BROKER SERVERS publish|pipeline|latency|fill|replay BYTES AMOUNT.
-// AMOUNT is a number of messages for fill and replay, and seconds otherwise. It prints one number.
+// bench/topics runs this: TopicsBench BROKER SERVERS publish|pipeline|latency|fill|replay|idle BYTES AMOUNT.
+// AMOUNT is a number of messages for fill and replay, of consumers for idle, and seconds otherwise.
+// It prints one number. Idle consumers then stay until standard input ends.
 using System.Diagnostics;
 using System.Globalization;
 using Chorus.Bench.Topics;
@@ -7,12 +8,23 @@ using Chorus.Bench.Topics;
 const int Producers = 64;
 const int PipelineWindow = 2_000;
 
-await using IBroker broker = args[0] == "nats"
-    ? await NatsBroker.OpenAsync(args[1])
-    : await new ChorusBroker(args[1], kind: args[0]).OpenAsync();
+await using IBroker broker = args[0] switch
+{
+    "nats" => await NatsBroker.OpenAsync(args[1]),
+    "kafka" => await new KafkaBroker(args[1], lingerMs: 0).OpenAsync(),
+    "kafka-linger" => await new KafkaBroker(args[1], lingerMs: 5).OpenAsync(),
+    _ => await new ChorusBroker(args[1], kind: args[0]).OpenAsync(),
+};
 byte[] value = new byte[int.Parse(args[3], CultureInfo.InvariantCulture)];
 Random.Shared.NextBytes(value);
 int amount = int.Parse(args[4], CultureInfo.InvariantCulture);
+if (args[2] == "idle")
+{
+    ((KafkaBroker)broker).AddIdleConsumers(amount);
+    Console.WriteLine(amount);
+    await Console.In.ReadToEndAsync();
+    return;
+}
 double result = await (args[2] switch
 {
     "publish" => PublishesPerSecondAsync(),
