@@ -1,6 +1,5 @@
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
-using Chorus.Common.Protocol;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
 using Chorus.Web;
