@@ -135,6 +135,8 @@ public sealed class KafkaGroupTests(KafkaServer server)
             Waiting.Poll(() => member.Values.Count == 3, "the member reads all");
             Assert.NotEqual(0, store.TryRun(reset));
             Assert.Contains("Kafka group with running members", store.Program.Error, StringComparison.Ordinal);
+            Assert.NotEqual(0, store.TryRun("subscribe", topic, "-consumer", group, "-stop-at-end"));
+            Assert.Contains("Kafka group of another shard", store.Program.Error, StringComparison.Ordinal);
             using IAdminClient admin = clients.Admin();
             Assert.Equal(ConsumerGroupState.Stable, Assert.Single((await admin.ListConsumerGroupsAsync()).Valid).State);
         }

@@ -49,6 +49,9 @@ internal sealed class KafkaGroupMachine(ISlots slots) : IStorePart, IKafkaGroups
     public IEnumerable<SlotPin> Pins => [];
 
     /// <inheritdoc/>
+    public bool Serves(string group) => slots.Serves(KafkaGroup.SlotOf(group));
+
+    /// <inheritdoc/>
     public int MembersOf(string group)
     {
         lock (_lock)
@@ -59,7 +62,7 @@ internal sealed class KafkaGroupMachine(ISlots slots) : IStorePart, IKafkaGroups
     public Error? CheckCommit(string group, KafkaCaller caller)
     {
         lock (_lock)
-            return slots.Serves(KafkaGroup.SlotOf(group)) ? FindOrEmpty(group).CheckCommit(caller) : null;
+            return Serves(group) ? FindOrEmpty(group).CheckCommit(caller) : null;
     }
 
     /// <inheritdoc/>

@@ -5,6 +5,9 @@ namespace Chorus.Common.KeyValue;
 /// <summary>All that the topics know of Kafka's consumer groups. Any thread.</summary>
 internal interface IKafkaGroups
 {
+    /// <summary>Whether this cluster serves a group.</summary>
+    bool Serves(string group);
+
     /// <summary>The members of a group; 0 if another cluster serves it.</summary>
     int MembersOf(string group);
 

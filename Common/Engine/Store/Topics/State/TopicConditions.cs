@@ -144,6 +144,12 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         }
         if (step.Kind != Kind.Leave && KafkaOffsets.MembersOf(state, consumer) > 0)
             return Fail(Failure.Fenced, KafkaGroupRules.RunningText(step.Consumer));
+        if (step.Kind is Kind.Join or Kind.Commit && consumer?.Kafka is not null
+            && state.KafkaGroups?.Serves(step.Consumer) == false)
+        {
+            return Fail(Failure.Fenced, $"consumer {step.Consumer} is a Kafka group of another shard, and may have "
+                + "running members; choose another name, or stop the group and delete the consumer");
+        }
         int members = consumer?.Members.Count ?? 0;
         if (step.Kind == Kind.Join
             && (members >= TopicLimits.MembersMax || state.MemberCount >= TopicLimits.AllMembersMax)
