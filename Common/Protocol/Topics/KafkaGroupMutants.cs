@@ -21,7 +21,7 @@ internal static class KafkaGroupMutants
         UnchangedJoinsRebalance = false,
         // A removed member may join again with its old id.
         RemovedMembersReturn = false,
-        // A request is taken from whoever names the instance of a static member.
+        // A static member is identified by its instance alone, without its member id.
         ReplacedMembersGoOn = false,
         // A delayed join of a static member replaces the process that came after it.
         LateJoinsReplace = false,

@@ -4,7 +4,7 @@ namespace Chorus.Common.KeyValue;
 
 /// <summary>
 /// The sessions and the rebalance timeout of a group. Not replicated: a timer begins when the leader first looks at it,
-/// so heartbeats write nothing, and a new leader gives everybody the full time.
+/// so heartbeats write nothing, and a new leader restarts all timers.
 /// </summary>
 internal sealed class KafkaGroupTimers(KafkaGroupInfo group)
 {
