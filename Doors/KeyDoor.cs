@@ -15,7 +15,8 @@ public sealed class KeyDoor : IDisposable
     /// <summary>Opens it; connects in the background.</summary>
     /// <param name="replica">The replica.</param>
     /// <param name="loggers">Where lines go.</param>
-    public KeyDoor(ReplicaHostOptions replica, ILoggerFactory loggers)
+    /// <param name="stop">Stops the replica. The connection to it then breaks, which is not logged.</param>
+    public KeyDoor(ReplicaHostOptions replica, ILoggerFactory loggers, CancellationToken stop)
     {
         string own = replica.AdvertisedClientEndpoint.ToString();
         var options = new ChorusClientOptions
@@ -24,7 +25,7 @@ public sealed class KeyDoor : IDisposable
             ReadFrom = own,
             Gate = groups => new GroupGate(groups, new GroupLimits()),
         };
-        Store = new KvClient(new ChorusClient(options, loggers.CreateLogger("doors")));
+        Store = new KvClient(new ChorusClient(options, new QuietAtStop(loggers.CreateLogger("doors"), stop)));
     }
 
     /// <summary>The store.</summary>
@@ -44,4 +45,21 @@ public sealed class KeyDoor : IDisposable
 
     /// <inheritdoc/>
     public void Dispose() => Store.Client.DisposeAsync().AsTask().Wait();
+
+    private sealed class QuietAtStop(ILogger logger, CancellationToken stop) : ILogger
+    {
+        public bool IsEnabled(LogLevel logLevel) =>
+            (logLevel >= LogLevel.Warning || !stop.IsCancellationRequested) && logger.IsEnabled(logLevel);
+
+        public IDisposable? BeginScope<TState>(TState state)
+            where TState : notnull => logger.BeginScope(state);
+
+        public void Log<TState>(
+            LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+            Func<TState, Exception?, string> formatter)
+        {
+            if (IsEnabled(logLevel))
+                logger.Log(logLevel, eventId, state, exception, formatter);
+        }
+    }
 }

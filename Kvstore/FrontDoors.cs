@@ -27,7 +27,7 @@ internal sealed class FrontDoors : IDisposable
         var doors = new FrontDoors();
         try
         {
-            var store = new KeyDoor(options.Host, replica.Loggers);
+            var store = new KeyDoor(options.Host, replica.Loggers, replica.Stop);
             doors._open.Add(store);
             if (ReplicaWeb.Start(replica, routes => KeyRoutes.Map(routes, store, replica)) is { } web)
                 doors._open.Add(web);

@@ -79,7 +79,7 @@ internal static class StatusReport
             '\n',
             [
                 table.ToString(), .. Group(status),
-                .. Waiting(status), .. Deaf(status), .. Repairs(status), .. Digests(status),
+                .. Strangers(status), .. Waiting(status), .. Deaf(status), .. Repairs(status), .. Digests(status),
                 .. status.Answered.Select(node => TopicStatus.ProblemOf(node.Status!)).OfType<string>(),
                 .. Clocks(status),
                 .. Libraries(status), .. LoggerReport.Lines(status.Loggers),
@@ -96,11 +96,18 @@ internal static class StatusReport
                 + "shows all groups")],
     };
 
+    private static IEnumerable<string> Strangers(ClusterStatus status) =>
+        from node in status.Nodes
+        where node.Id is null
+            && status.Leader?.Status!.Members.All(one => one.Member.ClientAddress != node.Address) == true
+        select $"no member has the address {node.Address}; it comes from -servers or client-config.toml";
+
     private static IEnumerable<string> Waiting(ClusterStatus status) =>
         from member in status.Leader?.Status?.Members ?? []
-        where member.Leaving || member.WaitsFor.Length > 0
-        select member.Leaving
-            ? $"{member.Member.Id} is leaving"
+        let isNonVoter = member.Member is { Held: true, Priority: byte.MaxValue }
+        where member.Leaving || isNonVoter || member.WaitsFor.Length > 0
+        select member.Leaving ? $"{member.Member.Id} is leaving"
+            : isNonVoter ? $"{member.Member.Id} is a non-voter: it stays a learner until Client members promote"
             : $"{member.Member.Id} does not vote yet: {member.WaitsFor}";
 
     private static IEnumerable<string> Deaf(ClusterStatus status) =>

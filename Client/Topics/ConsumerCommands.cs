@@ -20,9 +20,13 @@ internal sealed class ConsumerCommands(CommandContext context)
     private Command List()
     {
         Argument<string?> topic = CommandParts.Optional("TOPIC", "name of the topic (default: all topics)");
-        return new Command("list", "Shows offset, lag and owner for each partition of each consumer.") { topic }.Does(
-            context, [], [new("Client consumer list orders", "LAG counts the messages that are not committed")],
-            (parsed, topics) => topics.ListConsumersAsync(parsed.GetValue(topic)));
+        Argument<string?> name = CommandParts.Optional("NAME", "name of the consumer (default: all consumers)");
+        return new Command("list", "Shows offset, lag and owner for each partition of each consumer.") { topic, name }
+            .Does(
+                context, [], [new("Client consumer list orders", "LAG counts the messages that are not committed")],
+                (parsed, topics) => topics.ListConsumersAsync(
+                    parsed.GetValue(topic),
+                    parsed.GetValue(name) is { } only ? TopicWords.Name("consumer", only) : null));
     }
 
     private Command Reset()

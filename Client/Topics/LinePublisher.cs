@@ -147,11 +147,14 @@ internal sealed class LinePublisher(
     {
         ChorusException cause =
             error is ChorusClientException known ? TopicErrors.Explain(known) : CommandErrors.Explain(error);
+        if (_acknowledged + _pending.Count == 0)
+            return cause;
         long first = _pending.Count > 0 ? _pending.Peek().Line : _lines + 1;
-        string again = "To continue without duplicates, publish all lines again with "
-            + (options.IsBrief ? $"-producer {options.Producer} within ten minutes" : "the same -producer");
+        string again = "To continue without duplicates, publish all lines again with " + (options.IsBrief
+            ? $"-producer {options.Producer} within ten minutes (only a name that you chose lasts seven days)"
+            : "the same -producer");
         return new ChorusException(
-            cause.ExitCode, cause.Code, $"line {first} is the first that may be missing: {cause.Message}",
+            cause.ExitCode, cause.Code, $"{cause.Message}; line {first} is the first that may be missing",
             cause.Cure.Length > 0 ? $"{cause.Cure.TrimEnd('.')}. {again}" : again);
     }
 }

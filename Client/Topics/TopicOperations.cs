@@ -80,6 +80,11 @@ internal sealed record TopicOperations(
                where only is null || consumer.Name == only
                select (topic, consumer),
         ];
+        if (only is not null && all.Length == 0)
+        {
+            throw ChorusException.Failed(
+                "no_consumer", $"topic {name} has no consumer {only}", $"Client consumer list {name} shows all");
+        }
         return Print(() => TopicViews.Consumers(all), all.Select(one => TopicViews.Node(one.Topic, one.Consumer)));
     }
 

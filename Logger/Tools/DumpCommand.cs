@@ -84,6 +84,8 @@ internal sealed class DumpCommand(ToolContext context)
         ToolReading.CheckComplete(walk, folder);
         if (to > last)
             ToolReading.ThrowDamage(folder);
+        if (start is { Index: null } && from > extent.Limit.Index)
+            context.Error.WriteLine($"note: all records are older than {start.Text}. A time without a zone is UTC");
         return ExitCodes.Ok;
     }
 

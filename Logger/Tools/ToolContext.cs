@@ -8,6 +8,9 @@ internal sealed record ToolContext
     /// <summary>Standard output.</summary>
     public required Stream Output { get; init; }
 
+    /// <summary>Standard error, for notes beside the output.</summary>
+    public TextWriter Error { get; init; } = TextWriter.Null;
+
     /// <summary>Whether somebody reads along.</summary>
     public bool IsTerminal { get; init; }
 
@@ -18,6 +21,7 @@ internal sealed record ToolContext
     public static ToolContext OfProcess() => new()
     {
         Output = StandardStreams.OpenOutput(),
+        Error = Console.Error,
         IsTerminal = !Console.IsOutputRedirected,
         Width = Console.IsOutputRedirected ? int.MaxValue : Math.Max(60, Console.WindowWidth),
     };

@@ -72,7 +72,8 @@ public class ReceivedMessage<T>
     public ReadOnlyMemory<byte>? Data => _stored.Field(TopicMessage.ValueFieldNumber);
 
     /// <summary>Its value. It is converted here, so that a bad message does not end the loop that reads it.</summary>
-    /// <exception cref="ValueFormatException">It has no value, or one of another type.</exception>
+    /// <exception cref="ValueFormatException">It has no value, or one of another type; see <see cref="Data"/>.
+    /// </exception>
     public T Value => _value.IsDecoded ? _value.Value! : Decode(isStrict: false);
 
     /// <summary>All its fields.</summary>

@@ -154,10 +154,9 @@ public sealed class TopicClient
         }
         catch (ValueFormatException error)
         {
-            throw Malformed(
-                $"has a value that is not of type {typeof(T).Name}; Data has its bytes", error.InnerException);
+            throw Malformed($"has a value that is not of type {typeof(T).Name}", error.InnerException);
         }
-        throw Malformed("has no value; its Data is null", null);
+        throw Malformed("has no value", null);
 
         ValueFormatException Malformed(string problem, Exception? inner) =>
             new(Name, inner, $"message {message.Offset} of partition {message.Partition} of topic {Name} {problem}");

@@ -72,6 +72,10 @@ internal static partial class LogMessages
         "-nonvoter applies when a node joins, and {Id} has joined with a vote. Client members demote takes it away")]
     public static partial void NonVoterVotes(this ILogger logger, string id);
 
+    [LoggerMessage(4471, LogLevel.Warning,
+        "-nonvoter has no effect without -join, so {Id} keeps its role. Client members demote takes a vote away")]
+    public static partial void NonVoterWithoutJoin(this ILogger logger, string id);
+
     [LoggerMessage(114, LogLevel.Warning,
         "{Folder} is not locked, because its file system does not lock files and CHORUS_UNLOCKED=1 is set: a second "
             + "process on it would destroy what this one acknowledges")]

@@ -171,6 +171,8 @@ public sealed class ReplicaHost(
             // The process died between naming its cluster and writing its first configuration.
             bootstrap = FirstConfiguration(node.Incarnation);
         }
+        if (options is { NonVoter: true, JoinEndpoint: null })
+            _logger.NonVoterWithoutJoin(options.Id);
         // A directory that has lost its votes cannot start. Its request would cancel the member's replacement.
         if (directory is not null && bootstrap is null && !isNew && options.JoinEndpoint is { } target
             && storage.Exists(HardStateFile.Name) && HardStateFile.TryRead(storage, out _))

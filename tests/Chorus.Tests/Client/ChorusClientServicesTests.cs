@@ -112,15 +112,4 @@ public sealed class ChorusClientServicesTests
         services.AddChorusClient(configuration.GetSection("Chorus"));
         return services.BuildServiceProvider();
     }
-
-    private sealed class OneLogger(ILogger logger) : ILoggerFactory
-    {
-        public ILogger CreateLogger(string categoryName) => logger;
-
-        public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
-
-        public void Dispose()
-        {
-        }
-    }
 }

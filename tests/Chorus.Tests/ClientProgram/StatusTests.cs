@@ -49,6 +49,16 @@ public sealed class StatusTests : IDisposable
     }
 
     [Fact]
+    public void An_address_of_no_member_and_a_non_voter_are_explained()
+    {
+        Member reader = _program.Cluster.Statuses["127.0.0.1:11000"].Members[2].Member;
+        (reader.Kind, reader.Held, reader.Priority) = (Member.Types.Kind.Learner, true, byte.MaxValue);
+        Assert.Equal(0, _program.Run("status", "-servers", ":11000,:11009"));
+        Assert.Contains("no member has the address 127.0.0.1:11009", _program.Out, StringComparison.Ordinal);
+        Assert.Matches(@"(?s)node2 +learner .*\nnode2 is a non-voter", _program.Out);
+    }
+
+    [Fact]
     public void A_clock_that_is_far_from_the_time_in_the_log_is_named()
     {
         _program.Cluster.Statuses["127.0.0.1:11000"].ClockAheadMs = 59_000;

@@ -20,8 +20,23 @@ internal sealed class Heard : ILogger
         Func<TState, Exception?, string> formatter)
     {
         string line = formatter(state, exception);
-        Lines.Add(line);
-        if (logLevel >= LogLevel.Warning)
-            Warnings.Add(line);
+        lock (Lines)
+        {
+            Lines.Add(line);
+            if (logLevel >= LogLevel.Warning)
+                Warnings.Add(line);
+        }
+    }
+}
+
+/// <summary>Gives all categories the same logger.</summary>
+internal sealed class OneLogger(ILogger logger) : ILoggerFactory
+{
+    public ILogger CreateLogger(string categoryName) => logger;
+
+    public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
+
+    public void Dispose()
+    {
     }
 }

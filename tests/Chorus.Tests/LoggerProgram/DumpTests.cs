@@ -13,6 +13,15 @@ public sealed class DumpTests : IDisposable
     public void Dispose() => _directory.Dispose();
 
     [Fact]
+    public void A_time_after_the_last_record_gives_a_note_and_no_output()
+    {
+        SampleLog.Write(_directory.Path, 10);
+        ToolRun run = ToolRun.Of("dump", _directory.Path, "-from", "2030-01-31T12:00:00Z");
+        Assert.Equal((0, ""), (run.Code, run.Output));
+        Assert.Contains("all records are older than 2030-01-31T12:00:00Z", run.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Every_record_comes_as_a_line_of_json()
     {
         SampleLog.Write(_directory.Path, 100);
@@ -42,7 +51,6 @@ public sealed class DumpTests : IDisposable
     [InlineData("-from @1700000098.5 -to 1h", "99 100")]
     [InlineData("-from 2001-01-01 -to 2", "1 2")]
     [InlineData("-to 2001-01-01", "")]
-    [InlineData("-from 1h", "")]
     [InlineData("-kind configuration", "1")]
     [InlineData("-kind=noop", "2")]
     [InlineData("-key key/9", "9 90 91 92 93 94 95 96 97 98 99")]

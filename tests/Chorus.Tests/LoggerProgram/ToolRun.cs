@@ -19,7 +19,7 @@ internal sealed record ToolRun(int Code, string Output, string Error)
     {
         using var output = new MemoryStream();
         var error = new StringWriter();
-        var context = new ToolContext { Output = output, IsTerminal = isTerminal, Width = 120 };
+        var context = new ToolContext { Output = output, Error = error, IsTerminal = isTerminal, Width = 120 };
         int code = CommandHost.Run(
             Chorus.Logger.LoggerProgram.Create(context, (_, _) => throw new NotSupportedException()), args,
             TextWriter.Null, error, CommandHost.WantsJson);

@@ -81,7 +81,7 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
         Assert.Equal(0, WithInput("""{"offset":0,"headers":{"sig_hex":"ff00"}}""", "publish", "old", "-json"));
         Assert.Equal("sig", (string?)Json("sub", "old", "-stop-at-end")[0]["header_list"]![0]!["name"]);
         Assert.Equal(2, WithInput("{}\n\n{\"id\":2}\n", "publish", "copy", "-json"));
-        Assert.Matches("^.*line 3 is the first .* line 3 is not a message", Program.Error);
+        Assert.Matches("^error: line 3 is not a message.* line 3 is the first", Program.Error);
     }
 
     [Fact]
@@ -151,7 +151,7 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
     public void A_failure_names_the_line_and_the_producer_with_which_to_continue()
     {
         Assert.Equal(1, WithInput($"a\nb\n{new string('x', 3 << 20)}\nd\n", "publish", "stops"));
-        Assert.Contains("line 3 is the first that may be missing", Program.Error, StringComparison.Ordinal);
+        Assert.Matches("exceeds the limit .*; line 3 is the first that may be missing", Program.Error);
         string producer = Program.Error.Split("-producer ")[1].Split(' ')[0];
         Assert.Equal("a\nb\n", Store.Run("subscribe", "stops", "-stop-at-end"));
 
@@ -159,7 +159,7 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
 
         Assert.Equal("a\nb\nc\nd\n", Store.Run("subscribe", "stops", "-stop-at-end"));
         Assert.Equal(1, WithInput("e\n", "publish", "stops", "-partition", "1"));
-        Assert.Matches("line 1 .* no partition 1", Program.Error);
+        Assert.Matches("^error: topic stops has no partition 1", Program.Error);
     }
 
     [Fact]
@@ -225,6 +225,8 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
         Assert.Equal(Lines(1, 2), Store.Run([.. consume, "-from", "1", "-count", "2"]));
         Assert.Equal(Lines(3, 2), Store.Run([.. consume, "-from", "1", "-count", "2"]));
         Assert.Matches(@"work +c +0 +5 +10 +5 +-", Store.Run("consumer", "list"));
+        Assert.Matches(@"work +c +0 +5 +10 +5 +-", Store.Run("consumer", "describe", "work", "c"));
+        Refused("topic work has no consumer d", "consumer", "describe", "work", "d");
         Store.Run("topic", "trim", "work", "-before", "7");
         Refused("-skip-gaps, or run Client consumer reset work c", consume);
         Refused("messages 0 to 6 .* -from start", "subscribe", "work", "-from", "0");
