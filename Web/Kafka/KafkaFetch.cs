@@ -102,9 +102,10 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
         {
             if (topic.Found.Info is not null)
                 history.Topics[(topic.Name, topic.Uuid)] = topic.Found;
+            bool mayLag = _port.Store.MayLag && topic.Found.Info is { } info && !history.IsReplaced(info);
             Rotate(topic.Slots, history.Turn / (uint)topics.Length);
             foreach (Slot slot in topic.Slots)
-                slot.Open(_port.Store.MayLag);
+                slot.Open(mayLag);
         }
     }
 
@@ -140,6 +141,8 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
             slot.Note(page);
             if (slot.IsOutdated)
                 request.Connection.State<History>().Topics.Clear();
+            if (page.State == PageState.Trimmed && _port.Store.MayLag)
+                await CheckForGapAsync(slot, page).ConfigureAwait(false);
             return page.HasMessages ? page : null;
         }
         catch (Exception error) when (KafkaRequest.IsStoreFailure(error))
@@ -147,6 +150,18 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
             slot.Error = request.Unreachable();
             return null;
         }
+    }
+
+    // After "out of range", a consumer would read the messages before a gap again for ever, or skip all after it.
+    private async Task CheckForGapAsync(Slot slot, FetchedPage page)
+    {
+        TopicInfo? topic = await _port.Store.FindAsync(slot.Name, request.Closed).ConfigureAwait(false);
+        if (!(topic?.Partitions.ElementAtOrDefault(slot.Partition)?.First <= (ulong)slot.Offset))
+            return;
+        slot.Error = KafkaError.CorruptMessage;
+        request.Connection.LogRefusal(
+            "Kafka Fetch",
+            $"partition {slot.Partition} of {slot.Name} has a gap at {slot.Offset}; seek to offset {page.First}");
     }
 
     private async Task WriteAsync(Subscription[] topics)
@@ -209,12 +224,18 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
         _bytesLeft = length > 0 ? _bytesLeft - length : 0;
     }
 
-    // What the previous fetch of a connection has left.
+    // What the previous fetches of a connection have left.
     private sealed class History
     {
+        private readonly Dictionary<string, ulong> _firstFiles = [];
+
         public Dictionary<(string, Guid), FoundTopic> Topics { get; } = [];
 
         public uint Turn { get; set; }
+
+        // If the name has meant another topic, an offset beyond the end belongs to that one.
+        public bool IsReplaced(TopicInfo topic) =>
+            !_firstFiles.TryAdd(topic.Name, topic.Files) && _firstFiles[topic.Name] != topic.Files;
     }
 
     private sealed class Subscription(string name, Guid uuid)

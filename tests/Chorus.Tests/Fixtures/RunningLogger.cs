@@ -17,13 +17,13 @@ internal sealed class RunningLogger : ServerThread
     {
     }
 
-    public RunningLogger(LoggerHostOptions options, ILoggerFactory? loggers = null)
+    public RunningLogger(LoggerHostOptions options, ILoggerFactory? loggers = null, LoggerView? view = null)
     {
-        (_options, _loggers) = (options, loggers ?? NullLoggerFactory.Instance);
+        (_options, _loggers, View) = (options, loggers ?? NullLoggerFactory.Instance, view ?? new());
         Start();
     }
 
-    public LoggerView View { get; } = new();
+    public LoggerView View { get; }
 
     public static LoggerCluster Cluster(string id, string folder, HostEndpoint? join)
     {

@@ -27,7 +27,7 @@ public sealed class KafkaLoggerTests : IDisposable
             RunningLogger.Cluster("log0", Folder("log0"), a.Join),
             RunningLogger.Cluster("log1", Folder("log1"), b.Join));
         HostEndpoint[] ports = FreePorts.Endpoints(2);
-        using LoggerKafka kafka = Serve(logger, ports);
+        using LoggerKafka kafka = Serve(logger.View, ports);
         await PublishAsync(a, "one", "two");
         await PublishAsync(b, "other");
         Waiting.Poll(() => EndAt(logger, "log0") == 2 && EndAt(logger, "log1") == 1, "all is archived");
@@ -65,22 +65,45 @@ public sealed class KafkaLoggerTests : IDisposable
             // Its files are so small that each message gets its own.
             await store.Topic(Topic).CreateAsync(new TopicOptions { Bytes = 4 << 20 });
             await PublishAsync(replica, [.. "abc".Select(letter => new string(letter, 900_000))]);
-            Waiting.Poll(() => EndAt(first, "log0") == 3, "all is archived");
+            // The archive does not wait for the log, without which a Logger cannot start alone.
+            Waiting.Poll(() => EndAt(first, "log0") == 3 && first.Durable("log0") > 0, "all is archived");
         }
         string[] files = Directory.GetFiles(log0.Folder, "*.messages", SearchOption.AllDirectories);
         Assert.Equal(3, files.Length);
         File.Delete(files.Order(StringComparer.Ordinal).ElementAt(1));
         File.Delete(Path.Combine(log0.Folder, "archive"));
         HostEndpoint[] ports = FreePorts.Endpoints(1);
-        using var logger = new RunningLogger(log0 with { JoinEndpoint = null });
-        using LoggerKafka kafka = Serve(logger, ports);
+        var view = new LoggerView();
+        using LoggerKafka kafka = Serve(view, ports);
 
-        using var consumer = new KafkaClients($"{ports[0]}").Consumer(("auto.offset.reset", "error"));
+        // The port opens before the archive.
+        using var consumer = new KafkaClients($"{ports[0]}").Consumer(("auto.offset.reset", "earliest"));
         consumer.Assign(new TopicPartitionOffset(First, Offset.Beginning));
+        using var logger = new RunningLogger(new() { Clusters = [log0 with { JoinEndpoint = null }] }, view: view);
         Assert.Equal('a', KafkaClients.Take(consumer, 1)[0].Message.Value![0]);
-        Assert.Equal(ErrorCode.Local_AutoOffsetReset, ErrorOf(consumer));
+        Assert.Equal(ErrorCode.InvalidMsg, ErrorOf(consumer));
         consumer.Assign(new TopicPartitionOffset(First, 2));
         Assert.Equal('c', KafkaClients.Take(consumer, 1)[0].Message.Value![0]);
+    }
+
+    [Fact]
+    public async Task A_consumer_starts_again_when_its_topic_is_created_anew()
+    {
+        using var replica = new RunningReplica("a", Folder("a"));
+        using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), replica.Join));
+        HostEndpoint[] ports = FreePorts.Endpoints(1);
+        using LoggerKafka kafka = Serve(logger.View, ports);
+        await PublishAsync(replica, "one", "two");
+        Waiting.Poll(() => EndAt(logger, "log0") == 2, "all is archived");
+        using var consumer = new KafkaClients($"{ports[0]}").Consumer(("auto.offset.reset", "earliest"));
+        consumer.Assign(First);
+        KafkaClients.Take(consumer, 2);
+
+        await using KeyValueStore store = StoreOf(replica);
+        await store.Topic(Topic).DeleteAsync();
+        await PublishAsync(replica, "new");
+
+        Assert.Equal("new", KafkaClients.Take(consumer, 1)[0].Message.Value);
     }
 
     [Theory]
@@ -96,8 +119,8 @@ public sealed class KafkaLoggerTests : IDisposable
         Assert.Contains(message, run.Error);
     }
 
-    private static LoggerKafka Serve(RunningLogger logger, HostEndpoint[] ports) => LoggerKafka.Start(
-        ports.Select((port, i) => new ArchivePort($"log{i}", false, port, port)), null, null, logger.View,
+    private static LoggerKafka Serve(LoggerView view, HostEndpoint[] ports) => LoggerKafka.Start(
+        ports.Select((port, i) => new ArchivePort($"log{i}", false, port, port)), null, null, view,
         NullLoggerFactory.Instance);
 
     private static ErrorCode ErrorOf(IConsumer<string?, string?> consumer) =>
