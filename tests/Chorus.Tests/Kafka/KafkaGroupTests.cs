@@ -39,8 +39,10 @@ public sealed class KafkaGroupTests(KafkaServer server)
             Assert.Equal(2, (int)JsonNode.Parse(await server.Http.GetStringAsync(ConsumerPath))!["members"]!);
             Assert.Equal(HttpStatusCode.Conflict, (await server.Http.DeleteAsync(ConsumerPath)).StatusCode);
         }
+        // During the rebalance, a cooperative member reads on, but its commits fail.
+        Waiting.Poll(() => first.Partitions.Length == 3, "the first takes over");
         await PublishAsync(_clients, _name, "c");
-        Waiting.Poll(() => first.Values.Count + second.Values.Count == 9, "the first takes over");
+        Waiting.Poll(() => first.Values.Count + second.Values.Count == 9, "the first reads all");
 
         Assert.Equal("a0 a1 a2 b0 b1 b2 c0 c1 c2", string.Join(' ', first.Values.Concat(second.Values).Order()));
         first.Dispose();
