@@ -138,7 +138,7 @@ public sealed class DistributedLock
     /// </summary>
     internal async Task<KeyEntry?> CleanUpAsync(KeyEdit edit)
     {
-        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(2));
+        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(2), Host.Time);
         try
         {
             ClientResult result = await Requests.SendAsync("unlock", KeyEdit.Encode([edit]), true, patience.Token)

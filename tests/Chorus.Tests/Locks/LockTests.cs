@@ -171,9 +171,13 @@ public sealed class LockTests : IAsyncLifetime
     private Task UntilWaitingAsync(int count) => Waiting.UntilAsync(
         async () => await _store.ListKeysAsync("job/").CountAsync() == count, $"{count} waiters");
 
-    private sealed class LosesFirstResponse(ICommandClient client) : ICommandClient
+    private sealed class LosesFirstResponse(ICommandClient client) : ICommandClient, ILockHost
     {
         private int _writes;
+
+        public TimeProvider Time => LockHost.Of(client).Time;
+
+        public IDisposable? Watch(string prefix, Action<KeyChange?> changed) => null;
 
         public async ValueTask<ClientResult> WriteAsync(
             ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>
