@@ -22,7 +22,7 @@ internal sealed class BootFlags
         "port", "PORT", "client port of node0; the other ports lie between it and PORT + 8000, the live page at "
             + $"PORT + 7000 (default {ClusterPlan.PortDefault})");
     private readonly FlagOption<string?> _kafka = Flag.Text(
-        "kafka", "PORT", "serve Kafka's clients: node N at PORT + N, Logger N 500 higher; on Kubernetes 9092");
+        "kafka", "PORT", "serve Kafka's clients: nodes from PORT on, Loggers from 500 higher; on Kubernetes 9092");
     private readonly FlagOption<string?> _rsh = Flag.Text(
         "rsh", "COMMAND", "runs a shell on a machine, as in COMMAND HOST sh -s (default ssh)");
     private readonly FlagOption<string?> _context = Flag.Text(

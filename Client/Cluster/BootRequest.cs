@@ -151,7 +151,9 @@ internal sealed record BootRequest(int Count)
             !plan.MakesKeys || ServerFlags.Has(plan.Flags, "tls-cert") || plan.Components.Contains("tls")
                 || plan.Manifests.Length > 0,
             "-kafka needs TLS here, because its clients send a token from other machines",
-            (isKubernetes ? "Boot with -components tls" : "Add -tls-cert and -tls-key after --")
+            (!isKubernetes ? "Add -tls-cert and -tls-key after --"
+                : plan.HasFormed ? "Give upgrade -manifests that list the component tls"
+                : "Boot with -components tls")
                 + ", or boot with -- -insecure if the network is trusted");
     }
 

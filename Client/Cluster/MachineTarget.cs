@@ -59,11 +59,16 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
             if (plan.MakesKeys && (only is null || only.Except(context.Folder.Read()?.Processes ?? []).Any()))
                 await InstallerOf(plan).CopyKeysAsync(new ClusterKeys(context.Folder.Keys)).ConfigureAwait(false);
         }
+        ClusterPlan stored = context.Folder.Read() ?? plan;
         foreach (Observation seen in await ProbeAsync(plan, only ?? plan.Processes).ConfigureAwait(false))
         {
             _ = ExecutableOf(plan, seen.Process);
+            ServerPorts ports = plan.PortsOf(seen.Process);
             if (seen.State == ProcessState.Stopped)
-                await CheckPortsAsync(plan, seen.Process).ConfigureAwait(false);
+                await CheckPortsAsync(plan, seen.Process, ports.All).ConfigureAwait(false);
+            // An upgrade must not stop a server that could not start again.
+            else if (plan.Kafka != stored.Kafka && ports.Kafka is { } kafka)
+                await CheckPortsAsync(plan, seen.Process, [kafka]).ConfigureAwait(false);
         }
         _ = ClientOf(plan, 0);
     }
@@ -312,11 +317,11 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
     }
 
     // Otherwise the node of another cluster could respond in place of one that is about to fail.
-    private async Task CheckPortsAsync(ClusterPlan plan, ServerProcess process)
+    private async Task CheckPortsAsync(ClusterPlan plan, ServerProcess process, IEnumerable<int> ports)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(context.Stop);
         deadline.CancelAfter(ConnectTimeout);
-        int[] used = await Task.WhenAll(plan.PortsOf(process).All.Select(async port =>
+        int[] used = await Task.WhenAll(ports.Select(async port =>
         {
             using var socket = new Socket(System.Net.Sockets.SocketType.Stream, ProtocolType.Tcp);
             await socket.ConnectAsync(plan.AddressOf(process), port, deadline.Token).AsTask()

@@ -1,6 +1,6 @@
 # Kafka's protocol. Clients in the cluster start at chorus-kafka:9092, and are then sent to a pod by its name; a Logger is at
 # chorus-logger-0.chorus-logger:9092. With the component keys they need a token, and so the component tls, whose certificate
-# must name chorus-kafka and the pods: *.chorus.NAMESPACE.svc.
+# must name chorus-kafka and the pods: *.chorus.NAMESPACE.svc, and likewise for chorus-logger and further groups (chorus-g1).
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
