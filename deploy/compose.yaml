@@ -1,7 +1,6 @@
 # Three replicas, a Logger, Prometheus and Grafana: docker compose -f deploy/compose.yaml up
 # Clients at localhost:11000, the cluster's page at http://localhost:18000, Grafana at http://localhost:3000.
-# Kafka's clients on this machine use localhost:9092, and localhost:9592 for the Logger's history; KAFKA_PORT and HISTORY_PORT
-# choose others. Those in containers of this network use node1:9092,node2:9092.
+# Kafka's clients in containers of this network use node1:9092,node2:9092; those on this machine need compose.kafka.yaml.
 name: chorus
 
 x-node: &node
@@ -44,10 +43,8 @@ services:
       <<: *environment
       CHORUS_ID: node0
       CHORUS_ADVERTISE: node0
-      # With a loopback address, it sends its clients to no other replica, and the others send none to it.
-      CHORUS_KAFKA_ADVERTISE: 127.0.0.1:${KAFKA_PORT:-9092}
     volumes: ["node0:/data"]
-    ports: ["127.0.0.1:11000:11000", "127.0.0.1:18000:18000", "127.0.0.1:${KAFKA_PORT:-9092}:9092"]
+    ports: ["127.0.0.1:11000:11000", "127.0.0.1:18000:18000"]
   node1:
     <<: *replica
     environment: {<<: *environment, CHORUS_ID: node1, CHORUS_ADVERTISE: node1}
@@ -67,11 +64,9 @@ services:
       CHORUS_JOIN: node0:13000
       CHORUS_HTTP: 0.0.0.0:18000
       CHORUS_KAFKA: 0.0.0.0:9592
-      CHORUS_KAFKA_ADVERTISE: 127.0.0.1:${HISTORY_PORT:-9592}
       CHORUS_INSECURE: "true"
       CHORUS_LOGFOLDER: /data
     volumes: ["logger:/data"]
-    ports: ["127.0.0.1:${HISTORY_PORT:-9592}:9592"]
     depends_on: [node0]
 
   prometheus:
