@@ -137,6 +137,35 @@ public sealed class GroupOffsetTests
         Assert.Equal(0ul, Consumer!.Info.Positions[0].Kafka.Fence);
     }
 
+    [Theory]
+    [InlineData(nameof(Kind.Reset), 2)]
+    [InlineData(nameof(Kind.Join), 0)]
+    [InlineData(nameof(Kind.DeleteConsumer), 0)]
+    [InlineData(nameof(Kind.Delete), 0)]
+    public void Metadata_counts_against_its_limit_until_it_is_replaced_or_removed(string kind, long left)
+    {
+        Commit("", 1, metadata: "replaced");
+        Commit("", 2, metadata: "four");
+        Commit("", 2, partition: 1, metadata: "to");
+        Assert.Equal(6, _world.Store.Topics.MetadataBytes);
+        _world.Reload();
+        Assert.Equal(6, _world.Store.Topics.MetadataBytes);
+
+        Native(new() { Kind = Enum.Parse<Kind>(kind), Consumer = "g", Partition = 0, Member = "m", LeaseMs = 10_000 });
+
+        Assert.Equal(left, _world.Store.Topics.MetadataBytes);
+    }
+
+    [Fact]
+    public void At_the_limit_of_all_metadata_only_a_commit_that_adds_to_it_is_refused()
+    {
+        Commit("", 1, metadata: "four");
+        _world.Store.Topics.MetadataBytes = KafkaGroupRules.AllMetadataBytesMax;
+
+        Assert.Equal(Error.InvalidCommitOffsetSize, Commit("", 2, metadata: "longer"));
+        Assert.Equal(Error.None, Commit("", 2, metadata: "same"));
+    }
+
     private Failure Native(TopicStep step) => TopicReply.Parser
         .ParseFrom(_world.Write(TopicCommand.Write(new TopicStep(step) { Topic = "t" })).Payload.Span).Failure;
 

@@ -48,6 +48,9 @@ internal static class KafkaOffsets
     public static int MembersOf(TopicState state, ConsumerInfo? consumer) =>
         consumer?.Kafka is null ? 0 : state.KafkaGroups?.MembersOf(consumer.Name) ?? 0;
 
+    /// <summary>What a position adds to <see cref="TopicState.MetadataBytes"/>.</summary>
+    public static int MetadataBytesOf(ConsumerPosition position) => position.Kafka?.Metadata.Length ?? 0;
+
     /// <summary>Completes the copy of a consumer for a query. Metadata is large, and only its group needs it.</summary>
     public static void Describe(TopicState state, ConsumerInfo copy, bool withMetadata)
     {
@@ -57,7 +60,7 @@ internal static class KafkaOffsets
     }
 
     /// <summary>A native step has changed a consumer. All but a reset make it a native one.</summary>
-    public static void NoteStep(ConsumerInfo consumer, TopicStep step, long timeMicros)
+    public static void NoteStep(TopicState state, ConsumerInfo consumer, TopicStep step, long timeMicros)
     {
         if (consumer.Kafka is null || step.Kind == TopicStep.Types.Kind.Leave)
             return;
@@ -66,9 +69,9 @@ internal static class KafkaOffsets
         foreach (ConsumerPosition position in consumer.Positions)
         {
             if (!isReset)
-                position.Kafka = null;
+                Replace(state, position, null);
             else if (!step.HasPartition || step.Partition == position.Partition)
-                position.Kafka = new KafkaPosition { Fence = Math.Max(position.Kafka?.Fence ?? 0, step.Generation) };
+                Replace(state, position, new() { Fence = Math.Max(position.Kafka?.Fence ?? 0, step.Generation) });
         }
     }
 
@@ -125,14 +128,10 @@ internal static class KafkaOffsets
         bool isFull = consumer is null && commit.Offsets.Any(one => one.Offset >= 0)
             && (topic.Consumers.Count >= TopicLimits.ConsumersMax
                 || state.PositionCount + topic.Partitions.Length > TopicLimits.PositionsMax);
-        return isFull || (growthBytes > 0 && MetadataBytes(state) + growthBytes > KafkaGroupRules.AllMetadataBytesMax)
+        return isFull || (growthBytes > 0 && state.MetadataBytes + growthBytes > KafkaGroupRules.AllMetadataBytesMax)
             ? Error.InvalidCommitOffsetSize
             : Error.None;
     }
-
-    private static long MetadataBytes(TopicState state) => state.Topics.SelectMany(topic => topic.Consumers.Values)
-        .Where(consumer => consumer.Info.Kafka is not null).SelectMany(consumer => consumer.Info.Positions)
-        .Sum(position => (long)(position.Kafka?.Metadata.Length ?? 0));
 
     private static void Change(TopicState state, Topic topic, KafkaCommit commit, long timeMicros)
     {
@@ -144,7 +143,7 @@ internal static class KafkaOffsets
             consumer ??= state.Add(topic, NewConsumer(topic, commit.Group));
             consumer.Info.Kafka ??= new KafkaConsumer();
             foreach (KafkaOffset one in commit.Offsets)
-                Store(topic.Partitions[one.Partition], consumer.Info.Positions[(int)one.Partition], one, commit.Fence);
+                Store(state, topic, consumer.Info.Positions[(int)one.Partition], one, commit.Fence);
         }
         if (consumer?.Info is not { Kafka: { } use } info)
             return;
@@ -175,11 +174,18 @@ internal static class KafkaOffsets
         },
     };
 
-    private static void Store(Partition partition, ConsumerPosition position, KafkaOffset one, ulong fence)
+    private static void Store(TopicState state, Topic topic, ConsumerPosition position, KafkaOffset one, ulong fence)
     {
-        position.Offset = one.Offset < 0 ? partition.First : (ulong)one.Offset;
-        position.Kafka = new KafkaPosition { Uncommitted = one.Offset < 0, Fence = fence, Metadata = one.Metadata };
+        position.Offset = one.Offset < 0 ? topic.Partitions[one.Partition].First : (ulong)one.Offset;
+        Replace(state, position, new() { Uncommitted = one.Offset < 0, Fence = fence, Metadata = one.Metadata });
         if (one.HasLeaderEpoch)
             position.Kafka.LeaderEpoch = one.LeaderEpoch;
+    }
+
+    private static void Replace(TopicState state, ConsumerPosition position, KafkaPosition? kafka)
+    {
+        state.MetadataBytes -= MetadataBytesOf(position);
+        position.Kafka = kafka;
+        state.MetadataBytes += MetadataBytesOf(position);
     }
 }

@@ -148,7 +148,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         }
         else if (step.Kind == Kind.Leave && RemoveMembers(consumer, step.Member))
             consumer.Rebalance(index.Value);
-        KafkaOffsets.NoteStep(consumer.Info, step, timeMicros);
+        KafkaOffsets.NoteStep(state, consumer.Info, step, timeMicros);
         state.Digest.Change(consumer);
     }
 

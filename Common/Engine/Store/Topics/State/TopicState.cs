@@ -80,6 +80,9 @@ internal sealed class TopicState
     /// <summary>Members of all consumers.</summary>
     public int MemberCount { get; set; }
 
+    /// <summary>The length of the metadata of all offsets that Kafka's groups have committed.</summary>
+    public long MetadataBytes { get; set; }
+
     /// <summary>Adopts the rules of version 4, for good.</summary>
     public void KeepOldestExtents()
     {
@@ -186,6 +189,7 @@ internal sealed class TopicState
         Consumer consumer = topic.Consumers[info.Name] = new Consumer(topic, info);
         PositionCount += info.Positions.Count;
         MemberCount += info.Members.Count;
+        MetadataBytes += info.Positions.Sum(KafkaOffsets.MetadataBytesOf);
         Digest.Change(consumer);
         return consumer;
     }
@@ -196,6 +200,7 @@ internal sealed class TopicState
         topic.Consumers.Remove(consumer.Info.Name);
         PositionCount -= consumer.Info.Positions.Count;
         MemberCount -= consumer.Info.Members.Count;
+        MetadataBytes -= consumer.Info.Positions.Sum(KafkaOffsets.MetadataBytesOf);
         Digest.Remove(consumer);
     }
 
@@ -281,7 +286,7 @@ internal sealed class TopicState
         KafkaProducers.Clear();
         Digest.Clear();
         Unread.Clear();
-        (_ids, _rules, PartitionCount, PositionCount, MemberCount) = (new IdCounter(), null, 0, 0, 0);
+        (_ids, _rules, PartitionCount, PositionCount, MemberCount, MetadataBytes) = (new IdCounter(), null, 0, 0, 0, 0);
     }
 
     /// <summary>Takes an entry of a snapshot; false if it does not fit.</summary>
