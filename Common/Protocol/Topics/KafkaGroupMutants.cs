@@ -15,6 +15,18 @@ internal static class KafkaGroupMutants
         TimersOutliveTerms = false,
         // Every join restarts the rebalance timeout.
         JoinsProlongRebalances = false,
+        // A member's session never ends.
+        SessionsNeverEnd = false,
+        // A door does not keep the session of a client that waits for a generation.
+        WaitingEndsSessions = false,
+        // A rebalance waits for ever for a member that only sends heartbeats.
+        JoiningNeverEnds = false,
+        // It removes a static member that has not joined, before the end of its session.
+        StaticLatecomersRemoved = false,
+        // A follower that never asks for its assignment keeps it.
+        SilentFollowersStay = false,
+        // A client is a member before it has been told its id.
+        InvitedMembersJoin = false,
         // A group waits for ever for its leader's assignment.
         SyncingNeverEnds = false,
         // A follower that joins again without a change starts a rebalance.
@@ -29,6 +41,12 @@ internal static class KafkaGroupMutants
         DoorsWaitForPhases = false,
         // Members commit before their generation has its assignment.
         CommitsWhileSyncing = false,
+        // Members cannot commit what they give up in a rebalance.
+        NoCommitsWhileJoining = false,
+        // An offset that has not changed is written again.
+        UnchangedCommitsWritten = false,
+        // It is not even written once in a new generation.
+        FencesNotRaised = false,
         // Apply does not check the member again.
         CommitsCheckedOnce = false,
         // A commit to another cluster is acknowledged without a second check.

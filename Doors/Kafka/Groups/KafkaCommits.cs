@@ -50,7 +50,8 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
         if (reply.Error == Error.None)
         {
             var commit = new KafkaCommit { Kind = Kind.Store, Group = group, Caller = caller, Fence = fence };
-            if (await StoreAsync(commit, reply.Groups[0].Fence, partitions, cancellation).ConfigureAwait(false)
+            ulong groupFence = KafkaGroupMutants.FencesNotRaised ? 0 : reply.Groups[0].Fence;
+            if (await StoreAsync(commit, groupFence, partitions, cancellation).ConfigureAwait(false)
                 || KafkaGroupMutants.RemoteCommitsCheckedOnce)
                 return;
             (reply, _) = await store.AskAsync(check, cancellation).ConfigureAwait(false);
@@ -141,6 +142,7 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
         commit.Offsets.Add(ofTopic.Where(one => one.Error == Error.None).Select(one => one.Offset).Reverse()
             .DistinctBy(offset => offset.Partition));
         if (commit.Offsets.Count == 0 || (ConsumerOf(topic, commit.Group) is { } consumer && IsFresh(consumer)
+            && !KafkaGroupMutants.UnchangedCommitsWritten
             && commit.Offsets.All(offset => consumer.Positions[(int)offset.Partition] is var position
                 && position.Kafka?.Fence >= groupFence && OffsetOf(position).Equals(offset))))
             return true;

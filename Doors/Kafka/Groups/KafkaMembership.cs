@@ -43,19 +43,18 @@ internal sealed class KafkaMembership(IKafkaGroupStore store, uint firstDelayMs)
         return await WaitAsync(group, Heartbeat.Joined, caller, cancellation).ConfigureAwait(false);
     }
 
-    /// <summary>Stores the assignments if the caller leads, and waits for its own.</summary>
+    /// <summary>Notes that the caller has asked, stores the assignments if it leads, and waits for its own.</summary>
     public async Task<KafkaGroupReply> SyncAsync(
         string group, KafkaCaller caller, IEnumerable<KafkaMember> assignments, CancellationToken cancellation)
     {
         KafkaGroupReply reply = await AskAsync(group, Heartbeat.Synced, caller, cancellation).ConfigureAwait(false);
         if (!reply.Waits)
             return reply;
+        var step = new KafkaGroupStep { Kind = Kind.Sync, Caller = caller };
         if (reply.Groups[0].Leader == caller.Id)
-        {
-            var step = new KafkaGroupStep { Kind = Kind.Sync, Caller = caller, Members = { assignments } };
-            if (await WriteAsync(group, step, cancellation).ConfigureAwait(false) is { Error: not Error.None } refusal)
-                return refusal;
-        }
+            step.Members.Add(assignments);
+        if (await WriteAsync(group, step, cancellation).ConfigureAwait(false) is { Error: not Error.None } refusal)
+            return refusal;
         return await WaitAsync(group, Heartbeat.Synced, caller, cancellation).ConfigureAwait(false);
     }
 

@@ -78,6 +78,7 @@ internal enum Situation : byte
     SessionEnded,
     LatecomerRemoved,
     SilentLeaderRemoved,
+    SilentFollowerRemoved,
     StaticMemberReplaced,
     MembersRemovedByMove,
     MembersRemovedByRebind,

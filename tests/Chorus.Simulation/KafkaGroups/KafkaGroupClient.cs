@@ -24,6 +24,7 @@ internal sealed class KafkaGroupClient(
     private KafkaGroupStep _joined = null!;
     private KafkaCaller _caller = new() { Instance = instance };
     private string _lastId = "";
+    private (string Id, int Generation) _syncedIn;
     private int[] _owned = [];
     private bool _isReplaced;
     private bool _hasCommitted;
@@ -114,8 +115,13 @@ internal sealed class KafkaGroupClient(
         _caller = new KafkaCaller(_caller) { Generation = generation.Generation };
         if (Dares(0.2))
             await CommitAsync(isNew: true);
-        if (generation.Leader == _caller.Id && instance.Length == 0 && Dares(0.1))
+        if (instance.Length == 0 && _syncedIn != (_caller.Id, _caller.Generation)
+            && Dares(generation.Leader == _caller.Id ? 0.25 : 0.1))
+        {
+            group.NeverSyncs(_caller);
             return await OnlyBeatAsync(Error.None);
+        }
+        _syncedIn = (_caller.Id, _caller.Generation);
         return await SyncAsync(generation);
     }
 
@@ -219,7 +225,10 @@ internal sealed class KafkaGroupClient(
             _offsets[number] = workload.NextOffset();
         KafkaPartition[] owned = [.. _owned.Select(number => workload.PartitionOf(number, _offsets[number]))];
         KafkaCaller caller = _caller.Clone();
+        bool hasRight = group.HasBeenAssigned(caller);
         await _door.Commits.CommitAsync(group.Name, caller, owned, default);
+        if (hasRight && owned.Any(one => one.Error == Error.RebalanceInProgress))
+            throw new Violation("members commit during a rebalance", $"{caller} of {group.Name} is refused");
         foreach (KafkaPartition one in owned.Where(one => one.Error == Error.None))
             group.Acknowledged(caller, one, isNew);
         _hasCommitted = !workload.HasMischief && (_hasCommitted || owned.All(one => one.Error == Error.None));

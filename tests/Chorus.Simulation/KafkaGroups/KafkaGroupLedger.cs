@@ -53,6 +53,12 @@ internal sealed class KafkaGroupLedger(SimulatedStore store, string name)
     /// <summary>A member does something for which it may be removed.</summary>
     public void Excuse(string id) => _members.GetValueOrDefault(id)?.IsExcused = true;
 
+    /// <summary>A member will not ask for its assignment in its generation.</summary>
+    public void NeverSyncs(KafkaCaller caller) => _members[caller.Id].SilentIn = caller.Generation;
+
+    /// <summary>Whether a caller's generation has got beyond syncing.</summary>
+    public bool HasBeenAssigned(KafkaCaller caller) => _rights.ContainsKey((caller.Id, caller.Generation));
+
     /// <summary>A heartbeat was answered.</summary>
     public void Heard(string id, long sentMicros) => _members[id].HeardMicros = sentMicros;
 
@@ -95,7 +101,9 @@ internal sealed class KafkaGroupLedger(SimulatedStore store, string name)
     /// <summary>Checks the phase under way, once there are no faults.</summary>
     public void CheckProgress()
     {
-        if (Now > _calmMicros && Info.Phase is KafkaPhase.Joining or KafkaPhase.Syncing
+        bool isUnderWay = Info.Phase is KafkaPhase.Joining or KafkaPhase.Syncing
+            || Info.Members.Any(one => _members[one.Id].SilentIn == Info.Generation);
+        if (Now > _calmMicros && isUnderWay
             && Now - _phaseMicros > (RebalanceMs * 1_000L) + LatenessMicros)
             throw new Violation("every rebalance ends", $"{name} is {Info.Phase} for {Now - _phaseMicros} us");
     }
@@ -146,14 +154,19 @@ internal sealed class KafkaGroupLedger(SimulatedStore store, string name)
         store.World.Trace.Add(name, $"applies {step.Kind}", (ulong)Info.Generation, detail: $"{Info.Phase} {step}");
         if (IsIdle && (step.Kind != Kind.Join || Info.Phase != KafkaPhase.Stable))
             throw new Violation("an idle group stays as it is, also over a fail-over", $"{name} applies {step}");
+        if (step.Kind == Kind.Invite && Info.Members.Count > before.Members.Count)
+            throw new Violation("a member knows its id", $"{name} admits {step.Member.Id}");
         foreach (KafkaMember removed in Removed(before))
         {
             Member member = _members[removed.Id];
             bool isNamed = step.Members.Any(one => one.Id == removed.Id);
+            bool isStatic = removed.Instance.Length > 0;
             if (step.Kind == Kind.Expire && isNamed && !member.WasSilent)
                 throw new Violation("heartbeats keep a member", $"{name} removes {removed.Id}");
             if (step.Kind == Kind.Expire && !member.IsExcused)
                 throw new Violation("a member that follows the protocol stays", $"{name} removes {removed.Id}");
+            if (step.Kind == Kind.Expire && !isNamed && before.Phase == KafkaPhase.Joining && isStatic)
+                throw new Violation("a static member stays for its session", $"{name} removes {removed.Id}");
             if (step.Kind == Kind.Add && _members[step.Member.Id].Number < member.Number)
                 throw new Violation("the newest process of a static member wins", $"{name} removes {removed.Id}");
             store.Situations.Note(step.Kind switch
@@ -161,7 +174,8 @@ internal sealed class KafkaGroupLedger(SimulatedStore store, string name)
                 Kind.Add => Situation.StaticMemberReplaced,
                 Kind.Leave => Situation.MemberLeft,
                 _ when isNamed => Situation.SessionEnded,
-                _ => before.Phase == KafkaPhase.Joining ? Situation.LatecomerRemoved : Situation.SilentLeaderRemoved,
+                _ when before.Phase == KafkaPhase.Joining => Situation.LatecomerRemoved,
+                _ => removed.Id == before.Leader ? Situation.SilentLeaderRemoved : Situation.SilentFollowerRemoved,
             });
         }
     }
@@ -225,6 +239,8 @@ internal sealed class KafkaGroupLedger(SimulatedStore store, string name)
         public long HeardMicros { get; set; } = long.MinValue / 2;
 
         public bool WasSilent { get; set; }
+
+        public int? SilentIn { get; set; }
 
         public bool IsExcused { get; set; }
 

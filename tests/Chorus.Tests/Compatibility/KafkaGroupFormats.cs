@@ -23,7 +23,9 @@ internal static class KafkaGroupFormats
         Join(Kind.Invite, "a"),
         Join(Kind.Join, "a"),
         Join(Kind.Add, "b", instance: "till"),
+        Join(Kind.Add, "d"),
         Write(new() { Kind = Kind.Expire, PhaseVersion = 5 }),
+        Write(new() { Kind = Kind.Sync, Caller = new KafkaCaller { Id = "d", Generation = 1 } }),
         Write(new()
         {
             Kind = Kind.Sync,
@@ -64,6 +66,6 @@ internal static class KafkaGroupFormats
         var one = new KafkaOffset { Partition = partition, Offset = offset, LeaderEpoch = 2 };
         one.Metadata = ByteString.CopyFromUtf8("note");
         return KafkaGroupCommand.Commit(
-            "orders", new() { Kind = kind, Group = "billing", Caller = Leader, Fence = 8, Offsets = { one } });
+            "orders", new() { Kind = kind, Group = "billing", Caller = Leader, Fence = 10, Offsets = { one } });
     }
 }

@@ -106,7 +106,7 @@ public sealed class StoredFormatsTests : IDisposable
         KvStateMachine store = StateReplay.Run(
             StoredFormats.Copy(4, Directory, _folder.Path), null, withUncommitted: false, default).Store;
         Assert.Equal(StoredFormats.Expected(4, Directory), $"{store.Digest:x16}");
-        Assert.Equal(2, store.Topics.KafkaGroups!.MembersOf("billing"));
+        Assert.Equal(3, store.Topics.KafkaGroups!.MembersOf("billing"));
         Assert.Equal(7ul, store.Topics.Find("orders")!.Consumers["billing"].Info.Positions[0].Offset);
     }
 

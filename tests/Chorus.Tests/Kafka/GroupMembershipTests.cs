@@ -82,6 +82,22 @@ public sealed class GroupMembershipTests
     }
 
     [Fact]
+    public void A_follower_that_never_asks_for_its_assignment_is_removed_also_by_a_new_leader()
+    {
+        _world.Form("a", "b", "c");
+        foreach (string id in (string[])["a", "b", "c"])
+            _ = _world.Join(Step(Kind.Join, id));
+        Done(_world.Sync("a"));
+        Done(_world.Sync("c"));
+        _world.Reload();
+        _world.Pass(RebalanceMs - 1_000, "a", "b", "c");
+        Assert.Equal("a b c", Members);
+        _world.Pass(1_200, "a", "b", "c");
+
+        Assert.Equal(("a c", Error.RebalanceInProgress), (Members, _world.Heartbeat("a")));
+    }
+
+    [Fact]
     public void A_follower_gets_its_assignment_although_the_next_rebalance_has_begun()
     {
         _world.Form("a", "b");

@@ -86,7 +86,7 @@ internal sealed class GroupWorld : IKafkaGroupStore
         if (ids.Length > 1)
             _ = Join(Step(Kind.Join, ids[0]));
         Pass(100);
-        Assert.Equal(KafkaGroupError.None, Done(Sync(ids[0])).Error);
+        Assert.All(ids, id => Assert.Equal(KafkaGroupError.None, Done(Sync(id)).Error));
         Assert.Equal((KafkaPhase.Stable, ids.Length), (Group!.Phase, Group.Members.Count));
     }
 

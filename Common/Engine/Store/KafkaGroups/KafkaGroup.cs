@@ -54,6 +54,7 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
         caller.Generation < 0 && info.Phase == KafkaPhase.Empty ? Error.None
         : Check(caller, out _) is not Error.None and var error ? error
         : info.Phase == KafkaPhase.Syncing && !KafkaGroupMutants.CommitsWhileSyncing ? Error.RebalanceInProgress
+        : info.Phase == KafkaPhase.Joining && KafkaGroupMutants.NoCommitsWhileJoining ? Error.RebalanceInProgress
         : Error.None;
 
     /// <summary>Answers a member's query.</summary>
@@ -75,7 +76,10 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
         if (info.Phase == KafkaPhase.Joining && (kind == Kind.Plain || (kind == Kind.Synced && !info.Assigned)))
             reply.Error = Error.RebalanceInProgress;
         else if (kind == Kind.Synced)
-            (reply.Waits, reply.Assignment) = (!info.Assigned, member!.Assignment);
+        {
+            reply.Waits = !info.Assigned || (info.Phase == KafkaPhase.Stable && member!.Unsynced);
+            reply.Assignment = member!.Assignment;
+        }
         else if (kind == Kind.Joined)
         {
             reply.Waits = KafkaGroupMutants.DoorsWaitForPhases

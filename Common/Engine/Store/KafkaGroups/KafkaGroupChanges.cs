@@ -64,15 +64,17 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
             return error;
         if (!Fits(step, known))
             return Error.InconsistentGroupProtocol;
-        if (step.Kind == Kind.Invite)
+        bool isInvitation = step.Kind == Kind.Invite && !KafkaGroupMutants.InvitedMembersJoin;
+        if (isInvitation)
             member = new KafkaMember { Id = member.Id, SessionMs = member.SessionMs };
         if (known is not null)
             (member.Instance, member.Assignment, member.Joined) = (known.Instance, known.Assignment, known.Joined);
+        member.Unsynced = known?.Id == member.Id && known.Unsynced;
         KafkaMember? before = known ?? invited;
         if (!HasRoom(member.CalculateSize() - (before?.CalculateSize() ?? 0))
             || (before is null && _info.Members.Count + _info.Invited.Count >= KafkaGroupRules.MembersMax))
             return Error.GroupMaxSizeReached;
-        if (step.Kind == Kind.Invite)
+        if (isInvitation)
             _info.Invited.Add(member);
         else
             reply.Generation = Admit(step, known, invited);
@@ -125,18 +127,26 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
     {
         if (group.Check(step.Caller, out KafkaMember? caller) is not Error.None and var error)
             return error;
-        if (_info.Phase != KafkaPhase.Syncing || caller!.Id != _info.Leader)
-            return _info.Assigned ? Error.None : Error.RebalanceInProgress;
+        if (_info.Phase == KafkaPhase.Joining && !_info.Assigned)
+            return Error.RebalanceInProgress;
+        if (_info.Phase == KafkaPhase.Syncing && caller!.Id == _info.Leader && !TryAssign(step))
+            return Error.GroupMaxSizeReached;
+        caller!.Unsynced = false;
+        return Error.None;
+    }
+
+    private bool TryAssign(KafkaGroupStep step)
+    {
         Dictionary<string, ByteString> assignments = [];
         foreach (KafkaMember named in step.Members)
             assignments[named.Id] = named.Assignment;
         if (!HasRoom(assignments.Values.Sum(assignment => (long)assignment.Length)))
-            return Error.GroupMaxSizeReached;
+            return false;
         foreach (KafkaMember member in _info.Members)
             member.Assignment = assignments.GetValueOrDefault(member.Id, ByteString.Empty);
-        _info.Assigned = true;
-        Begin(KafkaPhase.Stable);
-        return Error.None;
+        // The timeout of syncing goes on, for the followers that have not asked yet.
+        (_info.Assigned, _info.Phase) = (true, KafkaPhase.Stable);
+        return true;
     }
 
     private void Remove(KafkaGroupStep step, KafkaGroupReply reply)
@@ -145,13 +155,8 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
         foreach (KafkaMember named in step.Members)
             reply.Errors.Add(Remove(named.Id, named.Instance));
         bool hasEnded = step.Kind == Kind.Expire && step.PhaseVersion == _info.PhaseVersion;
-        if (hasEnded && _info.Phase == KafkaPhase.Syncing)
-            Remove(_info.Leader, "");
-        if (hasEnded && _info.Phase == KafkaPhase.Joining)
-        {
-            foreach (KafkaMember late in _info.Members.Where(one => !one.Joined && one.Instance.Length == 0).ToArray())
-                Remove(late.Id, "");
-        }
+        foreach (KafkaMember late in _info.Members.Where(one => hasEnded && IsLate(one)).ToArray())
+            Remove(late.Id, "");
         if (_info.Members.Count == 0)
         {
             if (count > 0)
@@ -167,6 +172,10 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
             : _info.DelayMs == 0 && _info.Members.All(one => one.Joined))
             BeginGeneration();
     }
+
+    private bool IsLate(KafkaMember member) => _info.Phase == KafkaPhase.Joining
+        ? !member.Joined && (member.Instance.Length == 0 || KafkaGroupMutants.StaticLatecomersRemoved)
+        : member.Unsynced;
 
     // An operator names a static member by its instance alone.
     private Error Remove(string id, string instance)
@@ -192,7 +201,7 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
         if (group.Find(_info.Leader) is not { Joined: true })
             _info.Leader = _info.Members.FirstOrDefault(member => member.Joined)?.Id ?? "";
         foreach (KafkaMember member in _info.Members)
-            (member.Joined, member.Assignment) = (false, ByteString.Empty);
+            (member.Unsynced, member.Joined, member.Assignment) = (member.Joined, false, ByteString.Empty);
         (_info.Generation, _info.Assigned, _info.Fence) = (_info.Generation + 1, false, version);
         Begin(isEmpty ? KafkaPhase.Empty : KafkaPhase.Syncing);
     }

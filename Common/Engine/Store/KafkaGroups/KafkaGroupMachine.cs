@@ -116,7 +116,8 @@ internal sealed class KafkaGroupMachine(ISlots slots) : IStorePart, IKafkaGroups
     /// <summary>A KAFKA_HEARTBEAT has reached this node, which leads.</summary>
     public void Hear(in StoreCommand query)
     {
-        if (ReadHeartbeat(query) is not { } heartbeat)
+        if (ReadHeartbeat(query) is not { } heartbeat
+            || (KafkaGroupMutants.WaitingEndsSessions && heartbeat.Kind == KafkaHeartbeat.Types.Kind.Joined))
             return;
         lock (_lock)
             _groups.GetValueOrDefault(Encoding.UTF8.GetString(query.Key))?.Timers.Restart(heartbeat.Caller.Id);

@@ -27,14 +27,16 @@ internal sealed class KafkaGroupTimers(KafkaGroupInfo group)
     public KafkaGroupStep? Due(long nowMicros)
     {
         KafkaGroupStep? step = null;
+        bool awaitsMembers = group.Phase is KafkaPhase.Joining or KafkaPhase.Syncing;
         for (int i = 0; i < group.Members.Count + group.Invited.Count; i++)
         {
             KafkaMember member = i < group.Members.Count ? group.Members[i] : group.Invited[i - group.Members.Count];
-            if (!_heardMicros.TryAdd(member.Id, nowMicros)
+            awaitsMembers |= member.Unsynced && !KafkaGroupMutants.SilentFollowersStay;
+            if (!_heardMicros.TryAdd(member.Id, nowMicros) && !KafkaGroupMutants.SessionsNeverEnd
                 && nowMicros - _heardMicros[member.Id] >= member.SessionMs * 1_000L)
                 (step ??= new()).Members.Add(new KafkaMember { Id = member.Id });
         }
-        if (group.Phase is KafkaPhase.Joining or KafkaPhase.Syncing && HasPhaseEnded(nowMicros))
+        if (awaitsMembers && HasPhaseEnded(nowMicros))
             (step ??= new()).PhaseVersion = group.PhaseVersion;
         step?.Kind = KafkaGroupStep.Types.Kind.Expire;
         return step;
@@ -53,6 +55,7 @@ internal sealed class KafkaGroupTimers(KafkaGroupInfo group)
         // Static members that do not join stay, so with only those there is nothing to write.
         return group.Phase == KafkaPhase.Joining
             ? group.Members.Any(member => member.Joined || member.Instance.Length == 0)
-            : !KafkaGroupMutants.SyncingNeverEnds;
+                && !KafkaGroupMutants.JoiningNeverEnds
+            : group.Phase == KafkaPhase.Stable || !KafkaGroupMutants.SyncingNeverEnds;
     }
 }
