@@ -58,6 +58,7 @@ internal static class FormatsWriter
             groups += WriteGroup(
                 folder, TopicFormats.RetentionDirectory, [TopicCommand.NewRules, .. TopicFormats.Commands()]);
             groups += WriteGroup(folder, KafkaGroupFormats.Directory, KafkaGroupFormats.Commands());
+            groups += WriteGroup(folder, KafkaProducerFormats.Directory, KafkaProducerFormats.Commands());
         }
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
@@ -79,7 +80,7 @@ internal static class FormatsWriter
         Entries history = [.. History.Take(2), .. commands.Select(command => (1ul, RecordKind.Command, command))];
         int count = history.Count;
         WriteDirectory(history, Path.Combine(folder, name), Founder, isObserver: false, count - 2, from: 1, count);
-        if (name is TopicFormats.Directory or TopicFormats.RetentionDirectory)
+        if (name is TopicFormats.Directory or TopicFormats.RetentionDirectory or KafkaProducerFormats.Directory)
         {
             TopicFormats.WriteFiles(
                 new PosixStorage(Path.Combine(folder, name)), LogTestOptions.Cluster,

@@ -110,6 +110,27 @@ public sealed class StoredFormatsTests : IDisposable
         Assert.Equal(7ul, store.Topics.Find("orders")!.Consumers["billing"].Info.Positions[0].Offset);
     }
 
+    [Fact]
+    public async Task A_stored_Kafka_producer_goes_on_in_a_topic_that_has_got_more_partitions()
+    {
+        const string Directory = KafkaProducerFormats.Directory;
+        string data = StoredFormats.Copy(4, Directory, _folder.Path);
+        Assert.Equal(
+            StoredFormats.Expected(4, Directory),
+            $"{StateReplay.Run(data, null, withUncommitted: false, default).Store.Digest:x16}");
+        using var replica = new RunningReplica(FormatsWriter.Founder, data);
+        await using var client = new ChorusClient(
+            new ChorusClientOptions { Servers = [replica.ClientAddress], Timeout = TimeSpan.FromSeconds(60) });
+
+        TopicResult repeat = await new TopicRequests(client).ApplyAsync(KafkaProducerFormats.Repeat, default);
+        var messages = await new KeyValueStore(client).Topic("orders")
+            .ReadAsync<string>(TopicPosition.Beginning, new() { StopAtEnd = true }).ToListAsync();
+
+        Assert.Equal((3u, Partitioner.Murmur2), (repeat.Partitions, repeat.Partitioner));
+        Assert.True(repeat.Batches is [{ Verdict: KafkaBatchResult.Types.Verdict.Repeated, Offset: 1 }], $"{repeat}");
+        Assert.Equal("a b c d e", string.Join(' ', messages.Select(message => message.Value).Order()));
+    }
+
     [Theory]
     [InlineData("replica")]
     [InlineData("observer")]

@@ -95,6 +95,10 @@ internal static class TopicFormats
             Held[key] = position + header.Length + messages.Length;
         }
 
-        public void Remove(Extent extent, LogIndex index) => Assert.Fail("the history keeps its one extent");
+        public void Remove(Extent extent, LogIndex index)
+        {
+            Writer.Delete(extent.Key);
+            Held.Remove(extent.Key);
+        }
     }
 }
