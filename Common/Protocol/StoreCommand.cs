@@ -185,6 +185,8 @@ internal readonly ref struct StoreCommand
     public byte Version => Operation switch
     {
         Operation.Edit => IsTransaction ? CommandVersions.Topics : CommandVersions.Edits,
+        Operation.TopicWrite when TopicMutants.KafkaStepsInOldVersion
+            && TopicCommand.KindOf(this) > TopicStep.Types.Kind.NewRules => CommandVersions.Topics,
         Operation.TopicWrite =>
             TopicCommand.KindOf(this) >= TopicStep.Types.Kind.NewRules ? CommandVersions.Kafka : CommandVersions.Topics,
         Operation.ShardChange or Operation.ShardStep => CommandVersions.Shards,

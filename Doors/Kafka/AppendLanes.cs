@@ -6,6 +6,9 @@ using Verdict = Chorus.Common.Protocol.KafkaBatchResult.Types.Verdict;
 
 namespace Chorus.Doors;
 
+/// <summary>Why a part of a request has failed, with the cause and the fix for clients that show them.</summary>
+internal readonly record struct KafkaOutcome(KafkaError Error, string? Message = null);
+
 /// <summary>What became of a batch: its first offset, or -1 with an error.</summary>
 internal readonly record struct Appended(KafkaOutcome Outcome, long Offset = -1);
 
@@ -26,6 +29,11 @@ internal sealed class AppendLanes
         PooledBuffer messages)
     {
         var waiting = new Waiting(batch, messages);
+        if (TopicMutants.AppendsOvertake)
+        {
+            _ = SendAsync(client, budget, lane, [waiting]);
+            return waiting.Done.Task;
+        }
         bool isIdle;
         lock (_lanes)
         {

@@ -5,9 +5,6 @@ using static System.Buffers.Binary.BinaryPrimitives;
 
 namespace Chorus.Doors;
 
-/// <summary>Why a part of a request has failed, with the cause and the fix for clients that show them.</summary>
-internal readonly record struct KafkaOutcome(KafkaError Error, string? Message = null);
-
 /// <summary>
 /// Checks a <see cref="RecordBatch"/>, and encodes its records as a <see cref="TopicMessages"/>, without an object
 /// for each.

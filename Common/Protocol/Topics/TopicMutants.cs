@@ -55,6 +55,12 @@ internal static class TopicMutants
         KafkaGapsAppended = false,
         // Its batch of an older epoch is appended.
         KafkaEpochsIgnored = false,
+        // Its new epoch may begin with any sequence.
+        KafkaEpochsBeginAnywhere = false,
+        // Only its last batch is remembered.
+        OneKafkaBatchRemembered = false,
+        // Its id is the time alone.
+        KafkaIdsByTime = false,
         // An unknown Kafka producer may begin with any sequence.
         UnknownKafkaProducersAppended = false,
         // It must begin with 0, even if it has been forgotten.
@@ -63,6 +69,18 @@ internal static class TopicMutants
         RecentKafkaProducersDropped = false,
         // Kafka's producers are left out of snapshots and digests.
         KafkaProducersOutsideSnapshot = false,
+        // A connection has several commands for one partition under way.
+        AppendsOvertake = false,
+        // A replica describes a topic as far as it has applied, so that Kafka's consumers are out of range.
+        LaggingReplicasDescribe = false,
+        // The steps for Kafka have the version that replicas of 0.3.0 know.
+        KafkaStepsInOldVersion = false,
+        // A CREATE takes the partitioner from a field that replicas of 0.3.0 ignore.
+        NewFieldInOldStep = false,
+        // The files of a partition that a topic has yet to get count as trimmed.
+        ComingPartitionsTrimmed = false,
+        // The sequences of producers still count when a topic has got more partitions.
+        ProducersOutliveGrowth = false,
         // A group lets a slot move that has a topic.
         SlotsWithTopicsMove = false;
 }

@@ -11,6 +11,7 @@ namespace Chorus.Common.Store;
 /// <summary>Connects a replica's loop with the services for keys, shards and topics that its state has.</summary>
 internal sealed class StoreExtension : IReplicaExtension
 {
+    private readonly ReplicaContext _replica;
     private readonly ShardMachine? _shards;
     private readonly ShardGate? _gate;
     private readonly ShardStatus _shardStatus;
@@ -23,6 +24,7 @@ internal sealed class StoreExtension : IReplicaExtension
     /// <param name="topicPort">Stores the messages of topics; null: their commands are refused.</param>
     public StoreExtension(ReplicaContext replica, TopicPort? topicPort)
     {
+        _replica = replica;
         Guard = StoreGuard.For(replica.Machine, new AccessLog(replica.Logger, replica.Clock));
         _shards = replica.Machine.Find<ShardMachine>();
         _gate = _shards is null ? null : new ShardGate(replica, _shards);
@@ -98,6 +100,11 @@ internal sealed class StoreExtension : IReplicaExtension
         if (Topics is null)
             return false;
         KvCommand.Types.Operation operation = KvCommandView.OperationOf(body);
+        if (operation == KvCommand.Types.Operation.TopicQuery && TopicMutants.LaggingReplicasDescribe)
+        {
+            _replica.Applier.Reads.AddStale(target, body);
+            return true;
+        }
         if (operation != KvCommand.Types.Operation.TopicFetch)
         {
             return operation == KvCommand.Types.Operation.KafkaHeartbeat

@@ -68,6 +68,8 @@ internal enum Situation : byte
     ArchiveLacksLastCopy,
     LastCopyWasToLeave,
     AllCopiesDamaged,
+    TopicGrownWithConsumers,
+    RepeatedAcrossGrowth,
 
     // In sharded runs with topics.
     TopicRefusedInMovingSlot,

@@ -51,6 +51,9 @@ internal sealed class Plan
     /// </summary>
     public const ulong LastSeedWithoutTopics = 2_000_000;
 
+    /// <summary>Up to this one, every fourth seed with topics has Kafka's producers; after it, each has.</summary>
+    public const ulong LastTopicSeedWithoutKafka = 2_100_000;
+
     /// <summary>Seeds after this one are runs of a sharded store with topics.</summary>
     public const ulong LastUnshardedTopicSeed = 3_000_000;
 

@@ -11,6 +11,7 @@ namespace Chorus.Simulation.Topics;
 /// </summary>
 internal sealed class KafkaProducerLedger
 {
+    private const int BatchesInFlight = 5;
     private const long RememberedMicros = 600_000_000;
     private const long ClockMicros = 60_000_000;
 
@@ -45,7 +46,7 @@ internal sealed class KafkaProducerLedger
                 && (isNext || (!isKnown && _bornMicros[batch.Producer] - ClockMicros <= _forgettableMicros)),
             Verdict.Repeated => use?.Offsets.GetValueOrDefault(batch, ulong.MaxValue) == result.Offset,
             Verdict.Crowded => !isKnown && _uses.Count >= KafkaProducers.CountMax,
-            _ => !isNext && !(isKnown && batch.Equals(use!.Last)),
+            _ => !isNext && !(isKnown && use!.Recent.TakeLast(BatchesInFlight).Contains(batch)),
         };
         if (!isRight)
         {
@@ -56,12 +57,17 @@ internal sealed class KafkaProducerLedger
             return;
         if (use is null)
             _uses.Add(use = new Use(topic, partition, batch.Producer));
-        (use.Last, use.TimeMicros, use.Offsets[batch]) = (batch, timeMicros, result.Offset);
+        else if (!isKnown || batch.Epoch != use.Last.Epoch)
+            use.Recent.Clear();
+        use.Recent.Add(batch);
+        (use.TimeMicros, use.Offsets[batch]) = (timeMicros, result.Offset);
     }
 
     private sealed record Use(ModelTopic Topic, uint Partition, ulong Producer)
     {
-        public KafkaBatch Last { get; set; } = new();
+        public List<KafkaBatch> Recent { get; } = [];
+
+        public KafkaBatch Last => Recent[^1];
 
         public long TimeMicros { get; set; }
 

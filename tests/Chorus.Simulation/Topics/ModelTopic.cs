@@ -34,6 +34,8 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
     {
         (Id, settings.Partitions) = (next, partitions);
         Partitions = [.. Enumerable.Range(0, (int)partitions).Select(i => Partitions.ElementAtOrDefault(i) ?? new())];
+        foreach (string consumer in Partitions[0].Positions.Keys)
+            Array.ForEach(Partitions, partition => partition.Positions.TryAdd(consumer, new ModelPosition(0)));
     }
 
     /// <summary>Whether messages of a time are among the oldest, which a size limit may remove.</summary>

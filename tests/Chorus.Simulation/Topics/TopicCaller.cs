@@ -83,6 +83,13 @@ internal sealed class TopicCaller : IEndpoint
             done(page);
         });
 
+    /// <summary>Describes a topic as a front door does: at any replica, in that replica's mode of reading.</summary>
+    /// <param name="topic">Its name.</param>
+    /// <param name="done">Gets the response; null: none came.</param>
+    public void Describe(string topic, Action<TopicList?> done) => Send(
+        AnyServer(), new Request { Read = ByteString.CopyFrom(TopicCommand.Query(topic, new TopicQuery())) },
+        response => done(response is { Code: Code.Ok } ? TopicList.Parser.ParseFrom(response.Payload) : null));
+
     public void Arrive(string sender, byte[] first, byte[] second)
     {
         foreach (Response response in Responses.Parser.ParseFrom(first).Responses_)

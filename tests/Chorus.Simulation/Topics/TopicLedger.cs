@@ -22,6 +22,7 @@ internal sealed class TopicLedger
     private readonly Dictionary<(string Stream, long Number), ulong> _offsets = [];
     private readonly Dictionary<ByteString, ByteString> _keys = [];
     private readonly KafkaProducerLedger _kafka = new();
+    private readonly OldReplica _old = new();
 
     public TopicLedger(AppliedLog log, Situations seen)
     {
@@ -73,6 +74,14 @@ internal sealed class TopicLedger
         }
     }
 
+    /// <summary>The same for one message, which is in another stream for each id that it was sent to.</summary>
+    public void CheckAcknowledged(IReadOnlyCollection<string> streams)
+    {
+        _seen.NoteIf(streams.Count > 1, Situation.RepeatedAcrossGrowth);
+        if (!streams.Any(stream => Has(stream, 1)))
+            throw new Violation("acknowledged means published", $"none of {string.Join(", ", streams)} is");
+    }
+
     /// <summary>A replica has answered a fetch that names the id of its topic.</summary>
     public void CheckPage(string server, TopicFetch fetch, TopicPage page)
     {
@@ -119,6 +128,7 @@ internal sealed class TopicLedger
     private void Applied(ulong index, long timeMicros, AppliedLog.Applied applied)
     {
         Files.EndCommand(index);
+        _old.Apply(index, timeMicros, applied);
         if (new StoreCommand(applied.Command).ReadTopicSteps()
             is not { Steps: [{ Kind: not Kind.NewRules }, ..] } steps)
             return;
@@ -155,6 +165,7 @@ internal sealed class TopicLedger
                 Append(topic, step, result, timeMicros);
                 break;
             case Kind.Grow:
+                _seen.NoteIf(topic.Partitions[0].Positions.Count > 0, Situation.TopicGrownWithConsumers);
                 topic.Grow(result.TopicId, step.Settings.Partitions);
                 break;
             case Kind.Commit:

@@ -20,8 +20,8 @@ internal sealed class TopicMember(TopicCaller caller, string topic, string consu
     public bool IsStopped { get; set; }
 
     /// <summary>The stream that has, as number n + 1, the effect of the message at offset n.</summary>
-    public static string EffectsOf(ulong topicId, string consumer, int partition) =>
-        $"{topicId:x}/{consumer}/{partition}";
+    public static string EffectsOf(ModelTopic topic, string consumer, int partition) =>
+        $"{topic.Files:x}/{consumer}/{partition}";
 
     /// <summary>Joins or renews its lease, and consumes a few pages.</summary>
     public void Think()
@@ -115,7 +115,7 @@ internal sealed class TopicMember(TopicCaller caller, string topic, string consu
 
     private TopicStep Effects(ulong topicId, ConsumerPosition position, ulong until)
     {
-        string stream = EffectsOf(topicId, consumer, (int)position.Partition);
+        string stream = EffectsOf(caller.Ledger.Find(topicId), consumer, (int)position.Partition);
         var messages = new TopicMessages();
         for (ulong offset = position.Offset; offset < until; offset++)
             messages.Messages.Add(TopicLedger.MessageOf(stream, (long)offset + 1, 0));

@@ -4,7 +4,10 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 namespace Chorus.Simulation.Topics;
 
 /// <summary>Creates the topics, and now and then trims, resizes or deletes one.</summary>
-internal sealed class TopicOperator(TopicCaller caller, bool hasKafka)
+/// <param name="caller">Its connection.</param>
+/// <param name="hasKafka">Whether it may use the steps of version 4.</param>
+/// <param name="ignored">Named in every CREATE, which must ignore it as a replica of 0.3.0 does.</param>
+internal sealed class TopicOperator(TopicCaller caller, bool hasKafka, Partitioner ignored)
 {
     /// <summary>Trimmed by size or age.</summary>
     public const string Feed = "feed";
@@ -15,7 +18,7 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka)
     /// <summary>Has many extents, which mostly outlast the run.</summary>
     public const string Archive = "archive";
 
-    /// <summary>Of Kafka's producers, in the runs that have them; it gets more partitions.</summary>
+    /// <summary>Of Kafka's producers, in the runs that have them.</summary>
     public const string Events = "events";
 
     /// <summary>In a field that its steps do not use; it tells its trims from those of a leader.</summary>
@@ -30,9 +33,22 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka)
         if (!caller.IsRunning)
             return;
         TopicStep step = Missing() is { } name ? Create(name)
-            : hasKafka && caller.Random.Chance(0.3) ? ChangeEvents()
+            : hasKafka && caller.Random.Chance(0.2) ? new() { Kind = Kind.Delete, Topic = Events }
             : Change();
         caller.Write(TopicCommand.Write(step), _ => caller.After(Missing() is null ? _thinkMicros : 1_000, Think));
+    }
+
+    /// <summary>Gives topics more partitions, for as long as the workload runs.</summary>
+    public void Grow()
+    {
+        if (!caller.IsRunning)
+            return;
+        caller.After(400_000, Grow);
+        if (caller.Ledger.Find(caller.Random.Pick(_names)) is not { Partitions.Length: < 6 and int count } topic)
+            return;
+        var settings = new TopicSettings { Partitions = (uint)(count + 1 + caller.Random.Next(2)) };
+        caller.Write(
+            TopicCommand.Write(new TopicStep { Kind = Kind.Grow, Topic = topic.Name, Settings = settings }), _ => { });
     }
 
     private string? Missing() => Array.Find(_names, name => caller.Ledger.Find(name) is null);
@@ -47,6 +63,7 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka)
             AgeMs = AgeOf(name),
             Bytes = SizeOf(name),
             UntilConsumed = name == Jobs,
+            Partitioner = name == Events ? Partitioner.Slot : ignored,
         },
     };
 
@@ -54,13 +71,6 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka)
 
     private ulong SizeOf(string name) =>
         caller.Random.Pick<ulong>(name == Archive ? [24_000, 64_000] : [2_000, 6_000, 16_000]);
-
-    private TopicStep ChangeEvents() => new()
-    {
-        Kind = caller.Random.Pick([Kind.Grow, Kind.Delete]),
-        Topic = Events,
-        Settings = new TopicSettings { Partitions = 2 + (uint)caller.Random.Next(4) },
-    };
 
     private TopicStep Change()
     {

@@ -1,4 +1,5 @@
 using Chorus.Common.Protocol;
+using Chorus.Simulation.Checks;
 using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
 namespace Chorus.Simulation.Topics;
@@ -27,6 +28,26 @@ internal sealed class TopicReader(TopicCaller caller)
         {
             _fetch.Offset = OffsetAfter(_fetch, page);
             caller.After(15_000, Think);
+        });
+    }
+
+    /// <summary>
+    /// Asks for the ends of partitions, as Kafka's port does before a fetch. A consumer may have read to the end at
+    /// another replica, and would reset its position if this one named a lower end.
+    /// </summary>
+    public void CheckEnds()
+    {
+        if (!caller.IsRunning)
+            return;
+        caller.After(50_000, CheckEnds);
+        if (_topic is not { } topic)
+            return;
+        ulong[] ends = [.. topic.Partitions.Select(partition => partition.End)];
+        caller.Describe(topic.Name, list =>
+        {
+            if (list is not null && !topic.IsDeleted && ends.Where((end, number) =>
+                !(list.Topics.FirstOrDefault()?.Partitions.ElementAtOrDefault(number)?.End >= end)).Any())
+                throw new Violation("a lagging replica resets no consumer", $"{list} after {string.Join(", ", ends)}");
         });
     }
 

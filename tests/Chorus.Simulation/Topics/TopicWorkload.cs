@@ -38,10 +38,19 @@ internal sealed class TopicWorkload
         Array.ForEach(_members, member => member.Think());
         Array.ForEach(_readers, reader => reader.Think());
         // Their first command ends the rules of version 3, which the other seeds go on trying.
-        int kafkaProducers = cluster.Context.Seed % 4 == 3 ? 3 : 0;
-        _kafka = [.. Enumerable.Range(0, kafkaProducers).Select(i => new KafkaProducer(new(cluster, $"k{i}")))];
+        ulong seed = cluster.Context.Seed;
+        bool hasKafka = seed % 4 == 3 || seed > Plan.LastTopicSeedWithoutKafka;
+        _kafka = [.. Enumerable.Range(0, hasKafka ? 3 : 0).Select(i => new KafkaProducer(new(cluster, $"k{i}")))];
         Array.ForEach(_kafka, producer => producer.Think());
-        new TopicOperator(new(cluster, "admin"), hasKafka: _kafka.Length > 0).Think();
+        var admin = new TopicOperator(
+            new(cluster, "admin"), hasKafka, ignored: seed % 4 == 0 ? Partitioner.Murmur2 : default);
+        admin.Think();
+        if (!hasKafka)
+            return;
+        admin.Grow();
+        _readers[1].CheckEnds();
+        new KafkaPipeline(new(cluster, "pipe")).Think();
+        new SpreadingProducer(new(cluster, "spread"), cluster.Context.Random.Pick(topics)).Think();
     }
 
     private IEnumerable<SimulatedNode> Replicas => _cluster.Nodes.Where(node => !node.IsRetired);
@@ -94,7 +103,7 @@ internal sealed class TopicWorkload
 
     private IEnumerable<(string Effects, ModelPartition Partition, ModelPosition Position)> Positions() =>
         _ledger.Topics.SelectMany(topic => topic.Partitions.SelectMany((partition, number) => partition.Positions
-            .Select(one => (TopicMember.EffectsOf(topic.Id, one.Key, number), partition, one.Value))));
+            .Select(one => (TopicMember.EffectsOf(topic, one.Key, number), partition, one.Value))));
 
     /// <summary>Runs the world until there is no obstacle any more.</summary>
     public void Await(Func<string?> obstacle)

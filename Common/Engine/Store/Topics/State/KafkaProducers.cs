@@ -46,7 +46,9 @@ internal sealed class KafkaProducers(TopicDigest digest)
         Times times = _times ??= new Times(new());
         times.State.LastIdMicros = Math.Max(times.State.LastIdMicros + 1, timeMicros);
         digest.Change(times);
-        return ((ulong)times.State.LastIdMicros << IndexBits) | (index.Value % (1 << IndexBits));
+        return TopicMutants.KafkaIdsByTime
+            ? (ulong)timeMicros << IndexBits
+            : ((ulong)times.State.LastIdMicros << IndexBits) | (index.Value % (1 << IndexBits));
     }
 
     /// <summary>Decides about a batch, and remembers it if the caller is to append it.</summary>
@@ -96,7 +98,7 @@ internal sealed class KafkaProducers(TopicDigest digest)
         if (batch.Epoch < known?.Epoch)
             return TopicMutants.KafkaEpochsIgnored ? Verdict.Appended : Verdict.StaleEpoch;
         bool isNext = known is null ? batch.Sequence == 0 || MayBeForgotten(topic, batch.Producer)
-            : batch.Epoch > known.Epoch ? batch.Sequence == 0
+            : batch.Epoch > known.Epoch ? batch.Sequence == 0 || TopicMutants.KafkaEpochsBeginAnywhere
             : batch.Sequence == ((known.Batches[^1].Sequence + known.Batches[^1].Count) & SequenceMask)
                 || TopicMutants.KafkaGapsAppended || TopicMutants.KafkaRepeatsAppended;
         return isNext ? Verdict.Appended : Verdict.OutOfOrder;
@@ -128,7 +130,7 @@ internal sealed class KafkaProducers(TopicDigest digest)
         node ??= Register(
             new() { Files = partition.Topic.Files, Partition = (uint)partition.Number, Id = batch.Producer });
         KafkaProducerInfo state = node.Value.State;
-        if (state.Epoch != batch.Epoch)
+        if (state.Epoch != batch.Epoch || TopicMutants.OneKafkaBatchRemembered)
             state.Batches.Clear();
         if (state.Batches.Count == BatchesMax)
             state.Batches.RemoveAt(0);

@@ -16,8 +16,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         if (step.Kind == Kind.NewProducer)
             return new TopicResult { Producer = state.KafkaProducers.NewId(index, timeMicros) };
         Topic topic = state.Find(step.Topic) ?? state.Create(
-            step.Topic, step.Kind == Kind.Publish ? null : step.Settings, timeMicros,
-            step.Kind == Kind.CreateWithPartitioner ? step.Settings.Partitioner : default);
+            step.Topic, step.Kind == Kind.Publish ? null : step.Settings, timeMicros, PartitionerOf(step));
         if (step.Kind == Kind.Grow)
             state.Grow(topic, step.Settings.Partitions, index, timeMicros);
         TopicResult result = TopicConditions.ResultOf(topic);
@@ -62,6 +61,12 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     public static bool HasExpired(Topic topic, long timeMicros) =>
         topic.Partitions.Any(partition => Retention.IsDue(partition, timeMicros))
         || topic.Consumers.Values.Any(consumer => consumer.HasEndedLease(timeMicros));
+
+    // Replicas of 0.3.0 apply a CREATE, too, and do not know that field.
+    private static Partitioner PartitionerOf(TopicStep step) =>
+        step.Kind == Kind.CreateWithPartitioner || TopicMutants.NewFieldInOldStep
+            ? step.Settings?.Partitioner ?? default
+            : default;
 
     private static Partition[] Named(Topic topic, TopicStep step) =>
         step.HasPartition ? [topic.Partitions[step.Partition]] : topic.Partitions;

@@ -108,7 +108,7 @@ internal sealed class TopicState
     public bool IsTrimmed(ExtentKey key) => PartitionOf(key) is { } partition
         ? key.First < partition.End && Find(key) is null
         // A topic that exists may still get that partition.
-        : key.Files <= LastId && !_byFiles.ContainsKey(key.Files);
+        : key.Files <= LastId && (!_byFiles.ContainsKey(key.Files) || TopicMutants.ComingPartitionsTrimmed);
 
     /// <summary>Creates a topic.</summary>
     /// <param name="name">Not in use.</param>
@@ -128,7 +128,8 @@ internal sealed class TopicState
         int before = topic.Partitions.Length;
         topic.Grow(NextId(timeMicros), partitions);
         // A repeat may now go to another partition, where a higher sequence would make it pass for a duplicate.
-        Producers.Forget(topic);
+        if (!TopicMutants.ProducersOutliveGrowth)
+            Producers.Forget(topic);
         Partition[] added = topic.Partitions[before..];
         PartitionCount += added.Length;
         PositionCount += added.Length * topic.Consumers.Count;

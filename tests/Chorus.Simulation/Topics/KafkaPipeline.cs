@@ -1,0 +1,76 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
+using Chorus.Doors;
+using Chorus.Simulation.Checks;
+using Chorus.Web;
+using Google.Protobuf;
+
+namespace Chorus.Simulation.Topics;
+
+/// <summary>
+/// A Kafka producer without idempotence that does not wait for responses, with the production code of its door. Its
+/// commands may overtake each other, and only <see cref="AppendLanes"/> keeps its batches in order.
+/// </summary>
+internal sealed class KafkaPipeline(TopicCaller caller) : ICommandClient
+{
+    private readonly AppendLanes _lanes = new();
+    private readonly MemoryBudget _budget = new(long.MaxValue);
+    private readonly List<(TopicMessage Message, Task<Appended> Result)> _sent = [];
+    private readonly List<(ModelTopic Topic, long Number, long Offset)> _acknowledged = [];
+    private long _number;
+
+    /// <summary>Goes on for as long as the workload runs.</summary>
+    public void Think()
+    {
+        if (!caller.IsRunning)
+            return;
+        for (int i = caller.Random.Pick([1, 3]); i > 0 && _sent.Count < 5; i--)
+        {
+            TopicMessage message = TopicLedger.MessageOf(caller.Name, ++_number, 20);
+            var messages = new PooledBuffer(_budget);
+            new TopicMessages { Messages = { message } }.WriteTo(messages);
+            _sent.Add(
+                (message, _lanes.AppendAsync(this, _budget, (TopicOperator.Events, 0), new() { Count = 1 }, messages)));
+        }
+        caller.After(100_000, Think);
+    }
+
+    public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation)
+    {
+        var done = new TaskCompletionSource<ClientResult>();
+        byte[] copy = command.ToArray();
+        caller.After(caller.Random.Pick([1.0, 20_000]), () => caller.Write(copy, reply => Take(reply, done)));
+        return new(done.Task);
+    }
+
+    public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation) =>
+        throw new NotSupportedException("a producer reads nothing");
+
+    private void Take(TopicReply? reply, TaskCompletionSource<ClientResult> done)
+    {
+        Code code = reply is null ? Code.OutcomeUnknown : reply.Results.Count > 0 ? Code.Ok : Code.ConditionFailed;
+        // Without a context the door goes on within this call, so the run stays repeatable.
+        SynchronizationContext? context = SynchronizationContext.Current;
+        SynchronizationContext.SetSynchronizationContext(null);
+        done.SetResult(new ClientResult(code, reply?.ToByteArray(), 0, "", ""));
+        SynchronizationContext.SetSynchronizationContext(context);
+        foreach ((TopicMessage message, Task<Appended> result) in _sent.Where(one => one.Result.IsCompleted))
+        {
+            if (result.Result.Outcome.Error == KafkaError.None)
+                Check(caller.Ledger.Find(reply!.Results[0].TopicId), message, result.Result.Offset);
+        }
+        if (_sent.RemoveAll(one => one.Result.IsCompleted) == 0)
+            throw new Violation("every batch gets a response", $"none of {caller.Name} has one after {code}");
+    }
+
+    private void Check(ModelTopic topic, TopicMessage message, long offset)
+    {
+        long number = message.TimeMs;
+        if (!message.Equals(topic.Partitions[0].Messages.ElementAtOrDefault((int)offset).Message))
+            throw new Violation("a producer is told the right offset", $"batch {number} is not at {offset}");
+        if (_acknowledged.Any(one => one.Topic == topic && (one.Number < number) != (one.Offset < offset)))
+            throw new Violation("a connection keeps its order", $"batch {number} is out of order at {offset}");
+        _acknowledged.Add((topic, number, offset));
+    }
+}

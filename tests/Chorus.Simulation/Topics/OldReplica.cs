@@ -1,0 +1,51 @@
+using System.Buffers;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Chorus.Simulation.Checks;
+using Google.Protobuf;
+
+namespace Chorus.Simulation.Topics;
+
+/// <summary>
+/// Stands for a replica of 0.3.0 during an upgrade: it ignores the fields of steps that came later, and stops at the
+/// first command of a newer version. Until then it must have the state of the others. It runs today's code; the tests
+/// of stored formats compare that with the release.
+/// </summary>
+internal sealed class OldReplica
+{
+    private KvStateMachine? _store = new();
+
+    /// <summary>The others have applied a command.</summary>
+    public void Apply(ulong index, long timeMicros, AppliedLog.Applied applied)
+    {
+        var command = new StoreCommand(applied.Command);
+        if (command.Version > CommandVersions.Topics)
+        {
+            _store = null;
+            return;
+        }
+        TopicSteps? steps = command.ReadTopicSteps();
+        if (steps?.Steps.FirstOrDefault(step => step.Kind >= TopicStep.Types.Kind.NewRules) is { } unknown)
+            throw new Violation("a new step has a new version", $"{unknown.Kind} at {index} has {command.Version}");
+        if (_store is null)
+            return;
+        byte[] known = steps is null ? applied.Command : WithoutNewFields(applied.Command, steps);
+        Code code = _store.Apply(new LogIndex(index), timeMicros, known, new ArrayBufferWriter<byte>());
+        if (code != applied.Code || _store.Digest != applied.Digest)
+            throw new Violation("an older replica has the same state", $"it makes something else of {index}: {steps}");
+    }
+
+    private static byte[] WithoutNewFields(byte[] bytes, TopicSteps steps)
+    {
+        foreach (TopicStep step in steps.Steps)
+        {
+            step.Batches.Clear();
+            step.KnowsPartitioner = false;
+            step.Settings?.Partitioner = default;
+        }
+        KvCommand command = KvCommand.Parser.ParseFrom(bytes);
+        command.Topic = steps.ToByteString();
+        return command.ToByteArray();
+    }
+}
