@@ -14,11 +14,16 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
     // What a page counts as at least, since it has a whole batch even if less was asked for.
     private const int PageBytesLeast = 256 << 10;
 
+    // How long new messages of a partition can go unnoticed while others of the same fetch are behind.
+    private const int LookupMs = 100;
+
     private readonly KafkaPort _port = request.Connection.Port;
+    private readonly FetchHistory _history = request.Connection.State<FetchHistory>();
     private readonly Queue<Slot> _unread = [];
     private int _bytesLeft;
     private int _bytesUnderWay;
     private bool _hasMessages;
+    private bool _waits;
 
     public async Task AnswerAsync()
     {
@@ -28,9 +33,10 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
         _ = (body.Int8(), request.Version >= 7 ? body.Int64() : 0);
         Subscription[] topics = WithoutRepeats(body.Structs(ReadTopic));
         request.ReleaseBody();
+        _waits = waitMs > 0 && bytesMin > 0;
         await OpenAsync(topics).ConfigureAwait(false);
         Slot[] slots = [.. topics.SelectMany(topic => topic.Slots)];
-        if (waitMs > 0 && bytesMin > 0 && slots.All(slot => slot is { Error: KafkaError.None, HasNews: false }))
+        if (_waits && slots.All(slot => slot is { Error: KafkaError.None, HasNews: false }))
             await WaitAsync(slots, Math.Min(waitMs, TopicLimits.WaitMsMax)).ConfigureAwait(false);
         MemoryBudget budget = _port.Budget;
         _bytesLeft = (int)Math.Clamp(bytesMax, 1, Math.Min(ResponseBytesMost, budget.BytesMax / 8));
@@ -85,28 +91,36 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
 
     private async Task OpenAsync(Subscription[] topics)
     {
-        History history = request.Connection.State<History>();
         await _port.Topics.TryResolveAsync(request, topics.Select(topic => topic.Uuid)).ConfigureAwait(false);
-        await KafkaTopics.ForEachAsync(topics, async topic => topic.Found =
-            // A client that is behind needs no newer end of its partitions.
-            history.Topics.GetValueOrDefault((topic.Name, topic.Uuid)) is { Info: { } known } found
-            && topic.Slots.All(slot => (ulong)slot.Offset < known.Partitions.ElementAtOrDefault(slot.Partition)?.End)
-                ? found
-                : await (request.Version >= 13
-                    ? _port.Topics.FindAsync(request, topic.Uuid)
-                    : _port.Topics.FindAsync(request, topic.Name)).ConfigureAwait(false)).ConfigureAwait(false);
-        history.Topics.Clear();
+        await KafkaTopics.ForEachAsync(topics, async topic => (topic.Found, topic.FoundAtMs) = await FindAsync(topic)
+            .ConfigureAwait(false)).ConfigureAwait(false);
+        _history.Topics.Clear();
         // The first partition may fill the response, so each gets its turn.
-        Rotate(topics, ++history.Turn);
+        Rotate(topics, ++_history.Turn);
         foreach (Subscription topic in topics)
         {
             if (topic.Found.Info is not null)
-                history.Topics[(topic.Name, topic.Uuid)] = topic.Found;
-            bool mayLag = _port.Store.MayLag && topic.Found.Info is { } info && !history.IsReplaced(info);
-            Rotate(topic.Slots, history.Turn / (uint)topics.Length);
+                _history.Topics[(topic.Name, topic.Uuid)] = (topic.Found, topic.FoundAtMs);
+            bool mayLag = _port.Store.MayLag && topic.Found.Info is { } info && !_history.IsReplaced(info);
+            Rotate(topic.Slots, _history.Turn / (uint)topics.Length);
             foreach (Slot slot in topic.Slots)
                 slot.Open(mayLag);
         }
+    }
+
+    // A lookup costs a round among the voters. A client that is behind needs no newer end of its partitions, and one
+    // that is at the end learns of new messages by waiting.
+    private async Task<(FoundTopic, long)> FindAsync(Subscription topic)
+    {
+        long nowMs = Environment.TickCount64;
+        if (_history.Topics.GetValueOrDefault((topic.Name, topic.Uuid)) is { Found.Info: { } known } last
+            && topic.Slots.All(slot => known.Partitions.ElementAtOrDefault(slot.Partition) is { End: var end }
+                && ((ulong)slot.Offset < end || ((ulong)slot.Offset == end && _waits && nowMs - last.AtMs < LookupMs))))
+            return last;
+        Task<FoundTopic> lookup = request.Version >= 13
+            ? _port.Topics.FindAsync(request, topic.Uuid)
+            : _port.Topics.FindAsync(request, topic.Name);
+        return (await lookup.ConfigureAwait(false), nowMs);
     }
 
     private async Task WaitAsync(Slot[] slots, int waitMs)
@@ -140,7 +154,7 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
                 return null;
             slot.Note(page);
             if (slot.IsOutdated)
-                request.Connection.State<History>().Topics.Clear();
+                _history.Topics.Clear();
             if (page.State == PageState.Trimmed && _port.Store.MayLag)
                 await CheckForGapAsync(slot, page).ConfigureAwait(false);
             return page.HasMessages ? page : null;
@@ -180,7 +194,8 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
                 while (_bytesUnderWay < _bytesLeft && _unread.TryDequeue(out Slot? next))
                 {
                     _bytesUnderWay += next.PageBytes;
-                    next.Reading = fetches.FetchAsync(next.Name, next.FetchOf(Math.Min(next.BytesMax, _bytesLeft)));
+                    TopicFetch fetch = next.FetchOf(Math.Min(next.BytesMax, _bytesLeft));
+                    next.Reading = _history.TakeAhead(next.Name, fetch) ?? fetches.FetchAsync(next.Name, fetch);
                 }
                 if (slot.Reading is { } reading)
                 {
@@ -222,20 +237,12 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
         _hasMessages |= length > 0;
         // Further pages would be read in vain once one does not fit.
         _bytesLeft = length > 0 ? _bytesLeft - length : 0;
-    }
-
-    // What the previous fetches of a connection have left.
-    private sealed class History
-    {
-        private readonly Dictionary<string, ulong> _firstFiles = [];
-
-        public Dictionary<(string, Guid), FoundTopic> Topics { get; } = [];
-
-        public uint Turn { get; set; }
-
-        // If the name has meant another topic, an offset beyond the end belongs to that one.
-        public bool IsReplaced(TopicInfo topic) =>
-            !_firstFiles.TryAdd(topic.Name, topic.Files) && _firstFiles[topic.Name] != topic.Files;
+        if (length < PageBytesLeast)
+            return;
+        TopicFetch next = slot.FetchOf(slot.BytesMax);
+        next.Offset += (ulong)RecordBatch.CountOf(request.Response.Output.Written.Span[^length..]);
+        if (next.Offset < page.End)
+            _ = _history.ReadAheadAsync(fetches, slot.Name, next, _port.Budget);
     }
 
     private sealed class Subscription(string name, Guid uuid)
@@ -247,6 +254,8 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
         public Slot[] Slots { get; set; } = [];
 
         public FoundTopic Found { get; set; }
+
+        public long FoundAtMs { get; set; }
     }
 
     // A partition of the request.

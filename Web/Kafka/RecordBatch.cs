@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using Chorus.Common.Log;
 
 namespace Chorus.Web;
@@ -25,6 +26,9 @@ internal static class RecordBatch
 
     /// <summary>The format since Kafka 0.11.</summary>
     public const byte Magic = 2;
+
+    /// <summary>The number of its records.</summary>
+    public static int CountOf(ReadOnlySpan<byte> batch) => BinaryPrimitives.ReadInt32BigEndian(batch[CountAt..]);
 
     /// <summary>The checksum that a whole batch should have.</summary>
     public static uint ChecksumOf(ReadOnlySpan<byte> batch) => Crc32C.Compute(batch[AttributesAt..]);
