@@ -164,17 +164,28 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         await RespondAsync(context, budget, Describe(topic)).ConfigureAwait(false);
     }
 
-    private Task<TopicResult[]> ChangeAsync(TopicStep step, ulong topicId, uint partitions)
+    private async Task ChangeAsync(TopicStep step, ulong topicId, uint partitions)
     {
-        if (step.Settings.HasPartitions && step.Settings.Partitions != partitions)
+        if (step.Settings.Partitions > partitions)
+        {
+            var more = new TopicSettings { Partitions = step.Settings.Partitions };
+            TopicReply reply = await requests
+                .TryAsync(new TopicStep { Kind = Kind.Grow, Topic = step.Topic, Settings = more }, default)
+                .ConfigureAwait(false);
+            // Another request may have added them meanwhile. Either way, the topic has a new id.
+            if (reply.Failure is not (Failure.None or Failure.HasPartitions))
+                throw new ProblemException(TopicProblems.Of(reply));
+            topicId = 0;
+        }
+        else if (step.Settings.HasPartitions && step.Settings.Partitions < partitions)
         {
             throw new ProblemException(new Problem(
-                StatusCodes.Status409Conflict, "partitions_fixed", "The number of partitions cannot be changed",
-                $"topic {step.Topic} has {partitions}", "Leave partitions out; Client topic set can add some"));
+                StatusCodes.Status409Conflict, "partitions_fixed", "The number of partitions can only be raised",
+                $"topic {step.Topic} has {partitions}", "Leave partitions out"));
         }
         step.Settings.ClearPartitions();
         (step.Kind, step.TopicId) = (Kind.Set, topicId);
-        return ApplyAsync(requests, step);
+        await ApplyAsync(requests, step).ConfigureAwait(false);
     }
 
     private Task DeleteAsync(HttpContext context) =>
