@@ -12,6 +12,7 @@ namespace Chorus.Doors;
 internal sealed class KafkaClusterStore(TopicRequests requests, KafkaBrokers brokers, int partitions) : IKafkaStore
 {
     private readonly ClusterPages _pages = new(requests);
+    private volatile string[] _listed = [];
 
     public bool MayLag => false;
 
@@ -25,8 +26,22 @@ internal sealed class KafkaClusterStore(TopicRequests requests, KafkaBrokers bro
     public ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation) =>
         _pages.FetchAsync(topic, fetch, cancellation);
 
-    public ValueTask<IReadOnlyList<TopicInfo>> ListAsync(CancellationToken cancellation) =>
-        requests.ListAsync("", new TopicQuery { Prefix = true }, cancellation);
+    // Some clients begin by asking for all topics, so one group that is down must not fail the listing.
+    public async ValueTask<KafkaListing> ListAsync(CancellationToken cancellation)
+    {
+        ClientResult[] results = await requests
+            .ReadAllAsync(TopicCommand.Query("", new TopicQuery { Prefix = true }), cancellation).ConfigureAwait(false);
+        ClientResult[] read = results.Any(result => result.IsOk) ? [.. results.Where(result => result.IsOk)] : results;
+        TopicInfo[] topics =
+        [
+            .. read.SelectMany(result => TopicRequests.ListOf(result))
+                .OrderBy(topic => topic.Name, StringComparer.Ordinal),
+        ];
+        IEnumerable<string> names = topics.Select(topic => topic.Name);
+        string[]? unreachable = read.Length < results.Length ? [.. _listed.Except(names)] : null;
+        _listed = [.. names, .. unreachable ?? []];
+        return new KafkaListing(topics, unreachable);
+    }
 
     public async ValueTask<bool> TryCreateAsync(string topic)
     {

@@ -14,6 +14,9 @@ internal sealed class KafkaConfigAdmin(TopicRequests requests, KafkaTopics topic
     private const sbyte Topic = 2, Broker = 4;
     private const sbyte Set = 0, Delete = 1, Append = 2;
 
+    private static readonly KafkaOutcome OnlyTopics =
+        new(KafkaError.InvalidRequest, "only topics have settings that can be changed");
+
     public async Task DescribeAsync(KafkaRequest request)
     {
         (KafkaReader body, KafkaWriter response) = (request.Body, request.Response);
@@ -49,9 +52,10 @@ internal sealed class KafkaConfigAdmin(TopicRequests requests, KafkaTopics topic
         (sbyte Type, string Name, Change[] Changes)[] asked = body.Structs(() => (body.Int8(), body.String(),
             body.Structs(() => new Change(body.String(), hasOperations ? body.Int8() : Set, body.NullableString()))));
         bool onlyChecks = body.Boolean();
-        var results = await KafkaTopics.ForEachAsync(asked, async one => (one.Type, one.Name, Outcome: one.Type == Topic
-            ? await AlterAsync(request, one.Name, one.Changes, onlyChecks).ConfigureAwait(false)
-            : new KafkaOutcome(KafkaError.InvalidRequest, "only topics have settings that can be changed")))
+        var results = await KafkaTopics.ForEachAsync(asked.GroupBy(one => (one.Type, one.Name)), async same =>
+            (same.Key.Type, same.Key.Name, Outcome: same.Key.Type != Topic ? OnlyTopics
+                : same.Count() > 1 ? KafkaTopicAdmin.Twice
+                : await AlterAsync(request, same.Key.Name, same.First().Changes, onlyChecks).ConfigureAwait(false)))
             .ConfigureAwait(false);
         response.Throttle().Structs(results, result =>
             response.Error(result.Outcome.Error).String(result.Outcome.Message).Int8(result.Type).String(result.Name));

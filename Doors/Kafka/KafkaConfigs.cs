@@ -26,8 +26,11 @@ internal static class KafkaConfigs
     // They tune Kafka's files and replication, and no client can tell the difference.
     private static readonly HashSet<string> Ignored =
     [
-        "compression.type", "delete.retention.ms", "file.delete.delay.ms", "flush.messages", "flush.ms",
-        "index.interval.bytes", "max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms",
+        "compression.gzip.level", "compression.lz4.level", "compression.type", "compression.zstd.level",
+        "delete.retention.ms", "file.delete.delay.ms", "flush.messages", "flush.ms",
+        "follower.replication.throttled.replicas", "index.interval.bytes", "leader.replication.throttled.replicas",
+        "local.retention.bytes", "local.retention.ms", "max.compaction.lag.ms", "message.downconversion.enable",
+        "message.format.version", "min.cleanable.dirty.ratio", "min.compaction.lag.ms",
         "min.insync.replicas", "preallocate", "segment.bytes", "segment.index.bytes", "segment.jitter.ms",
         "segment.ms", "unclean.leader.election.enable",
     ];

@@ -15,7 +15,8 @@ internal sealed class KafkaTopicAdmin(TopicRequests requests, KafkaTopics topics
 {
     private const int Default = -1;
 
-    private static readonly KafkaOutcome Twice = new(KafkaError.InvalidRequest, "the request names the topic twice");
+    /// <summary>Kafka refuses to choose among two changes of a topic.</summary>
+    public static readonly KafkaOutcome Twice = new(KafkaError.InvalidRequest, "the request names the topic twice");
 
     private static readonly KafkaOutcome WrongCount =
         new(KafkaError.InvalidPartitions, $"a topic must have 1 to {TopicLimits.PartitionsMax} partitions");

@@ -20,8 +20,8 @@ internal sealed class ArchiveBroker(LoggerView view, string record, ArchivePages
             ? new(new KafkaCluster(new Guid(log.ClusterId.Span), [own], own, own))
             : throw TopicProblems.Unavailable(Starting);
 
-    public async ValueTask<IReadOnlyList<TopicInfo>> ListAsync(CancellationToken cancellation) => pages.IsLoaded
-        ? await pages.ListAsync(cancellation).ConfigureAwait(false)
+    public async ValueTask<KafkaListing> ListAsync(CancellationToken cancellation) => pages.IsLoaded
+        ? new KafkaListing(await pages.ListAsync(cancellation).ConfigureAwait(false))
         : throw TopicProblems.Unavailable(Starting);
 
     public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)

@@ -18,8 +18,8 @@ internal interface IKafkaStore : ITopicPages
     /// <summary>The brokers that are alive.</summary>
     ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation);
 
-    /// <summary>All topics by name, without their consumers. It fails rather than leave some out.</summary>
-    ValueTask<IReadOnlyList<TopicInfo>> ListAsync(CancellationToken cancellation);
+    /// <summary>All topics.</summary>
+    ValueTask<KafkaListing> ListAsync(CancellationToken cancellation);
 
     /// <summary>Creates a topic that a client has asked about; false if this server creates none, or no more.</summary>
     ValueTask<bool> TryCreateAsync(string topic) => new(false);
@@ -28,6 +28,13 @@ internal interface IKafkaStore : ITopicPages
     ValueTask<OffsetRange?> SearchAsync(string topic, TimeSearch search, CancellationToken cancellation) =>
         new((OffsetRange?)null);
 }
+
+/// <summary>The topics of a store.</summary>
+/// <param name="Topics">By name, without their consumers.</param>
+/// <param name="Unreachable">
+/// Null if all groups of the store have answered; otherwise the other topics, as far as they are known.
+/// </param>
+internal sealed record KafkaListing(IReadOnlyList<TopicInfo> Topics, string[]? Unreachable = null);
 
 /// <summary>What clients are told about a cluster.</summary>
 /// <param name="ClusterId">Of the cluster, or of the home of a sharded store.</param>

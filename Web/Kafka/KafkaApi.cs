@@ -38,4 +38,5 @@ internal sealed record KafkaApi(short Key, string Name, short Oldest, short Newe
     public static readonly KafkaApi IncrementalAlterConfigs = new(44, nameof(IncrementalAlterConfigs), 0, 1, 1);
     public static readonly KafkaApi OffsetDelete = new(47, nameof(OffsetDelete), 0, 0, Never);
     public static readonly KafkaApi DescribeCluster = new(60, nameof(DescribeCluster), 0, 1, 0);
+    public static readonly KafkaApi ConsumerGroupHeartbeat = new(68, nameof(ConsumerGroupHeartbeat), 0, 1, 0);
 }

@@ -11,6 +11,7 @@ internal sealed class KafkaMetadata(IKafkaStore store, KafkaTopics topics)
     // Bits of Kafka's AclOperation.
     private const int Read = 1 << 3, Write = 1 << 4, Create = 1 << 5, Delete = 1 << 6, Alter = 1 << 7;
     private const int Describe = 1 << 8, DescribeConfigs = 1 << 10, AlterConfigs = 1 << 11, IdempotentWrite = 1 << 12;
+    private const int ClusterAction = 1 << 9;
 
     public async Task AnswerAsync(KafkaRequest request)
     {
@@ -58,7 +59,8 @@ internal sealed class KafkaMetadata(IKafkaStore store, KafkaTopics topics)
         });
 
     private static int ClusterRights(KafkaRequest request) =>
-        Describe | DescribeConfigs | (request.Has(Rights.Write) ? Create | IdempotentWrite : 0);
+        Describe | DescribeConfigs | (request.Has(Rights.Write) ? Create | IdempotentWrite : 0)
+        | (request.Has(Rights.Administer) ? Alter | AlterConfigs | ClusterAction : 0);
 
     private static int TopicRights(KafkaRequest request, string name) =>
         (request.Has(Rights.Read, name) ? Read | Describe | DescribeConfigs : 0)
@@ -93,12 +95,17 @@ internal sealed class KafkaMetadata(IKafkaStore store, KafkaTopics topics)
         void WriteId(KafkaBroker broker) => response.Int32(broker.Id);
     }
 
-    private async Task<Entry[]> ListAsync(KafkaRequest request) =>
-    [
-        .. from topic in await store.ListAsync(request.Closed).ConfigureAwait(false)
-           where request.Has(Rights.Read, topic.Name)
-           select new Entry(topic.Name, Guid.Empty, new FoundTopic(KafkaError.None, topic)),
-    ];
+    private async Task<Entry[]> ListAsync(KafkaRequest request)
+    {
+        KafkaListing listing = await store.ListAsync(request.Closed).ConfigureAwait(false);
+        IEnumerable<Entry> unreachable = (listing.Unreachable ?? [])
+            .Select(name => new Entry(name, Guid.Empty, new FoundTopic(KafkaError.LeaderNotAvailable)));
+        return
+        [
+            .. listing.Topics.Select(topic => new Entry(topic.Name, Guid.Empty, new FoundTopic(KafkaError.None, topic)))
+                .Concat(unreachable).Where(entry => request.Has(Rights.Read, entry.Name)),
+        ];
+    }
 
     private async Task<Entry[]> FindAsync(KafkaRequest request, (Guid Uuid, string? Name)[] asked, bool mayCreate)
     {

@@ -36,6 +36,7 @@ internal sealed class KafkaPort : IDisposable
         Add(KafkaApi.Metadata, metadata.AnswerAsync);
         Add(KafkaApi.DescribeCluster, metadata.DescribeClusterAsync);
         Add(KafkaApi.ListOffsets, new KafkaListOffsets(store, Topics).AnswerAsync);
+        Add(KafkaApi.ConsumerGroupHeartbeat, RefuseNewGroupsAsync);
         var fetches = new SharedFetches(store, Stop);
         Add(KafkaApi.Fetch, request => new KafkaFetch(request, fetches).AnswerAsync());
     }
@@ -98,6 +99,17 @@ internal sealed class KafkaPort : IDisposable
     {
         _server?.Dispose();
         _stop.Cancel();
+    }
+
+    // As a Kafka with that protocol turned off. If the request were not listed, librdkafka would retry in silence.
+    private static Task RefuseNewGroupsAsync(KafkaRequest request)
+    {
+        const string Reason = "Chorus has only the classic protocol of groups; set group.protocol=classic";
+        request.Connection.LogRefusal($"Kafka {request.Api.Name}", Reason);
+        // No member, epoch, interval or assignment.
+        request.Response.Throttle().Error(KafkaError.UnsupportedVersion).String(Reason)
+            .String(null).Int32(0).Int32(0).Int8(-1);
+        return Task.CompletedTask;
     }
 
     private Task ListVersionsAsync(KafkaRequest request)

@@ -46,16 +46,17 @@ internal sealed class KafkaTopics(IKafkaStore store)
     }
 
     /// <summary>Learns the names for UUIDs that a client has from another broker.</summary>
-    /// <returns>False if the store did not answer.</returns>
+    /// <returns>False if the store, or a part of it, did not answer.</returns>
     public async ValueTask<bool> TryResolveAsync(KafkaRequest request, IEnumerable<Guid> uuids)
     {
         if (uuids.All(uuid => uuid == Guid.Empty || _names.ContainsKey(uuid)))
             return true;
         try
         {
-            foreach (TopicInfo topic in await store.ListAsync(request.Closed).ConfigureAwait(false))
+            KafkaListing listing = await store.ListAsync(request.Closed).ConfigureAwait(false);
+            foreach (TopicInfo topic in listing.Topics)
                 UuidOf(topic);
-            return true;
+            return listing.Unreachable is null;
         }
         catch (Exception error) when (KafkaRequest.IsStoreFailure(error))
         {

@@ -16,6 +16,9 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
     private const int GroupKeys = 0, TransactionKeys = 1;
     private const int NotAsked = int.MinValue;
 
+    // Kafka ends a session on time, and the leader up to this much later. Scripts wait for a session and then delete.
+    private const long ExpiryDelayMs = 500;
+
     // Bits of Kafka's AclOperation.
     private const int Read = 1 << 3, Delete = 1 << 6, Describe = 1 << 8;
 
@@ -23,9 +26,9 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
     public async Task FindCoordinatorAsync(KafkaRequest request)
     {
         (KafkaReader body, KafkaWriter response, int version) = (request.Body, request.Response, request.Version);
-        string? only = version < 4 ? body.String() : null;
+        string? only = version < 4 ? body.Group() : null;
         int type = version >= 1 ? body.Int8() : GroupKeys;
-        string[] keys = only is null ? body.Array(body.String) : [only];
+        string[] keys = only is null ? body.Array(body.Group) : [only];
         KafkaBroker leader = (await brokers.DescribeAsync(request.Closed).ConfigureAwait(false)).Leader;
         response.Throttle(version >= 1);
         if (version >= 4)
@@ -33,7 +36,7 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
             response.Structs(keys, key =>
             {
                 (KafkaError error, string? message) = RefusalOf(request, type, key);
-                WriteBroker(response.String(key), error == KafkaError.None ? leader : null);
+                WriteBroker(response.Group(key), error == KafkaError.None ? leader : null);
                 response.Error(error).String(message);
             });
             return;
@@ -48,7 +51,7 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
     public async Task DescribeAsync(KafkaRequest request)
     {
         (KafkaReader body, KafkaWriter response, int version) = (request.Body, request.Response, request.Version);
-        string[] names = [.. body.Array(body.String).Distinct()];
+        string[] names = [.. body.Array(body.Group).Distinct()];
         bool showsRights = version >= 3 && body.Boolean();
         Task<HashSet<string>?>? consumers = null;
         response.Throttle(version >= 1).Length(names.Length);
@@ -64,7 +67,7 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
                 state = known?.Contains(name) == true ? state : "Dead";
             }
             bool isStable = group.Phase == KafkaPhase.Stable;
-            response.Error(ErrorOf(request, reply.Error)).String(name).String(state).String(group.ProtocolType)
+            response.Error(ErrorOf(request, reply.Error)).Group(name).String(state).String(group.ProtocolType)
                 .String(isStable ? group.Protocol : "");
             response.Structs(group.Members, member =>
             {
@@ -104,7 +107,7 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
             [.. (groups ?? []).Where(group => phases.Contains(group.Phase) && request.Has(Rights.Read, group.Name))],
             group =>
             {
-                response.String(group.Name).String(group.ProtocolType);
+                response.Group(group.Name).String(group.ProtocolType);
                 if (version >= 4)
                     response.String(StateOf(group));
                 if (version >= 5)
@@ -114,7 +117,8 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
 
     public async Task DeleteAsync(KafkaRequest request)
     {
-        string[] names = [.. request.Body.Array(request.Body.String).Distinct()];
+        string[] names = [.. request.Body.Array(request.Body.Group).Distinct()];
+        bool hasWaited = false;
         request.Response.Throttle().Length(names.Length);
         foreach (string name in names)
         {
@@ -122,12 +126,18 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
             try
             {
                 error = await DeleteAsync(request, name).ConfigureAwait(false);
+                if (error == Error.NonEmptyGroup && !hasWaited)
+                {
+                    hasWaited = true;
+                    await store.DelayAsync(ExpiryDelayMs, request.Closed).ConfigureAwait(false);
+                    error = await DeleteAsync(request, name).ConfigureAwait(false);
+                }
             }
             catch (ChorusClientException)
             {
                 error = Error.CoordinatorNotAvailable;
             }
-            request.Response.String(name).Error(ErrorOf(request, error)).Tags();
+            request.Response.Group(name).Error(ErrorOf(request, error)).Tags();
         }
     }
 
@@ -149,8 +159,10 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
                 "Chorus has no Kafka transactions; remove transactional.id")
         : type != GroupKeys ? (KafkaError.InvalidRequest, "Chorus has only consumer groups")
         : request.Refuse(Rights.Read, key) is { } denial ? (KafkaError.GroupAuthorizationFailed, denial)
-        : TopicRules.CheckName("group", key) is { } invalid ? (KafkaError.InvalidGroupId, invalid)
-        : (KafkaError.None, null);
+        : KafkaGroupRules.IsName(key) ? (KafkaError.None, null)
+        : (KafkaError.InvalidGroupId,
+            $"the id of a group must have 1 to {TopicLimits.NameLengthMax} characters, where all but ASCII's letters, "
+                + "digits and ._-:/{} count as 7");
 
     private async Task<KafkaGroupReply> FindAsync(KafkaRequest request, Rights needed, string name) =>
         Check(request, needed, name) is not Error.None and var refusal

@@ -31,7 +31,7 @@ internal sealed class KafkaMemberRequests(KafkaMembership membership)
     public async Task JoinAsync(KafkaRequest request)
     {
         (KafkaWriter response, int version) = (request.Response, request.Version);
-        string group = request.Body.String();
+        string group = request.Body.Group();
         KafkaGroupStep step = ReadJoin(request);
         Error error = Check(request, Rights.Write, group) is not Error.None and var refusal ? refusal
             : step.Member.SessionMs is < KafkaGroupRules.SessionMsMin or > KafkaGroupRules.SessionMsMax
@@ -66,7 +66,7 @@ internal sealed class KafkaMemberRequests(KafkaMembership membership)
     public async Task SyncAsync(KafkaRequest request)
     {
         (KafkaReader body, int version) = (request.Body, request.Version);
-        (string group, KafkaCaller caller) = (body.String(), ReadCaller(body, version >= 3));
+        (string group, KafkaCaller caller) = (body.Group(), ReadCaller(body, version >= 3));
         (string? type, string? protocol) = version >= 5 ? (body.NullableString(), body.NullableString()) : default;
         KafkaMember[] assignments = body.Structs(
             () => new KafkaMember { Id = body.String(), Assignment = ByteString.CopyFrom(body.Bytes().Span) });
@@ -85,7 +85,7 @@ internal sealed class KafkaMemberRequests(KafkaMembership membership)
 
     public async Task HeartbeatAsync(KafkaRequest request)
     {
-        (string group, KafkaCaller caller) = (request.Body.String(), ReadCaller(request.Body, request.Version >= 3));
+        (string group, KafkaCaller caller) = (request.Body.Group(), ReadCaller(request.Body, request.Version >= 3));
         Error error = Check(request, Rights.Write, group);
         if (error == Error.None)
             error = await membership.HeartbeatAsync(group, caller, request.Closed).ConfigureAwait(false);
@@ -95,7 +95,7 @@ internal sealed class KafkaMemberRequests(KafkaMembership membership)
     public async Task LeaveAsync(KafkaRequest request)
     {
         (KafkaReader body, KafkaWriter response, int version) = (request.Body, request.Response, request.Version);
-        string group = body.String();
+        string group = body.Group();
         KafkaMember[] members = version < 3 ? [new() { Id = body.String() }] : body.Structs(() =>
         {
             var member = new KafkaMember { Id = body.String(), Instance = body.NullableString() ?? "" };

@@ -13,7 +13,7 @@ internal sealed class KafkaOffsetRequests(IKafkaGroupStore store, KafkaCommits c
     public async Task CommitAsync(KafkaRequest request)
     {
         (KafkaReader body, int version) = (request.Body, request.Version);
-        (string group, KafkaCaller caller) = (body.String(), KafkaMemberRequests.ReadCaller(body, version >= 7));
+        (string group, KafkaCaller caller) = (body.Group(), KafkaMemberRequests.ReadCaller(body, version >= 7));
         // A time of retention, which Kafka has given up.
         _ = version <= 4 ? body.Int64() : 0;
         KafkaPartition[] partitions = ReadTopics(request, Rights.Write, () => body.Structs(() =>
@@ -42,7 +42,7 @@ internal sealed class KafkaOffsetRequests(IKafkaGroupStore store, KafkaCommits c
     {
         (KafkaReader body, KafkaWriter response, int version) = (request.Body, request.Response, request.Version);
         (string, KafkaPartition[]?) ReadGroup() =>
-            (body.String(), ReadTopics(request, Rights.Read, () => body.Array(() => NoOffset(body.Int32()))));
+            (body.Group(), ReadTopics(request, Rights.Read, () => body.Array(() => NoOffset(body.Int32()))));
         (string Group, KafkaPartition[]? Partitions)[] asked =
             version >= 8 ? [.. body.Structs(ReadGroup).DistinctBy(one => one.Item1)] : [ReadGroup()];
         response.Throttle(version >= 3);
@@ -56,7 +56,7 @@ internal sealed class KafkaOffsetRequests(IKafkaGroupStore store, KafkaCommits c
                 ? request.Unreachable(KafkaError.NotCoordinator)
                 : (KafkaError)error;
             if (version >= 8)
-                response.String(group);
+                response.Group(group);
             WriteTopics(response, error == Error.None || version < 2 ? partitions : [], one =>
             {
                 response.Int64(one.Offset.Offset);
@@ -75,7 +75,7 @@ internal sealed class KafkaOffsetRequests(IKafkaGroupStore store, KafkaCommits c
     public async Task DeleteAsync(KafkaRequest request)
     {
         KafkaReader body = request.Body;
-        string group = body.String();
+        string group = body.Group();
         KafkaPartition[] partitions =
             ReadTopics(request, Rights.Write, () => body.Structs(() => NoOffset(body.Int32()))) ?? [];
         Error error = Check(request, Rights.Write, group);

@@ -54,6 +54,20 @@ public sealed class KafkaAdminTests(KafkaServer server) : IDisposable
             .Results[0].Error.Code);
 
     [Fact]
+    public async Task A_setting_of_the_files_of_Kafka_is_accepted()
+    {
+        await CreateAsync(2, "message.format.version", "2.8");
+        Assert.Equal(2, _admin.GetMetadata(_topic, Waiting.Patience).Topics[0].Partitions.Count);
+    }
+
+    [Fact]
+    public async Task Without_tokens_a_client_has_all_rights_of_the_cluster()
+    {
+        var options = new DescribeClusterOptions { IncludeAuthorizedOperations = true };
+        Assert.Equal(7, (await _admin.DescribeClusterAsync(options)).AuthorizedOperations.Count);
+    }
+
+    [Fact]
     [Trait("Needs", "kcat")]
     public void Kcat_publishes_and_reads_without_settings()
     {
@@ -104,6 +118,11 @@ public sealed class KafkaAdminTests(KafkaServer server) : IDisposable
         Assert.Equal(1, store.TryRun("topic", "set", topics[1], "-partitions", "1"));
         Assert.Contains("can only be raised", store.Program.Error, StringComparison.Ordinal);
         Assert.Equal(topics.Order(), admin.GetMetadata(Waiting.Patience).Topics.Select(one => one.Topic).Order());
+
+        store["b"].Stop();
+        Assert.Equal(
+            [(topics[0], ErrorCode.NoError), (topics[1], ErrorCode.LeaderNotAvailable)],
+            admin.GetMetadata(Waiting.Patience).Topics.Select(one => (one.Topic, one.Error.Code)));
     }
 
     private Task CreateAsync(int partitions, string name, string value) => _admin.CreateTopicsAsync(
