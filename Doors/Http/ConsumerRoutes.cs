@@ -87,6 +87,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         ConsumerInfo found = topic.Consumers.FirstOrDefault(one => one.Name == consumer)
             ?? throw new ProblemException(
                 TopicProblems.Of(TopicReply.Types.Failure.NoConsumer, $"topic {name} has no consumer {consumer}"));
+        await KafkaGroupCheck.CountMembersAsync(requests.Client, [found], context.RequestAborted).ConfigureAwait(false);
         JsonObject json = Summarize(topic, found);
         json["cursor"] = new TopicCursor(topic.Id, null, [.. found.Positions.Select(one => one.Offset)]).ToString();
         json["partitions"] = new JsonArray([.. found.Positions.Select(position => new JsonObject

@@ -132,7 +132,8 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
     private async Task GetAsync(HttpContext context)
     {
         string name = TopicRequest.TopicOf(context);
-        TopicInfo topic = await FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
+        TopicInfo topic = await requests.DescribeAsync(name, context.RequestAborted).ConfigureAwait(false)
+            ?? throw TopicProblems.NoTopic(name);
         if (!TopicConditions.Of(context).IsNotModified(context))
             await RespondAsync(context, budget, Describe(topic)).ConfigureAwait(false);
     }

@@ -115,7 +115,7 @@ public sealed class TopicClient
 
     /// <summary>Describes the topic and its consumers; null if it does not exist.</summary>
     public async ValueTask<TopicDescription?> DescribeAsync(CancellationToken cancellation = default) =>
-        await Requests.FindAsync(Name, true, cancellation).ConfigureAwait(false) is { } info
+        await Requests.DescribeAsync(Name, cancellation).ConfigureAwait(false) is { } info
             ? TopicDescription.Of(info)
             : null;
 

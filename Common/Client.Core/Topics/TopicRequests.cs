@@ -64,6 +64,15 @@ internal sealed class TopicRequests(ICommandClient client)
         return found.FirstOrDefault();
     }
 
+    /// <summary>The same for people: with its consumers, and their members in all groups of the store.</summary>
+    public async ValueTask<TopicInfo?> DescribeAsync(string name, CancellationToken cancellation)
+    {
+        TopicInfo? topic = await FindAsync(name, true, cancellation).ConfigureAwait(false);
+        if (topic is not null)
+            await KafkaGroupCheck.CountMembersAsync(client, topic.Consumers, cancellation).ConfigureAwait(false);
+        return topic;
+    }
+
     /// <summary>What the result of every step says about a topic.</summary>
     public static TopicResult ResultOf(TopicInfo topic) =>
         new() { TopicId = topic.Id, Partitions = topic.Settings.Partitions, Partitioner = topic.Settings.Partitioner };
@@ -85,8 +94,17 @@ internal sealed class TopicRequests(ICommandClient client)
     }
 
     /// <summary>Describes the topics of all groups that begin with a prefix, by name.</summary>
-    public ValueTask<IReadOnlyList<TopicInfo>> ListAsync(string prefix, CancellationToken cancellation) =>
-        ListAsync(prefix, new TopicQuery { Prefix = true, Consumers = true }, cancellation);
+    public async ValueTask<IReadOnlyList<TopicInfo>> ListAsync(string prefix, CancellationToken cancellation)
+    {
+        var query = new TopicQuery { Prefix = true, Consumers = true };
+        IReadOnlyList<TopicInfo> topics = await ListAsync(prefix, query, cancellation).ConfigureAwait(false);
+        if (client is RoutedClient { IsSharded: true })
+        {
+            await KafkaGroupCheck.CountMembersAsync(client, topics.SelectMany(topic => topic.Consumers), cancellation)
+                .ConfigureAwait(false);
+        }
+        return topics;
+    }
 
     /// <summary>The same with a query that says which consumers are wanted.</summary>
     public async ValueTask<IReadOnlyList<TopicInfo>> ListAsync(

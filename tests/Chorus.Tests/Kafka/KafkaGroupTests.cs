@@ -1,8 +1,10 @@
 using System.Net;
 using System.Text.Json.Nodes;
+using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Doors;
+using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Log;
 using Chorus.Tests.Shards;
 using Confluent.Kafka;
@@ -110,6 +112,58 @@ public sealed class KafkaGroupTests(KafkaServer server)
     }
 
     [Fact]
+    public async Task A_running_group_shows_its_lag_and_cannot_be_reset()
+    {
+        await PublishAsync(_clients, _name, "a");
+        await PublishAsync(_clients, _name, "b");
+        using var consumer = _clients.Consumer(("group.id", _name), ("auto.offset.reset", "earliest"));
+        consumer.Subscribe(_name);
+        KafkaClients.Take(consumer, 1);
+        consumer.Commit([new(_name, 0, 0), new TopicPartitionOffset(_name, 1, 1)]);
+
+        string gauge = $$"""chorus_consumer_lag_messages{topic="{{_name}}",consumer="{{_name}}"} 3""" + "\n";
+        await Waiting.UntilAsync(
+            async () => (await server.Http.GetStringAsync("metrics")).Contains(gauge, StringComparison.Ordinal), gauge);
+        using var page = new StreamReader(await server.Http.GetStreamAsync("events"));
+        string shown = $$"""{"topic":"{{_name}}","consumer":"{{_name}}","lag":3,"members":1}""";
+        await Waiting.UntilAsync(
+            async () => (await page.ReadLineAsync())!.Contains(shown, StringComparison.Ordinal), shown);
+        using var client = new ProgramRun { Connect = ClusterAccess.Connect };
+        Assert.Equal(1, client.Run("consumer", "reset", _name, _name, "-to", "end", "-servers", server.ClientAddress));
+        Assert.Contains("Kafka group with running members", client.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task The_id_of_a_group_may_have_any_characters()
+    {
+        string id = $".{_name}, é+_x0020_";
+        await PublishAsync(_clients, _name, "a");
+        using (var member = new GroupMember(_clients, _name, ("group.id", id)))
+            Waiting.Poll(() => member.Values.Count == 3 || !member.Errors.IsEmpty, "the member reads all");
+        using IAdminClient admin = _clients.Admin();
+
+        Assert.Contains((await admin.ListConsumerGroupsAsync()).Valid, group => group.GroupId == id);
+        Assert.True((await admin.DescribeConsumerGroupsAsync([id])).ConsumerGroupDescriptions is
+            [{ State: ConsumerGroupState.Empty } described] && described.GroupId == id);
+        Assert.Equal(3, (await admin.ListConsumerGroupOffsetsAsync([new(id, null)]))[0].Partitions.Count);
+        Assert.Contains(
+            $"_x002E_{_name}_x002C__x0020__x00E9__x002B__x005F_x0020_",
+            await server.Http.GetStringAsync($"topic/{_name}"), StringComparison.Ordinal);
+        await admin.DeleteGroupsAsync([id]);
+    }
+
+    [Fact]
+    public void A_consumer_of_the_newer_group_protocol_is_refused_at_once()
+    {
+        using var consumer = _clients.Consumer(("group.protocol", "consumer"), ("log_level", "0"));
+        consumer.Subscribe(_name);
+
+        var refusal = Assert.ThrowsAny<KafkaException>(() => consumer.Consume(Waiting.Patience));
+
+        Assert.Contains("version not supported", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_transactional_producer_is_refused_at_once_with_the_reason()
     {
         using var producer = _clients.Producer(("transactional.id", _name), ("log_level", "0"));
@@ -139,6 +193,8 @@ public sealed class KafkaGroupTests(KafkaServer server)
             Assert.Contains("Kafka group with running members", store.Program.Error, StringComparison.Ordinal);
             Assert.NotEqual(0, store.TryRun("subscribe", topic, "-consumer", group, "-stop-at-end"));
             Assert.Contains("Kafka group of another shard", store.Program.Error, StringComparison.Ordinal);
+            foreach (string[] list in (string[][])[["consumer", "list"], ["consumer", "list", topic]])
+                Assert.Equal(1, (int)JsonNode.Parse(store.Run([.. list, "-o", "json"]))!["members"]!);
             using IAdminClient admin = clients.Admin();
             Assert.Equal(ConsumerGroupState.Stable, Assert.Single((await admin.ListConsumerGroupsAsync()).Valid).State);
         }
