@@ -195,6 +195,8 @@ public sealed class GuardedServerTests(GuardedServer server)
         using HttpResponseMessage topic = await server.SendAsync(bearer, "GET", "/topic/quiet/messages?stream");
         using TextLine memcached = server.Memcached();
         memcached.Ask($"set auth 0 0 {token.Length}\r\n{token}\r\n", "STORED\r\n");
+        using var kafka = new Kafka.KafkaWire(server.KafkaAddress);
+        kafka.LogIn(token);
         // libzmq reports only the first subscriber of a topic unless it is asked for all.
         Subscribe(server["reader"]);
         SocketMonitor[] connections =
@@ -217,6 +219,7 @@ public sealed class GuardedServerTests(GuardedServer server)
                 "a ZeroMQ connection to end");
         }
         memcached.ExpectEnd();
+        kafka.ExpectEnd();
         using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         await Assert.ThrowsAsync<HttpRequestException>(() => watch.Content.ReadAsStringAsync(patience.Token));
         await Assert.ThrowsAsync<HttpRequestException>(() => page.Content.ReadAsStringAsync(patience.Token));

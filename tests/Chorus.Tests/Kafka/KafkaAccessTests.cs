@@ -1,4 +1,5 @@
 using Chorus.Tests.Access;
+using Chorus.Web;
 using Confluent.Kafka;
 using Message = Confluent.Kafka.Message<string?, string?>;
 
@@ -55,6 +56,16 @@ public sealed class KafkaAccessTests(GuardedServer server)
                 return server.Log.Split('\n').Any(line => line.Contains("Kafka") && line.Contains(reason));
             },
             "the refusal is logged");
+    }
+
+    [Fact]
+    public void After_the_oldest_handshake_the_token_comes_in_a_bare_frame()
+    {
+        using KafkaWire known = new(server.KafkaAddress), unknown = new(server.KafkaAddress);
+
+        known.LogIn(server["reader"].Token);
+        Assert.Equal(KafkaError.UnknownTopicOrPartition, known.AskForEnd("missing"));
+        Assert.ThrowsAny<IOException>(() => unknown.LogIn(server["stranger"].Token));
     }
 
     private KafkaClients As(string user) => new(

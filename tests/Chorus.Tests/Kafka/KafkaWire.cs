@@ -1,0 +1,70 @@
+using System.Buffers.Binary;
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using Chorus.Common.Storage;
+using Chorus.Web;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>A connection for requests that clients do not send or that they hide, in versions without tags.</summary>
+internal sealed class KafkaWire : IDisposable
+{
+    private readonly TcpClient _client = new() { ReceiveTimeout = (int)Waiting.Patience.TotalMilliseconds };
+
+    public KafkaWire(string address) => _client.Connect(IPEndPoint.Parse(address));
+
+    public bool HasResponse => _client.Available > 0;
+
+    public void Send(KafkaApi api, int version, Action<KafkaWriter> write) =>
+        SendFrame(request => write(request.Int16(api.Key).Int16(version).Int32(0).String("wire")));
+
+    /// <summary>The body of the next response.</summary>
+    public KafkaReader Receive() => new(ReceiveFrame().AsMemory(sizeof(int)), isFlexible: false);
+
+    public KafkaReader Ask(KafkaApi api, int version, Action<KafkaWriter> write)
+    {
+        Send(api, version, write);
+        return Receive();
+    }
+
+    /// <summary>Asks for the end of a topic's first partition, and returns the error.</summary>
+    public KafkaError AskForEnd(string topic)
+    {
+        KafkaReader response = Ask(
+            KafkaApi.ListOffsets, 1,
+            request => request.Int32(-1).Length(1).String(topic).Length(1).Int32(0).Int64(-1));
+        Assert.Equal((1, topic, 1, 0), (response.Int32(), response.String(), response.Int32(), response.Int32()));
+        return (KafkaError)response.Int16();
+    }
+
+    /// <summary>Sends a token as the oldest clients do, in a frame without a header.</summary>
+    public void LogIn(string token)
+    {
+        Assert.Equal(0, Ask(KafkaApi.SaslHandshake, 0, request => request.String("PLAIN")).Int16());
+        SendFrame(frame => Encoding.UTF8.GetBytes($"\0anyone\0{token}", frame.Output));
+        Assert.Empty(ReceiveFrame());
+    }
+
+    /// <summary>Waits until the server has closed the connection.</summary>
+    public void ExpectEnd() => Assert.Throws<EndOfStreamException>(ReceiveFrame);
+
+    public void Dispose() => _client.Dispose();
+
+    private void SendFrame(Action<KafkaWriter> write)
+    {
+        using var frame = new PooledBuffer(new MemoryBudget(0));
+        var writer = new KafkaWriter(frame, isFlexible: false);
+        writer.Bytes(0, () => write(writer));
+        _client.GetStream().Write(frame.Written.Span);
+    }
+
+    private byte[] ReceiveFrame()
+    {
+        byte[] size = new byte[sizeof(int)];
+        _client.GetStream().ReadExactly(size);
+        byte[] frame = new byte[BinaryPrimitives.ReadInt32BigEndian(size)];
+        _client.GetStream().ReadExactly(frame);
+        return frame;
+    }
+}
