@@ -263,7 +263,7 @@ internal sealed class Operator
         _context.Trace.Add("", "several members change", (ulong)changes.Count);
         _admin.Change(changes, code =>
         {
-            foreach (SimulatedNode node in leaving.Where(_ => code is Code.Ok or Code.NotFound))
+            foreach (SimulatedNode node in leaving.Where(one => code is Code.Ok or Code.NotFound && !VotesAgain(one)))
             {
                 node.IsRetired = true;
                 node.Kill();
@@ -272,6 +272,11 @@ internal sealed class Operator
             Finish();
         });
     }
+
+    // A request to join that was long on its way may have brought it back, and the others may need its vote.
+    private bool VotesAgain(SimulatedNode node) =>
+        (_cluster.Leader?.Process!.Replica.Node.Configuration ?? _context.Invariants.Members)
+            .IsTargetVoter(new NodeId(node.Name));
 
     private MemberChange Of(Action action, SimulatedNode node)
     {

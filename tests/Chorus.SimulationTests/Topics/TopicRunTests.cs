@@ -32,8 +32,8 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [InlineData(1_714)]
     // A restarted leader had deleted files for a trim that it could not commit again without a member that needed them.
     [InlineData(50_890)]
-    // A Logger was killed while it repaired a file that its index did not list as damaged, and never synced it.
-    [InlineData(207)]
+    // The simulated operator switched off a removed node that a late join had made one of two voters again.
+    [InlineData(160_076)]
     public void A_seed_that_has_failed_stays_clean(int number) => Assert.Null(Run(RunKind.Topics, number).Failure);
 
     [Fact]
