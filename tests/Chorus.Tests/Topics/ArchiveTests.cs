@@ -290,6 +290,27 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Assert.Equal(Numbers(0, 9), Read(logger));
     }
 
+    // A repaired file looks whole before it is synced.
+    [Fact]
+    public void A_logger_that_is_killed_in_a_repair_still_knows_all_damage()
+    {
+        Archive logger = Open("a");
+        Publish(9);
+        logger.CatchUp();
+        Trim(3);
+        Damage(logger.Storage, 0);
+        Read(logger);
+        logger.CatchUp();
+        Damage(logger.Storage, 3);
+        Read(logger, 3);
+
+        _openError = (name, _) => name == KeyOf(3).FileName ? new OperationCanceledException() : null;
+        Assert.Throws<OperationCanceledException>(() => logger.Worker.Repair.Work(["replica"]));
+        _openError = null;
+
+        Assert.Contains(Open("a", logger.Storage).State.Damaged, extent => extent.Key == KeyOf(3));
+    }
+
     [Fact]
     public void A_failed_sync_is_final()
     {
