@@ -101,7 +101,7 @@ public sealed class Keyring
     {
         SocketEventKind.HandshakeFailedAuthentication => (
             $"{endpoint} does not trust the CURVE key of {Name}",
-            $"Trust it on that server (Client access trust {Name}{KeyFile.PublicEnd}), in a role that allows this"),
+            $"Trust it on all servers (Client access trust {Name}{KeyFile.PublicEnd} -role ROLE)"),
         SocketEventKind.HandshakeFailed or SocketEventKind.HandshakeFailedProtocol => (
             $"{endpoint} closed the connection during the handshake: its CURVE key differs from the one in {Folder}, "
                 + "or it uses none",
@@ -155,7 +155,7 @@ public sealed class Keyring
             throw new KeyringException(
                 $"there is no public CURVE key for the servers in {Folder}",
                 $"Copy {ServerName}{KeyFile.PublicEnd} of the cluster there, or create it for a new cluster (Client "
-                    + $"keys new {ServerName} -keyring {Folder})");
+                    + $"access new {ServerName} -keyring {Folder})");
         }
         return new Held(KeyFile.Read(own).Keys, [.. servers.Select(file => KeyFile.Read(file).Keys.PublicKey)]);
     }

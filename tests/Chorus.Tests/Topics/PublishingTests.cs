@@ -78,6 +78,16 @@ public sealed class PublishingTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_required_property_may_have_a_similar_name_but_must_be_there()
+    {
+        await _store.SetAsync("similar", """{"dish_id":7}""");
+        await _store.SetAsync("missing", """{"count":2}""");
+
+        Assert.Equal(7, (await _store.GetAsync<RequiredLine>("similar"))!.DishId);
+        await Assert.ThrowsAsync<ValueFormatException>(async () => await _store.GetAsync<RequiredLine>("missing"));
+    }
+
+    [Fact]
     public async Task A_cancelled_flush_leaves_its_failure_to_the_next()
     {
         _cluster.Kill("n0");
@@ -147,6 +157,8 @@ public sealed class PublishingTests : IAsyncLifetime
     private record Line(int DishId);
 
     private sealed record Extra(int DishId) : Line(DishId);
+
+    private sealed record RequiredLine([property: JsonRequired] int DishId, int Count);
 
     private sealed record OpenLine(int DishId)
     {

@@ -50,7 +50,8 @@ internal sealed class HostedMember(ConsumerContext context, IDelivery delivery)
                 bool hasExpired = Environment.TickCount64 >= _leaseEndMs;
                 if (hasExpired)
                     Follow([]);
-                context.Health.Waits(this, hasExpired ? $"it has no lease: {error.Message}" : error.Message);
+                bool hasLost = hasExpired && _leaseEndMs != long.MinValue;
+                context.Health.Waits(this, hasLost ? $"it has no lease: {error.Message}" : error.Message);
             }
             await RestAsync().ConfigureAwait(false);
         }
