@@ -32,6 +32,12 @@ internal sealed record UpgradeRequest(string? Programs, string? Image, string? M
                 "-insecure and -keyring cannot change in an upgrade: old and new nodes could not communicate",
                 $"The flags after -- replace all present ones, which are: {ShellWords.Join(plan.Flags)}");
         }
+        if (plan is { Target: TargetKind.Local, Keyring: "" } && ServerFlags.IsOn(changed.Flags, "auth"))
+        {
+            throw ChorusException.Usage(
+                "-auth needs a keyring, and an upgrade cannot add one: old and new nodes could not communicate",
+                "Boot a cluster with -keyring in another -dir");
+        }
         if (ServerFlags.IsOn(plan.Flags, "inmem") || ServerFlags.IsOn(changed.Flags, "inmem"))
             throw ChorusException.Usage("nodes with -inmem cannot be upgraded: a restart loses their data");
         BootRequest.CheckSize(changed);

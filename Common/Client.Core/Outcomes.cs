@@ -145,7 +145,7 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         {
             ClientResult result = UnknownNames(known) ?? NotLeader(
                 $"no server could be reached within {time} s ({servers}); nothing was done",
-                "Check that the replicas are running and that these are their client addresses");
+                "Check that the replicas are running and that these are their client addresses, or name more of them");
             return result with { IsUnreachable = true };
         }
 

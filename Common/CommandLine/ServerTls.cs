@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.Security;
 using System.Security.Authentication;
+using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Chorus.Common.Messaging;
 using Microsoft.Extensions.Logging;
@@ -9,8 +10,8 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Hosting;
 
 /// <summary>
-/// The TLS settings of a server's HTTP and memcached ports. It reloads its files when they change, and keeps the last
-/// usable set while they are being replaced. Safe for any thread.
+/// The TLS settings of a server's HTTP, Kafka and memcached ports. It reloads its files when they change, and keeps the
+/// last usable set while they are being replaced. Safe for any thread.
 /// </summary>
 internal sealed partial class ServerTls : IDisposable
 {
@@ -96,6 +97,21 @@ internal sealed partial class ServerTls : IDisposable
         return options;
     }
 
+    /// <summary>Warns if the certificate lacks a host that clients are sent to. They would blame their CA.</summary>
+    public void CheckKafkaHost(string host)
+    {
+        try
+        {
+            if (Certificate.MatchesHostname(host))
+                return;
+        }
+        catch (Exception error) when (error is ArgumentException or CryptographicException)
+        {
+            // The host or the certificate's list of names is malformed.
+        }
+        HostNotNamed(_logger, _files.Certificate, host);
+    }
+
     /// <summary>Logs that a client does not speak TLS.</summary>
     public void LogPlainText(string flag, EndPoint? peer) =>
         LogRefusal(TlsRefusal.PlainText, peer, $"it sent plain text, but {flag} uses TLS");
@@ -157,6 +173,11 @@ internal sealed partial class ServerTls : IDisposable
 
     [LoggerMessage(4053, LogLevel.Warning, "refused the client at {Peer}: {Cause}")]
     private static partial void Refused(ILogger logger, EndPoint? peer, string cause);
+
+    [LoggerMessage(4054, LogLevel.Warning,
+        "{File} does not name {Host}, to which Kafka's clients are sent, so they will refuse it. Add that to its "
+            + "subjectAltName, or change -kafka-advertise")]
+    private static partial void HostNotNamed(ILogger logger, string file, string host);
 
     [LoggerMessage(4059, LogLevel.Warning,
         "{File}: {Subject}, issued by {Issuer}, is not in the chain of the first certificate, so it is not sent. "

@@ -28,6 +28,7 @@ internal static class KafkaDoor
         port.Add(KafkaApi.AlterConfigs, configs.AlterAsync);
         port.Add(KafkaApi.IncrementalAlterConfigs, configs.AlterAsync);
         KafkaGroups.AddTo(port, door.Store.Routed, options.GroupDelayMs);
+        replica.Tls?.CheckKafkaHost(options.Advertised.Host);
         port.Listen(options.Endpoint, replica.Tls);
         return port;
     }

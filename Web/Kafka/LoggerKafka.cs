@@ -27,6 +27,7 @@ internal sealed class LoggerKafka : IDisposable
                     new ArchiveBroker(view, options.Record, pages, new(options.Advertised)), tokens, loggers);
                 kafka._open.AddRange(port, pages);
                 KafkaReadOnly.AddTo(port);
+                tls?.CheckKafkaHost(options.Advertised.Host);
                 port.Listen(options.Endpoint, tls);
             }
             return kafka;

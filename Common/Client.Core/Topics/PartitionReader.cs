@@ -76,7 +76,10 @@ internal sealed class PartitionReader(
             throw new ClientException(result);
         FetchedPage? page = result.IsOk ? new FetchedPage(result.Payload) : null;
         if (page is { State: PageState.NoTopic })
-            throw new TopicException(TopicError.NoTopic, $"topic {topic} was deleted or restored while it was read");
+        {
+            throw new TopicException(
+                TopicError.NoTopic, $"topic {topic} was deleted or restored while it was read, or got more partitions");
+        }
         if (Advances(page) || page is { State: PageState.Trimmed } or { State: PageState.Ok, IsLagging: false })
             return page;
         _cause = page is null ? result.Message

@@ -73,7 +73,8 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             throw new TopicException(TopicError.NoPartition, $"topic {name} has no partition {partition}");
         if (from.Offsets is { } offsets && (from.TopicId != topic.Id || offsets.Count != topic.Partitions.Count))
             throw new TopicException(
-                TopicError.NoTopic, $"the position is of a topic {name} that was deleted or restored");
+                TopicError.NoTopic,
+                $"the position is of a topic {name} that was deleted or restored, or got more partitions");
         ulong end = topic.Partitions[partition].End;
         ulong offset = (ulong?)(from.Offsets?[partition] ?? from.Offset) ?? (from.IsBeginning || WasMissing ? 0 : end);
         return offset <= end ? offset : throw new TopicException(

@@ -116,6 +116,16 @@ public sealed class ClusterFileTests : IDisposable
         Assert.Empty(PortsOf(new UpgradeRequest(null, null, null, null) { Kafka = 0 }.Apply(folder.Read()!)).Trim());
     }
 
+    [Fact]
+    public void An_upgrade_adds_tokens_only_to_a_cluster_with_a_keyring()
+    {
+        var upgrade = new UpgradeRequest(null, null, null, ["-auth"]);
+
+        Assert.Equal(["-auth"], upgrade.Apply(new BootRequest(3) { Keyring = "keys" }.NewPlan()).Flags);
+        var refusal = Assert.Throws<ChorusException>(() => upgrade.Apply(new BootRequest(3).NewPlan()));
+        Assert.Contains("needs a keyring", refusal.Message);
+    }
+
     [Theory]
     [InlineData("boot 3 -kafka 10999", "include one that the cluster uses")]
     [InlineData("boot 3 -kafka 9092 -program DiskStorage", "has no topics")]

@@ -42,6 +42,18 @@ public sealed class TlsFileTests : IDisposable
         Expect("^-tls-client-ca: .* no root certificate", Files with { ClientCa = Write(Issuer.ChainPem) });
     }
 
+    [Theory]
+    [InlineData("localhost", false)]
+    [InlineData("127.0.0.1", false)]
+    [InlineData("::1", true)]
+    [InlineData("node_1", true)]
+    public void A_host_for_Kafka_that_the_certificate_lacks_gets_a_warning(string host, bool isMissing)
+    {
+        using ServerTls tls = Unwatched(Files);
+        tls.CheckKafkaHost(host);
+        Assert.Equal(isMissing, _log.Lines.Any(line => line.Contains($"does not name {host}")));
+    }
+
     [Fact]
     public void One_file_may_hold_certificate_and_key()
     {
