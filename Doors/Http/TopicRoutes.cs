@@ -165,28 +165,17 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         await RespondAsync(context, budget, Describe(topic)).ConfigureAwait(false);
     }
 
-    private async Task ChangeAsync(TopicStep step, ulong topicId, uint partitions)
+    private Task<TopicResult[]> ChangeAsync(TopicStep step, ulong topicId, uint partitions)
     {
-        if (step.Settings.Partitions > partitions)
-        {
-            var more = new TopicSettings { Partitions = step.Settings.Partitions };
-            TopicReply reply = await requests
-                .TryAsync(new TopicStep { Kind = Kind.Grow, Topic = step.Topic, Settings = more }, default)
-                .ConfigureAwait(false);
-            // Another request may have added them meanwhile. Either way, the topic has a new id.
-            if (reply.Failure is not (Failure.None or Failure.HasPartitions))
-                throw new ProblemException(TopicProblems.Of(reply));
-            topicId = 0;
-        }
-        else if (step.Settings.HasPartitions && step.Settings.Partitions < partitions)
+        if (step.Settings.HasPartitions && step.Settings.Partitions != partitions)
         {
             throw new ProblemException(new Problem(
-                StatusCodes.Status409Conflict, "partitions_fixed", "The number of partitions can only be raised",
-                $"topic {step.Topic} has {partitions}", "Leave partitions out"));
+                StatusCodes.Status409Conflict, "partitions_fixed", "HTTP cannot change the number of partitions",
+                $"topic {step.Topic} has {partitions}", "Leave partitions out; Client topic set can add some"));
         }
         step.Settings.ClearPartitions();
         (step.Kind, step.TopicId) = (Kind.Set, topicId);
-        await ApplyAsync(requests, step).ConfigureAwait(false);
+        return ApplyAsync(requests, step);
     }
 
     private Task DeleteAsync(HttpContext context) =>

@@ -51,9 +51,7 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
     {
         await AskAsync("PUT %7Bshop%7D%2Fmessages", """{"partitions":2}""", 201);
         Assert.Equal(9, (int)(await AskAsync("PUT %7Bshop%7D%2fmessages", """{"age_ms":9}"""))["age_ms"]!);
-        JsonNode grown = await AskAsync("PUT %7Bshop%7D%2Fmessages", """{"partitions":3,"age_ms":8}""");
-        Assert.Equal((3, 8), (grown["partitions"]!.AsArray().Count, (int)grown["age_ms"]!));
-        await RefusedAsync("PUT %7Bshop%7D%2Fmessages", """{"partitions":2}""", 409, "partitions_fixed");
+        await RefusedAsync("PUT %7Bshop%7D%2Fmessages", """{"partitions":3}""", 409, "partitions_fixed");
         await RefusedAsync("GET %7Bshop%7D/messages", null, 404, "no_topic");
         JsonNode listed = JsonNode.Parse(await servers.Http.GetStringAsync("topics?prefix=%7Bshop"))!;
         Assert.Equal("{shop}/messages", (string?)Assert.Single(listed.AsArray())!["topic"]);
