@@ -104,7 +104,10 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
         HashSet<KafkaPhase> phases =
             [.. Enum.GetValues<KafkaPhase>().Where(phase => Passes(states, StateOf(new() { Phase = phase })))];
         response.Structs(
-            [.. (groups ?? []).Where(group => phases.Contains(group.Phase) && request.Has(Rights.Read, group.Name))],
+            [
+                .. (groups ?? []).Where(group => phases.Contains(group.Phase) && request.Has(Rights.Read, group.Name)
+                    && request.Has(Rights.Read, KafkaGroupNames.IdOf(group.Name))),
+            ],
             group =>
             {
                 response.Group(group.Name).String(group.ProtocolType);
@@ -158,7 +161,8 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
             ? (KafkaError.TransactionalIdAuthorizationFailed,
                 "Chorus has no Kafka transactions; remove transactional.id")
         : type != GroupKeys ? (KafkaError.InvalidRequest, "Chorus has only consumer groups")
-        : request.Refuse(Rights.Read, key) is { } denial ? (KafkaError.GroupAuthorizationFailed, denial)
+        : (request.Refuse(Rights.Read, key) ?? request.Refuse(Rights.Read, KafkaGroupNames.IdOf(key))) is { } denial
+            ? (KafkaError.GroupAuthorizationFailed, denial)
         : KafkaGroupRules.IsName(key) ? (KafkaError.None, null)
         : (KafkaError.InvalidGroupId,
             $"the id of a group must have 1 to {TopicLimits.NameLengthMax} characters, where all but ASCII's letters, "

@@ -41,8 +41,10 @@ internal sealed class KafkaGroups : IKafkaGroupStore
     }
 
     /// <summary>Whether the caller may use a group, and the group may have that name.</summary>
+    /// <remarks>The id counts as well, or the prefix "app_" would cover "app@x", whose name is "app_x0040_x".</remarks>
     public static Error Check(KafkaRequest request, Rights needed, string group) =>
-        !request.Allows(needed, group) ? Error.GroupAuthorizationFailed
+        !request.Allows(needed, group) || !request.Allows(needed, KafkaGroupNames.IdOf(group))
+            ? Error.GroupAuthorizationFailed
         : KafkaGroupRules.IsName(group) ? Error.None
         : Error.InvalidGroupId;
 

@@ -31,7 +31,7 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
         [
             .. Enum.GetValues<KeyRole>().Select(role => Add(role.Name(), new Grant(role, []))),
             .. from role in Enum.GetValues<KeyRole>()
-               let grant = new Grant(role, ["also/", "own/"])
+               let grant = new Grant(role, ["also/", "own/", "team_"])
                where grant.IsValid
                select Add($"limited-{role.Name()}", grant),
             Add("stranger", null),

@@ -30,6 +30,8 @@ public sealed class KafkaAccessTests(GuardedServer server)
     [Theory]
     [InlineData("limited-writer", "own/group", ErrorCode.NoError)]
     [InlineData("limited-writer", "other", ErrorCode.GroupAuthorizationFailed)]
+    [InlineData("limited-writer", "team_a b", ErrorCode.NoError)]
+    [InlineData("limited-writer", "team@b", ErrorCode.GroupAuthorizationFailed)]
     [InlineData("reader", "own/group", ErrorCode.GroupAuthorizationFailed)]
     public async Task A_group_needs_a_writer_whose_prefixes_cover_its_name(string user, string group, ErrorCode code)
     {
