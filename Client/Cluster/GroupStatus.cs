@@ -22,6 +22,9 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
     public IEnumerable<string> InMemory =>
         Items(json, "nodes").Where(node => (bool?)node["durable"] == false).Select(node => (string)node["id"]!);
 
+    /// <summary>The error if the nodes and this process disagree about CURVE keys.</summary>
+    public ChorusException? KeyRefusal => failure is { Code: "key_refused" } ? failure : null;
+
     public bool Responds(string node) => NodeOf(node) is not null;
 
     public bool LoggerResponds(string logger) =>

@@ -38,6 +38,12 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
             .Select(one => one.Process.Group).Distinct())
         {
             GroupStatus status = await new GroupClient(Target, Plan, group).StatusAsync().ConfigureAwait(false);
+            if (status.KeyRefusal is { } refusal)
+            {
+                throw ChorusException.Failed(
+                    refusal.Code, refusal.Message,
+                    "Use the cluster's keyring. An upgrade cannot turn encryption on or off");
+            }
             if (status.InMemory.FirstOrDefault() is { } node)
                 throw ChorusException.Failed("in_memory", $"{node} runs with -inmem: a restart loses its data");
         }

@@ -1,4 +1,5 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;
 
@@ -32,7 +33,9 @@ internal sealed record UpgradeRequest(string? Programs, string? Image, string? M
                 "-insecure and -keyring cannot change in an upgrade: old and new nodes could not communicate",
                 $"The flags after -- replace all present ones, which are: {ShellWords.Join(plan.Flags)}");
         }
-        if (plan is { Target: TargetKind.Local, Keyring: "" } && ServerFlags.IsOn(changed.Flags, "auth"))
+        // A plan of 0.2.0 does not name the keyring that its flags or the environment have given.
+        if (plan is { Target: TargetKind.Local, Keyring: "" } && !ServerFlags.Has(plan.Flags, "keyring")
+            && !Keyring.IsChosen && ServerFlags.IsOn(changed.Flags, "auth") && !ServerFlags.IsOn(plan.Flags, "auth"))
         {
             throw ChorusException.Usage(
                 "-auth needs a keyring, and an upgrade cannot add one: old and new nodes could not communicate",
