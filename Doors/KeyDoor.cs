@@ -16,7 +16,7 @@ public sealed class KeyDoor : IDisposable
     /// <param name="replica">The replica.</param>
     /// <param name="loggers">Where lines go.</param>
     /// <param name="stop">Stops the replica. The connection to it then breaks, which is not logged.</param>
-    public KeyDoor(ReplicaHostOptions replica, ILoggerFactory loggers, CancellationToken stop)
+    public KeyDoor(ReplicaHostOptions replica, ILoggerFactory loggers, CancellationToken stop = default)
     {
         string own = replica.AdvertisedClientEndpoint.ToString();
         var options = new ChorusClientOptions

@@ -239,7 +239,7 @@ internal sealed class KafkaFetch(KafkaRequest request, SharedFetches fetches)
         _bytesLeft = length > 0 ? _bytesLeft - length : 0;
         if (length < PageBytesLeast)
             return;
-        TopicFetch next = slot.FetchOf(slot.BytesMax);
+        TopicFetch next = slot.FetchOf(slot.PageBytes);
         next.Offset += (ulong)RecordBatch.CountOf(request.Response.Output.Written.Span[^length..]);
         if (next.Offset < page.End)
             _ = _history.ReadAheadAsync(fetches, slot.Name, next, _port.Budget);
