@@ -146,11 +146,20 @@ public sealed class LockTests : IAsyncLifetime
         Task first = _store.Lock("job", holder: "ann")
             .LeadAsync((_, token) => new TaskCompletionSource().Task.WaitAsync(token), stop.Token);
         await UntilLeadsAsync("ann");
-        Task second = _store.Lock("job", holder: "bob").LeadAsync((_, _) => resign.Task, stop.Token);
+        var begun = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Task second = _store.Lock("job", holder: "bob").LeadAsync(
+            (_, _) =>
+            {
+                begun.TrySetResult();
+                return resign.Task;
+            },
+            stop.Token);
         await UntilWaitingAsync(1);
 
         await _store.DeleteAsync("job");
         await UntilLeadsAsync("bob");
+        // By then he has deleted his ticket, which the jump of time would cut short.
+        await begun.Task.WaitAsync(stop.Token);
         _cluster.Advance(TimeSpan.FromSeconds(2.5));
         await UntilWaitingAsync(1);
         resign.SetResult();
