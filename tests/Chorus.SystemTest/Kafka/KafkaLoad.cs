@@ -18,6 +18,10 @@ internal sealed class KafkaLoad(Run run)
     private readonly Dictionary<TopicPartition, ConcurrentDictionary<long, string>> _acknowledged =
         Partitions.ToDictionary(partition => partition, _ => new ConcurrentDictionary<long, string>());
 
+    // Includes those without an offset: a batch whose outcome was unknown is acknowledged by the next one.
+    private readonly Dictionary<TopicPartition, ConcurrentQueue<string>> _sent =
+        Partitions.ToDictionary(partition => partition, _ => new ConcurrentQueue<string>());
+
     private volatile bool _isEnding;
 
     /// <summary>The offset after the highest acknowledged one of each partition.</summary>
@@ -63,16 +67,19 @@ internal sealed class KafkaLoad(Run run)
         for (int number = 0; !_isEnding; number++)
         {
             var message = new Message<Null, string> { Value = $"{name} {number}".PadRight(random.Next(500)) };
-            producer.Produce(Partitions[random.Next(Partitions.Length)], message, report =>
+            TopicPartition partition = Partitions[random.Next(Partitions.Length)];
+            _sent[partition].Enqueue(message.Value);
+            producer.Produce(partition, message, report =>
             {
-                (TopicPartition partition, long offset) = (report.TopicPartition, report.Offset);
+                long offset = report.Offset;
                 string? fault = report.Error.IsError ? $"failed: {report.Error}"
+                    : offset == Offset.Unset ? null
                     : offset <= last.GetValueOrDefault(partition, -1) ? "has overtaken an earlier message"
                     : !_acknowledged[partition].TryAdd(offset, message.Value) ? "shares its offset with another" : null;
                 if (fault is not null)
                     run.Fail(new ViolationException($"{message.Value.TrimEnd()} at {partition} @{offset} {fault}"));
-                last[partition] = offset;
-                run.Count("acknowledged messages");
+                last[partition] = Math.Max(offset, last.GetValueOrDefault(partition, -1));
+                run.Count(offset == Offset.Unset ? "messages acknowledged by a later one" : "acknowledged messages");
             });
             if (number % 4 == 0)
                 await run.PauseAsync(40);
@@ -85,10 +92,18 @@ internal sealed class KafkaLoad(Run run)
     /// <summary>After the producers have ended: a reader has seen just the acknowledged messages.</summary>
     public void Verify(string reader, TopicPartition partition, List<string> values)
     {
-        ConcurrentDictionary<long, string> expected = _acknowledged[partition];
-        Run.Expect(values.Count == expected.Count, $"{reader} has {values.Count} of {expected.Count} in {partition}");
-        foreach ((int offset, string value) in values.Index())
-            Run.Expect(expected.GetValueOrDefault(offset) == value, $"{reader} has {value} at {partition} @{offset}");
+        ConcurrentQueue<string> sent = _sent[partition];
+        Run.Expect(values.Count == sent.Count, $"{reader} has {values.Count} of {sent.Count} in {partition}");
+        foreach ((long offset, string value) in _acknowledged[partition])
+        {
+            string? found = values.ElementAtOrDefault((int)offset);
+            Run.Expect(found == value, $"{reader} has {found} at {partition} @{offset}");
+        }
+        Run.Expect(
+            values.OrderBy(ProducerOf).SequenceEqual(sent.OrderBy(ProducerOf)),
+            $"{reader} does not have each producer's messages in order in {partition}");
+
+        static string ProducerOf(string value) => value[..value.IndexOf(' ')];
     }
 
     /// <summary>Reads all partitions at a replica or a Logger, and verifies them.</summary>
@@ -109,7 +124,7 @@ internal sealed class KafkaLoad(Run run)
         {
             while (consumer.Consume(100) is { } result)
                 read[result.TopicPartition].Add(result.Message.Value);
-            return read.All(one => one.Value.Count >= _acknowledged[one.Key].Count);
+            return read.All(one => one.Value.Count >= _sent[one.Key].Count);
         });
         foreach ((TopicPartition partition, List<string> values) in read)
         {
