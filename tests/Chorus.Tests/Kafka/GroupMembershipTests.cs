@@ -135,6 +135,15 @@ public sealed class GroupMembershipTests
     }
 
     [Fact]
+    public void A_static_member_that_has_dropped_its_id_is_told_to_join_again()
+    {
+        _world.Form("s");
+
+        Assert.Equal(Error.UnknownMemberId, _world.Heartbeat("", "s-instance"));
+        Assert.Equal(Error.FencedInstanceId, _world.Heartbeat("older", "s-instance"));
+    }
+
+    [Fact]
     public void A_group_is_bounded_and_leaves_no_trace_a_day_after_its_last_member()
     {
         string large = new('x', KafkaGroupRules.GroupBytesMax / 3);

@@ -38,7 +38,8 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
     public Error Identify(string id, string instance, out KafkaMember? member)
     {
         member = instance.Length > 0 ? FindInstance(instance) : Find(id);
-        return member is null ? Error.UnknownMemberId
+        // A client that has dropped its id after an outage was not replaced, and would take "fenced" as fatal.
+        return member is null || id.Length == 0 ? Error.UnknownMemberId
             : member.Id != id && !KafkaGroupMutants.ReplacedMembersGoOn ? Error.FencedInstanceId
             : Error.None;
     }
