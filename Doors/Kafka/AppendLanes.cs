@@ -22,6 +22,7 @@ internal sealed class AppendLanes
     private const int SharedBytesMax = 5 << 19;
 
     private readonly Dictionary<(string Topic, int Partition), Queue<Waiting>> _lanes = [];
+    private readonly AwaitedRetries _retries = new();
 
     /// <summary>Queues a batch, and disposes of its messages when they are sent.</summary>
     public Task<Appended> AppendAsync(
@@ -71,7 +72,7 @@ internal sealed class AppendLanes
         _ => new(KafkaError.RequestTimedOut, result.Message),
     };
 
-    private static async Task SendAsync(
+    private async Task SendAsync(
         ICommandClient client, MemoryBudget budget, (string Topic, int Partition) lane, List<Waiting> batches)
     {
         var step = new TopicStep
@@ -91,7 +92,10 @@ internal sealed class AppendLanes
         ClientResult result = await client.WriteAsync(command.Written).ConfigureAwait(false);
         TopicResult? results = result.IsOk ? TopicReply.Parser.ParseFrom(result.Payload.Span).Results[0] : null;
         for (int i = 0; i < batches.Count; i++)
-            batches[i].Done.SetResult(results is null ? new Appended(FailureOf(result)) : Of(results.Batches[i]));
+        {
+            Appended outcome = results is null ? new Appended(FailureOf(result)) : Of(results.Batches[i]);
+            batches[i].Done.SetResult(_retries.Note(lane, batches[i].Batch, outcome));
+        }
     }
 
     private async Task RunAsync(ICommandClient client, MemoryBudget budget, (string, int) lane)

@@ -94,6 +94,25 @@ public sealed class KafkaCodecTests
         Assert.Equal(["0", "1,2"], store.Steps.Select(step => string.Join(',', step.Batches.Select(b => b.Sequence))));
     }
 
+    [Theory]
+    [InlineData(10)]
+    [InlineData(int.MaxValue)]
+    public void A_batch_is_out_of_order_only_if_no_earlier_one_is_about_to_be_sent_again(uint first)
+    {
+        const KafkaError OutOfOrder = KafkaError.OutOfOrderSequenceNumber, Retriable = KafkaError.NotEnoughReplicas;
+        var retries = new AwaitedRetries();
+        KafkaError Told(uint number, KafkaError error, uint epoch = 0) => retries.Note(
+            ("t", 0), new() { Producer = 1, Epoch = epoch, Sequence = (first + number) & int.MaxValue },
+            new(new(error))).Outcome.Error;
+
+        Assert.Equal(KafkaError.RequestTimedOut, Told(0, KafkaError.RequestTimedOut));
+        Assert.Equal(Retriable, Told(1, OutOfOrder));
+        Assert.Equal(KafkaError.None, Told(0, KafkaError.None));
+        Assert.Equal(Retriable, Told(2, OutOfOrder));
+        Assert.Equal(OutOfOrder, Told(1, OutOfOrder));
+        Assert.Equal(OutOfOrder, Told(3, OutOfOrder, epoch: 1));
+    }
+
     private static TopicMessage MessageOf(
         ByteString? key, ByteString? value, (ByteString? Name, ByteString? Value)[] headers, long timeMs)
     {
