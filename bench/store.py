@@ -1,4 +1,5 @@
 """Results that survive an interruption: one line of JSON for each measurement, and none is made twice."""
+import contextlib
 import json
 import os
 import platform
@@ -7,7 +8,7 @@ import subprocess
 import sys
 import time
 
-from replicas import ROOT, at_most
+from replicas import BIN, ROOT, at_most
 
 
 MEASURED = ["Common", "Kvstore", "DiskStorage", "Logger", "Recovery", "Client", "Web", "Doors", "Directory.Packages.props"]
@@ -78,7 +79,8 @@ class Store:
 
 def describe(a):
     """A sentence on where and when, from surroundings()."""
-    return (f"Measured on {a['time']} at commit {a['commit']}{' with changes' if a['dirty'] else ''}: {a['cores']} cores "
+    return (f"Measured on {a['time']} {'with the native programs of' if a.get('native') else 'at'} commit {a['commit']}"
+            f"{' with changes' if a['dirty'] else ''}: {a['cores']} cores "
             f"({a['cpu']}), {a['memory_gib']} GiB of memory, Linux {a['kernel']}, .NET {a['dotnet']}.")
 
 
@@ -108,6 +110,9 @@ def surroundings():
         model = next((line.split(":", 1)[1].strip() for line in f if line.startswith("model name")), platform.machine())
     with open("/proc/meminfo") as f:
         memory = int(f.readline().split()[1]) / (1 << 20)
-    return {"commit": commit(), "dirty": bool(output("git", "status", "--porcelain", "--", *MEASURED)),
+    native = False
+    with contextlib.suppress(FileNotFoundError), open(os.path.join(BIN, "Kvstore"), "rb") as f:
+        native = f.read(4) == b"\x7fELF"
+    return {"commit": commit(), "native": native, "dirty": bool(output("git", "status", "--porcelain", "--", *MEASURED)),
             "time": time.strftime("%Y-%m-%d %H:%M %Z"), "kernel": platform.release(), "cpu": model,
             "cores": os.cpu_count(), "memory_gib": round(memory), "dotnet": output("dotnet", "--version")}
