@@ -81,6 +81,8 @@ public sealed class TopicCopyTests : IDisposable
             using var first = new RunningLogger(log0 = RunningLogger.Cluster("log0", Folder("log0"), replica.Join));
             await PublishAsync(client, 5);
             WaitForArchive(first);
+            // The archive does not wait for the log, without which a Logger cannot start alone.
+            first.WaitFor("log0", 1);
         }
         AssertDamageIsFound("log0");
 
