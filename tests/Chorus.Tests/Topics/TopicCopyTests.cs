@@ -81,8 +81,6 @@ public sealed class TopicCopyTests : IDisposable
             using var first = new RunningLogger(log0 = RunningLogger.Cluster("log0", Folder("log0"), replica.Join));
             await PublishAsync(client, 5);
             WaitForArchive(first);
-            // The archive does not wait for the log, without which a Logger cannot start alone.
-            first.WaitFor("log0", 1);
         }
         AssertDamageIsFound("log0");
 
@@ -249,8 +247,10 @@ public sealed class TopicCopyTests : IDisposable
 
     private static string HashOf(string file) => Convert.ToHexString(SHA256.HashData(File.ReadAllBytes(file)));
 
+    // The archive does not wait for the log, without which a Logger cannot start alone.
     private void WaitForArchive(RunningLogger logger) => Waiting.Poll(
-        () => logger.View.DescribeTopic("orders")?.Partitions[0].End == (ulong)_published, "all is archived");
+        () => logger.View.DescribeTopic("orders")?.Partitions[0].End == (ulong)_published && logger.Durable("log0") > 0,
+        "all is archived");
 
     private BackupResult BackUp(RunningReplica source)
     {
