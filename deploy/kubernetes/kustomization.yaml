@@ -20,4 +20,4 @@ replicas:
 images:
   - name: chorus
     newName: chorus
-    newTag: 0.4.0
+    newTag: 0.5.0
