@@ -59,6 +59,7 @@ internal static class ClientProgram
         AddOne("top", () => TopCommand.Create(context));
         AddOne("wait", () => WaitCommand.Create(context));
         AddOne("doctor", () => DoctorCommand.Create(context));
+        AddOne("command-version", () => CommandVersionCommand.Create(context));
         AddOne("members", () => MemberCommands.Create(context));
         AddOne("shards", () => ShardCommands.Create(context));
         AddOne("access", () => KeyringCommands.Create(context));

@@ -34,8 +34,11 @@ internal static class DoctorCommand
                 .. Diagnosis.Of(status), .. await context.Reach.LookAsync(status, stop).ConfigureAwait(false),
                 .. await OfShardsAsync(cluster, status.Shards, stop).ConfigureAwait(false),
             ];
-            answer.Tell(Text(status, findings), () => new JsonObject
+            Status newest = status.Answered.Select(node => node.Status!).MaxBy(one => one.EnabledCommandVersion)!;
+            string text = $"{Text(status, findings)}\n{CommandVersionCommand.Describe(newest)}".TrimEnd();
+            answer.Tell(text, () => new JsonObject
             {
+                ["enabled_command_version"] = newest.EnabledCommandVersion,
                 ["findings"] = new JsonArray([.. findings.Select(finding => new JsonObject
                 {
                     ["about"] = finding.About,

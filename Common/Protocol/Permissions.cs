@@ -69,7 +69,7 @@ internal static class Permissions
         Operation.KafkaGroupWrite or Operation.KafkaHeartbeat or Operation.KafkaCommit => Rights.Member,
         // The shard map holds no key, and every client that routes needs it.
         Operation.ShardReport => Rights.Status,
-        Operation.ShardChange => Rights.Administer,
+        Operation.ShardChange or Operation.EnableVersion => Rights.Administer,
         Operation.ShardStep or Operation.ShardExport => Rights.Member,
         _ => Rights.Unlisted,
     };
@@ -139,7 +139,7 @@ internal static class Permissions
         // A newer leader may understand it, so it must not be passed on.
         if (command.Part == StorePart.None)
             return caller.Check(needed) ?? new Denial(KvCommandView.Objection(body), "");
-        if (command.Part == StorePart.Shards)
+        if (!command.IsRouted)
         {
             Rights carrier = field == Request.WriteFieldNumber ? Rights.Write : Rights.None;
             if (ShardCommand.TryReadQuery(body, out _, out ShardQuery? query) && query.WithTopics)

@@ -23,28 +23,6 @@ internal enum StorePart
     KafkaGroups = 3,
 }
 
-/// <summary>The versions of commands. A leader appends a command only when all members know its version.</summary>
-internal static class CommandVersions
-{
-    /// <summary>EDIT.</summary>
-    public const byte Edits = 1;
-
-    /// <summary>The steps of sharding.</summary>
-    public const byte Shards = 2;
-
-    /// <summary>The commands that change topics.</summary>
-    public const byte Topics = 3;
-
-    /// <summary><see cref="TopicCommand.NewRules"/>.</summary>
-    public const byte Retention = 4;
-
-    /// <summary>The commands for Kafka's producers and consumer groups, and more partitions.</summary>
-    public const byte Kafka = 4;
-
-    /// <summary>The highest that this program knows; readers of changes refuse newer commands.</summary>
-    public const byte Newest = Retention;
-}
-
 /// <summary>
 /// A serialized <see cref="KvCommand"/>, classified: the part of the store that it belongs to, its slot and its route.
 /// It is read in place, and valid as long as the bytes.
@@ -127,7 +105,7 @@ internal readonly ref struct StoreCommand
             Operation.ShardChange or Operation.ShardStep or Operation.ShardReport or Operation.ShardExport =>
                 StorePart.Shards,
             Operation.TopicWrite or Operation.TopicQuery or Operation.TopicFetch => StorePart.Topics,
-            Operation.KafkaCommit => StorePart.Topics,
+            Operation.KafkaCommit or Operation.EnableVersion => StorePart.Topics,
             Operation.KafkaGroupWrite or Operation.KafkaGroupQuery or Operation.KafkaHeartbeat => StorePart.KafkaGroups,
             _ => StorePart.None,
         };
@@ -161,7 +139,7 @@ internal readonly ref struct StoreCommand
     public ReadOnlySpan<byte> Key => View.Key;
 
     /// <summary>Whether a sharded store routes it by its <see cref="Slot"/>, unless it is a listing.</summary>
-    public bool IsRouted => Part is not (StorePart.None or StorePart.Shards);
+    public bool IsRouted => Part is not (StorePart.None or StorePart.Shards) && Operation != Operation.EnableVersion;
 
     /// <summary>The slot of its <see cref="Key"/>.</summary>
     public int Slot => ShardSlots.Of(Key);
@@ -182,17 +160,7 @@ internal readonly ref struct StoreCommand
         Operation == Operation.Edit && KvEditView.TryRead(Bytes, out KvEditView first) && first.Edit == KvEdit.Expire;
 
     /// <summary>Its version; see <see cref="CommandVersions"/>.</summary>
-    public byte Version => Operation switch
-    {
-        Operation.Edit => IsTransaction ? CommandVersions.Topics : CommandVersions.Edits,
-        Operation.TopicWrite when TopicMutants.KafkaStepsInOldVersion
-            && TopicCommand.KindOf(this) > TopicStep.Types.Kind.NewRules => CommandVersions.Topics,
-        Operation.TopicWrite =>
-            TopicCommand.KindOf(this) >= TopicStep.Types.Kind.NewRules ? CommandVersions.Kafka : CommandVersions.Topics,
-        Operation.ShardChange or Operation.ShardStep => CommandVersions.Shards,
-        Operation.KafkaGroupWrite or Operation.KafkaCommit => CommandVersions.Kafka,
-        _ => 0,
-    };
+    public byte Version => CommandVersions.Of(this);
 
     /// <summary>Parses the topic steps of a TOPIC_WRITE or an EDIT; null if they are absent or malformed.</summary>
     public TopicSteps? ReadTopicSteps() => Operation is Operation.TopicWrite or Operation.Edit && !TopicBody.IsEmpty

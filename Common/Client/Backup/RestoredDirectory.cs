@@ -2,9 +2,11 @@ using System.Buffers;
 using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
+using Member = Chorus.Raft.Member;
 
 namespace Chorus.Common.Backup;
 
@@ -36,7 +38,8 @@ public static class RestoredDirectory
         DataDirectoryWriter.RefuseUsed(unfinished, "-data");
         state.Messages?.Check();
         state.Store.BeginNewCluster(state.Last.Index, state.RestoredAtMicros);
-        var clusterId = Guid.NewGuid();
+        // The programs around a restored cluster are those of the original.
+        Guid clusterId = ClusterIds.Draw(ClusterIds.FoundingVersionOf(state.ClusterId));
         RecordHeader last = SnapshotHeader.Mark(state.Last);
         last = last with { Index = FirstIndex(last.Index, new SystemClock().UnixMicros) };
         using (NodeDirectory directory = NodeDirectory.Open(unfinished, founder.Id.Value))

@@ -222,6 +222,12 @@ public enum SnapshotSection : byte
     /// <summary>As <see cref="Retention"/>, with the members of Kafka's consumer groups.</summary>
     Kafka = 7,
 
+    /// <summary>
+    /// As <see cref="Kafka"/>, of a store that has switched command version 5 on. The sections from here to 127 store
+    /// keys and shards in the same way, so programs that need only those read them all.
+    /// </summary>
+    Version5 = 8,
+
     /// <summary>The footer, always the last piece.</summary>
     End = 255,
 }

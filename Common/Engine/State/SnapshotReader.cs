@@ -11,7 +11,10 @@ namespace Chorus.Common.Snapshots;
 public sealed class SnapshotReader : ISnapshotPieces, IDisposable
 {
     /// <summary>The highest section that this version knows, apart from the footer.</summary>
-    internal const SnapshotSection NewestSection = SnapshotSection.Kafka;
+    internal const SnapshotSection NewestSection = SnapshotSection.Version5;
+
+    /// <summary>The end of the range in which newer sections only add records of other parts than keys.</summary>
+    internal const SnapshotSection LastSectionWithKnownKeys = (SnapshotSection)127;
 
     /// <summary>Format of the sessions that this version writes, and the newest that it reads.</summary>
     public const uint SessionsFormat = 1;
@@ -26,6 +29,7 @@ public sealed class SnapshotReader : ISnapshotPieces, IDisposable
     private uint _pieces;
     private bool _hasSessions;
     private ulong _bytes;
+    private SnapshotSection _newestSection = NewestSection;
 
     private SnapshotReader(IStorage storage, string name, IStorageFile file)
     {
@@ -125,6 +129,14 @@ public sealed class SnapshotReader : ISnapshotPieces, IDisposable
             installation?.Add(section, piece);
     }
 
+    /// <summary>Opens a snapshot of a store for a caller that skips all but its keys and shards.</summary>
+    internal static SnapshotReader OpenForKeys(IStorage storage, string name)
+    {
+        SnapshotReader reader = Open(storage, name);
+        reader._newestSection = LastSectionWithKnownKeys;
+        return reader;
+    }
+
     /// <inheritdoc/>
     public bool TryRead(out SnapshotSection section, out ReadOnlySpan<byte> piece)
     {
@@ -182,7 +194,7 @@ public sealed class SnapshotReader : ISnapshotPieces, IDisposable
     // Here, so that nothing is done with a snapshot of which a part is not understood.
     private void RefuseNewer(SnapshotSection section, ReadOnlySpan<byte> piece)
     {
-        if (section is < SnapshotSection.State or > NewestSection)
+        if (section < SnapshotSection.State || section > _newestSection)
             throw NewerVersion.Part(_storage, _name, "a section", (ulong)section, (ulong)NewestSection);
         if (section != SnapshotSection.Sessions || _hasSessions || piece.Length < sizeof(uint))
             return;

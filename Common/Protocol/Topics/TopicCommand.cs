@@ -14,18 +14,6 @@ internal static class TopicCommand
     public static bool HasSettings(in StoreCommand command) => command.Operation == Operation.TopicWrite
         && !FieldOf(FieldOf(command.TopicBody, TopicSteps.StepsFieldNumber), TopicStep.SettingsFieldNumber).IsEmpty;
 
-    /// <summary>The kind of the step of a TOPIC_WRITE; of several, which must be of version 3, the last.</summary>
-    public static TopicStep.Types.Kind KindOf(in StoreCommand command)
-    {
-        ulong kind = 0;
-        for (var fields = new WireReader(FieldOf(command.TopicBody, TopicSteps.StepsFieldNumber)); fields.Read();)
-        {
-            if (fields is { Field: TopicStep.KindFieldNumber, WireType: 0 })
-                kind = fields.Number;
-        }
-        return (TopicStep.Types.Kind)kind;
-    }
-
     /// <summary>Encodes a step up to its messages, which the caller appends: they are copied only once.</summary>
     public static void BeginWrite(IBufferWriter<byte> output, TopicStep step, int messageBytes)
     {

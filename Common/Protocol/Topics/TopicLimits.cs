@@ -51,6 +51,9 @@ internal static class TopicLimits
     /// <summary>Largest size limit.</summary>
     public const ulong BytesMax = 1ul << 60;
 
+    /// <summary>The same for a limit of each partition.</summary>
+    public const ulong PartitionBytesMax = BytesMax / PartitionsMax;
+
     /// <summary>How long a topic keeps messages by default.</summary>
     public const ulong DefaultAgeMs = 7 * 86_400_000ul;
 

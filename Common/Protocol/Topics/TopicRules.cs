@@ -46,7 +46,8 @@ internal static class TopicRules
         for (int i = 0; i < steps.Steps.Count; i++)
         {
             TopicStep step = steps.Steps[i];
-            int bytesMax = step.Kind == Kind.Append ? TopicLimits.AppendBytesMax : TopicLimits.BatchBytesMax;
+            bool isAppend = step.Kind is Kind.Append or Kind.Resume;
+            int bytesMax = isAppend ? TopicLimits.AppendBytesMax : TopicLimits.BatchBytesMax;
             if (step.Messages.Length > bytesMax)
             {
                 code = Code.TooLarge;
@@ -80,11 +81,13 @@ internal static class TopicRules
     private static string? Check(TopicStep step) => CheckName("topic", step.Topic) ?? step.Kind switch
     {
         Kind.Publish => CheckPublish(step),
-        Kind.Append => CheckAppend(step),
+        Kind.Append or Kind.Resume => CheckAppend(step),
         Kind.Grow when step.Settings is not { HasPartitions: true } => "a GROW must name the number of partitions",
-        Kind.CreateWithPartitioner when step.Settings?.Partitioner is not (Partitioner.Slot or Partitioner.Murmur2) =>
+        Kind.CreateWithPartitioner or Kind.CreateConfigured
+            when step.Settings?.Partitioner is not (Partitioner.Slot or Partitioner.Murmur2) =>
             "the partitioner must be slot or murmur2",
         Kind.Create or Kind.CreateWithPartitioner or Kind.Set or Kind.Grow => CheckSettings(step),
+        Kind.Configure or Kind.CreateConfigured => CheckSettings(step) ?? CheckConfiguration(step.Settings),
         Kind.Delete or Kind.Trim or Kind.Expire or Kind.NewProducer => null,
         Kind.Commit when !step.HasOffset || step.Offset < step.From => "a commit must not lower the offset; use reset",
         Kind.Commit or Kind.Reset or Kind.DeleteConsumer => CheckName("consumer", step.Consumer),
@@ -129,9 +132,20 @@ internal static class TopicRules
         return null;
     }
 
+    private static string? CheckConfiguration(TopicSettings? settings) => settings switch
+    {
+        null => "the step must have settings",
+        { HasPartitionBytes: true, HasBytes: true } => "a size limit is either for the topic or for each partition",
+        { HasPartitionBytes: true, PartitionBytes: 0 or > TopicLimits.PartitionBytesMax } =>
+            "the size limit of a partition must be between 1 byte and 4 PiB",
+        _ when !DeclaredSettings.Fit(settings.Declared) => DeclaredSettings.TooLongText,
+        _ => null,
+    };
+
     private static string? CheckSettings(TopicStep step) => step.Settings switch
     {
-        { HasPartitions: true } when step.Kind == Kind.Set => "a SET cannot change the number of partitions",
+        { HasPartitions: true } when step.Kind is Kind.Set or Kind.Configure =>
+            "a SET cannot change the number of partitions",
         { HasPartitions: true, Partitions: 0 or > TopicLimits.PartitionsMax } =>
             $"a topic must have 1 to {TopicLimits.PartitionsMax} partitions",
         { AgeMs: > TopicLimits.AgeMsMax } => "the age limit can be up to 100 years; 0 means no limit",

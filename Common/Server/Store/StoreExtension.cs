@@ -16,6 +16,7 @@ internal sealed class StoreExtension : IReplicaExtension
     private readonly ShardGate? _gate;
     private readonly ShardStatus _shardStatus;
     private readonly TopicAdmission? _topicAdmission;
+    private readonly VersionSwitch? _versions;
     private readonly ClientWatchers? _watchers;
     private readonly KafkaSessions? _kafkaSessions;
 
@@ -46,6 +47,7 @@ internal sealed class StoreExtension : IReplicaExtension
         }
         if (replica.Machine.Find<KafkaGroupMachine>() is { } groups)
             _kafkaSessions = new KafkaSessions(replica, groups);
+        _versions = new VersionSwitch(replica, topics);
         Topics = new TopicService(replica, topicPort, topics);
         _topicAdmission = new TopicAdmission(replica, topicPort, topics, Topics);
         Removals = new RemovalGuard(replica.Options, replica.Node, Topics, replica.Clock, replica.Logger);
@@ -82,6 +84,8 @@ internal sealed class StoreExtension : IReplicaExtension
 
     public bool TryPrepare(in ReplyTarget target, ref ReadOnlySpan<byte> command, byte version)
     {
+        if (_versions?.Admits(target, command, version) == false)
+            return false;
         if (_topicAdmission?.TryAdoptRules(target, command, version) == false)
             return false;
         if (target.Text is not null && _gate is not null)
@@ -135,6 +139,7 @@ internal sealed class StoreExtension : IReplicaExtension
     public void Describe(Status status)
     {
         _shardStatus.AddTo(status);
+        status.EnabledCommandVersion = _versions?.Enabled ?? 0;
         if (Topics is not null)
             status.Topics = Topics.Summarize();
     }

@@ -60,6 +60,8 @@ internal static class FormatsWriter
             groups += WriteGroup(folder, KafkaGroupFormats.Directory, KafkaGroupFormats.Commands());
             groups += WriteGroup(folder, KafkaProducerFormats.Directory, KafkaProducerFormats.Commands());
         }
+        if (set >= 5)
+            groups += WriteGroup(folder, SettingsFormats.Directory, SettingsFormats.Commands());
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
             $"last {last.Index}\nchain {last.Chain:x16}\nstate {state.Machine.Digest:x16}\n"
@@ -80,7 +82,8 @@ internal static class FormatsWriter
         Entries history = [.. History.Take(2), .. commands.Select(command => (1ul, RecordKind.Command, command))];
         int count = history.Count;
         WriteDirectory(history, Path.Combine(folder, name), Founder, isObserver: false, count - 2, from: 1, count);
-        if (name is TopicFormats.Directory or TopicFormats.RetentionDirectory or KafkaProducerFormats.Directory)
+        if (name is TopicFormats.Directory or TopicFormats.RetentionDirectory or KafkaProducerFormats.Directory
+            or SettingsFormats.Directory)
         {
             TopicFormats.WriteFiles(
                 new PosixStorage(Path.Combine(folder, name)), LogTestOptions.Cluster,

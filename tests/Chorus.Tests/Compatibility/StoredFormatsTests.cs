@@ -54,6 +54,7 @@ public sealed class StoredFormatsTests : IDisposable
     [Theory]
     [InlineData(2)]
     [InlineData(3)]
+    [InlineData(4)]
     public void A_history_without_newer_features_is_still_written_as_its_release_reads_it(int set)
     {
         FormatsWriter.Write(_folder.Path, set);
@@ -108,6 +109,21 @@ public sealed class StoredFormatsTests : IDisposable
         Assert.Equal(StoredFormats.Expected(4, Directory), $"{store.Digest:x16}");
         Assert.Equal(3, store.Topics.KafkaGroups!.MembersOf("billing"));
         Assert.Equal(7ul, store.Topics.Find("orders")!.Consumers["billing"].Info.Positions[0].Offset);
+    }
+
+    [Fact]
+    public void A_stored_topic_has_its_declared_settings_and_its_resumed_producer()
+    {
+        const string Directory = SettingsFormats.Directory;
+        string data = StoredFormats.Copy(5, Directory, _folder.Path);
+        KvStateMachine store = StateReplay.Run(data, null, withUncommitted: false, default).Store;
+
+        Assert.Equal(StoredFormats.Expected(5, Directory), $"{store.Digest:x16}");
+        Assert.Equal(5, store.Topics.EnabledVersion);
+        Topic topic = store.Topics.Find("orders")!;
+        Assert.Equal((1ul << 20, 3ul << 20), (topic.Settings.PartitionBytes, topic.Settings.Bytes));
+        Assert.Equal(["flush.ms", "retention.bytes"], topic.Settings.Declared.Select(setting => setting.Name));
+        Assert.Equal([1ul, 1, 0], topic.Partitions.Select(partition => partition.End));
     }
 
     [Fact]

@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Google.Protobuf;
@@ -238,7 +237,7 @@ internal sealed record FoundingOptions
     public bool WaitsForLeader { get; init; }
 
     /// <summary>Makes the id of a new cluster. Default: at random.</summary>
-    public Func<Guid> DrawClusterId { get; init; } = static () => new Guid(RandomNumberGenerator.GetBytes(16));
+    public Func<Guid> DrawClusterId { get; init; } = static () => ClusterIds.Draw();
 }
 
 /// <summary>Where a node belongs.</summary>

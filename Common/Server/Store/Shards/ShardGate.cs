@@ -70,6 +70,8 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
         var read = new StoreCommand(command);
         if (read.Part == StorePart.Shards)
             return AdmitsStep(target, command);
+        if (read.Operation == KvCommand.Types.Operation.EnableVersion)
+            return true;
         if (!isPermitted && !table!.State.Unbound)
             return Refuse(target, ShardRefusal.Unconfirmed);
         if (_lastFence > applied && read.Slot is var slot && _fences[slot] > applied

@@ -52,15 +52,19 @@ internal sealed class KafkaProducers(TopicDigest digest)
     }
 
     /// <summary>Decides about a batch, and remembers it if the caller is to append it.</summary>
-    public KafkaBatchResult Admit(Partition partition, KafkaBatch batch, long timeMicros)
+    /// <param name="partition">Its partition.</param>
+    /// <param name="batch">The batch.</param>
+    /// <param name="timeMicros">The time of the command.</param>
+    /// <param name="resumes">Whether its producer has no earlier batch that is still to come.</param>
+    public KafkaBatchResult Admit(Partition partition, KafkaBatch batch, long timeMicros, bool resumes)
     {
-        (ulong, uint, ulong) key = (partition.Topic.Files, (uint)partition.Number, batch.Producer);
-        LinkedListNode<Entry>? node = batch.Producer == 0 ? null : _byId.GetValueOrDefault(key);
+        LinkedListNode<Entry>? node = Find(partition, batch);
         KafkaProducerInfo? known = node?.Value.State;
-        if (known?.Epoch == batch.Epoch && !TopicMutants.KafkaRepeatsAppended && known.Batches.FirstOrDefault(
-            one => (one.Sequence, one.Count) == (batch.Sequence, batch.Count)) is { } same)
-            return new KafkaBatchResult { Verdict = Verdict.Repeated, Offset = same.Offset };
+        if (RepeatOf(known, batch) is { } repeat)
+            return repeat;
         Verdict verdict = batch.Producer == 0 ? Verdict.Appended : Judge(partition.Topic, known, batch);
+        if (verdict == Verdict.OutOfOrder && resumes && MayHaveLostHistory(partition.Topic, known, batch))
+            verdict = Verdict.Appended;
         if (verdict == Verdict.Appended && Retention.IsFull(partition.Topic))
             verdict = Verdict.Full;
         if (verdict == Verdict.Appended && batch.Producer != 0 && node is null && !TryMakeRoom(timeMicros))
@@ -70,6 +74,33 @@ internal sealed class KafkaProducers(TopicDigest digest)
         if (batch.Producer != 0)
             Note(node, partition, batch, timeMicros);
         return new KafkaBatchResult { Offset = partition.End };
+    }
+
+    /// <summary>
+    /// Says how a batch fits the earlier ones of its producer. Unlike <see cref="Admit"/>, it does not take every batch
+    /// of a producer that may be forgotten for the next one.
+    /// </summary>
+    public KafkaBatchResult Check(Partition partition, KafkaBatch batch)
+    {
+        KafkaProducerInfo? known = Find(partition, batch)?.Value.State;
+        if (RepeatOf(known, batch) is { } repeat)
+            return repeat;
+        bool isUnplaced = known is null && batch.Sequence > 0;
+        Verdict verdict = isUnplaced ? Verdict.OutOfOrder : Judge(partition.Topic, known, batch);
+        if (isUnplaced && MayBeDisplaced(partition.Topic, batch.Producer))
+            verdict = Verdict.Forgotten;
+        else if (verdict == Verdict.OutOfOrder && MayHaveLostHistory(partition.Topic, known, batch))
+            verdict = Verdict.HistoryLost;
+        return new KafkaBatchResult { Verdict = verdict };
+    }
+
+    /// <summary>A restored cluster lacks what was published since its backup, also to newer topics.</summary>
+    public void NoteRestore(long timeMicros)
+    {
+        if (_times is null)
+            return;
+        _times.State.ForgottenMicros = Math.Max(_times.State.ForgottenMicros, timeMicros);
+        digest.Change(_times);
     }
 
     /// <summary>Forgets the producers of a topic that is deleted.</summary>
@@ -93,6 +124,39 @@ internal sealed class KafkaProducers(TopicDigest digest)
         _times = null;
     }
 
+    private static KafkaBatchResult? RepeatOf(KafkaProducerInfo? known, KafkaBatch batch)
+    {
+        if (known?.Epoch != batch.Epoch || TopicMutants.KafkaRepeatsAppended)
+            return null;
+        Batch? same = known.Batches.FirstOrDefault(one => one.Sequence == batch.Sequence && one.Count == batch.Count);
+        return same is null ? null : new KafkaBatchResult { Verdict = Verdict.Repeated, Offset = same.Offset };
+    }
+
+    private static long IssuedMicros(ulong id) => (long)(id >> IndexBits);
+
+    private LinkedListNode<Entry>? Find(Partition partition, KafkaBatch batch) => batch.Producer == 0
+        ? null
+        : _byId.GetValueOrDefault((partition.Topic.Files, (uint)partition.Number, batch.Producer));
+
+    private bool MayHaveLostHistory(Topic topic, KafkaProducerInfo? known, KafkaBatch batch)
+    {
+        // A topic's files are named by the time of its creation.
+        if (known is null)
+            return IssuedMicros(batch.Producer) < (long)topic.Files || MayBeForgotten(topic, batch.Producer);
+        bool isAhead = batch.Epoch > known.Epoch
+            || ((batch.Sequence - known.Batches[^1].Sequence) & SequenceMask) is > 0 and < SequenceMask / 2;
+        return isAhead && known.TimeMicros < topic.RestoredMicros;
+    }
+
+    // Only a full table displaces entries, and the oldest first. Those that go for their age are past every retry.
+    private bool MayBeDisplaced(Topic topic, ulong id)
+    {
+        if (_byUse.Count < CountMax / 2 || TopicMutants.DisplacedKafkaProducersResume)
+            return false;
+        long displacedUntilMicros = Math.Min(_times!.State.ForgottenMicros, _byUse.First!.Value.State.TimeMicros);
+        return displacedUntilMicros >= Math.Max((long)topic.Files, IssuedMicros(id) - ClockMicros);
+    }
+
     private Verdict Judge(Topic topic, KafkaProducerInfo? known, KafkaBatch batch)
     {
         if (batch.Epoch < known?.Epoch)
@@ -109,7 +173,7 @@ internal sealed class KafkaProducers(TopicDigest digest)
     private bool MayBeForgotten(Topic topic, ulong id)
     {
         long forgottenMicros = Math.Max(_times?.State.ForgottenMicros ?? 0, topic.RestoredMicros);
-        bool isOld = forgottenMicros > 0 && (long)(id >> IndexBits) <= forgottenMicros + ClockMicros;
+        bool isOld = forgottenMicros > 0 && IssuedMicros(id) <= forgottenMicros + ClockMicros;
         return (isOld && !TopicMutants.ForgottenKafkaProducersRefused) || TopicMutants.UnknownKafkaProducersAppended;
     }
 

@@ -49,6 +49,12 @@ internal static class Retention
     /// <param name="timeMicros">Its time. What it has published stays, even if that alone exceeds the limit.</param>
     public static void TrimToSize(TopicState state, Topic topic, LogIndex index, long timeMicros)
     {
+        if (topic.Settings is { HasPartitionBytes: true, UntilConsumed: false } && !TopicMutants.QuietPartitionsTrimmed)
+        {
+            foreach (Partition partition in topic.Partitions)
+                TrimToOwnSize(state, partition, index);
+            return;
+        }
         while (IsAtLimit(topic) && !IsInDoubt(topic))
         {
             Partition? oldest = topic.Partitions.Where(partition => MayGo(partition, timeMicros))
@@ -87,6 +93,14 @@ internal static class Retention
         if (largest > (long)after.Bytes / Tolerance)
             return isLowered ? RulesNeed.Required : RulesNeed.Useful;
         return topic is not null && IsCoarse(after) ? RulesNeed.Useful : RulesNeed.None;
+    }
+
+    // As in Kafka, a file goes only if the rest of its partition still reaches the limit.
+    private static void TrimToOwnSize(TopicState state, Partition partition, LogIndex index)
+    {
+        long limit = (long)partition.Topic.Settings.PartitionBytes;
+        while (partition.Extents is [{ } oldest, ..] && partition.Bytes - oldest.Bytes >= limit)
+            state.Trim(partition, oldest.End, index);
     }
 
     private static bool IsCoarse(TopicSettings settings) =>

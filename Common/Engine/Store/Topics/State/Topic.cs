@@ -95,6 +95,8 @@ internal sealed class Topic : TopicEntry
     {
         (_restoredMicros, Id) = (RestoredMicros, id);
         Settings = new TopicSettings(Settings) { Partitions = partitions };
+        if (Settings.HasPartitionBytes)
+            Settings.Bytes = Settings.PartitionBytes * partitions;
         Partitions = [.. Enumerable.Range(0, (int)partitions)
             .Select(number => Partitions.ElementAtOrDefault(number) ?? new Partition(this, number))];
     }

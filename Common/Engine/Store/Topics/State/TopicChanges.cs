@@ -26,12 +26,14 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 result.Partition = TopicConditions.PartitionOf(step, topic, index);
                 Publish(topic.Partitions[result.Partition], step, result);
                 break;
-            case Kind.Append:
+            case Kind.Append or Kind.Resume:
                 Append(topic.Partitions[result.Partition = step.Partition], step, result);
                 break;
             case Kind.Set:
-                state.Configure(topic, step.Settings);
-                KafkaOffsets.NoteSettings(state, topic);
+                Configure(topic, TopicState.Merge(topic.Settings, step.Settings));
+                break;
+            case Kind.Configure or Kind.CreateConfigured:
+                Configure(topic, TopicState.MergeAll(topic.Settings, step.Settings));
                 break;
             case Kind.Delete:
                 state.Delete(topic, index);
@@ -64,12 +66,20 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
 
     // Replicas of 0.3.0 apply a CREATE, too, and do not know that field.
     private static Partitioner PartitionerOf(TopicStep step) =>
-        step.Kind == Kind.CreateWithPartitioner || TopicMutants.NewFieldInOldStep
+        step.Kind is Kind.CreateWithPartitioner or Kind.CreateConfigured || TopicMutants.NewFieldInOldStep
             ? step.Settings?.Partitioner ?? default
             : default;
 
     private static Partition[] Named(Topic topic, TopicStep step) =>
         step.HasPartition ? [topic.Partitions[step.Partition]] : topic.Partitions;
+
+    private void Configure(Topic topic, TopicSettings settings)
+    {
+        state.Configure(topic, settings);
+        if (settings.HasPartitionBytes)
+            topic.DroppedMicros = 0;
+        KafkaOffsets.NoteSettings(state, topic);
+    }
 
     private void Publish(Partition partition, TopicStep step, TopicResult result)
     {
@@ -100,7 +110,8 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         ReadOnlySpan<byte> rest = step.Messages.Span;
         foreach (KafkaBatch batch in step.Batches)
         {
-            KafkaBatchResult outcome = state.KafkaProducers.Admit(partition, batch, timeMicros);
+            bool resumes = step.Kind == Kind.Resume && result.Batches.Count == 0;
+            KafkaBatchResult outcome = state.KafkaProducers.Admit(partition, batch, timeMicros, resumes);
             result.Batches.Add(outcome);
             for (int left = (int)batch.Count; left > 0;)
             {

@@ -46,7 +46,8 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     public static TopicResult ResultOf(Topic topic) =>
         new() { TopicId = topic.Id, Partitions = topic.Settings.Partitions, Partitioner = topic.Settings.Partitioner };
 
-    private static bool IsCreation(TopicStep step) => step.Kind is Kind.Create or Kind.CreateWithPartitioner;
+    private static bool IsCreation(TopicStep step) =>
+        step.Kind is Kind.Create or Kind.CreateWithPartitioner or Kind.CreateConfigured;
 
     // Clients of 0.3.0 choose by the slot, so one key would go to two partitions.
     private static TopicReply? CheckPartitioner(Topic topic, TopicStep step) =>
@@ -107,6 +108,9 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         {
             Kind.Publish =>
                 CheckPartitioner(topic, step) ?? CheckPublish(topic.Partitions[PartitionOf(step, topic, index)], step),
+            Kind.Configure
+                when !DeclaredSettings.Fit(DeclaredSettings.Merge(topic.Settings.Declared, step.Settings.Declared)) =>
+                Fail(Failure.Limit, DeclaredSettings.TooLongText),
             Kind.Grow => CheckGrowth(topic, (int)step.Settings.Partitions - topic.Partitions.Length),
             Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.DeleteConsumer => CheckConsumer(topic, step),
             _ => null,

@@ -52,10 +52,13 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     {
         if (command.Operation == Operation.KafkaCommit)
             return KafkaOffsets.Validate(command, out message);
+        if (command.Operation == Operation.EnableVersion)
+            return ValidateSwitch(command, out message);
         TopicSteps? steps = _validated.Read(command);
         message = TopicRules.Check(command, steps, out Code code) ?? "";
-        if (message.Length == 0 && steps!.Steps[0].Settings is { Bytes: > 0 } settings
-            && settings.Bytes < (ulong)options.TopicBytesMin)
+        if (message.Length == 0 && steps!.Steps[0].Settings is { } settings
+            && Math.Max(settings.Bytes, settings.PartitionBytes) is > 0 and var bytes
+            && bytes < (ulong)options.TopicBytesMin)
             message = $"the size limit of a topic must be at least {options.TopicBytesMin} bytes, or 0 for none";
         return message.Length == 0 ? Code.Ok : code;
     }
@@ -65,10 +68,12 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     {
         if (command.Operation == Operation.KafkaCommit)
             return KafkaOffsets.Apply(_state, index, timeMicros, command, response);
-        if (command.Bytes.SequenceEqual(TopicCommand.NewRules))
+        if (command.Operation == Operation.EnableVersion && ValidateSwitch(command, out _) != Code.Ok)
+            return Code.BadRequest;
+        if (command.Operation == Operation.EnableVersion || command.Bytes.SequenceEqual(TopicCommand.NewRules))
         {
             lock (_state.Lock)
-                _state.KeepOldestExtents();
+                _state.Adopt(command.Version);
             return Code.Ok;
         }
         TopicSteps? steps = _applied.Read(command);
@@ -76,9 +81,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             return code;
         lock (_state.Lock)
         {
-            // This also marks the snapshots, which an older program must refuse.
-            if (steps!.Steps[0].Kind > TopicStep.Types.Kind.NewRules && !_state.KeepsOldestExtents)
-                _state.KeepOldestExtents();
+            if (CommandVersions.Of(steps!.Steps[0].Kind) is >= CommandVersions.Retention and byte version)
+                _state.Adopt(version);
             if (Conditions.Check(steps, index) is { } failure)
             {
                 failure.WriteTo(response);
@@ -146,7 +150,12 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     /// <inheritdoc/>
     public void Save(StoreSnapshot snapshot)
     {
-        SnapshotSection since = _state.KeepsOldestExtents ? SnapshotSection.Retention : SnapshotSection.Topics;
+        SnapshotSection since = _state switch
+        {
+            { EnabledVersion: CommandVersions.Settings } => SnapshotSection.Version5,
+            { KeepsOldestExtents: true } => SnapshotSection.Retention,
+            _ => SnapshotSection.Topics,
+        };
         foreach (byte[] record in _state.Encode())
             snapshot.Add(StorePart.Topics, since, record);
     }
@@ -159,6 +168,13 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
 
     /// <inheritdoc/>
     public bool TryLoad(ReadOnlySpan<byte> record) => _state.TryLoad(record);
+
+    private static Code ValidateSwitch(in StoreCommand command, out string message)
+    {
+        bool isKnown = command.View.Delta is > CommandVersions.AlwaysEnabled and <= CommandVersions.Newest;
+        message = isKnown ? "" : $"this program cannot switch command version {command.View.Delta} on";
+        return isKnown ? Code.Ok : Code.BadRequest;
+    }
 
     private List<TopicStep> DueSteps(Topic topic, long timeMicros)
     {
@@ -192,6 +208,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             KafkaOffsets.Describe(_state, consumer, withMetadata: isNamed);
         if (query.Search is { } search && search.Partition < topic.Partitions.Length)
             info.Found = topic.Partitions[search.Partition].Search(search);
+        if (query.Check is { Batch: { } batch } check && check.Partition < topic.Partitions.Length)
+            info.Checked = _state.KafkaProducers.Check(topic.Partitions[check.Partition], batch);
         return info;
     }
 

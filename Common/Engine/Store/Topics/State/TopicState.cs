@@ -34,6 +34,9 @@ internal sealed class TopicState
     /// </summary>
     public bool KeepsOldestExtents => _rules is not null;
 
+    /// <summary>The command version that is switched on. May be read without the lock.</summary>
+    public byte EnabledVersion => _rules?.Version ?? CommandVersions.AlwaysEnabled;
+
     /// <summary>The extents whose outlines this node needs as leader, each with the topic's newest time.</summary>
     public Queue<(Extent Extent, long UntilMicros)> Unread { get; } = new();
 
@@ -84,9 +87,16 @@ internal sealed class TopicState
     public long MetadataBytes { get; set; }
 
     /// <summary>Adopts the rules of version 4, for good.</summary>
-    public void KeepOldestExtents()
+    public void KeepOldestExtents() => Adopt(CommandVersions.Retention);
+
+    /// <summary>Adopts a version from 4 on, for good. This marks snapshots, which older programs must refuse.</summary>
+    public void Adopt(byte version)
     {
-        Digest.Change(_rules ??= new Rules());
+        if (version <= _rules?.Version)
+            return;
+        _rules ??= new Rules { Version = version };
+        _rules.Version = version;
+        Digest.Change(_rules);
         foreach (Topic topic in Topics)
             topic.KeepsOldestExtents = true;
     }
@@ -150,19 +160,40 @@ internal sealed class TopicState
     /// <summary>
     /// Settings with some of them replaced. Unknown fields are dropped: a digest must not cover them.
     /// </summary>
-    public static TopicSettings Merge(TopicSettings all, TopicSettings? some) => new()
+    public static TopicSettings Merge(TopicSettings all, TopicSettings? some)
     {
-        Partitions = some is { HasPartitions: true } ? some.Partitions : all.Partitions,
-        AgeMs = some is { HasAgeMs: true } ? some.AgeMs : all.AgeMs,
-        Bytes = some is { HasBytes: true } ? some.Bytes : all.Bytes,
-        UntilConsumed = some is { HasUntilConsumed: true } ? some.UntilConsumed : all.UntilConsumed,
-        Partitioner = all.Partitioner,
-    };
+        var merged = new TopicSettings
+        {
+            Partitions = some is { HasPartitions: true } ? some.Partitions : all.Partitions,
+            AgeMs = some is { HasAgeMs: true } ? some.AgeMs : all.AgeMs,
+            Bytes = some is { HasBytes: true } ? some.Bytes : all.Bytes,
+            UntilConsumed = some is { HasUntilConsumed: true } ? some.UntilConsumed : all.UntilConsumed,
+            Partitioner = all.Partitioner,
+            Declared = { all.Declared },
+        };
+        if (all.HasPartitionBytes && some is not { HasBytes: true })
+            merged.PartitionBytes = all.PartitionBytes;
+        return merged;
+    }
 
-    /// <summary>Replaces some settings of a topic.</summary>
-    public void Configure(Topic topic, TopicSettings? some)
+    /// <summary>As <see cref="Merge"/>, and also takes the settings of version 5.</summary>
+    public static TopicSettings MergeAll(TopicSettings all, TopicSettings some)
     {
-        topic.Settings = Merge(topic.Settings, some);
+        TopicSettings merged = Merge(all, some);
+        merged.Declared.Clear();
+        merged.Declared.Add(DeclaredSettings.Merge(all.Declared, some.Declared));
+        if (some.HasPartitionBytes)
+        {
+            merged.PartitionBytes = some.PartitionBytes;
+            merged.Bytes = some.PartitionBytes * merged.Partitions;
+        }
+        return merged;
+    }
+
+    /// <summary>Replaces the settings of a topic.</summary>
+    public void Configure(Topic topic, TopicSettings settings)
+    {
+        topic.Settings = settings;
         Digest.Change(topic);
     }
 
@@ -264,6 +295,7 @@ internal sealed class TopicState
             }
         }
         MemberCount = 0;
+        KafkaProducers.NoteRestore(timeMicros);
     }
 
     /// <summary>The entries of a snapshot, in the order in which <see cref="TryLoad"/> needs them.</summary>
@@ -295,8 +327,8 @@ internal sealed class TopicState
     {
         switch (TopicRecord.Parser.ParseOrNull(bytes))
         {
-            case { Rules: CommandVersions.Retention }:
-                KeepOldestExtents();
+            case { Rules: >= CommandVersions.Retention and <= CommandVersions.Newest } record:
+                Adopt((byte)record.Rules);
                 return true;
             case { BodyCase: Body.LastId } record:
                 _ids.Last = record.LastId;
@@ -359,7 +391,9 @@ internal sealed class TopicState
 
     private sealed class Rules : TopicEntry
     {
-        public override TopicRecord ToRecord() => new() { Rules = CommandVersions.Retention };
+        public byte Version { get; set; }
+
+        public override TopicRecord ToRecord() => new() { Rules = Version };
     }
 
     private sealed class IdCounter : TopicEntry

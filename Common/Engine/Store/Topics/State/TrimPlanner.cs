@@ -24,7 +24,9 @@ internal static class TrimPlanner
     {
         if (topic.Settings.UntilConsumed || topic.Bytes == 0)
             return [];
-        long limit = topic.Settings.Bytes > 0 ? (long)topic.Settings.Bytes : (long)TopicLimits.BytesMax;
+        // A limit for each partition never concerns the others, so there is nothing to even out.
+        bool isShared = topic.Settings is { Bytes: > 0, HasPartitionBytes: false };
+        long limit = (long)(isShared ? topic.Settings.Bytes : TopicLimits.BytesMax);
         (long oldest, long newest) = TimesOf(topic);
         long expired = ageMicros > 0 ? timeMicros - ageMicros : 0;
         long late = Math.Max(

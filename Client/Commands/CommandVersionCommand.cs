@@ -1,0 +1,132 @@
+using System.CommandLine;
+using System.Text.Json.Nodes;
+using Chorus.Client.CommandLine;
+using Chorus.Client.Shards;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+using Chorus.Common.Shards;
+
+namespace Chorus.Client.Commands;
+
+/// <summary><c>command-version</c>: shows the version of commands that a cluster uses, and switches it on.</summary>
+internal static class CommandVersionCommand
+{
+    private const byte Newest = CommandVersions.Newest;
+
+    private const string Consequences =
+        "Programs of 0.4.0 and earlier then stop working with this cluster's log: replicas cannot go back, change "
+        + "readers (Client watch, KeyChangeLog) end with unknown_command, Client backup, Client restore and Recovery "
+        + "refuse the data, and a Logger cannot begin at a snapshot. Other clients are not affected.";
+
+    /// <summary>Makes the command.</summary>
+    public static Command Create(CommandContext context)
+    {
+        Argument<string?> wanted = CommandParts.Optional("VERSION", $"the version to switch on: {Newest}");
+        FlagOption<bool> confirmed = Flag.Switch("yes", "switch it on; without this, print what would stop working")
+            .WithoutVariable();
+        return new Command(
+            "command-version", "Shows which version of commands the cluster may write, or switches the newest one on, "
+                + "in every group of a sharded store. That cannot be undone. " + Consequences)
+        {
+            wanted,
+        }
+            .WithFlags([.. context.ClusterFlags, confirmed])
+            .WithExamples(
+                new("Client command-version", "show the version"),
+                new($"Client command-version {Newest} -yes", "after an upgrade of all servers and change readers"))
+            .Does(async (parsed, stop) =>
+            {
+                Answer answer = context.AnswerFor(parsed);
+                bool switches = IsSwitch(parsed.GetValue(wanted), parsed.GetValue(confirmed));
+                await using ClusterAccess cluster = context.Open(parsed, stop);
+                try
+                {
+                    List<GroupVersion> groups = await RunAsync(cluster, switches, stop).ConfigureAwait(false);
+                    answer.Tell(string.Join('\n', groups.Select(LineOf)), () => JsonOf(groups));
+                    return ExitCodes.Ok;
+                }
+                catch (ShardException error)
+                {
+                    return answer.Fail(ShardCommands.Explain(error));
+                }
+            });
+    }
+
+    /// <summary>The version in words; empty for a server that does not report it.</summary>
+    public static string Describe(Status status)
+    {
+        uint enabled = status.EnabledCommandVersion;
+        if (enabled == 0)
+            return "";
+        if (enabled >= status.CommandVersion)
+            return $"command version {enabled}";
+        return ClusterIds.FoundingVersionOf(new Guid(status.ClusterId.Span)) >= status.CommandVersion
+            ? $"command version {enabled}; {status.CommandVersion} is switched on at its first use"
+            : $"command version {enabled}; Client command-version {status.CommandVersion} switches the newer one on";
+    }
+
+    private static bool IsSwitch(string? version, bool isConfirmed)
+    {
+        if (version is null && !isConfirmed)
+            return false;
+        if (version != $"{Newest}")
+            throw ChorusException.Usage($"the only version that this program can switch on is {Newest}", "Name it");
+        if (!isConfirmed)
+        {
+            throw ChorusException.Usage(
+                $"command version {Newest} cannot be switched off again. {Consequences}",
+                $"Upgrade those programs, and then run: Client command-version {Newest} -yes");
+        }
+        return true;
+    }
+
+    private static async Task<List<GroupVersion>> RunAsync(ClusterAccess cluster, bool switches, CancellationToken stop)
+    {
+        var calls = new ShardCalls(cluster.Groups!, stop);
+        Status first = await calls.StatusAsync(null).ConfigureAwait(false);
+        ShardGroup?[] groups = !first.IsSharded
+            ? [null]
+            : [.. (await calls.MapAsync().ConfigureAwait(false)).Layout.Present];
+        List<GroupVersion> versions = [];
+        foreach (ShardGroup? group in groups)
+        {
+            Status status = await calls.StatusAsync(group).ConfigureAwait(false);
+            if (status.EnabledCommandVersion == 0)
+            {
+                throw ChorusException.Failed(
+                    "refused", $"{status.Id} has no command version to switch on",
+                    "Install Kvstore 0.5.0 or later on every member first");
+            }
+            if (switches && status.EnabledCommandVersion < Newest)
+            {
+                await EnableAsync(cluster, group, stop).ConfigureAwait(false);
+                status.EnabledCommandVersion = Newest;
+            }
+            versions.Add(new GroupVersion(group?.Name, status));
+        }
+        return versions;
+    }
+
+    private static async Task EnableAsync(ClusterAccess cluster, ShardGroup? group, CancellationToken stop)
+    {
+        byte[] command = CommandVersions.Enable(Newest);
+        if (group is not null)
+            command = RouteStamp.Of(group).AddTo(command);
+        var call = new ShardCall(ReadMode.Index, null, stop);
+        ClientResult result = await cluster.Groups!.WriteAsync(group, command, call).ConfigureAwait(false);
+        if (!result.IsOk)
+            throw Answer.Explain(result);
+    }
+
+    private static string LineOf(GroupVersion one) =>
+        one.Group is null ? Describe(one.Status) : $"{one.Group}: {Describe(one.Status)}";
+
+    private static JsonObject JsonOf(List<GroupVersion> groups) => new()
+    {
+        ["enabled"] = groups.Min(one => one.Status.EnabledCommandVersion),
+        ["supported"] = groups.Min(one => one.Status.CommandVersion),
+    };
+
+    private sealed record GroupVersion(string? Group, Status Status);
+}

@@ -1,0 +1,110 @@
+using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>The versions of commands. A leader appends a command only when all members know its version.</summary>
+/// <remarks>
+/// A version never gains operations or steps after its release: an older replica would refuse them, and diverge.
+/// </remarks>
+internal static class CommandVersions
+{
+    /// <summary>EDIT.</summary>
+    public const byte Edits = 1;
+
+    /// <summary>The steps of sharding.</summary>
+    public const byte Shards = 2;
+
+    /// <summary>The commands that change topics.</summary>
+    public const byte Topics = 3;
+
+    /// <summary><see cref="TopicCommand.NewRules"/>.</summary>
+    public const byte Retention = 4;
+
+    /// <summary>The commands for Kafka's producers and consumer groups, and more partitions.</summary>
+    public const byte Kafka = 4;
+
+    /// <summary>The highest that a leader appends without a switch.</summary>
+    public const byte AlwaysEnabled = Kafka;
+
+    /// <summary>Kafka's settings of a topic, and producers whose history was lost.</summary>
+    public const byte Settings = 5;
+
+    /// <summary>The highest that this program knows.</summary>
+    public const byte Newest = Settings;
+
+    private const Operation FirstKeyless = (Operation)30;
+    private const Operation LastKeyless = (Operation)99;
+
+    /// <summary>The version of a valid command: that of its operation, or of its newest step.</summary>
+    public static byte Of(in StoreCommand command) => command.Operation switch
+    {
+        Operation.TopicWrite => OfSteps(command.TopicBody),
+        Operation.Edit when command.IsTransaction => OfSteps(command.TopicBody),
+        Operation.EnableVersion => (byte)command.View.Delta,
+        _ => Of(command.Operation) ?? 0,
+    };
+
+    /// <summary>The version that introduced an operation; 0 for queries, and null if it is unknown.</summary>
+    public static byte? Of(Operation operation) => operation switch
+    {
+        Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment => 0,
+        Operation.Edit => Edits,
+        Operation.ShardChange or Operation.ShardStep => Shards,
+        Operation.TopicWrite => Topics,
+        Operation.KafkaGroupWrite or Operation.KafkaCommit => Kafka,
+        Operation.EnableVersion => Settings,
+        Operation.Get or Operation.Read or Operation.Scan or Operation.List or Operation.ReadMany => 0,
+        Operation.ShardReport or Operation.ShardExport or Operation.TopicQuery or Operation.TopicFetch => 0,
+        Operation.KafkaGroupQuery or Operation.KafkaHeartbeat => 0,
+        _ => null,
+    };
+
+    /// <summary>The version that introduced a kind of step; null if it is unknown.</summary>
+    public static byte? Of(Kind kind) => kind switch
+    {
+        Kind.Publish or Kind.Commit or Kind.Create or Kind.Set or Kind.Delete or Kind.Trim or Kind.Expire => Topics,
+        Kind.Join or Kind.Leave or Kind.Reset or Kind.DeleteConsumer => Topics,
+        Kind.NewRules => Retention,
+        Kind.Append or Kind.NewProducer or Kind.Grow or Kind.CreateWithPartitioner =>
+            TopicMutants.KafkaStepsInOldVersion ? Topics : Kafka,
+        Kind.Configure or Kind.CreateConfigured or Kind.Resume =>
+            TopicMutants.SettingsInOldVersion ? Kafka : Settings,
+        _ => null,
+    };
+
+    /// <summary>Encodes the command that switches a version on.</summary>
+    public static byte[] Enable(byte version) =>
+        new KvCommand { Operation = Operation.EnableVersion, Delta = version }.ToByteArray();
+
+    /// <summary>Whether this program can tell what a command of a newer version does to keys and shards.</summary>
+    public static bool IsEffectOnKeysKnown(ReadOnlySpan<byte> bytes)
+    {
+        var command = new StoreCommand(bytes);
+        return command.Operation is >= FirstKeyless and <= LastKeyless || command.Part != StorePart.None;
+    }
+
+    // Allocates nothing, because every publish comes here.
+    private static byte OfSteps(ReadOnlySpan<byte> body)
+    {
+        byte version = Topics;
+        for (var steps = new WireReader(body); steps.Read();)
+        {
+            if (steps is { Field: TopicSteps.StepsFieldNumber, IsDelimited: true })
+                version = Math.Max(version, Of(KindOf(steps.Bytes)) ?? Newest);
+        }
+        return version;
+    }
+
+    private static Kind KindOf(ReadOnlySpan<byte> step)
+    {
+        ulong kind = 0;
+        for (var fields = new WireReader(step); fields.Read();)
+        {
+            if (fields is { Field: TopicStep.KindFieldNumber, WireType: 0 })
+                kind = fields.Number;
+        }
+        return (Kind)kind;
+    }
+}

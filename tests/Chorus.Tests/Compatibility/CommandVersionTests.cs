@@ -1,0 +1,142 @@
+using System.Buffers;
+using Chorus.Client.Commands;
+using Chorus.Common.Backup;
+using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Snapshots;
+using Chorus.Raft;
+using Chorus.Tests.ClientProgram;
+using Chorus.Tests.Fixtures;
+using Chorus.Tests.Log;
+using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
+
+namespace Chorus.Tests.Compatibility;
+
+/// <summary>Which version a command has, and when a cluster begins to write version 5.</summary>
+public sealed class CommandVersionTests : IDisposable
+{
+    private static readonly byte[] OfVersion5 = TopicCommand.Write(new TopicStep
+    {
+        Kind = Kind.CreateConfigured,
+        Topic = "new",
+        Settings = new() { PartitionBytes = 1 << 20 },
+    });
+
+    private readonly TemporaryDirectory _folder = new();
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public void Every_operation_and_every_kind_of_step_has_a_version()
+    {
+        Assert.All(Enum.GetValues<Operation>(), operation => Assert.NotNull(CommandVersions.Of(operation)));
+        Assert.All(Enum.GetValues<Kind>().Skip(1), kind => Assert.NotNull(CommandVersions.Of(kind)));
+    }
+
+    [Fact]
+    public void A_released_version_gains_no_steps_and_no_operations()
+    {
+        Assert.Equal(Enumerable.Range(1, 11), KindsOf(3));
+        Assert.Equal(Enumerable.Range(12, 5), KindsOf(4));
+        Assert.Equal(
+            [5, 20, 21, 30, 42, 45],
+            Enum.GetValues<Operation>().Where(one => CommandVersions.Of(one) is > 0 and <= 4).Select(one => (int)one));
+
+        static IEnumerable<int> KindsOf(byte version) =>
+            Enum.GetValues<Kind>().Where(kind => CommandVersions.Of(kind) == version).Select(kind => (int)kind);
+    }
+
+    [Fact]
+    public void A_command_has_the_version_of_its_newest_step_wherever_that_stands()
+    {
+        TopicStep[] steps = [new() { Kind = Kind.Resume, Topic = "t" }, new() { Kind = Kind.Publish, Topic = "t" }];
+        var edit = new KvCommand { Operation = Operation.Edit, Key = ByteString.CopyFromUtf8("k") };
+        Assert.Equal(5, new StoreCommand(TopicCommand.Write(steps)).Version);
+        Assert.Equal(5, new StoreCommand(TopicCommand.Write(edit, steps)).Version);
+        Assert.Equal(3, new StoreCommand(TopicCommand.Write(edit, steps[1..])).Version);
+    }
+
+    [Fact]
+    public async Task A_new_cluster_switches_at_the_first_use()
+    {
+        using var replica = new RunningReplica("a", Path.Combine(_folder.Path, "a"));
+        await using ChorusClient client = Connect(replica);
+        byte[] ofVersion4 = TopicCommand.Write(new TopicStep { Kind = Kind.NewProducer, Topic = "ids" });
+        Assert.True((await client.WriteAsync(ofVersion4)).IsOk);
+        Assert.Equal(4u, (await replica.StatusAsync())!.EnabledCommandVersion);
+
+        Assert.True((await client.WriteAsync(OfVersion5)).IsOk);
+        Assert.Equal(5u, (await replica.StatusAsync())!.EnabledCommandVersion);
+    }
+
+    [Fact]
+    public async Task An_upgraded_cluster_refuses_until_an_operator_has_switched_and_then_remembers_that()
+    {
+        string data = StoredFormats.Copy(4, KafkaProducerFormats.Directory, _folder.Path);
+        using (var replica = new RunningReplica(FormatsWriter.Founder, data))
+        {
+            await using ChorusClient client = Connect(replica);
+            ClientResult refusal = await client.WriteAsync(OfVersion5);
+            Assert.Equal(Code.Refused, refusal.Code);
+            Assert.Contains("Client command-version 5", refusal.Cure, StringComparison.Ordinal);
+
+            using var program = new ProgramRun { Connect = ClusterAccess.Connect };
+            Assert.Equal(2, program.Run("command-version", "5", "-servers", replica.ClientAddress));
+            Assert.Contains("change readers", program.Error, StringComparison.Ordinal);
+            program.Run("doctor", "-servers", replica.ClientAddress);
+            Assert.Contains("command version 4; Client command-version 5", program.Out, StringComparison.Ordinal);
+            Assert.Equal(0, program.Run("command-version", "5", "-yes", "-servers", replica.ClientAddress));
+            Assert.Equal("command version 5\n", program.Out);
+        }
+        using var restarted = new RunningReplica(FormatsWriter.Founder, data);
+        await using ChorusClient again = Connect(restarted);
+        Assert.True((await again.WriteAsync(OfVersion5)).IsOk);
+    }
+
+    [Fact]
+    public void The_switch_marks_snapshots_so_that_older_replicas_refuse_them()
+    {
+        var store = new KvStateMachine();
+        Assert.Equal(Code.BadRequest, store.Validate(CommandVersions.Enable(CommandVersions.Newest + 1), out _));
+        Assert.Equal(Code.Ok, store.Apply(new(1), 1, CommandVersions.Enable(5), new ArrayBufferWriter<byte>()));
+        Assert.Equal(SnapshotSection.Version5, store.BeginSnapshot().Section);
+    }
+
+    [Fact]
+    public void A_cluster_that_is_restored_from_an_upgraded_one_also_needs_the_switch()
+    {
+        ReplayedState state = StateReplay.Run(
+            StoredFormats.Copy(4, "backup", _folder.Path), null, withUncommitted: false, default);
+        var founder = new Chorus.Raft.Member(new NodeId("a"), 0, MemberKind.Voter, "a:12000", "a:11000");
+        Guid restored = RestoredDirectory.Create(Path.Combine(_folder.Path, "restored"), founder, state);
+        Assert.Equal(4, ClusterIds.FoundingVersionOf(restored));
+        Assert.Equal(CommandVersions.Newest, ClusterIds.FoundingVersionOf(ClusterIds.Draw()));
+    }
+
+    [Theory]
+    [InlineData(127, true)]
+    [InlineData(128, false)]
+    public void Readers_of_keys_take_the_reserved_sections_of_a_future_snapshot(byte section, bool isRead)
+    {
+        var storage = new PosixStorage(StoredFormats.Copy(4, "replica", _folder.Path));
+        string name = SnapshotNames.Of(new LogIndex(FormatsWriter.SnapshotIndex));
+        SnapshotHeader header = SnapshotReader.Verify(storage, name).Header;
+        storage.Delete(name);
+        using (SnapshotWriter writer = SnapshotWriter.Begin(storage, header))
+        {
+            writer.Add((SnapshotSection)section, [1, 2, 3]);
+            writer.Finish(0);
+        }
+
+        Assert.Throws<NodeDirectoryException>(() => SnapshotReader.Verify(storage, name));
+        using SnapshotReader reader = SnapshotReader.OpenForKeys(storage, name);
+        Assert.Equal(isRead, Record.Exception(() => reader.VerifyRest()) is null);
+    }
+
+    private static ChorusClient Connect(RunningReplica replica) =>
+        new(new ChorusClientOptions { Servers = [replica.ClientAddress], Timeout = Waiting.Patience });
+}
