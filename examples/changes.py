@@ -18,8 +18,8 @@ SET, DELETE, COMPARE_AND_SET, INCREMENT, EDIT = 1, 2, 3, 4, 5  # operations of K
 PUT, REMOVE, CHECK, APPEND, PREPEND, ADD, SUBTRACT, TOUCH, EXPIRE = range(9)  # KvEdit
 COMMAND, NO_OPERATION, SESSION_COMMAND = 1, 3, 5  # kinds of records
 OPEN, CREDIT, DESCRIBE, CHUNK, END, REFUSED, DESCRIPTION = 1, 2, 4, 16, 17, 18, 19  # messages of state transfer
-COMMAND_VERSION = 3  # the newest commands that this program can read; 3 adds topics, which change no key
-SHARDING_VERSION = 2
+SHARDING = (20, 21)
+KEYLESS = range(30, 100)  # topics, Kafka and what later versions add there: these operations never change a key
 TIMEOUT_S = 10
 FULL = (1 << 64) - 1
 
@@ -62,17 +62,21 @@ def is_leaderless(description: bytes) -> bool:
 
 def read(data: bytes) -> Record:
     _, _, index, _, chain, micros, kind, version = struct.unpack_from("<IIQQQqBB", data)
-    record = Record(index, chain, micros // 1000, [], "unreadable" if version > COMMAND_VERSION else "applied")
-    if version == SHARDING_VERSION:
+    record = Record(index, chain, micros // 1000, [], "applied")
+    if kind not in (COMMAND, SESSION_COMMAND):
+        return record
+    payload = data[72 if kind == SESSION_COMMAND else 48:]
+    command = dict(fields(payload))
+    operation = command.get(1, 0)
+    if SET <= operation <= EDIT:
+        record.steps = [command] + [dict(fields(body)) for number, body in fields(payload) if number == 12]
+        # An edit that does more than put one value depends on what was there.
+        if operation in (COMPARE_AND_SET, INCREMENT) or (operation == EDIT and command.keys() & {4, 6, 7, 8, 12}):
+            record.outcome = ""
+    elif operation in SHARDING:
         record.outcome = "sharded"
-    if kind in (COMMAND, SESSION_COMMAND) and version <= COMMAND_VERSION:
-        payload = data[72 if kind == SESSION_COMMAND else 48:]
-        command = dict(fields(payload))
-        if SET <= (operation := command.get(1, 0)) <= EDIT:
-            record.steps = [command] + [dict(fields(body)) for number, body in fields(payload) if number == 12]
-            # An edit that does more than put one value depends on what was there.
-            if operation in (COMPARE_AND_SET, INCREMENT) or (operation == EDIT and command.keys() & {4, 6, 7, 8, 12}):
-                record.outcome = ""
+    elif version > 0 and operation not in KEYLESS:
+        record.outcome = "unreadable"
     return record
 
 

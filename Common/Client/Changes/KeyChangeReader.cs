@@ -69,7 +69,7 @@ public sealed class KeyChangeReader(Guid clusterId)
             ReadOutcomes(payload);
             return;
         }
-        if (header.CommandVersion > CommandVersions.Newest)
+        if (!CanRead(header, payload))
         {
             _held.Enqueue(new Held(before, behind, []) { Outcome = Outcome.Unreadable, Header = header });
             return;
@@ -107,7 +107,7 @@ public sealed class KeyChangeReader(Guid clusterId)
     /// write it down, or all replicas were killed at once before they had. Read the key to see.
     /// </param>
     /// <returns>False when there is none yet.</returns>
-    /// <exception cref="UnknownCommandException">The next command is of a newer version.</exception>
+    /// <exception cref="UnknownCommandException">The next command is newer, and may change keys.</exception>
     public bool TryTake([NotNullWhen(true)] out KeyChange? change, out bool isCertain)
     {
         Held? first = FirstDecided(withSteps: false);
@@ -125,6 +125,12 @@ public sealed class KeyChangeReader(Guid clusterId)
         first.Taken = int.MaxValue;
         return true;
     }
+
+    /// <summary>Whether this program can tell what a record does to keys, whatever its version.</summary>
+    internal static bool CanRead(in RecordHeader header, ReadOnlySpan<byte> payload) =>
+        header.CommandVersion <= CommandVersions.Newest
+        || (CommandPayload.TryRead(header.Kind, payload, out ReadOnlySpan<byte> command)
+            && CommandVersions.IsEffectOnKeysKnown(command));
 
     private Held? FirstDecided(bool withSteps)
     {

@@ -148,7 +148,7 @@ internal sealed class KeyListener : IDisposable
         var reader = new RecordReader(records, header.First, verify: true);
         if (!reader.Read())
             return Garbage();
-        if (reader.Header.CommandVersion > CommandVersions.Newest)
+        if (!KeyChangeReader.CanRead(reader.Header, reader.Payload))
             throw new UnknownCommandException(reader.Header.Index.Value, reader.Header.CommandVersion);
         if (!CommandPayload.TryRead(reader.Header.Kind, reader.Payload, out ReadOnlySpan<byte> payload)
             || !KvCommandView.TryRead(payload, out KvCommandView command))

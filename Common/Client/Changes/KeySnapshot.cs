@@ -58,7 +58,7 @@ public sealed class KeySnapshot : IDisposable
 
     private IEnumerable<KeyEntry> ReadFetched()
     {
-        using SnapshotReader reader = SnapshotReader.Open(_storage, SnapshotNames.Fetched);
+        using SnapshotReader reader = SnapshotReader.OpenForKeys(_storage, SnapshotNames.Fetched);
         var restore = new SnapshotRestore(reader);
         (ulong From, long TimeMicros) versions = default;
         while (TryReadPiece(restore, ref versions, out List<KeyEntry> entries))
@@ -84,7 +84,8 @@ public sealed class KeySnapshot : IDisposable
         try
         {
             Download(storage, clusterId, atLeast, sources.Select(source => source.TransferAddress), keys, stop);
-            SnapshotInfo found = SnapshotReader.Verify(storage, SnapshotNames.Fetched);
+            using SnapshotReader reader = SnapshotReader.OpenForKeys(storage, SnapshotNames.Fetched);
+            SnapshotInfo found = reader.VerifyRest();
             return new KeySnapshot(storage, FeedCursor.Behind(clusterId, found.Header.Last));
         }
         catch

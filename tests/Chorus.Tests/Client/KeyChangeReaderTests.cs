@@ -123,6 +123,48 @@ public sealed class KeyChangeReaderTests
         Assert.Equal((2ul, 200), (unknown.Index, unknown.Version));
     }
 
+    [Theory]
+    [InlineData(30, true)]
+    [InlineData(45, true)]
+    [InlineData(99, true)]
+    [InlineData(10, false)]
+    [InlineData(29, false)]
+    [InlineData(100, false)]
+    public void Only_a_newer_operation_that_may_change_keys_stops_the_reader(int operation, bool isSkipped)
+    {
+        AddNewer(new KvCommand { Operation = (Operation)operation, Key = ByteString.CopyFromUtf8("t") });
+        Add(Operation.Set, "b", "1");
+        if (isSkipped)
+            Assert.Equal(["2 Set b=1"], Taken());
+        else
+            Assert.Throws<UnknownCommandException>(Taken);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void The_keys_of_a_transaction_with_newer_steps_are_read_with_its_outcome(bool isApplied)
+    {
+        var edit = new KvCommand
+        {
+            Operation = Operation.Edit,
+            Key = ByteString.CopyFromUtf8("a"),
+            Value = ByteString.CopyFromUtf8("1"),
+        };
+        var future = new TopicStep { Kind = (TopicStep.Types.Kind)77, Topic = "t" };
+        AddNewer(KvCommand.Parser.ParseFrom(TopicCommand.Write(edit, [future])));
+        Assert.Empty(Taken());
+        Tell(1, 2, (1, isApplied, 0));
+        Assert.Equal(isApplied ? ["1 Set a=1"] : [], Taken());
+    }
+
+    private void AddNewer(KvCommand command) => _reader.Add(
+        new RecordHeader(1, new LogIndex(++_index), new Term(1), _index, 1_000, RecordKind.Command)
+        {
+            CommandVersion = CommandVersions.Newest + 1,
+        },
+        command.ToByteArray());
+
     private static byte[] Envelope()
     {
         byte[] envelope = new byte[SessionEnvelope.SizeBytes];
