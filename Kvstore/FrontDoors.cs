@@ -2,6 +2,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Doors;
+using Chorus.Kafka.Hosts;
 using Chorus.Web;
 
 namespace Chorus.Kvstore;
@@ -38,7 +39,7 @@ internal sealed class FrontDoors : IDisposable
                     replica.Loggers));
             }
             if (options.Kafka is { } kafka)
-                doors._open.Add(KafkaDoor.Start(kafka, store, replica));
+                doors._open.Add(KafkaDoor.Start(kafka, store.Store, replica));
             if (options.Cs733 is { } classroom)
             {
                 doors._open.Add(Cs733.Start(

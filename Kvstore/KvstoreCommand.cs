@@ -5,6 +5,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
 using Chorus.Doors;
+using Chorus.Kafka.Hosts;
 
 namespace Chorus.Kvstore;
 

@@ -1,6 +1,7 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Doors;
+using Chorus.Kafka.Hosts;
 
 namespace Chorus.Kvstore;
 

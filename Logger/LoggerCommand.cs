@@ -3,7 +3,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
-using Chorus.Web;
+using Chorus.Kafka.Hosts;
 
 namespace Chorus.Logger;
 

@@ -1,7 +1,7 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
+using Chorus.Kafka.Hosts;
 using Chorus.Raft;
-using Chorus.Web;
 using static Chorus.Common.Hosting.FlagChecks;
 
 namespace Chorus.Logger;

@@ -1,6 +1,7 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
+using Chorus.Kafka.Hosts;
 using Chorus.Logger.Recording;
 using Chorus.Web;
 

@@ -11,7 +11,7 @@ import time
 from replicas import BIN, ROOT, at_most
 
 
-MEASURED = ["Common", "Kvstore", "DiskStorage", "Logger", "Recovery", "Client", "Web", "Doors", "Directory.Packages.props"]
+MEASURED = ["Common", "Kvstore", "DiskStorage", "Logger", "Recovery", "Client", "Web", "Doors", "Kafka", "Directory.Packages.props"]
 
 
 class Store:

@@ -1,6 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
-using Chorus.Doors;
+using Chorus.Kafka.Groups;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Shards;
 using Chorus.Simulation.World;

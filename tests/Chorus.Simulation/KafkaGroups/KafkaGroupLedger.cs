@@ -1,6 +1,6 @@
 using System.Buffers;
 using Chorus.Common.Protocol;
-using Chorus.Doors;
+using Chorus.Kafka.Groups;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Shards;
 using Google.Protobuf;

@@ -1,7 +1,7 @@
 using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
-using Chorus.Doors;
+using Chorus.Kafka.Groups;
 using Chorus.Simulation.Shards;
 using Chorus.Simulation.World;
 

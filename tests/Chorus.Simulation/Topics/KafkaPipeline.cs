@@ -1,9 +1,9 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
-using Chorus.Doors;
+using Chorus.Kafka.Topics;
+using Chorus.Kafka.Wire;
 using Chorus.Simulation.Checks;
-using Chorus.Web;
 using Google.Protobuf;
 
 namespace Chorus.Simulation.Topics;

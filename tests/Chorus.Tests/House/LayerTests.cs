@@ -5,8 +5,8 @@ using System.Text.RegularExpressions;
 namespace Chorus.Tests.House;
 
 /// <summary>
-/// The folders of Common stand in one order, and know only those below them. What a type uses is read from the compiled
-/// assembly: signatures, fields, and every member that its code names.
+/// The folders of Common and Kafka stand in one order, and know only those below them. What a type uses is read from
+/// the compiled assembly: signatures, fields, and every member that its code names.
 /// </summary>
 public sealed partial class LayerTests
 {
@@ -23,6 +23,7 @@ public sealed partial class LayerTests
         "Server/Chaos", "Server/Replica", "Server/Store",
         "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Metrics",
         "CommandLine/Toml", "CommandLine",
+        "Kafka/Wire", "Kafka/Port", "Kafka/Topics", "Kafka/Groups", "Kafka/Hosts",
     ];
 
     private static readonly Assembly[] Assemblies =
@@ -51,6 +52,12 @@ public sealed partial class LayerTests
         Uses((layer, other) => IsPart(layer) && IsPart(other) && layer != other
             && (layer, other) != ("Engine/Store/Shards", "Engine/Store/Keys")));
 
+    [Fact]
+    public void The_codec_of_Kafka_knows_no_store_and_no_server() => Repository.Expect(
+        "Put the rule into a handler.",
+        Uses((layer, other) => layer == "Kafka/Wire"
+            && other is not ("Kafka/Wire" or "Protocol" or "Client.Core" or "Engine/Storage" or "Engine/Log")));
+
     // Constants and the fields of Protobuf messages leave no trace of their layer, so names are checked as well.
     [Fact]
     public void The_replica_names_neither_keys_nor_topics_nor_shards() => Repository.Expect(
@@ -64,7 +71,7 @@ public sealed partial class LayerTests
     [Fact]
     public void Every_folder_of_Common_has_its_place_in_the_order() => Repository.Expect(
         "Add the folder to the order here and in ARCHITECTURE.md.",
-        Repository.Sources.Where(file => Repository.IsIn(file, "Common") && FolderOf(file) is null
+        Repository.Sources.Where(file => Repository.IsIn(file, "Common", "Kafka") && FolderOf(file) is null
             && Path.GetFileName(file) != "TypeForwarders.cs"));
 
     [GeneratedRegex(@"[Tt]opic|[Ss]hard|\bKv[A-Z]|KeyValue(?!Pair)|Store(Command|Part)|CommandVersions|RouteStamp")]
@@ -89,12 +96,15 @@ public sealed partial class LayerTests
         select (layer, other, $"{layer}/{Outermost(type).Name} uses {other}/{used.Name}");
 
     private static string? FolderOf(string file) =>
-        Order.FirstOrDefault(folder => Repository.IsIn(file, $"Common/{folder}"));
+        Order.FirstOrDefault(folder => Repository.IsIn(file, PathOf(folder)));
+
+    private static string PathOf(string layer) =>
+        layer.StartsWith("Kafka/", StringComparison.Ordinal) ? layer : $"Common/{layer}";
 
     private static Dictionary<string, string?> LayersOfTypes()
     {
         Dictionary<string, string?> layers = [];
-        foreach (string file in Repository.Sources.Where(file => Repository.IsIn(file, "Common")))
+        foreach (string file in Repository.Sources.Where(file => Repository.IsIn(file, "Common", "Kafka")))
         {
             CSharpSource shape = CSharpSource.Of(file);
             foreach (DeclaredType type in shape.Types)

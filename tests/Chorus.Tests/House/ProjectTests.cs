@@ -43,6 +43,10 @@ public sealed class ProjectTests
         References(Load($"Common/{library.Key}/Chorus.{library.Key}.csproj"))));
 
     [Fact]
+    public void The_Kafka_port_references_only_the_web() =>
+        Assert.Equal(["../Web/Chorus.Web.csproj"], References(Load("Kafka/Chorus.Kafka.csproj")));
+
+    [Fact]
     public void No_shipped_project_compiles_the_files_of_another() => Repository.Expect(
         "A folder is a project: reference the project that has the file.",
         from file in Projects
@@ -53,12 +57,14 @@ public sealed class ProjectTests
 
     [Fact]
     public void Executables_reference_the_command_line_and_never_each_other() => Repository.Expect(
-        "An executable references Chorus.CommandLine, a server the web beside its loop, and Kvstore its front doors.",
+        "An executable references Chorus.CommandLine, a server the web beside its loop, and Kvstore its front doors. "
+            + "Kvstore and Logger reference Kafka.",
         from name in Executables
         from reference in References(Load($"{name}/{name}.csproj"))
         where reference != "../Common/CommandLine/Chorus.CommandLine.csproj"
             && !(reference == "../Web/Chorus.Web.csproj" && Servers.Contains(name))
             && !(reference == "../Doors/Chorus.Doors.csproj" && name == "Kvstore")
+            && !(reference == "../Kafka/Chorus.Kafka.csproj" && name is ("Kvstore" or "Logger"))
         select $"{name}: {reference}");
 
     [Fact]

@@ -1,6 +1,6 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
-using Chorus.Doors;
+using Chorus.Kafka.Groups;
 using Chorus.Raft;
 using Google.Protobuf;
 using static Chorus.Tests.Kafka.GroupWorld;

@@ -4,7 +4,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
-using Chorus.Doors;
+using Chorus.Kafka.Groups;
 using Chorus.Raft;
 using Chorus.Tests.Snapshots;
 using Google.Protobuf;

@@ -1,5 +1,5 @@
+using Chorus.Kafka.Wire;
 using Chorus.Tests.Access;
-using Chorus.Web;
 using Confluent.Kafka;
 using Message = Confluent.Kafka.Message<string?, string?>;
 

@@ -3,7 +3,7 @@ using System.Text.Json.Nodes;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
-using Chorus.Doors;
+using Chorus.Kafka.Groups;
 using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Log;
 using Chorus.Tests.Shards;

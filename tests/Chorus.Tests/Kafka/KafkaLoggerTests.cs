@@ -1,8 +1,8 @@
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Kafka.Hosts;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
-using Chorus.Web;
 using Confluent.Kafka;
 using Microsoft.Extensions.Logging.Abstractions;
 

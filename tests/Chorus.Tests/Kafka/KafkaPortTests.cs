@@ -2,8 +2,10 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
+using Chorus.Kafka.Port;
+using Chorus.Kafka.Topics;
+using Chorus.Kafka.Wire;
 using Chorus.Tests.Log;
-using Chorus.Web;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Kafka;
@@ -36,6 +38,7 @@ public sealed class KafkaPortTests
     {
         var budget = new MemoryBudget(1 << 20);
         using var port = new KafkaPort(new EmptyStore(), null, NullLoggerFactory.Instance) { Budget = budget };
+        KafkaReads.AddTo(port, new KafkaTopics(port.Store));
         port.Listen(_endpoint, null);
         using KafkaWire large = new($"{_endpoint}"), small = new($"{_endpoint}");
         budget.Take(budget.BytesMax);

@@ -1,4 +1,4 @@
-using Chorus.Web;
+using Chorus.Kafka.Wire;
 using Confluent.Kafka;
 using Message = Confluent.Kafka.Message<string?, string?>;
 

@@ -1,0 +1,39 @@
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Port;
+using Chorus.Web;
+
+namespace Chorus.Kafka.Hosts;
+
+/// <summary>The messages that a Logger has archived, as a Kafka cluster with one broker.</summary>
+/// <param name="view">The Logger.</param>
+/// <param name="record">Its name in the cluster, or in the home of a sharded store.</param>
+/// <param name="pages">The messages of that cluster or store.</param>
+/// <param name="own">Where clients are told to connect.</param>
+internal sealed class ArchiveBroker(LoggerView view, string record, ArchivePages pages, KafkaBroker own) : IKafkaStore
+{
+    private const string Starting = "the Logger has not opened its archive yet";
+
+    public bool MayLag => true;
+
+    public ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation) =>
+        view.Records.FirstOrDefault(one => one.Id == record)?.Describe() is { } log
+            ? new(new KafkaCluster(new Guid(log.ClusterId.Span), [own], own, own))
+            : throw TopicProblems.Unavailable(Starting);
+
+    public async ValueTask<KafkaListing> ListAsync(CancellationToken cancellation) => pages.IsLoaded
+        ? new KafkaListing(await pages.ListAsync(cancellation).ConfigureAwait(false))
+        : throw TopicProblems.Unavailable(Starting);
+
+    public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
+    {
+        // Clients take an unknown topic for a deleted one.
+        bool isLoaded = pages.IsLoaded;
+        return await pages.FindAsync(topic, cancellation).ConfigureAwait(false)
+            ?? (isLoaded ? null : throw TopicProblems.Unavailable(Starting));
+    }
+
+    public ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation) =>
+        pages.FetchAsync(topic, fetch, cancellation);
+}

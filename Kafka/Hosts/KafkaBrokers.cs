@@ -1,0 +1,104 @@
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Kafka.Port;
+using Chorus.Web;
+
+namespace Chorus.Kafka.Hosts;
+
+/// <summary>Finds the Kafka ports of this cluster's members, which name them in their status. Thread-safe.</summary>
+internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusClient client)
+{
+    private const long RefreshMs = 1_000;
+
+    // A request waits this long for a status, and then goes by the last one. After the timeout the member is left out.
+    private static readonly TimeSpan StatusWait = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan StatusTimeout = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan LeaderWait = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan LeaderPause = TimeSpan.FromMilliseconds(20);
+
+    private readonly KafkaBroker _own = new(own);
+    private readonly Lock _lock = new();
+    private Dictionary<string, Peer> _peers = [];
+
+    /// <summary>Whether this replica knows no leader.</summary>
+    public bool IsCutOff => StatusWithLeader is null;
+
+    private Status? StatusWithLeader =>
+        view.Newest is { IsMember: true, Status: { Leader.Length: > 0 } status } ? status : null;
+
+    /// <summary>Describes the cluster.</summary>
+    /// <exception cref="ProblemException">This replica is cut off. Clients would forget the other brokers.</exception>
+    public async ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation)
+    {
+        Status? status;
+        for (TimeSpan waited = default; (status = StatusWithLeader) is null; waited += LeaderPause)
+        {
+            if (waited >= LeaderWait)
+                throw TopicProblems.Unavailable("this replica knows no leader");
+            await Task.Delay(LeaderPause, cancellation).ConfigureAwait(false);
+        }
+        Dictionary<string, Peer> peers = Refresh(status);
+        await Task.WhenAll(peers.Values.Select(peer => peer.Waited)).ConfigureAwait(false);
+        KafkaBroker[] brokers = [.. peers.Values.Select(peer => peer.Broker).OfType<KafkaBroker>().Prepend(_own)
+            .DistinctBy(broker => broker.Id).OrderBy(broker => broker.Id)];
+        KafkaBroker leader = status.Leader == status.Id ? _own
+            : peers.Values.FirstOrDefault(peer => peer.Id == status.Leader)?.Broker ?? brokers[0];
+        Guid store = ShardSummaries.StoreOf(status);
+        return new KafkaCluster(
+            store == Guid.Empty ? new Guid(status.ClusterId.Span) : store, brokers,
+            brokers.FirstOrDefault(broker => broker.Id == leader.Id) ?? _own, _own);
+    }
+
+    private Dictionary<string, Peer> Refresh(Status status)
+    {
+        lock (_lock)
+        {
+            _peers = status.Members.Select(one => one.Member)
+                .Where(member => member.Id != status.Id && member.Kind != Member.Types.Kind.Observer
+                    && HostEndpoint.TryParse(member.ClientAddress, out _, out _))
+                .DistinctBy(member => member.ClientAddress)
+                .ToDictionary(
+                    member => member.ClientAddress,
+                    member => _peers.GetValueOrDefault(member.ClientAddress) is { } known && known.Id == member.Id
+                        ? known
+                        : new Peer(member.Id));
+            foreach ((string address, Peer peer) in _peers)
+            {
+                if (!peer.Asking.IsCompleted || Environment.TickCount64 < peer.NextMs)
+                    continue;
+                peer.Asking = AskAsync(address, peer);
+                peer.Waited = Task.WhenAny(peer.Asking, Task.Delay(StatusWait));
+            }
+            return _peers;
+        }
+    }
+
+    private async Task AskAsync(string address, Peer peer)
+    {
+        using var timeout = new CancellationTokenSource(StatusTimeout);
+        Status? status = await client.StatusAsync(address, timeout.Token).ConfigureAwait(false);
+        // The loopback address of another machine is of no use to the clients of this one. Clients that
+        // come through a tunnel or a published port, in turn, reach no other address.
+        peer.Broker = HostEndpoint.TryParse(status?.KafkaAddress, out HostEndpoint door, out _)
+            && door.IsLoopback == _own.Address.IsLoopback
+            && (!door.IsLoopback || HostEndpoint.Parse(address, "a member").IsLoopback)
+                ? new KafkaBroker(door)
+                : null;
+        peer.NextMs = Environment.TickCount64 + RefreshMs;
+    }
+
+    private sealed class Peer(string id)
+    {
+        public string Id => id;
+
+        public KafkaBroker? Broker { get; set; }
+
+        public Task Asking { get; set; } = Task.CompletedTask;
+
+        public Task Waited { get; set; } = Task.CompletedTask;
+
+        public long NextMs { get; set; }
+    }
+}

@@ -1,0 +1,63 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Port;
+using Chorus.Kafka.Topics;
+using Chorus.Web;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+
+namespace Chorus.Kafka.Hosts;
+
+/// <summary>The store as a Kafka port sees it; in a sharded one, the topics of all groups.</summary>
+/// <param name="requests">The way to the store.</param>
+/// <param name="brokers">The ports of this cluster.</param>
+/// <param name="partitions">See <see cref="KafkaOptions.Partitions"/>.</param>
+internal sealed class KafkaClusterStore(TopicRequests requests, KafkaBrokers brokers, int partitions) : IKafkaStore
+{
+    private readonly ClusterPages _pages = new(requests);
+    private volatile string[] _listed = [];
+
+    public bool MayLag => false;
+
+    public bool IsCutOff => brokers.IsCutOff;
+
+    public ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation) => brokers.DescribeAsync(cancellation);
+
+    public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) =>
+        _pages.FindAsync(topic, cancellation);
+
+    public ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation) =>
+        _pages.FetchAsync(topic, fetch, cancellation);
+
+    // Some clients begin by asking for all topics, so one group that is down must not fail the listing.
+    public async ValueTask<KafkaListing> ListAsync(CancellationToken cancellation)
+    {
+        ClientResult[] results = await requests
+            .ReadAllAsync(TopicCommand.Query("", new TopicQuery { Prefix = true }), cancellation).ConfigureAwait(false);
+        ClientResult[] read = results.Any(result => result.IsOk) ? [.. results.Where(result => result.IsOk)] : results;
+        TopicInfo[] topics =
+        [
+            .. read.SelectMany(result => TopicRequests.ListOf(result))
+                .OrderBy(topic => topic.Name, StringComparer.Ordinal),
+        ];
+        IEnumerable<string> names = topics.Select(topic => topic.Name);
+        string[]? unreachable = read.Length < results.Length ? [.. _listed.Except(names)] : null;
+        _listed = [.. names, .. unreachable ?? []];
+        return new KafkaListing(topics, unreachable);
+    }
+
+    public async ValueTask<bool> TryCreateAsync(string topic)
+    {
+        if (partitions == 0)
+            return false;
+        TopicStep step = KafkaTopicAdmin.Creation(topic, new TopicSettings { Partitions = (uint)partitions });
+        TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
+        return reply.Failure is Failure.None or Failure.Exists ? true : throw TopicException.Of(reply);
+    }
+
+    public async ValueTask<OffsetRange?> SearchAsync(string topic, TimeSearch search, CancellationToken cancellation)
+    {
+        byte[] query = TopicCommand.Query(topic, new TopicQuery { Search = search });
+        ClientResult result = await requests.Client.ReadAsync(query, cancellation).ConfigureAwait(false);
+        return TopicList.Parser.ParseFrom(result.EnsureAnswered().Payload.Span).Topics.FirstOrDefault()?.Found;
+    }
+}

@@ -1,0 +1,47 @@
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Kafka.Groups;
+using Chorus.Kafka.Port;
+using Chorus.Kafka.Topics;
+using Chorus.Kafka.Wire;
+
+namespace Chorus.Kafka.Hosts;
+
+/// <summary>The store as a Kafka broker.</summary>
+internal static class KafkaDoor
+{
+    /// <summary>Starts to listen.</summary>
+    /// <exception cref="ChorusException">The port is in use, or the host is not one of this machine.</exception>
+    public static IDisposable Start(KafkaOptions options, KvClient store, ReplicaSurroundings replica)
+    {
+        var requests = new TopicRequests(store.Routed);
+        var brokers = new KafkaBrokers(options.Advertised, replica.View, store.Client);
+        var port = new KafkaPort(
+            new KafkaClusterStore(requests, brokers, options.Partitions), replica.Tokens, replica.Loggers);
+        var topics = new KafkaTopics(port.Store);
+        KafkaReads.AddTo(port, topics);
+        var produce = new KafkaProduce(requests.Client);
+        port.AddPipelined(KafkaApi.Produce, produce.BeginAsync);
+        port.Add(KafkaApi.InitProducerId, produce.InitProducerAsync);
+        var admin = new KafkaTopicAdmin(requests, topics, Math.Max(options.Partitions, 1));
+        port.Add(KafkaApi.CreateTopics, admin.CreateAsync);
+        port.Add(KafkaApi.DeleteTopics, admin.DeleteAsync);
+        port.Add(KafkaApi.CreatePartitions, admin.GrowAsync);
+        port.Add(KafkaApi.DeleteRecords, admin.TrimAsync);
+        var configs = new KafkaConfigAdmin(requests, topics, options.Partitions);
+        port.Add(KafkaApi.DescribeConfigs, configs.DescribeAsync);
+        port.Add(KafkaApi.AlterConfigs, configs.AlterAsync);
+        port.Add(KafkaApi.IncrementalAlterConfigs, configs.AlterAsync);
+        KafkaGroups.AddTo(port, store.Routed, options.GroupDelayMs);
+        replica.Tls?.CheckKafkaHost(options.Advertised.Host);
+        port.Listen(options.Endpoint, replica.Tls);
+        return port;
+    }
+}
+
+/// <summary>What the Kafka port of a replica is told.</summary>
+/// <param name="Endpoint">Where it listens.</param>
+/// <param name="Advertised">Where clients are told to connect.</param>
+/// <param name="Partitions">Of a topic that is created at its first use; 0: none is.</param>
+/// <param name="GroupDelayMs">How long the first members of a group wait for more.</param>
+internal sealed record KafkaOptions(HostEndpoint Endpoint, HostEndpoint Advertised, int Partitions, int GroupDelayMs);

@@ -1,0 +1,248 @@
+using System.Buffers.Binary;
+using System.Net;
+using System.Net.Sockets;
+using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Wire;
+using Chorus.Web;
+
+namespace Chorus.Kafka.Port;
+
+/// <summary>
+/// Reads the requests of one client, and sends the responses in the same order. It reads on while a request waits, and
+/// so notices when the client has gone.
+/// </summary>
+internal sealed class KafkaConnection : IDisposable
+{
+    /// <summary>How long a client may take to authenticate, to send a part of a request, or to read.</summary>
+    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+
+    // The largest request, unless that is more than a quarter of the budget.
+    private const int RequestBytesMost = 100 << 20;
+
+    // Needs no room in the budget, so that heartbeats always pass. Also the limit before authentication.
+    private const int SmallBytes = 16 << 10;
+
+    // Memory follows what arrives, not what was announced.
+    private const int FirstPartBytes = 1 << 20;
+
+    // At either limit of unanswered requests, reading stops.
+    private const int PendingMax = 256;
+    private const int PendingBytesMax = 8 << 20;
+
+    private readonly DoorClient _client;
+    private readonly CancellationTokenSource _closed;
+    private readonly byte[] _size = new byte[sizeof(int)];
+    private readonly Queue<(Task Answered, int Bytes)> _pending = [];
+    private readonly Dictionary<Type, object> _states = [];
+    private readonly string? _address;
+    private long _pendingBytes;
+    private CancellationTokenRegistration _revocation;
+    private volatile bool _hasHungUp;
+
+    // The responses to all requests so far, and to the last one that is not pipelined. Neither ever fails.
+    private Task _answered = Task.CompletedTask;
+    private Task _barrier = Task.CompletedTask;
+
+    public KafkaConnection(KafkaPort port, DoorClient client)
+    {
+        (Port, _client, Login) = (port, client, new KafkaLogin(this));
+        _closed = CancellationTokenSource.CreateLinkedTokenSource(client.Stop);
+        Closed = _closed.Token;
+        Peer = client.Socket.RemoteEndPoint as IPEndPoint;
+        _address = Peer is null ? null : PeerAddresses.TextOf(Peer.Address, Peer.Port);
+        if (!IsAdmitted)
+            _closed.CancelAfter(Patience);
+    }
+
+    public KafkaPort Port { get; }
+
+    public KafkaLogin Login { get; }
+
+    /// <summary>The client's address.</summary>
+    public IPEndPoint? Peer { get; }
+
+    /// <summary>The owner of its token; null without <c>-auth</c>.</summary>
+    public Principal? Caller { get; private set; }
+
+    /// <summary>Cancelled when no more requests will come.</summary>
+    public CancellationToken Closed { get; }
+
+    private bool IsAdmitted => Port.Tokens is null || Caller is not null;
+
+    /// <summary>What a handler keeps for this connection. Only for handlers, which begin one at a time.</summary>
+    public T State<T>()
+        where T : class, new() =>
+        (T)(_states.TryGetValue(typeof(T), out object? state) ? state : _states[typeof(T)] = new T());
+
+    /// <summary>Lets the client send all requests, until its token is revoked.</summary>
+    public void Admit(TrustedToken token)
+    {
+        Caller = token.Caller;
+        _closed.CancelAfter(Timeout.InfiniteTimeSpan);
+        _revocation = token.Revoked.Register(HangUp);
+    }
+
+    public void LogRefusal(string operation, string reason) =>
+        Port.Refusals.Refused(Caller?.Description, _address, operation, reason);
+
+    /// <summary>Serves the connection to its end.</summary>
+    public async Task RunAsync()
+    {
+        try
+        {
+            while (await ReadSizeAsync().ConfigureAwait(false) is { } size)
+                await DispatchAsync(await ReadFrameAsync(size).ConfigureAwait(false)).ConfigureAwait(false);
+        }
+        catch (Exception error)
+        {
+            Report(error);
+        }
+        // Publishes that have begun go on: with acks=0 a client sends them and leaves.
+        await _closed.CancelAsync().ConfigureAwait(false);
+        await _answered.ConfigureAwait(false);
+    }
+
+    public void Dispose()
+    {
+        _revocation.Dispose();
+        _closed.Dispose();
+    }
+
+    private async ValueTask<int?> ReadSizeAsync()
+    {
+        while (_pending.TryPeek(out (Task Answered, int Bytes) oldest)
+            && (oldest.Answered.IsCompleted || _pending.Count >= PendingMax || _pendingBytes >= PendingBytesMax
+                || Port.Budget.UsedBytes >= Port.Budget.BytesMax))
+        {
+            await oldest.Answered.ConfigureAwait(false);
+            _pendingBytes -= _pending.Dequeue().Bytes;
+        }
+        if (await _client.Stream.ReadAtLeastAsync(_size, _size.Length, false, Closed).ConfigureAwait(false)
+            < _size.Length)
+            return null;
+        int size = BinaryPrimitives.ReadInt32BigEndian(_size);
+        long sizeMax = IsAdmitted ? Math.Min(RequestBytesMost, Port.Budget.BytesMax / 4) : SmallBytes;
+        if (size > 0 && size <= sizeMax)
+            return size;
+        throw new InvalidDataException(_size[0] == ServerTls.FirstByte
+            ? "the client uses TLS, and this port does not"
+            : $"a request must have 1 to {sizeMax} bytes");
+    }
+
+    private async ValueTask<PooledBuffer> ReadFrameAsync(int size)
+    {
+        var frame = new PooledBuffer(Port.Budget);
+        try
+        {
+            while (frame.Length < size)
+            {
+                int part = Math.Min(size - frame.Length, Math.Max(FirstPartBytes, 3 * frame.Length));
+                // Requests leave a quarter free, or they could all wait for room to decompress.
+                if (size > SmallBytes)
+                    await Port.WaitForRoomAsync(part + (Port.Budget.BytesMax / 4)).ConfigureAwait(false);
+                using var timeout = CancellationTokenSource.CreateLinkedTokenSource(Closed);
+                ValueTask read = _client.Stream.ReadExactlyAsync(frame.GetMemory(part)[..part], timeout.Token);
+                if (!read.IsCompleted)
+                    timeout.CancelAfter(Patience);
+                await read.ConfigureAwait(false);
+                frame.Advance(part);
+            }
+            return frame;
+        }
+        catch
+        {
+            frame.Dispose();
+            throw;
+        }
+    }
+
+    private async ValueTask DispatchAsync(PooledBuffer frame)
+    {
+        (int size, KafkaRequest? request) = (frame.Length, null);
+        try
+        {
+            if (Login.ExpectsBareToken)
+            {
+                Login.AuthenticateBare(frame.Written.Span);
+                frame.Dispose();
+                await SendAsync(new byte[sizeof(int)]).ConfigureAwait(false);
+                return;
+            }
+            request = new KafkaRequest(this, frame);
+            if (!IsAdmitted && !KafkaLogin.IsOpen(request.Api))
+                throw new InvalidDataException("the connection has sent no token; use SASL PLAIN");
+            if (request.Handler.Begin is { } begin)
+            {
+                await _barrier.ConfigureAwait(false);
+                Closed.ThrowIfCancellationRequested();
+                _answered = AnswerAsync(request, _answered, await begin(request).ConfigureAwait(false));
+            }
+            else
+                _answered = _barrier = AnswerAsync(request, _answered, null);
+        }
+        catch
+        {
+            frame.Dispose();
+            request?.Dispose();
+            throw;
+        }
+        _pending.Enqueue((_answered, size));
+        _pendingBytes += size;
+        // The response decides how the next frame is read.
+        if (!IsAdmitted)
+            await _answered.ConfigureAwait(false);
+    }
+
+    private async Task AnswerAsync(KafkaRequest request, Task previous, Task? begun)
+    {
+        try
+        {
+            await previous.ConfigureAwait(false);
+            if (begun is not null || !_hasHungUp)
+                await (begun ?? request.Handler.Answer!(request)).ConfigureAwait(false);
+            if (request.HasResponse && !_hasHungUp)
+                await SendAsync(request.Finish()).ConfigureAwait(false);
+            if (request.HangsUp)
+                HangUp();
+        }
+        catch (Exception error)
+        {
+            Report(error);
+            HangUp();
+        }
+        request.Dispose();
+    }
+
+    private async Task SendAsync(ReadOnlyMemory<byte> frame)
+    {
+        Task write = _client.Stream.WriteAsync(frame, _client.Stop).AsTask();
+        try
+        {
+            await SendProgress.AwaitAsync(write, _client.Socket, Patience).ConfigureAwait(false);
+        }
+        catch (TimeoutException)
+        {
+            // The write must end before its memory returns to the pool.
+            _client.Socket.Dispose();
+            await write.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw;
+        }
+    }
+
+    private void HangUp()
+    {
+        _hasHungUp = true;
+        _closed.Cancel();
+    }
+
+    private void Report(Exception error)
+    {
+        if (error is InvalidDataException or TimeoutException)
+            LogRefusal("a Kafka request", $"{error.Message}; the connection was closed");
+        else if (error is not (OperationCanceledException or IOException or SocketException or ObjectDisposedException)
+            && !KafkaRequest.IsStoreFailure(error))
+            Port.LogFailure(error);
+    }
+}

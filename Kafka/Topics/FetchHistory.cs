@@ -1,0 +1,49 @@
+using System.Collections.Concurrent;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
+using Chorus.Web;
+
+namespace Chorus.Kafka.Topics;
+
+/// <summary>What the fetches of a connection leave for the next one.</summary>
+internal sealed class FetchHistory
+{
+    private static readonly TimeSpan AheadTime = TimeSpan.FromSeconds(1);
+
+    private readonly Dictionary<string, ulong> _firstFiles = [];
+    private readonly ConcurrentDictionary<(string, uint), Ahead> _ahead = [];
+
+    /// <summary>The topics of the last fetch, and when they were looked up.</summary>
+    public Dictionary<(string, Guid), (FoundTopic Found, long AtMs)> Topics { get; } = [];
+
+    public uint Turn { get; set; }
+
+    /// <summary>Whether the name has meant another topic, to which an offset beyond the end then belongs.</summary>
+    public bool IsReplaced(TopicInfo topic) =>
+        !_firstFiles.TryAdd(topic.Name, topic.Files) && _firstFiles[topic.Name] != topic.Files;
+
+    /// <summary>Reads a page while the client works on the one before. It is kept for a second.</summary>
+    public async Task ReadAheadAsync(SharedFetches fetches, string topic, TopicFetch fetch, MemoryBudget budget)
+    {
+        if (budget.UsedBytes + fetch.BytesMax > budget.BytesMax / 2)
+            return;
+        budget.Take(fetch.BytesMax);
+        Ahead ahead = _ahead[(topic, fetch.Partition)] = new(fetch, fetches.FetchAsync(topic, fetch), new());
+        await ((Task)ahead.Page).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAny(ahead.Taken.Task, Task.Delay(AheadTime)).ConfigureAwait(false);
+        _ahead.TryRemove(new((topic, fetch.Partition), ahead));
+        budget.Release(fetch.BytesMax);
+    }
+
+    /// <summary>The page that was read ahead for a fetch; null if there is none.</summary>
+    public Task<FetchedPage>? TakeAhead(string topic, TopicFetch fetch)
+    {
+        if (!_ahead.TryRemove((topic, fetch.Partition), out Ahead? ahead))
+            return null;
+        ahead.Taken.SetResult();
+        return (ahead.Fetch.TopicId, ahead.Fetch.Offset) == (fetch.TopicId, fetch.Offset) ? ahead.Page : null;
+    }
+
+    private sealed record Ahead(TopicFetch Fetch, Task<FetchedPage> Page, TaskCompletionSource Taken);
+}

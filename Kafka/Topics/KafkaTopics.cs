@@ -1,0 +1,105 @@
+using System.Buffers.Binary;
+using System.Collections.Concurrent;
+using System.Text;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Port;
+using Chorus.Kafka.Wire;
+
+namespace Chorus.Kafka.Topics;
+
+/// <summary>Finds the topics that requests name, by name or by Kafka's UUID. Thread-safe.</summary>
+internal sealed class KafkaTopics(IKafkaStore store)
+{
+    private const int NamesMax = 65_536;
+    private const int LookupsMax = 64;
+
+    private readonly ConcurrentDictionary<Guid, string> _names = [];
+
+    /// <summary>Maps the entries of a request in order, a limited number of them at a time.</summary>
+    public static async Task<TResult[]> ForEachAsync<T, TResult>(IEnumerable<T> entries, Func<T, Task<TResult>> map)
+    {
+        List<TResult> results = [];
+        foreach (T[] some in entries.Chunk(LookupsMax))
+            results.AddRange(await Task.WhenAll(some.Select(map)).ConfigureAwait(false));
+        return [.. results];
+    }
+
+    /// <summary>The same, where equal entries share one result: a request may name a large topic many times.</summary>
+    public static Task<TResult[]> ForEachOnceAsync<T, TResult>(IEnumerable<T> entries, Func<T, Task<TResult>> map)
+        where T : notnull
+    {
+        Dictionary<T, Task<TResult>> begun = [];
+        return ForEachAsync(entries, entry => begun.GetValueOrDefault(entry) ?? (begun[entry] = map(entry)));
+    }
+
+    /// <summary>The UUID of a topic. Unlike its id, it survives new partitions and restores.</summary>
+    public Guid UuidOf(TopicInfo topic)
+    {
+        Span<byte> bytes = stackalloc byte[16];
+        bytes.Clear();
+        BinaryPrimitives.WriteUInt64BigEndian(bytes, topic.Files);
+        // Two groups of a sharded store may create topics in the same microsecond.
+        BinaryPrimitives.WriteUInt32BigEndian(bytes[8..], Crc32C.Compute(Encoding.UTF8.GetBytes(topic.Name)));
+        var uuid = new Guid(bytes, bigEndian: true);
+        if (_names.TryAdd(uuid, topic.Name) && _names.Count > NamesMax)
+            _names.Clear();
+        return uuid;
+    }
+
+    /// <summary>Learns the names for UUIDs that a client has from another broker.</summary>
+    /// <returns>False if the store, or a part of it, did not answer.</returns>
+    public async ValueTask<bool> TryResolveAsync(KafkaRequest request, IEnumerable<Guid> uuids)
+    {
+        if (uuids.All(uuid => uuid == Guid.Empty || _names.ContainsKey(uuid)))
+            return true;
+        try
+        {
+            KafkaListing listing = await store.ListAsync(request.Closed).ConfigureAwait(false);
+            foreach (TopicInfo topic in listing.Topics)
+                UuidOf(topic);
+            return listing.Unreachable is null;
+        }
+        catch (Exception error) when (KafkaRequest.IsStoreFailure(error))
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Finds a topic by a UUID that was resolved.</summary>
+    public async Task<FoundTopic> FindAsync(KafkaRequest request, Guid uuid, Rights needed = Rights.Read)
+    {
+        if (!_names.TryGetValue(uuid, out string? name))
+            return new(KafkaError.UnknownTopicId);
+        FoundTopic found = await FindAsync(request, name, needed).ConfigureAwait(false);
+        return found.Error == KafkaError.UnknownTopicOrPartition || (found.Info is { } info && UuidOf(info) != uuid)
+            ? new(KafkaError.UnknownTopicId)
+            : found;
+    }
+
+    /// <summary>Finds a topic by its name, linearizably, if the caller has the rights.</summary>
+    public async Task<FoundTopic> FindAsync(KafkaRequest request, string name, Rights needed = Rights.Read)
+    {
+        if (!request.Allows(needed, name))
+            return new(KafkaError.TopicAuthorizationFailed);
+        try
+        {
+            return TopicRules.CheckName("topic", name) is null
+                && await store.FindAsync(name, request.Closed).ConfigureAwait(false) is { } info
+                    ? new(KafkaError.None, info)
+                    : new(KafkaError.UnknownTopicOrPartition);
+        }
+        catch (Exception error) when (KafkaRequest.IsStoreFailure(error))
+        {
+            return new(request.Unreachable());
+        }
+    }
+}
+
+/// <summary>A topic, or why there is none.</summary>
+internal readonly record struct FoundTopic(KafkaError Error, TopicInfo? Info = null)
+{
+    /// <summary>The error for one of its partitions.</summary>
+    public KafkaError ErrorOf(int partition) =>
+        Info is null || (uint)partition < Info.Partitions.Count ? Error : KafkaError.UnknownTopicOrPartition;
+}
