@@ -9,7 +9,7 @@ namespace Chorus.Testing;
 /// A client by the real protocol, under the rules of <see cref="ChorusClient"/>: a command is sent again in its session
 /// until it is answered, and applied once.
 /// </summary>
-internal sealed class TestClient : ICommandClient, IEndpoint, ILockHost
+internal sealed class TestClient : ICommandClient, IEndpoint, ILeaseHost, ILockHost
 {
     private const long AttemptMicros = 1_000_000;
     private const long PauseMicros = 20_000;
@@ -29,13 +29,14 @@ internal sealed class TestClient : ICommandClient, IEndpoint, ILockHost
     public TestClient(TestWorld world, IEnumerable<string> servers, string name = "client")
     {
         (_world, _name) = (world, name);
+        Leases = new TestLeases(world);
         _servers = [.. servers];
         _target = _servers[0];
         world.Network.Open(Address, this);
         world.Failed += FailAll;
     }
 
-    public TimeProvider Time => field ??= new TestTime(_world);
+    public LeaseScheduler Leases { get; }
 
     private string Address => $"{_name}:1";
 
@@ -46,6 +47,8 @@ internal sealed class TestClient : ICommandClient, IEndpoint, ILockHost
 
     private sealed class Call(byte[] body, bool isWrite, long deadline)
     {
+        private readonly LeaseScheduler? _scheduler = LeaseScheduler.Current;
+
         public byte[] Body => body;
 
         public bool IsWrite => isWrite;
@@ -61,8 +64,17 @@ internal sealed class TestClient : ICommandClient, IEndpoint, ILockHost
         /// <summary>Whether it was sent and not refused for certain.</summary>
         public bool MayBeApplied { get; set; }
 
-        public TaskCompletionSource<ClientResult> Answer { get; } =
-            new(TaskCreationOptions.RunContinuationsAsynchronously);
+        public TaskCompletionSource<ClientResult> Answer { get; } = new(
+            LeaseScheduler.Current is null ? TaskCreationOptions.RunContinuationsAsynchronously : default);
+
+        /// <summary>Completes <see cref="Answer"/>; on the scheduler of leases, if the call was begun there.</summary>
+        public void Complete(Action<TaskCompletionSource<ClientResult>> complete)
+        {
+            if (_scheduler is null)
+                complete(Answer);
+            else
+                _scheduler.Post(() => complete(Answer));
+        }
     }
 
     public ValueTask<ClientResult> WriteAsync(
@@ -74,7 +86,7 @@ internal sealed class TestClient : ICommandClient, IEndpoint, ILockHost
         Begin(query, isWrite: false, cancellation);
 
     // There is no feed here, so each write wakes all who wait for a lock.
-    public IDisposable Watch(string prefix, Action<KeyChange?> changed)
+    public IDisposable Watch(string name, Action<KeyChange?> changed)
     {
         Action wake = () => changed(null);
         _world.Changed += wake;
@@ -247,16 +259,19 @@ internal sealed class TestClient : ICommandClient, IEndpoint, ILockHost
         _held.Remove(call);
         _asked.Remove(call.Request);
         _world.Answered();
-        call.Answer.SetResult(result);
+        call.Complete(answer => answer.SetResult(result));
         if (call.IsWrite && result.IsOk)
             _world.NoteChange();
     }
 
     private void FailAll(Exception error)
     {
-        foreach (Call call in _calls)
-            call.Answer.SetException(new InvalidOperationException(
-                $"a node of the test cluster has failed: {error.Message}", error));
+        Call[] failed = [.. _calls];
         _calls.Clear();
+        foreach (Call call in failed)
+        {
+            call.Complete(answer => answer.SetException(
+                new InvalidOperationException($"a node of the test cluster has failed: {error.Message}", error)));
+        }
     }
 }

@@ -57,6 +57,26 @@ internal sealed class TestWorld
         }
     }
 
+    /// <summary>Runs an action as an event, without letting time pass. Any thread.</summary>
+    public void Post(Action action)
+    {
+        lock (_gate)
+        {
+            // No event runs after a failure, and the action may be what passes the failure on.
+            if (Failure is not null)
+            {
+                action();
+                return;
+            }
+            Await();
+            Events.After(0, () =>
+            {
+                Answered();
+                action();
+            });
+        }
+    }
+
     /// <summary>Lets time pass until a condition holds, or a span is over.</summary>
     /// <returns>Whether it holds.</returns>
     public bool RunUntil(Func<bool> condition, TimeSpan atMost)

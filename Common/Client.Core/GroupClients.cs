@@ -44,7 +44,7 @@ internal sealed class GroupClients(ChorusClient first) : IShardNetwork, IAsyncDi
 
     /// <inheritdoc/>
     public Task DelayAsync(long ms, CancellationToken cancellation) =>
-        Task.Delay(TimeSpan.FromMilliseconds(ms), cancellation);
+        LeaseScheduler.DelayAsync(TimeSpan.FromMilliseconds(ms), cancellation);
 
     /// <inheritdoc/>
     /// <remarks>

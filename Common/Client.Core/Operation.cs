@@ -64,6 +64,9 @@ internal sealed class Operation(ClientLoop owner) : IValueTaskSource<ClientResul
     /// <summary>See <see cref="ShardCall.Router"/>.</summary>
     internal ShardRouter? Router { get; set; }
 
+    /// <summary>The scheduler on which it was begun, and on which it completes; null for other callers.</summary>
+    private LeaseScheduler? Scheduler { get; set; }
+
     /// <summary>Next in the queue of operations handed over.</summary>
     internal Operation? Next { get; set; }
 
@@ -88,7 +91,8 @@ internal sealed class Operation(ClientLoop owner) : IValueTaskSource<ClientResul
         Target = target;
         Reads = reads;
         DeadlineMs = deadlineMs;
-        _source.RunContinuationsAsynchronously = !inline;
+        Scheduler = LeaseScheduler.Current;
+        _source.RunContinuationsAsynchronously = !inline && Scheduler is null;
     }
 
     internal void WatchCancellation(CancellationToken cancellation)
@@ -126,12 +130,10 @@ internal sealed class Operation(ClientLoop owner) : IValueTaskSource<ClientResul
         (Session, Sequence, MayBeApplied) = (0, 0, false);
         if (Ended is { } ended)
             ended(result);
-        else if (isCancelled && owner.ThrowsWhenCancelled)
-            _source.SetException(new OperationCanceledException(result.Message, cancellation));
-        else if (Router is { } router && (result.NeedsRoute || RefusalReason.IsMoved(result.Code, result.Payload.Span)))
-            _ = FollowAsync(router, result, body, new ShardCall(Reads, DeadlineMs, cancellation));
+        else if (Scheduler is { } scheduler)
+            CompleteOn(scheduler, result, isCancelled, body, cancellation);
         else
-            _source.SetResult(result);
+            Complete(result, isCancelled, body, cancellation);
     }
 
     ClientResult IValueTaskSource<ClientResult>.GetResult(short token)
@@ -155,6 +157,23 @@ internal sealed class Operation(ClientLoop owner) : IValueTaskSource<ClientResul
     void IValueTaskSource<ClientResult>.OnCompleted(
         Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
         _source.OnCompleted(continuation, state, token, flags);
+
+    // A method of its own, so that only these operations allocate a closure.
+    private void CompleteOn(
+        LeaseScheduler scheduler, ClientResult result, bool isCancelled, ReadOnlyMemory<byte> body,
+        CancellationToken cancellation) =>
+        scheduler.Post(() => Complete(result, isCancelled, body, cancellation));
+
+    private void Complete(
+        in ClientResult result, bool isCancelled, ReadOnlyMemory<byte> body, CancellationToken cancellation)
+    {
+        if (isCancelled && owner.ThrowsWhenCancelled)
+            _source.SetException(new OperationCanceledException(result.Message, cancellation));
+        else if (Router is { } router && (result.NeedsRoute || RefusalReason.IsMoved(result.Code, result.Payload.Span)))
+            _ = FollowAsync(router, result, body, new ShardCall(Reads, DeadlineMs, cancellation));
+        else
+            _source.SetResult(result);
+    }
 
     private async Task FollowAsync(
         ShardRouter router, ClientResult redirection, ReadOnlyMemory<byte> body, ShardCall call)

@@ -30,7 +30,9 @@ internal sealed class TracedRequests(ICommandClient client)
     public async ValueTask<ClientResult> SendAsync(
         string operation, byte[] request, bool isWrite, CancellationToken cancellation)
     {
-        using Activity? span = Source.StartActivity(operation, ActivityKind.Client);
+        // Listeners are the application's code, which must not hold up leases.
+        using Activity? span =
+            LeaseScheduler.Current is null ? Source.StartActivity(operation, ActivityKind.Client) : null;
         span?.SetTag("db.system.name", "chorus").SetTag("db.operation.name", operation);
         try
         {

@@ -125,6 +125,8 @@ internal sealed class TopicRequests(ICommandClient client)
                 return [result];
         }
         await routed.Router.Routes.RefreshAsync().WaitAsync(cancellation).ConfigureAwait(false);
+        // A renewal may have begun that refresh, and the caller must not continue on the thread of leases.
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         ShardLayout layout = routed.Router.Routes.Layout
             ?? throw new TopicException(TopicError.Unavailable, "no group has sent the shard map; try again");
         return await Task.WhenAll(layout.Present.Select(group => routed.Groups.ReadAsync(
@@ -158,7 +160,7 @@ internal sealed class TopicRequests(ICommandClient client)
                 throw new WriteOutcomeUnknownException("the server has no topics, and has written only the keys");
             if (reply.Failure != Failure.Moving || Environment.TickCount64 >= end)
                 return (result.IsOk || reply.Failure != Failure.None ? reply : null, result);
-            await Task.Delay(MovePause, cancellation).ConfigureAwait(false);
+            await LeaseScheduler.DelayAsync(MovePause, cancellation).ConfigureAwait(false);
         }
     }
 }

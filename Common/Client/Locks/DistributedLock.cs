@@ -19,6 +19,7 @@ public sealed class DistributedLock
     internal static readonly TimeSpan LeaseMax = TimeSpan.FromDays(1);
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan CleanUpTime = TimeSpan.FromSeconds(2);
 
     internal DistributedLock(ICommandClient client, string name, TimeSpan lease, string holder)
     {
@@ -29,6 +30,7 @@ public sealed class DistributedLock
         ArgumentOutOfRangeException.ThrowIfGreaterThan(lease, LeaseMax);
         (Client, Requests, Host) = (client, new TracedRequests(client), LockHost.Of(client));
         (Name, Key, Lease, Holder) = (name, ValueCodec.Key(name), lease, Encoding.UTF8.GetBytes(holder));
+        Leases = LeaseScheduler.Of(client);
         Logger = (client as RoutedClient)?.First.Logger ?? NullLogger.Instance;
     }
 
@@ -40,6 +42,8 @@ public sealed class DistributedLock
     internal TracedRequests Requests { get; }
 
     internal ILockHost Host { get; }
+
+    internal LeaseScheduler Leases { get; }
 
     internal ILogger Logger { get; }
 
@@ -74,7 +78,7 @@ public sealed class DistributedLock
 
     /// <summary>
     /// Campaigns, runs some work as the leader, and resigns when the work ends. If the leadership is lost, it cancels
-    /// the work, waits for its end, and campaigns again.
+    /// the work, waits for its end, and campaigns again. So it does if the work throws because the cluster is down.
     /// </summary>
     /// <param name="work">Must stop when its token is cancelled. Its other exceptions end the call.</param>
     /// <param name="cancellation">Ends the campaign or the work.</param>
@@ -94,6 +98,12 @@ public sealed class DistributedLock
             catch (OperationCanceledException) when (held.Lost.IsCancellationRequested)
             {
                 // The next campaign follows.
+            }
+            catch (Exception error) when (MayPass(error))
+            {
+                // A request times out before the lease does, so the work is often the first to notice an outage.
+                Logger.LeaderInterrupted(Name, error.Message);
+                await Task.Delay(RetryPause, cancellation).ConfigureAwait(false);
             }
         }
     }
@@ -138,7 +148,10 @@ public sealed class DistributedLock
     /// </summary>
     internal async Task<KeyEntry?> CleanUpAsync(KeyEdit edit)
     {
-        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(2), Host.Time);
+        using var patience = new CancellationTokenSource();
+        // The caller must not continue on the scheduler, as it would if the timer ran the callbacks.
+        using ITimer timer =
+            Leases.CreateTimer(_ => _ = patience.CancelAsync(), null, CleanUpTime, Timeout.InfiniteTimeSpan);
         try
         {
             ClientResult result = await Requests.SendAsync("unlock", KeyEdit.Encode([edit]), true, patience.Token)
@@ -151,11 +164,14 @@ public sealed class DistributedLock
         }
     }
 
-    private static bool MayPass(ChorusClientException error) =>
-        error is WriteOutcomeUnknownException or ClientException
-        {
-            Result: { IsDenied: false, Code: Code.NotLeader or Code.Overloaded or Code.OutcomeUnknown },
-        };
+    private static bool MayPass(Exception error) => error switch
+    {
+        WriteOutcomeUnknownException or TopicException { Error: TopicError.Unavailable } => true,
+        ClientException { Result: { IsDenied: false } result } =>
+            result.Code is Code.NotLeader or Code.Overloaded or Code.OutcomeUnknown,
+        AggregateException several => several.InnerExceptions.All(MayPass),
+        _ => false,
+    };
 
     private async Task<T> RetryAsync<T>(Func<CancellationToken, Task<T>> call, CancellationToken cancellation)
     {

@@ -2,27 +2,33 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
 
-/// <summary>A lock that is renewed in the background until it is disposed or lost. Thread-safe.</summary>
+/// <summary>
+/// A lock that is renewed in the background until it is disposed or lost. Neither the renewals nor
+/// <see cref="Lost"/> need the thread pool. Thread-safe.
+/// </summary>
 public sealed class HeldLock : IAsyncDisposable
 {
-    private static readonly TimeSpan TickMax = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan RetryPauseMax = TimeSpan.FromMilliseconds(100);
 
 #pragma warning disable CA2213 // its token stays in use after the release, and it has no timer
     private readonly CancellationTokenSource _lost = new();
 #pragma warning restore CA2213
     private readonly DistributedLock _owner;
-    private readonly TimeProvider _time;
-    private readonly ITimer _timer;
-    private (Task<ClientResult> Result, long Sent)? _renewal;
-    private long _renewed;
+    private readonly LeaseScheduler _leases;
+    private readonly ITimer _renewal;
+    private readonly ITimer _deadline;
+    private int _hasEnded;
     private int _isReleased;
 
     /// <summary>Begins to renew a lease that a request has begun, which was sent at a timestamp.</summary>
     internal HeldLock(DistributedLock owner, KeyVersion version, long sent)
     {
-        (_owner, _time, Version, _renewed) = (owner, owner.Host.Time, version, sent);
-        _timer = _time.CreateTimer(_ => Tick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        Tick();
+        _owner = owner;
+        _leases = owner.Leases;
+        Version = version;
+        _renewal = CreateTimer(() => _ = RenewAsync());
+        _deadline = CreateTimer(() => Lose("its lease could not be renewed in time"));
+        NoteRenewal(sent);
     }
 
     /// <summary>The key of the lock.</summary>
@@ -40,58 +46,75 @@ public sealed class HeldLock : IAsyncDisposable
     /// </summary>
     public CancellationToken Lost => _lost.Token;
 
-    // The log's time may run a quarter fast, so a lease lasts at least 4/5 of its length from when it was requested.
-    private TimeSpan Left => (_owner.Lease * 2 / 3) - _time.GetElapsedTime(_renewed);
-
     /// <summary>Releases the lock. If the cluster does not respond in two seconds, the lease ends by itself.</summary>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _isReleased, 1) == 1)
             return;
+        // The lease is still renewed while the callbacks of Lost stop the holder's work.
         await _lost.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await _timer.DisposeAsync().ConfigureAwait(false);
+        TryEnd();
         await _owner.CleanUpAsync(new(_owner.Key, KvEdit.Delete) { Version = Version.Value }).ConfigureAwait(false);
     }
 
-    // It awaits nothing, so that it also keeps pace with the simulated time of a test cluster.
-    private void Tick()
+    private static void Set(ITimer timer, TimeSpan delay) =>
+        timer.Change(delay > TimeSpan.Zero ? delay : TimeSpan.Zero, Timeout.InfiniteTimeSpan);
+
+    private ITimer CreateTimer(Action fire) =>
+        _leases.CreateTimer(_ => fire(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+
+    private void NoteRenewal(long sent)
     {
-        if (_lost.IsCancellationRequested)
-            return;
-        if (Renew() is { } cause)
-        {
-            _ = _lost.CancelAsync();
-            _owner.Logger.LockLost(Name, cause);
-            return;
-        }
-        long ticks = Math.Min(Math.Min(TickMax.Ticks, _owner.Lease.Ticks / 30), Left.Ticks);
-        _timer.Change(TimeSpan.FromTicks(Math.Max(ticks, TimeSpan.TicksPerMillisecond)), Timeout.InfiniteTimeSpan);
+        TimeSpan age = _leases.GetElapsedTime(sent);
+        // The log's time may run a quarter fast, so a lease lasts at least 4/5 of its length from its request.
+        Set(_deadline, (_owner.Lease * 2 / 3) - age);
+        Set(_renewal, (_owner.Lease / 8) - age);
     }
 
-    /// <returns>Why the lock is lost; null if it is not.</returns>
-    private string? Renew()
+    private async Task RenewAsync()
     {
-        if (_renewal is ({ IsCompleted: true } answer, long sent))
-        {
-            _renewal = null;
-            if (answer is { IsCompletedSuccessfully: true, Result.IsOk: true })
-                _renewed = sent;
-            else if (answer is { IsCompletedSuccessfully: true, Result.IsAnswer: true })
-                return "its key has expired, or was changed";
-        }
-        if (Left <= TimeSpan.Zero)
-            return "its lease could not be renewed in time";
-        if (_renewal is not null || _time.GetElapsedTime(_renewed) < _owner.Lease / 8)
-            return null;
+        long sent = _leases.GetTimestamp();
+        ClientResult result;
         try
         {
-            long now = _time.GetTimestamp();
-            _renewal = (_owner.Client.WriteAsync(_owner.Renewal(_owner.Key, Version.Value)).AsTask(), now);
-            return null;
+            result = await _owner.Client.WriteAsync(_owner.Renewal(_owner.Key, Version.Value)).ConfigureAwait(false);
         }
         catch (InvalidOperationException)
         {
-            return "its client is closed";
+            Lose("its client is closed");
+            return;
         }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // The application's own ICommandClient may throw where ours returns a failure.
+            RetrySoon();
+            return;
+        }
+        if (Volatile.Read(ref _hasEnded) == 1)
+            return;
+        if (result.IsOk)
+            NoteRenewal(sent);
+        else if (result.IsAnswer)
+            Lose("its key has expired, or was changed");
+        else
+            RetrySoon();
+    }
+
+    private void RetrySoon() =>
+        Set(_renewal, TimeSpan.FromTicks(Math.Min(RetryPauseMax.Ticks, _owner.Lease.Ticks / 30)));
+
+    private void Lose(string cause)
+    {
+        if (!TryEnd())
+            return;
+        _leases.Cancel(_lost);
+        LeaseScheduler.CallApplication(() => _owner.Logger.LockLost(Name, cause));
+    }
+
+    private bool TryEnd()
+    {
+        _renewal.Dispose();
+        _deadline.Dispose();
+        return Interlocked.Exchange(ref _hasEnded, 1) == 0;
     }
 }

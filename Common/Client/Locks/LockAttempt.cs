@@ -10,12 +10,24 @@ namespace Chorus.Common.Client;
 /// </remarks>
 internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
 {
+    private const int TicketIdLength = 32;
+
     // Stored as the flags of the lock's key, to recognize it if the response to its creation is lost.
     private readonly uint _mark = (uint)RandomNumberGenerator.GetInt32(1, int.MaxValue);
     private readonly byte[] _ticket = ValueCodec.Key($"{QueueOf(owner.Name)}{Guid.NewGuid():N}");
     private LockChanges? _changes;
     private bool _mayHaveTicket;
     private bool _mayHaveKey;
+
+    /// <summary>The name of the lock whose queue a key belongs to; null if the key is not a ticket.</summary>
+    public static string? LockOfTicket(string key)
+    {
+        int nameLength = (key.Length - QueueOf("").Length - TicketIdLength) / 2;
+        if (nameLength <= 0)
+            return null;
+        string name = key[..nameLength];
+        return key.StartsWith(QueueOf(name), StringComparison.Ordinal) ? name : null;
+    }
 
     /// <summary>Takes the lock if it is free and nobody waits.</summary>
     public async Task<HeldLock?> TryAsync(CancellationToken cancellation) =>
@@ -82,7 +94,7 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
     {
         bool wasUncertain = _mayHaveKey;
         _mayHaveKey = true;
-        long sent = owner.Host.Time.GetTimestamp();
+        long sent = owner.Leases.GetTimestamp();
         ClientResult result =
             await owner.Requests.WriteAsync("lock", Creation(owner.Key), cancellation).ConfigureAwait(false);
         KeyEntry? other = result.IsOk ? null : KeyEntry.Of(result);
@@ -95,10 +107,10 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
         }
         ulong version = other?.Version ?? result.Index;
         // The lease may have begun long ago. A holder must not start with its last moments.
-        while (other is not null || (result.IsOk && owner.Host.Time.GetElapsedTime(sent) > owner.Lease / 3))
+        while (other is not null || (result.IsOk && owner.Leases.GetElapsedTime(sent) > owner.Lease / 3))
         {
             other = null;
-            sent = owner.Host.Time.GetTimestamp();
+            sent = owner.Leases.GetTimestamp();
             result = await owner.Requests.WriteAsync("lock", owner.Renewal(owner.Key, version), cancellation)
                 .ConfigureAwait(false);
         }

@@ -22,7 +22,7 @@ internal sealed class LockChanges : IDisposable
     /// <summary>Waits for a change of a key; at most a quarter of the lease, because a watch may miss it.</summary>
     public async Task WaitAsync(ReadOnlyMemory<byte> key, bool onlyRemoval, CancellationToken cancellation)
     {
-        using ITimer timer = _owner.Host.Time.CreateTimer(
+        using ITimer timer = _owner.Leases.CreateTimer(
             _ => _changes.Writer.TryWrite(null), null, _owner.Lease / 4, Timeout.InfiniteTimeSpan);
         // A watch also reports creations that fail, such as the waiter's own.
         while (await _changes.Reader.ReadAsync(cancellation).ConfigureAwait(false) is { } change

@@ -13,4 +13,7 @@ internal static partial class LockLog
 
     [LoggerMessage(4602, LogLevel.Warning, "Lost the lock {Name}: {Why}")]
     public static partial void LockLost(this ILogger logger, string name, string why);
+
+    [LoggerMessage(4603, LogLevel.Warning, "The leader of {Name} cannot reach the cluster, and campaigns again. {Why}")]
+    public static partial void LeaderInterrupted(this ILogger logger, string name, string why);
 }

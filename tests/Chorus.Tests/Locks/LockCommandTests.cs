@@ -55,6 +55,25 @@ public sealed class LockCommandTests : IDisposable
         Assert.Equal(["turns"], await store.ListKeysAsync("").ToListAsync());
     }
 
+    [Fact]
+    public async Task Waiters_for_many_locks_share_watches_and_each_is_woken_by_its_release()
+    {
+        await using var store = new KeyValueStore(_servers.Home.ClientAddress);
+        DistributedLock[] locks =
+            [.. Enumerable.Range(0, 40).Select(i => store.Lock($"{(char)('a' + (i % 7))}/{i}", TimeSpan.FromHours(1)))];
+        HeldLock[] held = await Task.WhenAll(locks.Select(one => one.AcquireAsync()));
+        Task<HeldLock>[] waiters = [.. locks.Select(one => one.AcquireAsync())];
+        await Waiting.UntilAsync(async () => await store.ListKeysAsync("").CountAsync() == 80, "all wait");
+
+        foreach ((HeldLock holder, Task<HeldLock> waiter) in held.Zip(waiters))
+        {
+            await holder.DisposeAsync();
+            await (await waiter.WaitAsync(Waiting.Patience)).DisposeAsync();
+        }
+
+        Assert.Empty(await store.ListKeysAsync("").ToListAsync());
+    }
+
     // A process that nobody has waited for stays listed, without a command line.
     private bool IsRunning(string id) => Read($"/proc/{id}/cmdline").Length > 0;
 

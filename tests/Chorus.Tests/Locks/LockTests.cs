@@ -177,16 +177,40 @@ public sealed class LockTests : IAsyncLifetime
         }
     }
 
+    [Fact]
+    public async Task A_leader_whose_work_cannot_reach_the_cluster_campaigns_again()
+    {
+        List<KeyVersion> tenures = [];
+
+        await _store.Lock("job", TimeSpan.FromMinutes(5)).LeadAsync(async (held, token) =>
+        {
+            tenures.Add(held.Version);
+            if (tenures.Count > 1)
+                return;
+            _cluster.Nodes.ToList().ForEach(_cluster.Kill);
+            try
+            {
+                await _store.SetAsync("a", "1", cancellation: token);
+            }
+            finally
+            {
+                _cluster.Nodes.ToList().ForEach(_cluster.Restart);
+                _cluster.WaitForLeader();
+            }
+        }).WaitAsync(Waiting.Patience);
+
+        Assert.Equal(2, tenures.Distinct().Count());
+        await Assert.ThrowsAsync<FormatException>(() => Job.LeadAsync((_, _) => throw new FormatException()));
+    }
+
     private Task UntilWaitingAsync(int count) => Waiting.UntilAsync(
         async () => await _store.ListKeysAsync("job/").CountAsync() == count, $"{count} waiters");
 
-    private sealed class LosesFirstResponse(ICommandClient client) : ICommandClient, ILockHost
+    private sealed class LosesFirstResponse(ICommandClient client) : ICommandClient, ILeaseHost
     {
         private int _writes;
 
-        public TimeProvider Time => LockHost.Of(client).Time;
-
-        public IDisposable? Watch(string prefix, Action<KeyChange?> changed) => null;
+        public LeaseScheduler Leases => LeaseScheduler.Of(client);
 
         public async ValueTask<ClientResult> WriteAsync(
             ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>

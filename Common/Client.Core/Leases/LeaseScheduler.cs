@@ -1,0 +1,103 @@
+using System.Diagnostics;
+using System.Runtime.CompilerServices;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// Runs the code that renews leases and notices their loss, one piece at a time and without the thread pool, which the
+/// application may have used up. It is also the clock of that code. Thread-safe.
+/// </summary>
+/// <remarks>
+/// Its timers fire on it, and a request to the cluster that starts on it also completes on it, routing included. So an
+/// async method stays on the scheduler while it awaits only such requests and <see cref="DelayAsync"/>, with
+/// <c>ConfigureAwait(false)</c>. After any other await, or a cancellation, <see cref="Enter"/> returns to it.
+/// <para>
+/// Code on the scheduler must not block or call the application. It logs through <see cref="CallApplication"/>, cancels
+/// the application's tokens through <see cref="Cancel"/>, and completes only tasks that run their continuations
+/// asynchronously.
+/// </para>
+/// </remarks>
+internal abstract class LeaseScheduler : TimeProvider
+{
+    [ThreadStatic]
+    private static LeaseScheduler? _current;
+
+    /// <summary>The scheduler that runs the calling code; null if none does.</summary>
+    public static LeaseScheduler? Current => _current;
+
+    /// <summary>The scheduler for the leases that are held through a client.</summary>
+    public static LeaseScheduler Of(ICommandClient client) => (client as ILeaseHost)?.Leases ?? LeaseThread.Shared;
+
+    /// <summary>Waits on the current scheduler if there is one, and otherwise like <c>Task.Delay</c>.</summary>
+    public static Task DelayAsync(TimeSpan delay, CancellationToken cancellation) =>
+        Task.Delay(delay, Current ?? System, cancellation);
+
+    /// <summary>Calls code that may block, such as a logger, on the thread pool. Its exceptions are dropped.</summary>
+    public static void CallApplication(Action call) => _ = Task.Run(call);
+
+    /// <summary>Queues an action, which must not throw.</summary>
+    public abstract void Post(Action action);
+
+    /// <summary>
+    /// Cancels a token of the application within moments. Its callbacks run neither on the scheduler nor, as a rule,
+    /// on the thread pool, and their exceptions are dropped.
+    /// </summary>
+    public abstract void Cancel(CancellationTokenSource source);
+
+    /// <summary>Awaiting the result continues on this scheduler; at once, if the caller is on it.</summary>
+    public Entrance Enter() => new(this);
+
+    /// <summary>Starts an async method on this scheduler. Code that awaits the result does not continue on it.
+    /// </summary>
+    public Task RunAsync(Func<Task> work)
+    {
+        var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        _ = EnterAndRunAsync().ContinueWith(
+            ended.SetFromTask, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously,
+            TaskScheduler.Default);
+        return ended.Task;
+
+        async Task EnterAndRunAsync()
+        {
+            await Enter();
+            await work().ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Runs a queued action or a timer's callback as the current scheduler.</summary>
+    protected void Execute(Action action)
+    {
+        LeaseScheduler? outer = _current;
+        SynchronizationContext? context = SynchronizationContext.Current;
+        _current = this;
+        // Under a context, such as that of a test framework, continuations would go to the thread pool.
+        SynchronizationContext.SetSynchronizationContext(null);
+        try
+        {
+            action();
+        }
+        finally
+        {
+            SynchronizationContext.SetSynchronizationContext(context);
+            _current = outer;
+        }
+    }
+
+    /// <summary>The awaitable of <see cref="Enter"/>.</summary>
+    internal readonly struct Entrance(LeaseScheduler scheduler) : INotifyCompletion
+    {
+        public bool IsCompleted => Current == scheduler;
+
+        public Entrance GetAwaiter() => this;
+
+        public void OnCompleted(Action continuation) => scheduler.Post(continuation);
+
+        public void GetResult() => Debug.Assert(IsCompleted, "the continuation runs on its scheduler");
+    }
+}
+
+/// <summary>A client with a scheduler of its own: that of a test cluster, whose time is simulated.</summary>
+internal interface ILeaseHost
+{
+    LeaseScheduler Leases { get; }
+}
