@@ -19,16 +19,19 @@ internal struct JsonNames
     private static readonly ConditionalWeakTable<JsonTypeInfo, Member[]> Members = [];
 
     private List<Rename>? _renames;
+    private bool _ignoresOnlyCase;
     private bool _isForeign;
 
     /// <summary>The JSON with the names of a type; the same bytes if it has them already.</summary>
     /// <param name="json">The value.</param>
     /// <param name="type">What it will be read as.</param>
+    /// <param name="ignoresOnlyCase">Whether names with other separators stay as they are.</param>
     /// <param name="isForeign">Whether it is an object with members of which the type has none.</param>
     /// <exception cref="JsonException">It is not JSON.</exception>
-    public static ReadOnlySpan<byte> Adapt(ReadOnlySpan<byte> json, JsonTypeInfo type, out bool isForeign)
+    public static ReadOnlySpan<byte> Adapt(
+        ReadOnlySpan<byte> json, JsonTypeInfo type, bool ignoresOnlyCase, out bool isForeign)
     {
-        var names = default(JsonNames);
+        var names = new JsonNames { _ignoresOnlyCase = ignoresOnlyCase };
         var reader = new Utf8JsonReader(json, new JsonReaderOptions
         {
             AllowTrailingCommas = true,
@@ -52,37 +55,65 @@ internal struct JsonNames
         return adapted.WrittenSpan;
     }
 
+    // Ignored members come last, so that they take no name from a member that is read.
     private static Member[] MembersOf(JsonTypeInfo type) =>
     [
-        .. (type.PolymorphismOptions?.DerivedTypes ?? [])
-            .Select(derived => type.Options.GetTypeInfo(derived.DerivedType)).Prepend(type)
-            .SelectMany(one => one.Properties).DistinctBy(member => member.Name)
+        .. type.Properties.OrderBy(member => member.Set is null && member.AssociatedParameter is null)
             .Select(member => new Member(member)),
     ];
 
     // A leading underscore counts: a database's _id is not the id.
-    private static bool AreAlike(ReadOnlySpan<byte> one, ReadOnlySpan<byte> other)
+    private static bool AreAlike(ReadOnlySpan<char> one, ReadOnlySpan<char> other)
     {
-        while (!one.IsEmpty && !other.IsEmpty && (one[0] == other[0] || Ascii.EqualsIgnoreCase(one[..1], other[..1])))
+        while (!one.IsEmpty && !other.IsEmpty && char.ToUpperInvariant(one[0]) == char.ToUpperInvariant(other[0]))
         {
-            one = one[1..].TrimStart("_-"u8);
-            other = other[1..].TrimStart("_-"u8);
+            one = one[1..].TrimStart("_-");
+            other = other[1..].TrimStart("_-");
         }
         return one.IsEmpty && other.IsEmpty;
     }
 
-    private static int Find(ref Utf8JsonReader reader, Member[] members, out bool isExact)
+    private static (int Member, Likeness Likeness) Find(ref Utf8JsonReader reader, Member[] members)
     {
-        int similar = -1;
         for (int i = 0; i < members.Length; i++)
         {
-            if (isExact = reader.ValueTextEquals(members[i].Name))
-                return i;
-            if (similar < 0 && AreAlike(reader.ValueSpan, members[i].Name))
-                similar = i;
+            if (reader.ValueTextEquals(members[i].Utf8Name))
+                return (i, Likeness.Exact);
         }
-        isExact = false;
-        return similar;
+        string name = reader.GetString()!;
+        int found = Array.FindIndex(members, member => name.Equals(member.Name, StringComparison.OrdinalIgnoreCase));
+        if (found >= 0)
+            return (found, Likeness.OtherCase);
+        found = Array.FindIndex(members, member => AreAlike(name, member.Name));
+        return (found, found >= 0 ? Likeness.OtherSeparators : Likeness.None);
+    }
+
+    // Reads ahead in a copy of the reader, which stands at the start of an object.
+    private static JsonTypeInfo ActualType(Utf8JsonReader reader, JsonTypeInfo declared)
+    {
+        if (declared.PolymorphismOptions is not { } polymorphism)
+            return declared;
+        while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
+        {
+            bool isDiscriminator = reader.ValueTextEquals(polymorphism.TypeDiscriminatorPropertyName);
+            reader.Read();
+            if (isDiscriminator && DerivedType(ref reader, polymorphism) is { } derived)
+                return declared.Options.GetTypeInfo(derived);
+            reader.Skip();
+        }
+        return declared;
+    }
+
+    private static Type? DerivedType(ref Utf8JsonReader reader, JsonPolymorphismOptions polymorphism)
+    {
+        object? discriminator = reader.TokenType switch
+        {
+            JsonTokenType.String => reader.GetString(),
+            JsonTokenType.Number when reader.TryGetInt32(out int number) => number,
+            _ => null,
+        };
+        return polymorphism.DerivedTypes
+            .FirstOrDefault(derived => derived.TypeDiscriminator?.Equals(discriminator) == true).DerivedType;
     }
 
     private void VisitValue(ref Utf8JsonReader reader, Type? declared, JsonSerializerOptions options)
@@ -106,39 +137,56 @@ internal struct JsonNames
             reader.Skip();
     }
 
-    private void VisitObject(ref Utf8JsonReader reader, JsonTypeInfo type)
+    private void VisitObject(ref Utf8JsonReader reader, JsonTypeInfo declared)
     {
-        Member[] members = Members.GetValue(type, MembersOf);
-        Span<bool> hasExact = stackalloc bool[members.Length];
-        List<(int Member, Rename Rename)>? similar = null;
-        bool isEmpty = true;
+        Member[] members = Members.GetValue(ActualType(reader, declared), MembersOf);
+        string? discriminator = declared.PolymorphismOptions?.TypeDiscriminatorPropertyName;
         // Such a type keeps foreign members, and writes them back under their own names.
         bool keepsOthers = Array.Exists(members, member => member.IsExtensionData);
+        Likeness needed = keepsOthers || _ignoresOnlyCase ? Likeness.OtherCase : Likeness.OtherSeparators;
+        Span<Likeness> best = stackalloc Likeness[members.Length];
+        List<(int Member, Likeness Likeness, Rename Rename)>? similar = null;
+        bool isEmpty = true;
+        bool hasMember = false;
         while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
         {
             isEmpty = false;
-            int i = Find(ref reader, members, out bool isExact);
-            if (isExact)
-                hasExact[i] = true;
-            else if (keepsOthers)
-                i = -1;
-            else if (i >= 0)
-                (similar ??= []).Add((i, new((int)reader.TokenStartIndex + 1, reader.ValueSpan.Length, members[i])));
+            (int i, Likeness likeness) = Find(ref reader, members);
+            bool isMember = likeness >= needed && !(discriminator is not null && reader.ValueTextEquals(discriminator));
+            hasMember |= isMember;
+            if (isMember && likeness > best[i])
+                best[i] = likeness;
+            if (isMember && likeness != Likeness.Exact)
+            {
+                var rename = new Rename((int)reader.TokenStartIndex + 1, reader.ValueSpan.Length, members[i]);
+                (similar ??= []).Add((i, likeness, rename));
+            }
             reader.Read();
-            VisitValue(ref reader, i < 0 ? null : members[i].Type, type.Options);
+            VisitValue(ref reader, isMember ? members[i].Type : null, declared.Options);
         }
-        _isForeign = reader.CurrentDepth == 0 && !isEmpty && members.Length > 0 && similar is null
-            && !hasExact.Contains(true) && type.PolymorphismOptions is null && !keepsOthers;
+        _isForeign = reader.CurrentDepth == 0 && !isEmpty && members.Length > 0 && discriminator is null
+            && !keepsOthers && !hasMember;
         for (int i = 0; i < similar?.Count; i++)
         {
-            if (!hasExact[similar[i].Member])
+            if (similar[i].Likeness == best[similar[i].Member])
                 (_renames ??= []).Add(similar[i].Rename);
         }
     }
 
+    // Of several names for one member, the later kind wins.
+    private enum Likeness
+    {
+        None,
+        OtherSeparators,
+        OtherCase,
+        Exact,
+    }
+
     private sealed class Member(JsonPropertyInfo property)
     {
-        public byte[] Name { get; } = Encoding.UTF8.GetBytes(property.Name);
+        public string Name { get; } = property.Name;
+
+        public byte[] Utf8Name { get; } = Encoding.UTF8.GetBytes(property.Name);
 
         public JsonEncodedText Encoded { get; } = JsonEncodedText.Encode(property.Name);
 

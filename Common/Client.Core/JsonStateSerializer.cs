@@ -20,6 +20,7 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
         new JsonSerializerOptions(), CanReflect ? new DefaultJsonTypeInfoResolver() : PlainJson.Default);
 
     private JsonSerializerOptions? _checked;
+    private JsonSerializerOptions? _lenient;
 
     /// <summary>True. The trimmer makes it false, unless ILLink.Substitutions.xml keeps it.</summary>
     [FeatureGuard(typeof(RequiresUnreferencedCodeAttribute))]
@@ -64,18 +65,21 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
     {
         if (!AdaptsNames && !isStrict)
             return Read<T>(bytes);
-        try
+        if (isStrict)
+            return ReadAdapted<T>(bytes, ignoresOnlyCase: false, isStrict);
+        // A member with a similar name may mean something else, and 0.3.0 has ignored it.
+        foreach (bool ignoresOnlyCase in (ReadOnlySpan<bool>)[false, true])
         {
-            ReadOnlySpan<byte> adapted = JsonNames.Adapt(bytes, TypeOf<T>(_options), out bool isForeign);
-            return isStrict && isForeign
-                ? throw new JsonException($"the object has none of the members of {typeof(T).Name}")
-                : Read<T>(adapted);
+            try
+            {
+                return ReadAdapted<T>(bytes, ignoresOnlyCase, isStrict);
+            }
+            catch (Exception error) when (error is not OutOfMemoryException)
+            {
+                // The next attempt renames fewer members, and the last one reports the error.
+            }
         }
-        catch (Exception error) when (!isStrict && error is not OutOfMemoryException)
-        {
-            // A member with a similar name may mean something else, and 0.3.0 has ignored it.
-            return Read<T>(bytes);
-        }
+        return Read<T>(bytes);
     }
 
     /// <summary>The same bytes as <see cref="Write"/>, for a value that must arrive whole.</summary>
@@ -88,6 +92,24 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
     {
         if (!KnowsAllTypes)
             TypeOf<T>(_options);
+    }
+
+    private T ReadAdapted<T>(ReadOnlySpan<byte> bytes, bool ignoresOnlyCase, bool isStrict)
+    {
+        JsonTypeInfo<T> type = TypeOf<T>(_options);
+        // Like System.Text.Json with its options for the web, members accept numbers in quotes.
+        if (AdaptsNames && type.Kind != JsonTypeInfoKind.None)
+        {
+            type = TypeOf<T>(_lenient ??= new JsonSerializerOptions(_options)
+            {
+                NumberHandling = _options.NumberHandling | JsonNumberHandling.AllowReadingFromString,
+            });
+        }
+        ReadOnlySpan<byte> adapted = JsonNames.Adapt(bytes, type, ignoresOnlyCase, out bool isForeign);
+        if (isStrict && isForeign)
+            throw new JsonException($"the object has none of the members of {typeof(T).Name}");
+        return JsonSerializer.Deserialize(adapted, type)
+            ?? throw new JsonException($"null is not a valid {typeof(T).Name}");
     }
 
     private static JsonTypeInfo<T> TypeOf<T>(JsonSerializerOptions options)
