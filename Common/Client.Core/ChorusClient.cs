@@ -60,6 +60,13 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     /// </summary>
     internal bool IsSharded => _loop.IsSharded;
 
+    /// <summary>
+    /// The listed servers, then the other members that they have named. From this machine, a member's address may lead
+    /// nowhere or to another cluster.
+    /// </summary>
+    internal IEnumerable<string> KnownServers =>
+        EndpointsOf(Options.Servers).Union(_loop.Members).Select(static server => server.ToString());
+
     /// <summary>Its settings.</summary>
     internal ChorusClientOptions Options { get; }
 
@@ -203,9 +210,9 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     /// <summary>Notes the transfer address of a Logger, so that <see cref="ReadAtAsync"/> can fetch there.</summary>
     internal void NoteLogger(string address) => _loop.NoteLogger(Endpoint.Parse(address));
 
-    /// <summary>Sends a stale read to each listed server; they answer it even without a leader.</summary>
+    /// <summary>Sends a stale read to each known server; they answer it even without a leader.</summary>
     internal IEnumerable<Task<ClientResult>> ReadAtEach(ReadOnlyMemory<byte> query, ShardCall call) =>
-        EndpointsOf(Options.Servers).Select(server => _loop
+        EndpointsOf(Options.Servers).Union(_loop.Members).Select(server => _loop
             .Submit(OperationKind.Read, query, server, call.Cancellation, ReadMode.Stale, call.DeadlineMs).AsTask());
 
     private static Endpoint[] EndpointsOf(IEnumerable<string> servers) =>

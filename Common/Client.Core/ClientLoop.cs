@@ -85,6 +85,8 @@ internal sealed class ClientLoop
 
     internal string? LeaderAddress => _search.LeaderAddress;
 
+    internal IReadOnlyList<Endpoint> Members => _connections.Members;
+
     internal Guid? ClusterId => _cluster.Shown;
 
     internal bool IsSharded => _cluster.IsSharded;
@@ -218,6 +220,7 @@ internal sealed class ClientLoop
         if (_options.FailsOnKeyMismatch)
             _dispatcher.RefuseOnKeyMismatch();
         _session.Work(_dispatcher, nowMs);
+        _search.RelearnMembers(nowMs);
         long dueMs = Math.Min(_search.Identify(nowMs), _cluster.NextDueMs);
         dueMs = Math.Min(dueMs, _search.ChooseRoute(nowMs, _dispatcher.NeedsLeader));
         dueMs = Math.Min(dueMs, _search.AskWhenDue(nowMs, _dispatcher.NeedsLeader));

@@ -12,11 +12,13 @@ namespace Chorus.Common.Client;
 internal sealed class Connections : IDisposable
 {
     private const int ConnectionsMax = 64;
+    private const int MembersMax = 32;
 
     private readonly ZmqContext _context;
     private readonly ClientLoop _owner;
     private readonly bool _isListedOnly;
     private readonly IReadOnlyList<Endpoint> _gateways;
+    private volatile Endpoint[] _members = [];
     private bool _isAttached;
 
     internal Connections(
@@ -51,6 +53,23 @@ internal sealed class Connections : IDisposable
 
     /// <summary>Set when a server is out of reach.</summary>
     internal bool NeedsGateways { get; set; }
+
+    /// <summary>The client addresses that the members of the cluster have announced. Any thread.</summary>
+    internal IReadOnlyList<Endpoint> Members => _members;
+
+    /// <summary>Notes the members, unless the client must keep to the listed servers.</summary>
+    internal void LearnMembers(IEnumerable<Endpoint> members)
+    {
+        if (!_isListedOnly)
+            _members = [.. members.Distinct().Take(MembersMax)];
+    }
+
+    /// <summary>Connects to all members. Not while <see cref="All"/> is enumerated.</summary>
+    internal void OpenMembers(Connection? keep)
+    {
+        foreach (Endpoint member in _members)
+            GetOrOpen(member, keep);
+    }
 
     /// <summary>Connects to the gateways once they are needed. Not while <see cref="All"/> is enumerated.</summary>
     internal void OpenGateways()

@@ -20,12 +20,19 @@ internal sealed class LeaderSearch(
     // A hint is followed at once; when hints go round in a circle, with pauses.
     private const int HintsFollowedAtOnce = 2;
 
+    // The members that are not listed are connected only when so many rounds of asking have found no leader.
+    private const int FailuresBeforeAllMembers = 2;
+
+    // Members come and go while a client runs.
+    private const int RelearnMs = 5_000;
+
     private readonly RequestFrame _question = new();
     private ulong _term;
     private int _hints;
     private int _failures;
     private long _askAtMs;
     private long _sendFromMs;
+    private long _relearnAtMs = Environment.TickCount64 + RelearnMs;
     private long _drainUntilMs = long.MaxValue;
     private volatile string? _leaderAddress;
 
@@ -115,6 +122,8 @@ internal sealed class LeaderSearch(
         if (nowMs < _askAtMs)
             return _askAtMs;
         _askAtMs = nowMs + backOff.PauseMs(++_failures);
+        if (_failures > FailuresBeforeAllMembers)
+            connections.OpenMembers(Leader);
         foreach (Connection connection in connections.All)
         {
             Ask(connection);
@@ -128,6 +137,19 @@ internal sealed class LeaderSearch(
                 _askAtMs = Math.Min(_askAtMs, relays.Probe(connection, nowMs));
         }
         return _askAtMs;
+    }
+
+    /// <summary>Asks a server for the members from time to time. The client's rounds are frequent enough.</summary>
+    internal void RelearnMembers(long nowMs)
+    {
+        if (nowMs < _relearnAtMs)
+            return;
+        _relearnAtMs = nowMs + RelearnMs;
+        Connection? server = Leader is { IsConnected: true }
+            ? Leader
+            : connections.ToServers.Find(one => one.IsConnected && cluster.Admits(one));
+        if (server is not null)
+            Ask(server);
     }
 
     internal void Connected(Connection connection, long nowMs)
@@ -198,6 +220,9 @@ internal sealed class LeaderSearch(
         if (cluster.IsForeign(connection))
             return null;
         IsLeaderKnown = status.Leader.Length > 0;
+        // A replica without a leader may have been removed, or be far behind.
+        if (IsLeaderKnown || connections.Members.Count == 0)
+            connections.LearnMembers(ClientAddressesOf(status));
         bool leads = status.Role.Equals("leader", StringComparison.OrdinalIgnoreCase);
         if (leads)
             cluster.Works();
@@ -224,10 +249,22 @@ internal sealed class LeaderSearch(
     private static string AddressOf(string id, Status status) =>
         status.Members.LastOrDefault(member => member.Member?.Id == id)?.Member.ClientAddress ?? id;
 
+    private static IEnumerable<Endpoint> ClientAddressesOf(Status status)
+    {
+        foreach (string address in status.Members.Select(member => member.Member?.ClientAddress ?? ""))
+        {
+            if (TryParseHeard(address, out Endpoint endpoint))
+                yield return endpoint;
+        }
+    }
+
     // An address out of an answer: unchecked, and perhaps one that says nothing to others.
+    private static bool TryParseHeard(string address, out Endpoint endpoint) =>
+        Endpoint.TryParse(address, out endpoint, out _) && !endpoint.IsWildcard && endpoint.Port != 0;
+
     private Connection? Heard(string address)
     {
-        if (!Endpoint.TryParse(address, out Endpoint endpoint, out _) || endpoint.IsWildcard || endpoint.Port == 0
+        if (!TryParseHeard(address, out Endpoint endpoint)
             || connections.GetOrOpen(endpoint, Leader) is not { } connection)
             return null;
         if (relays.LeadsElsewhere(connection) && relays.AreAvailable)

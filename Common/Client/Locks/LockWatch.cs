@@ -71,10 +71,8 @@ internal sealed class LockWatch(ChorusClient client, Guid clusterId, byte[] pref
         byte[] watched;
         lock (gate)
             watched = Prefix;
-        ChorusClientOptions options = client.Options;
-        string[] servers =
-            [.. options.Servers.SelectMany(some => some.Split(',')).OrderBy(server => server != client.Leader)];
-        using KeyWatch watch = KeyWatch.AtClientPorts(clusterId, servers, watched, options.Keys);
+        string[] servers = [.. client.KnownServers.OrderBy(server => server != client.Leader)];
+        using KeyWatch watch = KeyWatch.AtClientPorts(clusterId, servers, watched, client.Options.Keys);
         for (int silent = watch.SilentFeeds.Count(); ;)
         {
             watch.TryReceive(LookEvery, out KeyChange? change);

@@ -85,6 +85,7 @@ public static class ChorusClientServices
     {
         ArgumentNullException.ThrowIfNull(key);
         services.AddSingleton(new Registration(key, Checked(options)));
+        services.TryAddTransient(HealthCheckOf);
         return AddClients(services, key, options);
     }
 
@@ -102,6 +103,18 @@ public static class ChorusClientServices
             ?? throw new InvalidOperationException(key is null
                 ? "no Chorus client is registered; call AddChorusClient"
                 : $"no Chorus client is registered under the key {key}; call AddKeyedChorusClient");
+
+    // Without this, the container would look for a client without a key.
+    private static ChorusHealthCheck HealthCheckOf(IServiceProvider provider)
+    {
+        object?[] keys = provider.GetService<ChorusClient>() is null
+            ? [.. provider.GetServices<Registration>().Select(registration => registration.Key).Distinct()]
+            : [null];
+        return CheckOf(keys[0], [.. keys.Skip(1).Select(key => CheckOf(key, []))]);
+
+        ChorusHealthCheck CheckOf(object? key, ChorusHealthCheck[] others) =>
+            new(Get<ChorusClient>(provider, key), Get<ChorusClientOptions>(provider, key)) { Others = others };
+    }
 
     private static ChorusClientOptions Checked(ChorusClientOptions options) => options.Servers is { Count: > 0 }
         ? options

@@ -1,3 +1,4 @@
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
@@ -8,18 +9,34 @@ namespace Chorus.Common.Client;
 /// Whether the cluster of <see cref="ChorusClientServices"/> can accept writes: a server responds and has a leader.
 /// Degraded: that server is not participating at the moment, or another group of a sharded store is down.
 /// </summary>
+/// <remarks>If there are only keyed clients, it reports the worst of their clusters.</remarks>
 /// <param name="client">The client that queries the servers.</param>
-/// <param name="options">Lists the servers.</param>
+/// <param name="options">Lists the servers. The members that the client has learned from them are asked, too.</param>
 public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions options) : IHealthCheck
 {
+    /// <summary>The checks of further clusters.</summary>
+    internal IReadOnlyList<ChorusHealthCheck> Others { get; init; } = [];
+
     /// <inheritdoc/>
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
+        HealthCheckResult[] results = await Task.WhenAll(
+            Others.Prepend(this).Select(check => check.CheckClusterAsync(context, cancellationToken)))
+            .ConfigureAwait(false);
+        return results.MinBy(result => result.Status);
+    }
+
+    private async Task<HealthCheckResult> CheckClusterAsync(
+        HealthCheckContext context, CancellationToken cancellationToken)
+    {
         using var enough = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        string[] listed =
+            [.. options.Servers.SelectMany(some => some.Split(',')).Select(one => Endpoint.Parse(one).ToString())];
         List<Task<Status?>> asked =
         [
-            .. options.Servers.SelectMany(some => some.Split(',')).Select(server => AskAsync(server, enough.Token)),
+            .. listed.Select(server => AskAsync(server, enough.Token)),
+            .. client.KnownServers.Except(listed).Select(member => AskMemberAsync(member, enough.Token)),
         ];
         int servers = asked.Count;
         int answers = 0;
@@ -65,6 +82,15 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
         {
             return error.Message;
         }
+    }
+
+    // From this machine, the address that a member announces may lead to another cluster.
+    private async Task<Status?> AskMemberAsync(string member, CancellationToken stop)
+    {
+        Status? status = await AskAsync(member, stop).ConfigureAwait(false);
+        return status is { ClusterId.Length: 16 } && new Guid(status.ClusterId.Span) == client.ClusterId
+            ? status
+            : null;
     }
 
     private async Task<Status?> AskAsync(string server, CancellationToken stop)

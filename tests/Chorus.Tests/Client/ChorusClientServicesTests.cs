@@ -76,9 +76,30 @@ public sealed class ChorusClientServicesTests
         Assert.Equal("key/0"u8.ToArray(), change.Key);
     }
 
+    [Fact]
+    public async Task A_keyed_client_outlives_its_only_listed_server_and_stays_healthy()
+    {
+        using var folder = new TemporaryDirectory();
+        using var a = new RunningReplica("a", Path.Combine(folder.Path, "a"));
+        using var b = new RunningReplica("b", Path.Combine(folder.Path, "b"), a);
+        await a.UntilVotersAsync(2);
+        using var c = new RunningReplica("c", Path.Combine(folder.Path, "c"), a);
+        await a.UntilVotersAsync(3);
+        var options = new ChorusClientOptions { Servers = [a.ClientAddress], Timeout = Waiting.Patience };
+        await using ServiceProvider services =
+            new ServiceCollection().AddKeyedChorusClient("orders", options).BuildServiceProvider();
+        var store = services.GetRequiredKeyedService<IKeyValueStore>("orders");
+        await store.SetAsync("key", "before");
+
+        a.Dispose();
+
+        Assert.Equal("before", await store.GetAsync<string>("key"));
+        Assert.Equal(HealthStatus.Healthy, (await CheckAsync(services)).Status);
+    }
+
     private static Task<HealthCheckResult> CheckAsync(IServiceProvider services)
     {
-        var check = ActivatorUtilities.CreateInstance<ChorusHealthCheck>(services);
+        var check = ActivatorUtilities.GetServiceOrCreateInstance<ChorusHealthCheck>(services);
         var registration = new HealthCheckRegistration("chorus", check, HealthStatus.Unhealthy, null);
         return check.CheckHealthAsync(new HealthCheckContext { Registration = registration });
     }
