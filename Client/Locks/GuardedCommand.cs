@@ -8,147 +8,168 @@ namespace Chorus.Client.Locks;
 
 /// <summary>A user's command with all its processes, which get this process's signals and do not outlive it.</summary>
 /// <remarks>
-/// The command stays in this process group, so that it can use the terminal. On Linux a shell beside it delivers the
-/// signals, and kills everything if its input ends because this process was killed. Elsewhere the tree is only killed.
+/// For Linux. The command stays in this process group, so that it can use the terminal as any part of a pipeline does.
 /// </remarks>
-internal sealed class GuardedCommand(Terminal terminal) : IDisposable
+internal sealed class GuardedCommand(Terminal terminal) : IRunningCommand
 {
-    private const int NotStartedExitCode = 127;
-    private const int BrokenPipe = 13;
+    // SIGHUP, SIGINT, SIGQUIT and SIGTERM; SIGUSR1 and SIGUSR2.
+    private static readonly int[] EndingSignals = [1, 2, 3, 15];
+    private static readonly int[] UserSignals = [10, 12];
 
-    // $1 is an environment variable of the command, by which its orphans are found. The input is the command's process
-    // id, then names of signals.
-    private const string Guard = """
-        trap '' HUP INT QUIT TERM TSTP
-        tree() { echo "$1"; for child in $(cat /proc/"$1"/task/*/children); do tree "$child"; done; }
-        send() {
-          all=$(for top in $root $(grep -lxz "$1" /proc/[0-9]*/environ | cut -d/ -f3); do tree "$top"; done | sort -u)
-          [ -n "$all" ] && kill -s "$2" $all
-        }
-        exec >/dev/null 2>&1
-        read -r root
-        while read -r signal; do
-          case $signal in
-            leave) exit ;;
-            exited) root= ;;
-            *) send "$1" "$signal" ;;
-          esac
-        done
-        for signal in STOP STOP KILL; do send "$1" $signal; done
-        """;
-
+    // timeout(1) and systemd signal this process first, and the others right after it.
+    private static readonly TimeSpan GroupDelay = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan RepeatWindow = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan QuietWait = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan KillPatience = TimeSpan.FromSeconds(5);
 
     private readonly Lock _gate = new();
-    private readonly List<PosixSignalRegistration> _signals = [];
-    private Process? _guard;
-    private Process? _process;
+    private readonly List<PosixSignalRegistration> _registrations = [];
+    private readonly Dictionary<int, long> _lastHandled = [];
+    private CommandGuard? _guard;
+    private CommandProcesses? _processes;
+    private Task<int>? _exit;
+    private int _id;
     private volatile bool _wasSignalled;
+    private bool _killsOnSignal;
 
-    /// <exception cref="ChorusException">The program cannot be started.</exception>
-    public void Start(string[] words, (string Name, string Value) variable)
+    public void Start(string[] words, string variable, string value, CancellationToken stop)
     {
         string mark = $"CHORUS_LOCK_{Guid.NewGuid():N}";
-        var start = new ProcessStartInfo(words[0], words[1..])
-        {
-            WorkingDirectory = terminal.Folder,
-            Environment = { [variable.Name] = variable.Value, [mark] = "1" },
-        };
-        try
-        {
-            if (OperatingSystem.IsLinux())
-            {
-                // .NET ignores SIGPIPE, and so would the command. A handler that does nothing is not inherited.
-                _ = Signal(BrokenPipe, NativeLibrary.GetExport(NativeLibrary.GetMainProgramHandle(), "getpid"));
-                string[] arguments = ["-c", Guard, "chorus-lock-guard", $"{mark}=1"];
-                _guard = Process.Start(new ProcessStartInfo("/bin/sh", arguments) { RedirectStandardInput = true });
-            }
-            _process = Process.Start(start)!;
-        }
-        catch (Win32Exception error)
-        {
-            string program = OperatingSystem.IsLinux() && _guard is null ? "/bin/sh" : KeyText.Printable(words[0]);
-            throw new ChorusException(
-                NotStartedExitCode, "not_started",
-                $"cannot run {program}: {Marshal.GetPInvokeErrorMessage(error.NativeErrorCode)}",
-                "Name a program and its arguments; write sh -c '...' for a line of the shell");
-        }
-        Tell($"{_process.Id}");
-        PosixSignal[] forwarded = [PosixSignal.SIGHUP, PosixSignal.SIGINT, PosixSignal.SIGQUIT, PosixSignal.SIGTERM];
-        _signals.AddRange(forwarded.Select(signal => PosixSignalRegistration.Create(signal, Forward)));
-    }
-
-    /// <summary>Waits for the command. What it has left in the background goes on, unless there was a signal.</summary>
-    /// <param name="grace">The time between SIGTERM and SIGKILL.</param>
-    /// <param name="end">Ends the command.</param>
-    /// <returns>Its exit code; null if it was ended.</returns>
-    public async Task<int?> WaitAsync(TimeSpan grace, CancellationToken end)
-    {
-        Task exit = _process!.WaitForExitAsync(CancellationToken.None);
-        await exit.WaitAsync(end).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        bool isEnded = !exit.IsCompleted;
-        if (isEnded && Tell("TERM"))
-            await exit.WaitAsync(grace, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!Tell(!exit.IsCompleted ? "STOP" : isEnded || _wasSignalled ? "exited" : "leave"))
-            _process.Kill(entireProcessTree: true);
-        EndGuard();
-        await exit.WaitAsync(KillPatience, CancellationToken.None)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!exit.IsCompleted)
-        {
-            throw new ChorusException(
-                ExitCodes.CheckFailed, "lock_lost", $"the lock was lost, and process {_process.Id} cannot be ended",
-                "End it yourself. Another user's process is out of reach: put sudo before Client, not after --");
-        }
-        return isEnded ? null : _process.ExitCode;
-    }
-
-    public void Dispose()
-    {
-        _signals.ForEach(signal => signal.Dispose());
-        EndGuard();
-        _process?.Dispose();
-    }
-
-    [DllImport("libc", EntryPoint = "signal")]
-    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
-    private static extern nint Signal(int signal, nint handler);
-
-    private void Forward(PosixSignalContext context)
-    {
-        context.Cancel = _wasSignalled = true;
-        // A terminal has sent these to the command already.
-        if (terminal.IsInputTerminal && context.Signal is PosixSignal.SIGINT or PosixSignal.SIGQUIT)
-            return;
-        if (!Tell(context.Signal.ToString()[3..]))
-            _process!.Kill(entireProcessTree: true);
-    }
-
-    /// <returns>False if there is no guard.</returns>
-    private bool Tell(string line)
-    {
         lock (_gate)
         {
             try
             {
-                _guard?.StandardInput.WriteLine(line);
-                return _guard is not null;
+                _guard = new CommandGuard(mark);
+                foreach (int signal in EndingSignals.Concat(UserSignals))
+                    _registrations.Add(PosixSignalRegistration.Create((PosixSignal)signal, Forward));
+                stop.ThrowIfCancellationRequested();
+                _id = LinuxProcess.Start(
+                    words, terminal.Folder, new Dictionary<string, string> { [variable] = value, [mark] = "1" });
             }
-            catch (IOException)
+            catch (Win32Exception error)
             {
-                return false;
+                throw IRunningCommand.NotStarted(_guard is null ? CommandGuard.Shell : words[0], error);
             }
+            _guard.Watch([_id]);
+            // The command has missed what was sent to the group until now.
+            _guard.ForgetSignals();
+            _processes = new CommandProcesses(_id, mark);
+            _exit = Task.Factory.StartNew(
+                () => LinuxProcess.Wait(_id), CancellationToken.None, TaskCreationOptions.LongRunning,
+                TaskScheduler.Default);
         }
     }
 
-    private void EndGuard()
+    /// <remarks>What the command leaves in the background goes on. After a signal, it is waited for.</remarks>
+    public async Task<int?> WaitAsync(TimeSpan grace, CancellationToken lost)
+    {
+        await ((Task)_exit!).WaitAsync(lost).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        bool hasEnded = _exit.IsCompleted && (!WasSignalled() || await WaitForRestAsync(lost).ConfigureAwait(false));
+        if (!hasEnded)
+            await EndAsync(grace).ConfigureAwait(false);
+        lock (_gate)
+            _guard!.Dismiss();
+        return hasEnded ? await _exit.ConfigureAwait(false) : null;
+    }
+
+    public void Dispose()
+    {
+        _registrations.ForEach(registration => registration.Dispose());
+        lock (_gate)
+        {
+            _guard?.Dispose();
+            _guard = null;
+        }
+    }
+
+    // A signal for the group may end the command before the handler of this process runs.
+    private bool WasSignalled()
+    {
+        lock (_gate)
+            return _wasSignalled || _guard!.HasCaughtAny(EndingSignals);
+    }
+
+    // A shell ends at once, while the program that it has started still cleans up.
+    private async Task<bool> WaitForRestAsync(CancellationToken lost)
+    {
+        int[] rest = await WaitForAllAsync(QuietWait, lost).ConfigureAwait(false);
+        if (rest.Length == 0 || lost.IsCancellationRequested)
+            return rest.Length == 0;
+        lock (_gate)
+            _killsOnSignal = true;
+        // Not awaited: a full pipe or a closed terminal must not delay the reaction to a loss.
+        _ = Task.Run(
+            () => terminal.Error.WriteLine(
+                $"keeping the lock until process {string.Join(", ", rest)} has ended; another signal kills it"),
+            CancellationToken.None);
+        rest = await WaitForAllAsync(TimeSpan.MaxValue, lost).ConfigureAwait(false);
+        return rest.Length == 0;
+    }
+
+    private async Task EndAsync(TimeSpan grace)
+    {
+        lock (_gate)
+            _processes!.Send(LinuxProcess.Terminate);
+        await WaitForAllAsync(grace, CancellationToken.None).ConfigureAwait(false);
+        lock (_gate)
+            _processes.Kill();
+        if (await WaitForAllAsync(KillPatience, CancellationToken.None).ConfigureAwait(false) is [int id, ..])
+        {
+            throw new ChorusException(
+                ExitCodes.CheckFailed, "lock_lost", $"the lock was lost, and process {id} cannot be ended",
+                "End it yourself. Another user's process is out of reach: put sudo before Client, not after --");
+        }
+    }
+
+    /// <returns>The processes that still run.</returns>
+    private async Task<int[]> WaitForAllAsync(TimeSpan patience, CancellationToken stop)
+    {
+        long start = Stopwatch.GetTimestamp();
+        while (true)
+        {
+            int[] running = FindAndWatch();
+            // One that starts another and ends during a search hides both from it.
+            if (running.Length == 0)
+                running = FindAndWatch();
+            if (running.Length == 0 || stop.IsCancellationRequested || Stopwatch.GetElapsedTime(start) >= patience)
+                return running;
+            await Task.Delay(PollInterval, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    private int[] FindAndWatch()
     {
         lock (_gate)
         {
-            _guard?.StandardInput.BaseStream.Dispose();
-            _guard?.WaitForExit();
-            _guard?.Dispose();
-            _guard = null;
+            int[] running = _processes!.Find();
+            _guard!.Watch(running);
+            return running;
+        }
+    }
+
+    private void Forward(PosixSignalContext context)
+    {
+        context.Cancel = true;
+        int signal = (int)context.Signal;
+        bool isEnding = EndingSignals.Contains(signal);
+        if (isEnding)
+            _wasSignalled = true;
+        Thread.Sleep(GroupDelay);
+        lock (_gate)
+        {
+            if (_guard is null || _processes is null)
+                return;
+            bool wentToGroup = _guard.HasCaught(signal);
+            if (_lastHandled.TryGetValue(signal, out long last) && Stopwatch.GetElapsedTime(last) < RepeatWindow)
+                return;
+            if (isEnding && _killsOnSignal)
+                _processes.Kill();
+            else if (isEnding && !wentToGroup)
+                _processes.Send(signal);
+            else if (!_exit!.IsCompleted && (!wentToGroup || CommandProcesses.IsInOtherGroup(_id)))
+                LinuxProcess.Send(_id, signal);
+            _lastHandled[signal] = Stopwatch.GetTimestamp();
         }
     }
 }

@@ -14,8 +14,12 @@ internal sealed class LockCommand(CommandContext context)
 {
     private readonly Argument<string> _name = new("NAME") { Description = "the key that exists while it is held" };
 
-    private readonly Argument<string[]> _command =
-        new("COMMAND") { Description = "a program and its arguments, after --", Arity = ArgumentArity.OneOrMore };
+    private readonly ProgramArgument _command = new("COMMAND")
+    {
+        Description = "a program and its arguments, after --",
+        Arity = ArgumentArity.OneOrMore,
+        TrailingFlags = ["-servers", "-lease", "-wait"],
+    };
 
     private readonly FlagOption<double> _lease = Flag.Seconds(
         "lease", "how long the lock outlives a holder that has crashed", DistributedLock.LeaseDefault.TotalSeconds,
@@ -50,8 +54,8 @@ internal sealed class LockCommand(CommandContext context)
     {
         string name = parsed.GetRequiredValue(_name);
         string[] words = parsed.GetRequiredValue(_command);
-        if (name.Length == 0 || words[0].Length == 0 || !words.Append(name).All(word => ByteText.IsText(word)))
-            throw ChorusException.Usage("the name and the command must be UTF-8, and not empty");
+        if (name.Length == 0 || words[0].Length == 0 || !ByteText.IsText(name))
+            throw ChorusException.Usage("the name must be UTF-8, and neither it nor the command may be empty");
         if (!DistributedLock.IsName(name))
             throw ChorusException.Usage(DistributedLock.NameRule, "Choose another name");
         TimeSpan lease = TimeSpan.FromSeconds(parsed.GetValue(_lease));
@@ -59,9 +63,9 @@ internal sealed class LockCommand(CommandContext context)
         await using var store = new KeyValueStore(cluster.Routed!);
         await using HeldLock held =
             await AcquireAsync(store, store.Lock(name, lease), parsed.GetValue(_wait), stop).ConfigureAwait(false);
-        stop.ThrowIfCancellationRequested();
-        using var child = new GuardedCommand(context.Terminal);
-        child.Start(words, ("CHORUS_LOCK_VERSION", held.Version.Value.ToString(CultureInfo.InvariantCulture)));
+        using IRunningCommand child =
+            OperatingSystem.IsLinux() ? new GuardedCommand(context.Terminal) : new PortableCommand(context.Terminal);
+        child.Start(words, "CHORUS_LOCK_VERSION", held.Version.Value.ToString(CultureInfo.InvariantCulture), stop);
         // The lock is lost after 2/3 of its lease, and can expire after 4/5.
         return await child.WaitAsync(grace: lease / 15, held.Lost).ConfigureAwait(false) ?? throw new ChorusException(
             ExitCodes.CheckFailed, "lock_lost", $"the lock {KeyText.Printable(name)} was lost; the command was ended",

@@ -23,6 +23,7 @@ internal sealed class CommandWords
             AddFlags(common);
         Command command = root;
         bool isBeforeArguments = true;
+        int arguments = 0;
         int at = 0;
         for (; at < args.Length && args[at] != EndOfFlags; at++)
         {
@@ -45,6 +46,14 @@ internal sealed class CommandWords
             else
             {
                 isBeforeArguments = false;
+                arguments++;
+                if (arguments == command.Arguments.Count && command.Arguments[^1] is ProgramArgument program
+                    && !HasOnlyOurFlags(program, args[at..]))
+                {
+                    RefuseSharedFlags([.. command.Options, .. root.Options.Where(flag => flag.Recursive)], args[at..]);
+                    _others.Add(EndOfFlags);
+                    break;
+                }
                 _others.Add(word);
             }
         }
@@ -73,6 +82,25 @@ internal sealed class CommandWords
 
     /// <summary>Whether a word is a flag, known or not: a hyphen before a digit is a sign.</summary>
     public static bool IsFlag(string word) => word is ['-', not (>= '0' and <= '9'), ..];
+
+    // Where the servers are named behind the program, the flags around them are meant for us as well.
+    private bool HasOnlyOurFlags(ProgramArgument program, string[] line)
+    {
+        string[] flags = [.. line.Where(IsFlag).Select(NameOf)];
+        return !flags.Contains(EndOfFlags) && (flags.Contains("-servers") || flags.All(program.TrailingFlags.Contains));
+    }
+
+    // Up to 0.4.0 these were ours, so giving them to the program would change a command line without a word.
+    private void RefuseSharedFlags(Option[] ours, string[] line)
+    {
+        string? shared = line.Where(IsFlag).Select(NameOf).FirstOrDefault(
+            name => name == EndOfFlags || ours.Any(flag => flag.Name == name || flag.Aliases.Contains(name)));
+        if (shared is null)
+            return;
+        Error ??= ChorusException.Usage(
+            $"it is not clear whether '{shared}' is meant for the program that is to be run",
+            "Write -- before the program's name: all that follows is then the program's");
+    }
 
     private void AddFlags(Command command)
     {

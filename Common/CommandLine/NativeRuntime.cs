@@ -7,13 +7,36 @@ namespace Chorus.Common.Hosting;
 /// <summary>Gives a native program the limits that the portable runtime sets by itself.</summary>
 internal static class NativeRuntime
 {
+    private static ulong? _inheritedOpenFilesMax;
+
     /// <summary>The first call of a program: sizes of buffers and quotas are derived from these limits once.</summary>
     public static void Prepare()
     {
         if (RuntimeFeature.IsDynamicCodeCompiled)
             return;
+        if (OperatingSystem.IsLinux())
+            _inheritedOpenFilesMax = LibC.OpenFilesMax;
         LibC.RaiseOpenFilesMax();
         _ = TryLimitHeap("GCHeapHardLimit") || TryLimitHeap("GCHeapHardLimitPercent");
+    }
+
+    /// <summary>
+    /// Starts another program with the limit of open files that this one was given: select(2) fails above 1,024. The
+    /// portable runtime raises the limit before it can be read.
+    /// </summary>
+    public static T WithInheritedLimits<T>(Func<T> start)
+    {
+        if (_inheritedOpenFilesMax is not { } inherited)
+            return start();
+        LibC.SetOpenFilesMax(inherited);
+        try
+        {
+            return start();
+        }
+        finally
+        {
+            LibC.RaiseOpenFilesMax();
+        }
     }
 
     // The native runtime silently ignores a value with 0x, and the prefix COMPlus_.

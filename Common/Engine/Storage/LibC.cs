@@ -42,11 +42,14 @@ internal static partial class LibC
     }
 
     /// <summary>Raises <see cref="OpenFilesMax"/> to the hard limit, on Linux.</summary>
-    public static void RaiseOpenFilesMax()
+    public static void RaiseOpenFilesMax() => SetOpenFilesMax(ulong.MaxValue);
+
+    /// <summary>Sets <see cref="OpenFilesMax"/>, at most to the hard limit, on Linux.</summary>
+    public static void SetOpenFilesMax(ulong count)
     {
         Span<ulong> limits = stackalloc ulong[2];
         if (OperatingSystem.IsLinux() && Environment.Is64BitProcess && GetLimit(OpenFilesLimitLinux, limits) == 0)
-            _ = SetLimit(OpenFilesLimitLinux, [limits[1], limits[1]]);
+            _ = SetLimit(OpenFilesLimitLinux, [Math.Min(count, limits[1]), limits[1]]);
     }
 
     /// <summary>

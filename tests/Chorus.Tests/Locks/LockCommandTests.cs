@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Tests.Shards;
 
@@ -36,6 +37,65 @@ public sealed class LockCommandTests : IDisposable
         Assert.Contains("was lost", _servers.Program.Error, StringComparison.Ordinal);
         Waiting.Poll(() => !Read("ids").Split().Any(IsRunning), "its processes are gone");
         Assert.False(File.Exists(Path.Combine(_servers.Program.Folder, "ran")));
+    }
+
+    [LinuxFact]
+    [System.Runtime.Versioning.SupportedOSPlatform("linux")]
+    public void A_program_is_found_and_given_its_arguments_as_by_a_shell()
+    {
+        string script = Path.Combine(_servers.Program.Folder, "true");
+        File.WriteAllText(script, "echo \"$@\" > arguments; exit 5");
+        File.SetUnixFileMode(script, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+
+        Assert.Equal(0, Lock("--", "true"));
+        Assert.Equal(2, Lock("./true", "pods", "-o", "json"));
+        Assert.Equal(2, Lock("./true", "--help"));
+        Assert.Equal(2, Lock("./true", "checkout", "--", "file"));
+        Assert.Equal("", Read("arguments"));
+        Assert.Equal(5, Lock("./true", "-l", "--all"));
+        Assert.Equal("-l --all", Read("arguments"));
+        Assert.Equal(5, Lock("./true", "prod", "-wait", "0"));
+        Assert.Equal("prod", Read("arguments"));
+    }
+
+    // In a session of its own, where a signal for the group reaches nothing else.
+    [LinuxFact]
+    public void A_signal_arrives_once_and_the_lock_outlasts_the_cleaning_up()
+    {
+        File.WriteAllText(Path.Combine(_servers.Program.Folder, "tool"), """
+            PATH=/usr/bin:/bin
+            trap 'echo signal >> said' TERM
+            echo $$ > ready
+            until [ -e finish ]; do sleep 0.05; done
+            """);
+        foreach (string target in (string[])["", "-"])
+        {
+            using Process client = StartInSession("/bin/sh", "-c", "/bin/sh tool; true");
+            Waiting.Poll(() => Read("ready") != "", "the command runs");
+            Process.Start("/bin/sh", ["-c", $"kill -TERM {target}{client.Id}"]).WaitForExit();
+            while (client.StandardError.ReadLine() is { } line && !line.StartsWith("keeping", StringComparison.Ordinal))
+                continue;
+
+            Assert.Equal("signal", Read("said"));
+            Assert.Equal(4, Lock("-wait", "0", "--", "true"));
+            File.WriteAllText(Path.Combine(_servers.Program.Folder, "finish"), "");
+            Assert.True(client.WaitForExit(Waiting.Patience));
+            Assert.Equal(128 + 15, client.ExitCode);
+            foreach (string name in (string[])["ready", "said", "finish"])
+                File.Delete(Path.Combine(_servers.Program.Folder, name));
+        }
+    }
+
+    [LinuxFact]
+    public void The_processes_of_a_holder_that_is_killed_end_without_any_tool_in_PATH()
+    {
+        using Process client = StartInSession(
+            "/bin/sh", "-c", "PATH=/usr/bin:/bin; (sleep 99 & echo $! > ids); env -i sleep 99 & echo $! $$ >> ids; wait");
+        Waiting.Poll(() => Read("ids").Split().Length == 3, "the command runs");
+
+        client.Kill();
+
+        Waiting.Poll(() => !Read("ids").Split().Any(IsRunning), "its processes are gone");
     }
 
     [Fact]
@@ -87,6 +147,21 @@ public sealed class LockCommandTests : IDisposable
         {
             return "";
         }
+    }
+
+    private Process StartInSession(params string[] command)
+    {
+        string[] words =
+        [
+            Environment.ProcessPath!, Path.Combine(AppContext.BaseDirectory, "Client.dll"), "lock", "job",
+            "-servers", _servers.Home.ClientAddress, "-timeout", "30", "--", .. command,
+        ];
+        return Process.Start(new ProcessStartInfo("setsid", words)
+        {
+            WorkingDirectory = _servers.Program.Folder,
+            Environment = { ["PATH"] = "/nonexistent" },
+            RedirectStandardError = true,
+        })!;
     }
 
     private int Lock(params string[] words) =>
