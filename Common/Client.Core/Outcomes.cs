@@ -126,6 +126,10 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
                 "Check the host name and this machine's DNS settings");
     }
 
+    // A user may list servers of several groups, but the addresses from the map should all be this group's.
+    private bool IsTakenByOtherGroup(Connection connection) =>
+        connections.HasGateways && connection.Configured && cluster.IsForeign(connection);
+
     private ClientResult Unsent(string time)
     {
         List<Connection> known = connections.ToServers;
@@ -137,6 +141,13 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         {
             ClientResult other = cluster.Foreign(foreign, Code.NotLeader);
             return other with { Message = $"no leader was found within {time} s: {other.Message}" };
+        }
+        if (!search.CanSend(long.MaxValue) && known.Find(IsTakenByOtherGroup) is { } taken)
+        {
+            return NotLeader(
+                $"no leader was found within {time} s: {taken.Endpoint} now belongs to another group of the store "
+                    + $"(cluster {taken.Cluster}); nothing was done",
+                "Start each group at its own addresses again. Client shards status shows those in the shard map");
         }
         if (known.All(static connection => connection.Objection is not null || !connection.IsConnected)
             && known.Find(static connection => connection.Objection is not null)?.Objection is { } wrong)
