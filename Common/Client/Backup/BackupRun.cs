@@ -135,7 +135,7 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
             using var download = new SnapshotDownload(
                 pump.Transport, _clock, directory.Storage, sources.ClusterId, wanted)
             {
-                // A new snapshot replaces the log of the earlier runs, so its messages must be here first. A first run
+                // A new snapshot becomes the state of the backup, so its messages must be here first. A first run
                 // has nothing to lose, and takes the log before the sources cut it.
                 Messages = isIncremental ? new MessageDownload(pump, _clock, sources, directory.Storage) : null,
             };
@@ -179,8 +179,26 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
         }
     }
 
-    private RecordLogFile OpenLog(NodeDirectory directory, SnapshotInfo? newest) =>
-        new(options.Directory, directory.Storage, directory.ClusterId, newest?.Header.Last);
+    private RecordLogFile OpenLog(NodeDirectory directory, SnapshotInfo? newest)
+    {
+        if (newest is not null)
+            KeepEarlierRecord(directory, newest.Index);
+        return new(options.Directory, directory.Storage, directory.ClusterId, newest?.Header.Last);
+    }
+
+    // A log that ends before the newest snapshot is discarded when it is opened, and with it the states of earlier
+    // runs. Its last segment moves last, so the next run completes a move that was interrupted.
+    private void KeepEarlierRecord(NodeDirectory directory, LogIndex snapshot)
+    {
+        LogExtent log = LogFolder.Open(options.Directory).Extent;
+        if (log.Limit.Index == LogIndex.Zero || log.Limit.Index >= snapshot)
+            return;
+        IEnumerable<string> snapshots =
+            SnapshotStore.Indexes(directory.Storage).Where(index => index < snapshot).Select(SnapshotNames.Of);
+        IEnumerable<string> segments = directory.Storage.List()
+            .Where(name => SegmentHeader.TryParseName(name, out _)).Order(StringComparer.Ordinal);
+        RecordArchive.Move(directory.Files, snapshot.Next, [.. snapshots, .. segments]);
+    }
 
     private static FetchPlan PlanOf(SourceChoice sources, RecordHeader previous, LogIndex last) => new()
     {

@@ -40,6 +40,25 @@ internal sealed record LogPoint(LogIndex? Index, long TimeMicros, string Text)
     /// <exception cref="ChorusException">The folder begins later.</exception>
     public LogIndex LastBeforeTime(LogFolder folder)
     {
+        if (FindBeforeTime(folder) is { } newest)
+            return newest;
+        foreach (LogFolder earlier in RecordArchive.Earlier(folder.Location).Select(LogFolder.Open))
+        {
+            if (FindBeforeTime(earlier) is not { } index)
+                continue;
+            if (index < earlier.Extent.Limit.Index)
+                return index;
+            throw ChorusException.Failed(
+                "not_there", $"-to {Text}: the log in {folder.Location} has a gap at that time",
+                $"The last state before the gap is -to {index}");
+        }
+        throw ChorusException.Failed(
+            "not_there", $"-to {Text}: {folder.Location} has no state from before that time",
+            "Name a later time; without a zone it is UTC. Logger dump shows the times of records");
+    }
+
+    private LogIndex? FindBeforeTime(LogFolder folder)
+    {
         LogIndex first = FirstAtTime(folder);
         // The first record of a cluster has no time.
         if (first > folder.Extent.First && first.Value > 2)
@@ -51,8 +70,6 @@ internal sealed record LogPoint(LogIndex? Index, long TimeMicros, string Text)
             if (snapshot.Header.Last.TimeMicros < TimeMicros)
                 return index;
         }
-        throw ChorusException.Failed(
-            "not_there", $"-to {Text}: {folder.Location} has no state from before that time",
-            "Name a later time; without a zone it is UTC. Logger dump shows the times of records");
+        return null;
     }
 }

@@ -18,7 +18,7 @@ internal sealed class ReplayedMessages(
     IStorage directory, TopicState state, IReadOnlyList<ExtentInfo> ofSnapshot, Action<IMessageSink> replay,
     CancellationToken stop)
 {
-    /// <summary>How the name of a Logger's earlier record begins; its messages stay in the Logger's folder.</summary>
+    /// <summary>How the name of an earlier record begins; its messages stay in the folder above it.</summary>
     public const string EarlierRecordPrefix = "record-before-";
 
     private readonly TopicFolder _source = new(

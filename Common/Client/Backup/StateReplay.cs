@@ -66,7 +66,9 @@ public sealed class StateReplay
     /// <exception cref="ChorusException">There is not enough to make a state of.</exception>
     public static ReplayedState Run(
         string path, LogIndex? to, bool withUncommitted, CancellationToken stop) =>
-        new StateReplay(LogFolder.Open(path), to, withUncommitted, stop).Run();
+        new StateReplay(
+            LogFolder.Open(to is { } index ? RecordArchive.FolderOf(path, index) : path), to, withUncommitted, stop)
+            .Run();
 
     private LogIndex NewestSnapshot => SnapshotStore.Indexes(_folder.Storage).FirstOrDefault(LogIndex.Zero);
 

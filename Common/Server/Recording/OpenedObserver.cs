@@ -1,3 +1,4 @@
+using Chorus.Common.Backup;
 using Chorus.Common.Feed;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;

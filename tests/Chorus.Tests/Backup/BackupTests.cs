@@ -62,6 +62,7 @@ public sealed class BackupTests : IDisposable
     {
         using RunningReplica a = Start("a", onDisk: false, snapshots: Often);
         await FillUntilCutAsync(a, 1);
+        await WriteAsync(a, 0, 1);
         BackupResult first = BackUp(a);
         Assert.True(first.IsEqual);
         Assert.True(first.FetchedSnapshot > LogIndex.Zero);
@@ -73,6 +74,12 @@ public sealed class BackupTests : IDisposable
         // The older state is still there.
         ReplayedState before = StateReplay.Run(Folder("backup"), first.FetchedSnapshot, false, default);
         Assert.Equal(first.FetchedSnapshot, before.Last.Index);
+        ReplayedState last = StateReplay.Run(Folder("backup"), first.Last, false, default);
+        Assert.Equal(first.State.Store.Digest, last.Store.Digest);
+        var time = new LogPoint(null, first.State.Last.TimeMicros + 1, "then");
+        ChorusException gap =
+            Assert.Throws<ChorusException>(() => time.LastBeforeTime(LogFolder.Open(Folder("backup"))));
+        Assert.Contains($"-to {first.Last}", gap.Cure, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -1,15 +1,14 @@
 using System.Globalization;
-using Chorus.Common.Backup;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
-namespace Chorus.Common.Hosting;
+namespace Chorus.Common.Backup;
 
 /// <summary>Keeps a record that ends at a gap in a subfolder, where the tools for log folders can read it.</summary>
 internal static class RecordArchive
 {
     /// <summary>Moves the files of a record. Continues an attempt that a crash interrupted.</summary>
-    /// <param name="storage">The logger's folder.</param>
+    /// <param name="storage">The folder of a logger or a backup.</param>
     /// <param name="next">First index of the new record; names the subfolder.</param>
     /// <param name="files">Segments and snapshots.</param>
     /// <returns>The subfolder.</returns>
@@ -27,5 +26,26 @@ internal static class RecordArchive
             storage.MoveTo(archive, name);
         archive.SyncDirectory();
         return archive.Location;
+    }
+
+    /// <summary>The folder that has the state at an index: an earlier record, or else the folder itself.</summary>
+    public static string FolderOf(string path, LogIndex index) =>
+        List(path).Where(record => index.Next.Value < record.Next).Select(record => record.Path).LastOrDefault(path);
+
+    /// <summary>The subfolders with earlier records, newest first.</summary>
+    public static IEnumerable<string> Earlier(string path) => List(path).Select(record => record.Path);
+
+    private static List<(string Path, ulong Next)> List(string path)
+    {
+        List<(string Path, ulong Next)> records = [];
+        if (!Directory.Exists(path))
+            return records;
+        foreach (string folder in Directory.GetDirectories(path, ReplayedMessages.EarlierRecordPrefix + "*"))
+        {
+            string number = Path.GetFileName(folder)[ReplayedMessages.EarlierRecordPrefix.Length..];
+            if (ulong.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out ulong next))
+                records.Add((folder, next));
+        }
+        return [.. records.OrderByDescending(record => record.Next)];
     }
 }
