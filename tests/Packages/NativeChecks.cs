@@ -1,4 +1,5 @@
-// What can go wrong only in a native program. scripts/test-packages publishes this with the example of docs/dotnet.md.
+// What can go wrong only in a native program. scripts/checks/test-packages publishes this with the example of
+// docs/dotnet.md.
 using System.Text.Json.Serialization;
 using Chorus.Common.Client;
 using Microsoft.Extensions.Configuration;

@@ -42,7 +42,7 @@ public sealed partial class DocumentationTests
         [
             .. from file in Repository.Files
                where Path.GetExtension(file) is ".cs" or ".proto" or ".targets"
-                   || file is "monitoring/alerts.yml" or "scripts/test-packages"
+                   || file is "monitoring/alerts.yml" or "scripts/checks/test-packages"
                from Match word in WordPattern().Matches(Repository.Read(file))
                select word.Value,
         ];

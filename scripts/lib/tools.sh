@@ -1,9 +1,9 @@
 # Sourced by scripts/test: the programs that some checks need, and how to install them.
 # shellcheck shell=bash
 
-: "${root:?scripts/stages.sh sets it}"
-# shellcheck source=scripts/native.sh
-. "$root/scripts/native.sh"
+: "${root:?scripts/lib/stages.sh sets it}"
+# shellcheck source=scripts/lib/native.sh
+. "$root/scripts/lib/native.sh"
 linters=$root/artifacts/linters
 kubernetes=$root/artifacts/kubernetes
 kafka_node=$root/artifacts/kafka-node

@@ -1,11 +1,11 @@
 # Sourced by the tests of deployments: network namespaces that stand for machines, pods and containers. Needs root on Linux.
 # shellcheck shell=bash
 
-: "${root:?scripts/stages.sh sets it}"
-# shellcheck source=scripts/cluster.sh
-. "$root/scripts/cluster.sh" # wait_for
-# shellcheck source=scripts/pages.sh
-. "$root/scripts/pages.sh"
+: "${root:?scripts/lib/stages.sh sets it}"
+# shellcheck source=scripts/lib/cluster.sh
+. "$root/scripts/lib/cluster.sh" # wait_for
+# shellcheck source=scripts/lib/pages.sh
+. "$root/scripts/lib/pages.sh"
 
 # isolate ARGUMENT...: starts the script again with its own network, mounts and processes, which all end with it.
 # It then runs in the empty folder $folder, at 10.0.0.254, and the file $folder/hosts is its only name service.

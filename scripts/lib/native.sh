@@ -1,7 +1,7 @@
 # Sourced by the scripts that make native programs. They share artifacts/native, so each program is compiled once.
 # shellcheck shell=bash
 
-: "${root:?scripts/stages.sh sets it}"
+: "${root:?scripts/lib/stages.sh sets it}"
 programs=(Kvstore DiskStorage Client Logger Recovery)
 native=$root/artifacts/native
 case $(getconf GNU_LIBC_VERSION >/dev/null 2>&1 && uname -m) in
