@@ -35,3 +35,33 @@ jobs:
         with:
           name: logs
           path: artifacts/logs
+
+  # scripts/test needs Linux. Here the libraries and Client work against one local replica.
+  client:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-2025, macos-15]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - name: Keep the line endings
+        run: git config --global core.autocrlf false
+      - uses: actions/checkout@v4
+      - uses: actions/setup-dotnet@v4
+        with:
+          global-json-file: global.json
+      - name: Build
+        run: dotnet build tests/Chorus.PlatformCheck -c Release -p:WithPrograms=true
+      - name: Test
+        working-directory: tests/Chorus.PlatformCheck/bin/Release/net10.0
+        run: |
+          dotnet Kvstore.dll -id node0 -data data/node0 &
+          server=$!
+          trap 'kill "$server"' EXIT
+          dotnet Client.dll set greeting hello -timeout 60
+          test "$(dotnet Client.dll get greeting | tr -d '\r')" = hello
+          dotnet Chorus.PlatformCheck.dll :11000
