@@ -38,6 +38,9 @@ public sealed class SnapshotDownload(
     /// <summary>Copies the snapshot's messages before it gets its name; null: they are left out.</summary>
     internal MessageDownload? Messages { get; init; }
 
+    /// <summary>The source that is asked to take a snapshot if it has none that is new enough; null: none.</summary>
+    internal string? DemandsOf { get; init; }
+
     /// <summary>Copies.</summary>
     /// <param name="pump">Waits for messages.</param>
     /// <param name="sources">Transfer addresses, in the order in which they are asked.</param>
@@ -54,6 +57,7 @@ public sealed class SnapshotDownload(
     {
         foreach (string source in sources)
         {
+            _stream.IsDemanded = source == DemandsOf;
             _stream.GoOn(source, clusterId, atLeast, clock.MonotonicMicros);
             pump.WorkUntil(() => _stream.State != TransferStreamState.Open, Work, () => _stream.NextWorkMicros);
             TransferStreamState end = _stream.State;

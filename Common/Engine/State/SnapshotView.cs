@@ -1,4 +1,5 @@
 using System.ComponentModel;
+using Chorus.Raft;
 
 namespace Chorus.Common.Snapshots;
 
@@ -15,6 +16,7 @@ public sealed class SnapshotView(SnapshotInfo? newest = null) : IDisposable
     private volatile bool _isTaking;
     private int _wishes;
     private int _settled;
+    private ulong _demanded;
 
     /// <summary>The newest snapshot; null before the first.</summary>
     public SnapshotInfo? Newest => _newest;
@@ -26,6 +28,15 @@ public sealed class SnapshotView(SnapshotInfo? newest = null) : IDisposable
 
     /// <summary>Whether somebody waits for a newer one, and the owner has not made up its mind yet.</summary>
     public bool IsNewerWanted => Volatile.Read(ref _wishes) != Volatile.Read(ref _settled);
+
+    /// <summary>
+    /// The index that a Logger wants a snapshot to reach, for its bucket; 0: none has asked. Any thread.
+    /// </summary>
+    internal LogIndex Demanded
+    {
+        get => new(Volatile.Read(ref _demanded));
+        set => Volatile.Write(ref _demanded, value.Value);
+    }
 
     /// <summary>Shows a newer one.</summary>
     public void Show(SnapshotInfo? snapshot) => _newest = snapshot;

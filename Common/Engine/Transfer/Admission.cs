@@ -62,6 +62,8 @@ internal sealed class Admission(TransferSource source, LogReader reader, Transfe
         in TransferHeader open, LogExtent extent, int chunkBytes, out Refusal? refusal)
     {
         refusal = null;
+        if (open.IsDemanded && open.First <= extent.Limit.Index)
+            source.Snapshots?.Demanded = open.First;
         if (source.Snapshots?.Newest is not { } newest)
         {
             refusal = Refusal.NotServed($"{source.Id} has no snapshot", "Ask for its log, or another replica");

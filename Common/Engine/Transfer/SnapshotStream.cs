@@ -37,6 +37,9 @@ public sealed class SnapshotStream : TransferStream
     /// <summary>Index of the snapshot; 0 before the first message.</summary>
     public LogIndex Index { get; private set; }
 
+    /// <summary>See <see cref="TransferHeader.IsDemanded"/>; counts for the requests that follow.</summary>
+    internal bool IsDemanded { get; set; }
+
     // Of one that was being taken there may be another with the same index by now, if its maker had to begin anew.
     private bool CanGoOn => Position >= _head.Length && Length > 0;
 
@@ -121,6 +124,7 @@ public sealed class SnapshotStream : TransferStream
             Position = Position,
             IsNewerWanted = wantsNewer && Position == 0,
             IsGrowingTaken = true,
+            IsDemanded = IsDemanded,
             Chain = Position > 0 ? BinaryPrimitives.ReadUInt64LittleEndian(_head.AsSpan(MakerAt)) : 0,
             IsChainKnown = Position > 0,
         },

@@ -8,8 +8,8 @@ namespace Chorus.Common.Transfer;
 /// First frame of every message of Transfer, 88 bytes, little-endian: 0 version u8 (1), 1 type u8, 2 content u8,
 /// 3 refusal u8, 4 count u32, 8 cluster id (16 bytes), 24 stream u64, 32 first u64, 40 until u64, 48 chain u64,
 /// 56 limit u64, 64 position i64, 72 length i64, 80 credit u32, 84 flags u32 (1: the chain is known, 2: a newer
-/// snapshot is wanted, 4: one may come while it is taken). The second frame is the body, where the type has one. What a
-/// type does not use is zero.
+/// snapshot is wanted, 4: one may come while it is taken, 8: one is demanded). The second frame is the body, where the
+/// type has one. What a type does not use is zero.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct TransferHeader
@@ -23,6 +23,7 @@ public readonly record struct TransferHeader
     private const uint ChainFlag = 1;
     private const uint NewerFlag = 2;
     private const uint GrowingFlag = 4;
+    private const uint DemandFlag = 8;
 
     /// <summary>What the message is.</summary>
     public required TransferMessageType Type { get; init; }
@@ -106,6 +107,12 @@ public readonly record struct TransferHeader
     /// </summary>
     public bool IsGrowingTaken { get; init; }
 
+    /// <summary>
+    /// Whether a replica that has no snapshot of at least <see cref="First"/> is to take one. It refuses this request
+    /// all the same. Open, content Snapshot.
+    /// </summary>
+    internal bool IsDemanded { get; init; }
+
     /// <summary>Writes the header.</summary>
     /// <param name="into">At least <see cref="SizeBytes"/> bytes.</param>
     public void Encode(Span<byte> into)
@@ -123,7 +130,7 @@ public readonly record struct TransferHeader
         BinaryPrimitives.WriteInt64LittleEndian(into[72..], Length);
         BinaryPrimitives.WriteUInt32LittleEndian(into[80..], Credit);
         uint flags = (IsChainKnown ? ChainFlag : 0) | (IsNewerWanted ? NewerFlag : 0)
-            | (IsGrowingTaken ? GrowingFlag : 0);
+            | (IsGrowingTaken ? GrowingFlag : 0) | (IsDemanded ? DemandFlag : 0);
         BinaryPrimitives.WriteUInt32LittleEndian(into[84..], flags);
     }
 
@@ -157,6 +164,7 @@ public readonly record struct TransferHeader
             IsChainKnown = (bytes[84] & ChainFlag) != 0,
             IsNewerWanted = (bytes[84] & NewerFlag) != 0,
             IsGrowingTaken = (bytes[84] & GrowingFlag) != 0,
+            IsDemanded = (bytes[84] & DemandFlag) != 0,
         };
         return Enum.IsDefined(header.Type);
     }

@@ -280,6 +280,8 @@ internal sealed class SnapshotTaker
             return false;
         if (IsUrgent || _wantsReplacement)
             return true;
+        if (_port.View?.Demanded is { } demanded && demanded >= from && demanded <= _applied && !_isCatchingUp)
+            return true;
         long every = Math.Max(_options.Snapshots.EveryBytes, newest?.LengthBytes ?? 0);
         IReadOnlyList<NodeId> voters = _node.Configuration.Voters;
         int place = newest?.Header.Maker == _options.Incarnation ? 0 : Math.Max(0, PlaceAmong(voters));
