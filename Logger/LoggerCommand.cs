@@ -61,6 +61,7 @@ internal sealed class LoggerCommand
         "kafka", "serve the archived messages of each cluster to Kafka's clients here, read-only (default: off)");
     private readonly FlagOption<IReadOnlyList<HostEndpoint>> _kafkaAdvertise = Flag.Endpoints(
         "kafka-advertise", "the addresses that Kafka's clients are told (default: -kafka, at the host of -advertise)");
+    private readonly BucketFlags _bucket = new();
     private readonly TlsFlags _tls = new();
     private readonly FlagOption<bool> _auth = TrustedTokens.NewFlag();
     private readonly FlagOption<bool> _chaos = Flag.Switch(
@@ -94,7 +95,7 @@ internal sealed class LoggerCommand
     [
         _id, _raft, _join, _hrecov, _feed, _logFolder, _format, _keep, _newRecord, _upstream, _advertise, _insecure,
         _nice, _chaos, _http, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet, .. _tls.Options, _auth,
-        _shards, _flushPause, _kafka, _kafkaAdvertise,
+        _shards, _flushPause, _kafka, _kafkaAdvertise, .. _bucket.Options,
     ];
 
     private LoggerOptions Read(ParseResult parsed) => new()
@@ -114,6 +115,7 @@ internal sealed class LoggerCommand
         Nice = parsed.GetValue(_nice),
         Http = parsed.GetValue(_http),
         Kafka = KafkaPortsOf(parsed),
+        Bucket = _bucket.Read(parsed, Environment.GetEnvironmentVariable),
         Tls = _tls.Read(parsed),
         RequiresTokens = TrustedTokens.IsRequired(parsed, _auth),
         CpuProfile = parsed.GetValue(_cpuProfile),

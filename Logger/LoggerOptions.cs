@@ -1,3 +1,4 @@
+using Chorus.Bucket;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Kafka.Hosts;
@@ -31,6 +32,9 @@ internal sealed record LoggerOptions
 
     /// <summary>Where Kafka's clients connect.</summary>
     public IReadOnlyList<ArchivePort> Kafka { get; init; } = [];
+
+    /// <summary>Where everything is uploaded; null: nowhere.</summary>
+    public BucketSettings? Bucket { get; init; }
 
     /// <summary>The TLS files of the HTTP and Kafka ports; null: they speak plain text.</summary>
     public TlsFiles? Tls { get; init; }

@@ -22,6 +22,10 @@ internal static class LoggerProcess
         using HostLogging logging = HostLogging.Open(name, folder, options.Verbose, options.Quiet, options.LogForm);
         return logging.Guard(() =>
         {
+            LoggerHostOptions host = options.Host with
+            {
+                RemoteCopy = options.Bucket?.Open(logging.Factory.CreateLogger("bucket"), stop),
+            };
             using var scribe = new Scribe(
                 options.Format == LoggerFormat.Text, logging.Factory.CreateLogger("scribe"), options.Host.KeepBytes);
             var view = new LoggerView();
@@ -33,7 +37,7 @@ internal static class LoggerProcess
             using var manager = new ServiceManager(stop);
             // It records whatever clusters it finds, now or later.
             manager.Ready();
-            return new LoggerHost(options.Host, logging.Factory) { Opened = scribe.Add, View = view }.Run(stop);
+            return new LoggerHost(host, logging.Factory) { Opened = scribe.Add, View = view }.Run(stop);
         });
     }
 

@@ -174,6 +174,13 @@ groups:
         annotations:
           summary: "{{ $labels.observer }} lacks message files, or cannot store messages"
           description: Client status names the cause. Fix it before the replicas trim the messages.
+      - alert: ChorusBucketLags
+        expr: chorus_bucket_impaired > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.observer }} does not keep its bucket up to date"
+          description: Client status names the cause. Until it is fixed, a restore lacks the newest writes, and the Logger's disk fills.
       - alert: ChorusClockDiffers
         expr: chorus_clock_ahead_seconds < -1
         for: 5m

@@ -40,7 +40,7 @@ internal sealed class BootFlags
 
     public Argument<string[]> NodeFlags { get; } = new("FLAG")
     {
-        Description = "flags for every node, after --",
+        Description = "flags for every node, after --; -bucket… and -logger-keep are for the Loggers",
         Arity = ArgumentArity.ZeroOrMore,
     };
 

@@ -60,6 +60,7 @@ internal sealed record BootRequest(int Count)
         if (plan.IsSharded && plan.Program != ClusterPlan.Kvstore)
             throw ChorusException.Usage($"{plan.Program} cannot be sharded: only Kvstore can have several groups");
         CheckKafka(plan);
+        ServerFlags.RefuseUnused(plan);
         int highest = plan.Processes.SelectMany(process => plan.PortsOf(process).All).Max();
         if (highest > IPEndPoint.MaxPort)
             throw ChorusException.Usage($"-port: {plan.Port} needs ports up to {highest}", "Choose a lower one");

@@ -116,7 +116,7 @@ internal sealed partial class KubernetesManifests
 
     private JsonObject Overlay(int group)
     {
-        JsonArray nodes = Changes(_plan.Groups[group].Count, _plan.Flags);
+        JsonArray nodes = Changes(_plan.Groups[group].Count, ServerFlags.ForNodes(_plan));
         for (int peer = Founders - 1; peer >= _plan.Groups[group].Founders; peer--)
         {
             string path = $"{Container}/command/{FirstPeerIndex + peer}";

@@ -5,10 +5,18 @@ namespace Chorus.Client.Cluster;
 /// <summary>The command lines of the servers of a plan.</summary>
 internal static class ServerFlags
 {
+    private const string BucketInsecure = "bucket-insecure";
+    private const string LoggerKeep = "logger-keep";
+
     private static readonly string[] Reserved = ["id", "data", "port", "raft", "hjoin", "join", "http"];
     private static readonly string[] LoggerSwitches = ["insecure", "chaos", "auth"];
     private static readonly string[] LoggerValues =
         ["keyring", "zmq", "logformat", "tls-cert", "tls-key", "tls-client-ca"];
+    private static readonly string[] BucketValues =
+    [
+        "bucket", "bucket-endpoint", "bucket-every", "bucket-base", "bucket-keep", "bucket-history", "bucket-cache",
+        LoggerKeep,
+    ];
 
     /// <summary>One line for the first start, a restart and an additional node.</summary>
     /// <param name="plan">The cluster.</param>
@@ -49,7 +57,7 @@ internal static class ServerFlags
         Add("-kafka", process, ports.Kafka);
         if (keyring.Length > 0 && !Has(plan.Flags, "keyring"))
             line.AddRange("-keyring", keyring);
-        line.AddRange(process.IsLogger ? ForLoggers(plan) : plan.Flags);
+        line.AddRange(process.IsLogger ? ForLoggers(plan) : ForNodes(plan));
         return line;
     }
 
@@ -83,8 +91,35 @@ internal static class ServerFlags
            let value = ValueOf(plan.Flags, name)
            where value is not null
            select $"-{name}={value}",
+        .. from name in BucketValues
+           let value = ValueOf(plan.Flags, name)
+           where value is not null
+           select $"-{(name == LoggerKeep ? "keep" : name)}={value}",
+        .. IsOn(plan.Flags, BucketInsecure) ? [$"-{BucketInsecure}"] : (string[])[],
         .. plan.IsSharded ? ["-shards"] : (string[])[],
     ];
+
+    /// <summary>The flags of a node: all but those that only Loggers have.</summary>
+    public static List<string> ForNodes(ClusterPlan plan)
+    {
+        List<string> flags = [];
+        for (int i = 0; i < plan.Flags.Count; i++)
+        {
+            string[] parts = plan.Flags[i].Split(['=', ':'], 2);
+            string name = parts[0].StartsWith('-') ? parts[0].TrimStart('-') : "";
+            bool isNextItsValue = name != BucketInsecure || bool.TryParse(plan.Flags.ElementAtOrDefault(i + 1), out _);
+            if (name != BucketInsecure && !BucketValues.Contains(name))
+                flags.Add(plan.Flags[i]);
+            else if (parts.Length == 1 && isNextItsValue)
+                i++;
+        }
+        return flags;
+    }
+
+    /// <summary>Refuses flags that no server of a plan would get.</summary>
+    public static void RefuseUnused(ClusterPlan plan) => FlagChecks.Require(
+        plan.Loggers > 0 || ForNodes(plan).Count == plan.Flags.Count, "-bucket and -logger-keep are flags of Loggers",
+        "Add -loggers 1 before --");
 
     /// <summary>The scheme of the servers' HTTP ports.</summary>
     public static string HttpScheme(IReadOnlyList<string> flags) => Has(flags, "tls-cert") ? "https" : "http";

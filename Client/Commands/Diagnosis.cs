@@ -34,6 +34,10 @@ internal static class Diagnosis
         .. status.Loggers.Where(logger => logger.Following is { Why.Length: > 0 })
             .Select(logger => new Finding(
                 logger.Id ?? logger.Address, logger.Following!.Why, logger.Following.Cure)),
+        .. from logger in status.Loggers
+           let trouble = logger.BucketTrouble
+           where trouble is not null
+           select new Finding(logger.Id ?? logger.Address, trouble.Value.Text, trouble.Value.Cure),
     ];
 
     /// <summary>What to do about the log's time where all clocks differ from it alike; otherwise null.</summary>

@@ -73,6 +73,9 @@ internal static class LoggerReport
                where logger.Following is { Notice.Length: > 0 }
                select $"{logger.Id}: {logger.Following!.Notice}",
             .. from logger in loggers
+               where logger is { BucketTrouble: null } && Counter(logger, LoggerStatus.BucketLagSeconds) != "-"
+               select $"{logger.Id}: its bucket is {Counter(logger, LoggerStatus.BucketLagSeconds)} s behind",
+            .. from logger in loggers
                where logger is { Description.FirstIndex: > 1, Following: not null }
                select $"{logger.Id}: its record begins at index {Text(logger.Description!.FirstIndex)}"
                    + (logger.Description.SnapshotIndex > 0 ? ", after a snapshot" : ""),

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using System.Text.Json.Nodes;
+using Chorus.Bucket;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Topics;
 using Chorus.Common.Backup;
@@ -38,6 +39,13 @@ internal sealed class RestoreCommands(CommandContext context)
         "group", "NAME", "the group to restore from the backup of a sharded store").WithoutVariable();
     private readonly FlagOption<bool> _allowMissing = Flag.Switch(
         "allow-missing", "continue although files with messages of topics are missing or damaged").WithoutVariable();
+    private readonly FlagOption<Guid?> _cluster = Flag.Value<Guid?>(
+        "cluster", "ID", "the cluster to restore from a bucket that has several",
+        text => ParseCluster(text), null, null)
+        .WithoutVariable();
+    private readonly FlagOption<bool> _inherit = Flag.Switch(
+        "inherit", "let the new cluster's Logger serve the older messages that the bucket has").WithoutVariable();
+    private readonly EndpointFlags _endpoint = new();
     private readonly FlagOption<bool> _consent = Flag.Switch(
         Consent, "confirm that acknowledged writes may be lost");
 
@@ -50,7 +58,7 @@ internal sealed class RestoreCommands(CommandContext context)
     {
         var source = new Argument<string>("BACKUP")
         {
-            Description = "directory of a backup, or folder of a logger",
+            Description = "directory of a backup, folder of a logger, or its bucket as s3://BUCKET/PREFIX",
         };
         return new Command(
             "restore", "Creates from a backup the data directory of the first node of a NEW cluster, with a new "
@@ -59,14 +67,21 @@ internal sealed class RestoreCommands(CommandContext context)
         {
             source,
         }
-            .WithFlags([.. Flags, _to, _group])
+            .WithFlags([.. Flags, _to, _group, _cluster, _inherit, .. _endpoint.Options])
             .WithExamples(
                 new("Client restore /backup/kv -data data/node0 -id node0 -dry-run", "verify it first"),
                 new("Client restore /backup/kv -data data/node0 -id node0", "create the data directory"),
                 new("Client restore /backup/kv -data data/node0 -id node0 -to 4711", "as it was at index 4711"),
-                new("Client restore data/log0 -data data/past -id past -to 10m", "as it was ten minutes ago"))
+                new("Client restore data/log0 -data data/past -id past -to 10m", "as it was ten minutes ago"),
+                new("Client restore s3://acme/chorus -data data/node0 -id node0", "from the bucket of a Logger"))
             .Does((parsed, stop) =>
             {
+                if (BucketAddress.IsOne(parsed.GetRequiredValue(source)))
+                    return Task.FromResult(RunFromBucket(parsed, parsed.GetRequiredValue(source), stop));
+                FlagChecks.Require(
+                    parsed.GetValue(_cluster) is null && !parsed.GetValue(_inherit),
+                    "-cluster and -inherit are only for a restore from a bucket",
+                    "Name s3://BUCKET/PREFIX, or drop them");
                 (string folder, LogIndex? end) = ChooseGroup(FolderOf(parsed, source), parsed.GetValue(_group));
                 string data = DataOf(parsed);
                 RefuseReplica(folder);
@@ -75,15 +90,29 @@ internal sealed class RestoreCommands(CommandContext context)
             });
     }
 
+    private int RunFromBucket(ParseResult parsed, string source, CancellationToken stop)
+    {
+        BucketAddress address = _endpoint.Complete(parsed, BucketAddress.Parse(source), context.Terminal.Variable);
+        string data = DataOf(parsed);
+        LogPoint? point = parsed.GetValue(_to);
+        using var bucket = new BucketRestore(
+            address, parsed.GetValue(_cluster), parsed.GetValue(_group), context.Terminal, stop);
+        string folder = bucket.Download(point, data, parsed.GetValue(_allowMissing));
+        LogIndex? to = point is null ? null : point.Index ?? IndexAt(point, folder, null, bucket.Location);
+        context.Terminal.Error.WriteLine("rebuilding the state");
+        return Run(parsed, folder, data, to, isForced: false, stop, bucket);
+    }
+
     // Unlike an index, a time may lie after the end, because the cluster was idle.
-    private LogIndex? IndexAt(LogPoint time, string source, LogIndex? end)
+    private LogIndex? IndexAt(LogPoint time, string source, LogIndex? end, string? shownAs = null)
     {
         LogFolder folder = LogFolder.Open(source);
         LogIndex last = time.LastBeforeTime(folder);
         if (last < (end ?? folder.Commit))
             return last;
         context.Terminal.Error.WriteLine(
-            $"warning: {folder.Location} ends before {time.Text}, so all of it is restored. It may lack later writes");
+            $"warning: {shownAs ?? folder.Location} ends before {time.Text}, so all of it is restored. It may lack "
+                + "later writes");
         return end;
     }
 
@@ -132,7 +161,9 @@ internal sealed class RestoreCommands(CommandContext context)
         return data;
     }
 
-    private int Run(ParseResult parsed, string source, string data, LogIndex? to, bool isForced, CancellationToken stop)
+    private int Run(
+        ParseResult parsed, string source, string data, LogIndex? to, bool isForced, CancellationToken stop,
+        BucketRestore? bucket = null)
     {
         Answer answer = context.AnswerFor(parsed);
         Member founder = Founder(parsed);
@@ -146,6 +177,8 @@ internal sealed class RestoreCommands(CommandContext context)
         // Before the state becomes unbound, which changes it.
         ulong digest = state.Store.Digest;
         Guid? clusterId = parsed.GetValue(_dryRun) ? null : RestoredDirectory.Create(data, founder, state);
+        if (clusterId is { } made)
+            bucket?.OfferHistory(state.Store.Topics, made, parsed.GetValue(_inherit));
         if (state.Warning is { } warning)
             context.Terminal.Error.WriteLine($"warning: {warning}");
         if (messages.Lack is { } lack)
@@ -230,6 +263,10 @@ internal sealed class RestoreCommands(CommandContext context)
     private static string ParseName(string text) => NodeId.IsValidForNew(text)
         ? text
         : throw ChorusException.Usage($"-id: '{text}' is not a valid node name", ReplicaHostOptions.NameRule);
+
+    private static Guid ParseCluster(string text) => Guid.TryParse(text, out Guid id)
+        ? id
+        : throw ChorusException.Usage($"-cluster: '{text}' is not the id of a cluster", "Logger verify shows the ids");
 
     private static string Given(string name, string value) => value.Length > 0 ? $" {name} {value}" : "";
 

@@ -17,11 +17,15 @@ internal sealed record ToolContext
     /// <summary>Columns of the terminal.</summary>
     public int Width { get; init; } = int.MaxValue;
 
+    /// <summary>Reads the environment.</summary>
+    public Func<string, string?> Variable { get; init; } = _ => null;
+
     /// <summary>The console of this process.</summary>
     public static ToolContext OfProcess() => new()
     {
         Output = StandardStreams.OpenOutput(),
         Error = Console.Error,
+        Variable = Environment.GetEnvironmentVariable,
         IsTerminal = !Console.IsOutputRedirected,
         Width = Console.IsOutputRedirected ? int.MaxValue : Math.Max(60, Console.WindowWidth),
     };

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json;
+using Chorus.Bucket;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Snapshots;
@@ -11,24 +12,31 @@ internal sealed class VerifyCommand(ToolContext context)
 {
     private readonly Argument<string[]> _folders = new("DIR")
     {
-        Description =
-            "log folders, or data directories of replicas; opened read-only, so their processes may be running",
+        Description = "log folders, data directories of replicas, or s3://BUCKET/PREFIX; opened read-only, so their "
+            + "processes may be running",
         Arity = ArgumentArity.OneOrMore,
     };
+    private readonly FlagOption<bool> _deep = Flag.Switch(
+        "deep", "read every object of a bucket, not only its listing");
+    private readonly EndpointFlags _endpoint = new();
 
     /// <summary>Builds the command.</summary>
     public Command Create()
     {
         var command = new Command(
             "verify", "Reads every record and checks checksum, index, chain, and the order of terms and times; then "
-                + "the message files of topics. Exit code 5 if something is damaged or missing, with file and offset.")
+                + "the message files of topics. Exit code 5 if something is damaged or missing, with file and offset. "
+                + "For a bucket, it also prints the times that can be restored.")
         {
-            _folders, ToolFlags.Format,
+            _folders, ToolFlags.Format, _deep,
         };
+        foreach (Option option in _endpoint.Options)
+            command.Options.Add(option);
         command.SetAction(Run);
         return command.WithExamples(
             new("Logger verify data/log0", "one folder"),
-            new("Logger verify data/* -o json", "all folders, as JSON"));
+            new("Logger verify data/* -o json", "all folders, as JSON"),
+            new("Logger verify s3://acme/chorus -deep", "every object of a bucket"));
     }
 
     private int Run(ParseResult parsed, CancellationToken stop)
@@ -47,6 +55,11 @@ internal sealed class VerifyCommand(ToolContext context)
         bool damaged = false;
         foreach (string path in paths)
         {
+            if (BucketAddress.IsOne(path))
+            {
+                damaged |= !VerifyBucket(parsed, path, asJson ? json : null, stop);
+                continue;
+            }
             IReadOnlyList<string> files = AppliedLogReader.Find(path);
             foreach (string file in files)
                 damaged |= !new AppliedLogTool(context, file, stop).Verify(asJson ? json : null);
@@ -78,6 +91,20 @@ internal sealed class VerifyCommand(ToolContext context)
             context.Tell("");
         }
         return damaged ? ExitCodes.Corruption : ExitCodes.Ok;
+    }
+
+    private bool VerifyBucket(ParseResult parsed, string path, Utf8JsonWriter? json, CancellationToken stop)
+    {
+        BucketAddress address = _endpoint.Complete(parsed, BucketAddress.Parse(path), context.Variable);
+        List<BucketVerdict> verdicts = BucketVerdict.Of(address, parsed.GetValue(_deep), context, stop);
+        foreach (BucketVerdict verdict in verdicts)
+        {
+            if (json is null)
+                context.Tell(verdict.Text());
+            else
+                verdict.Write(json);
+        }
+        return verdicts.TrueForAll(verdict => verdict.IsIntact);
     }
 
     // Such as the lock among the files of a -logfolder, which would pass for a log without records.

@@ -7,6 +7,9 @@ namespace Chorus.Web;
 /// <summary>The messages that a Logger has archived: in the record with a name, or in all.</summary>
 internal sealed class ArchivePages(LoggerView view, string? record = null) : ITopicPages, IDisposable
 {
+    // How long a reader waits for messages that are being downloaded, before it gets an error and asks again.
+    private const int DownloadMs = 3_000;
+
     // Reads block on the disk, so the others wait here and not on threads of the pool.
     private readonly SemaphoreSlim _turn = new(1);
 
@@ -21,11 +24,28 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
             .DistinctBy(topic => topic.Name).OrderBy(topic => topic.Name, StringComparer.Ordinal).ToArray(),
         cancellation);
 
-    public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) =>
-        InTurnAsync(() => view.DescribeTopic(topic, record), cancellation);
+    public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
+    {
+        bool awaitsListing = view.Archives(record).Any(topics => topics.AwaitsListing);
+        return await InTurnAsync(() => view.DescribeTopic(topic, record), cancellation).ConfigureAwait(false)
+            ?? (awaitsListing ? throw TopicProblems.Unavailable("the Logger has not listed its bucket yet") : null);
+    }
 
-    public ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation) =>
-        InTurnAsync(() => view.FetchTopic(topic, fetch, record), cancellation);
+    public async ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
+    {
+        long untilMs = Environment.TickCount64 + DownloadMs;
+        while (true)
+        {
+            List<Task> downloads = [];
+            FetchedPage page = await InTurnAsync(() => view.FetchTopic(topic, fetch, record, downloads), cancellation)
+                .ConfigureAwait(false);
+            long leftMs = untilMs - Environment.TickCount64;
+            if (downloads.Count == 0 || leftMs <= 0)
+                return page;
+            await downloads[0].WaitAsync(TimeSpan.FromMilliseconds(leftMs), cancellation)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
 
     public void Dispose() => _turn.Dispose();
 

@@ -6,6 +6,7 @@
 . "$root/scripts/lib/native.sh"
 linters=$root/artifacts/linters
 kubernetes=$root/artifacts/kubernetes
+seaweedfs=$root/artifacts/seaweedfs
 kafka_node=$root/artifacts/kafka-node
 
 # has TOOL
@@ -17,6 +18,7 @@ has() {
     kafka-python) /usr/bin/python3 -c 'import kafka' ;;
     kafka-node) (cd "$kafka_node" && node -e 'import("kafkajs"); import("@platformatic/kafka")') ;;
     ruff | mypy) command -v "$1" || [ -x "$linters/bin/$1" ] ;;
+    seaweedfs) [ -x "$seaweedfs/bin/weed" ] ;;
     namespaces) [ "$(id -u)" = 0 ] && command -v tc && unshare -n true ;;
     sshd) has namespaces && [ -x /usr/sbin/sshd ] && command -v ssh ;;
     kubernetes) has namespaces && has openssl && [ -x "$kubernetes/bin/kube-apiserver" ] ;;
@@ -45,6 +47,7 @@ install_tool() {
       command -v npm || apt_install npm
       npm install --prefix "$kafka_node" --ignore-scripts --no-audit --no-fund kafkajs@2.2.4 @platformatic/kafka@1.35.0 ;;
     ruff | mypy) micromamba create -y -p "$linters" --override-channels -c conda-forge ruff mypy ;;
+    seaweedfs) micromamba create -y -p "$seaweedfs" --override-channels -c conda-forge seaweedfs=4.18 ;;
     namespaces) apt_install iproute2 ;;
     sshd) apt_install openssh-server openssh-client ;;
     kubernetes)

@@ -14,6 +14,7 @@ var run = new Run(
     IsSharded = args[6] is "sharded" or "kafka-sharded",
     HasKafka = args[6] is "kafka" or "kafka-sharded",
     HasTopics = args[6] == "topics",
+    HasBucket = args[6] == "bucket",
     IsIsolationOnly = args[6] == "isolation",
     Soak = args[6] == "soak" ? new Soak(args[7..]) : null,
 };

@@ -47,8 +47,11 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether <see cref="KafkaScenario"/> runs.</summary>
     public bool HasKafka { get; init; }
 
+    /// <summary>Whether <see cref="BucketScenario"/> runs.</summary>
+    public bool HasBucket { get; init; }
+
     /// <summary>Whether the ports do without TLS and tokens.</summary>
-    public bool HasPlainPorts => HasKafka && seed % 2 == 0;
+    public bool HasPlainPorts => HasBucket || (HasKafka && seed % 2 == 0);
 
     /// <summary>Whether <see cref="IsolationScenario"/> runs alone.</summary>
     public bool IsIsolationOnly { get; init; }

@@ -30,6 +30,7 @@ internal sealed class Scenario(Run run, World world)
                 "the scenario",
                 run.Soak is { } soak ? new SoakScenario(run, world.Programs, soak).PlayAsync
                 : run.HasKafka ? new KafkaScenario(run, world).PlayAsync
+                : run.HasBucket ? new BucketScenario(run, world).PlayAsync
                 : run.IsSharded ? new ShardedScenario(run, world).PlayAsync
                 : run.HasTopics ? new TopicScenario(run, world).PlayAsync
                 : run.IsIsolationOnly ? new IsolationScenario(run, world.Programs).PlayAsync

@@ -106,6 +106,7 @@ internal sealed class PartitionReader(
             return SkipTo(first);
         List<string> lacking = [];
         ulong until = first;
+        bool isComing = false;
         foreach (string logger in await sources.LoggersAsync(cancellation).ConfigureAwait(false))
         {
             FetchedPage? page = await sources.FetchAsync(logger, fetch, cancellation).ConfigureAwait(false);
@@ -118,9 +119,13 @@ internal sealed class PartitionReader(
                 until = Math.Min(until, page.First);
             else if (page is not { State: PageState.NoTopic })
                 lacking.Add(logger);
+            isComing |= page is { State: PageState.Unavailable, IsLagging: true };
         }
         string remark = lacking.Count == 0 ? "" : $"; the Logger at {string.Join(", ", lacking)} did not deliver them";
         _cause = $"offset {fetch.Offset} is trimmed{remark}";
+        // A Logger has them in its bucket, which is slow or cannot be reached.
+        if (isComing)
+            return null;
         if (lacking.Count > 0 && (_failingSinceMs is not { } since
             || Environment.TickCount64 - since < options.Patience.TotalMilliseconds / 4))
             return null;

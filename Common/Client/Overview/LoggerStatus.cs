@@ -18,6 +18,12 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
     /// <summary>The counter that is 1 while it copies no messages.</summary>
     internal const string ArchiveStopped = "chorus_archive_stopped";
 
+    /// <summary>The counter of the seconds since its bucket had all its records; missing without a bucket.</summary>
+    internal const string BucketLagSeconds = "chorus_bucket_lag_seconds";
+
+    /// <summary>The counter that is 1 while its uploads lag or fail.</summary>
+    internal const string BucketImpaired = "chorus_bucket_impaired";
+
     /// <summary>How it follows its cluster; null when it has not said.</summary>
     public Following? Following => Description is null ? WithoutLog : Description.Following;
 
@@ -31,13 +37,19 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
     internal string? Trouble => Following is { Why.Length: > 0 } following ? $"{following.State}: {following.Why}"
         : IsEmpty ? "has recorded nothing yet" : null;
 
-    /// <summary>What is wrong with its archive of messages, and what to do; null if nothing is.</summary>
+    /// <summary>What is wrong with its archive or its bucket, and what to do; null if nothing is.</summary>
     internal (string Text, string Cure)? ArchiveTrouble =>
         Trouble is null && Following?.Counters.GetValueOrDefault(ArchiveStopped) > 0
             ? ("is not archiving messages", "Client status and its log name the cause and the cure")
         : Following?.Counters.GetValueOrDefault(DamagedFiles) is > 0 and { } files
             ? ($"has {Plural.Grouped(files, "damaged or missing message file")}",
                 "Start a replica or logger that has the messages. If none has, its log says what to do")
+        : BucketTrouble;
+
+    /// <summary>What is wrong with its uploads, and what to do; null if nothing is.</summary>
+    internal (string Text, string Cure)? BucketTrouble => Following?.Counters.GetValueOrDefault(BucketImpaired) > 0
+        ? ($"is not keeping its bucket up to date ({Following.Notice})",
+            "Its log has details. It removes no file that the bucket lacks, so watch its disk")
         : null;
 
     /// <summary>Whether it answered that it has recorded nothing yet: then it has no description.</summary>

@@ -304,7 +304,7 @@ public sealed class Recorder : ILogSink
         if (_retention is not null && now >= _retentionMicros)
         {
             _retentionMicros = now + RetentionMicros;
-            if (_retention.Work(_membership.Latest, now))
+            if (_retention.Work(_membership.Latest, now, _ports.FirstNeeded?.Invoke()))
             {
                 ShowBase();
                 Show();

@@ -31,6 +31,9 @@ public sealed record RecorderPorts
     /// <summary>First index that a running transfer still needs; null when nobody fetches.</summary>
     public Func<LogIndex>? LowestPinned { get; init; }
 
+    /// <summary>First index that must be kept however long the log becomes; null: there is none.</summary>
+    internal Func<LogIndex>? FirstNeeded { get; init; }
+
     /// <summary>What other observers that follow this one have reported; null when nobody takes reports.</summary>
     public ObserverReports? Reports { get; init; }
 

@@ -234,6 +234,21 @@ public static class MetricCatalogue
             "chorus_archive_missed_topics_total", MetricKind.Counter, "observer",
             "Times that a deleted topic may have had messages that it could neither copy nor count."),
         new("chorus_archive_stopped", MetricKind.Gauge, "observer", "1 while it cannot store messages."),
+        new(
+            "chorus_bucket_lag_seconds", MetricKind.Gauge, "observer",
+            "Time since the bucket had all records that the Logger had; 0 if it has now."),
+        new(
+            "chorus_bucket_impaired", MetricKind.Gauge, "observer",
+            "1 while uploads lag or fail, or a base is overdue."),
+        new(
+            "chorus_bucket_base_age_seconds", MetricKind.Gauge, "observer",
+            "Time from the newest base in the bucket to the Logger's last record."),
+        new("chorus_bucket_waiting_bytes", MetricKind.Gauge, "observer", "Bytes of message files that await upload."),
+        new("chorus_bucket_requests_total", MetricKind.Counter, "observer", "Requests to the bucket."),
+        new("chorus_bucket_errors_total", MetricKind.Counter, "observer", "Requests to the bucket that have failed."),
+        new(
+            "chorus_bucket_cache_misses_total", MetricKind.Counter, "observer",
+            "Downloads of old messages for which a reader had to wait."),
         new("process_cpu_seconds_total", MetricKind.Counter, "", "CPU time of the process."),
         new("chorus_disk_read_bytes_total", MetricKind.Counter, "", "Bytes that the process has read from disks."),
         new("chorus_disk_written_bytes_total", MetricKind.Counter, "", "Bytes that the process has written to disks."),

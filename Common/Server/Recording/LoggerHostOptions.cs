@@ -40,6 +40,9 @@ public sealed record LoggerHostOptions
     /// <summary>Whether the other groups of the first cluster's sharded store are recorded too.</summary>
     internal bool FollowsShards { get; init; }
 
+    /// <summary>Makes what copies each cluster to a bucket; null: nothing is copied.</summary>
+    internal Func<RemoteCopySource, IRemoteCopy>? RemoteCopy { get; init; }
+
     /// <summary>
     /// Settings of each record. A payload as long as a frame may be must fit: what the cluster has committed cannot be
     /// refused.

@@ -52,11 +52,23 @@ public sealed class LoggerView
     /// Reads a page of an archived topic from the disk, without waiting for messages. If several clusters have the name
     /// and the fetch has no id, the newest topic is meant.
     /// </summary>
-    internal FetchedPage FetchTopic(string name, TopicFetch fetch, string? record = null)
+    /// <param name="name">The topic.</param>
+    /// <param name="fetch">What is wanted.</param>
+    /// <param name="record">The name of a record; null: any.</param>
+    /// <param name="downloads">Gets what is to be awaited before the next attempt, if the page is unavailable.</param>
+    internal FetchedPage FetchTopic(string name, TopicFetch fetch, string? record = null, List<Task>? downloads = null)
     {
+        FetchedPage Fetch(ArchiveReads topics, TopicFetch exact)
+        {
+            var page = new FetchedPage(topics.Fetch(name, exact, out Task? download));
+            if (download is not null)
+                downloads?.Add(download);
+            return page;
+        }
+
         ulong id = fetch.TopicId != 0 ? fetch.TopicId : DescribeTopic(name, record)?.Id ?? 0;
         var exact = new TopicFetch(fetch) { TopicId = id };
-        return Archives(record).Select(topics => new FetchedPage(topics.Fetch(name, exact)))
+        return Archives(record).Select(topics => Fetch(topics, exact))
             .OrderByDescending(page => (page.TopicId != 0, page.IsLagging)).FirstOrDefault()
             ?? new FetchedPage(new TopicPage { Lagging = true, Next = fetch.Offset }.ToByteArray());
     }

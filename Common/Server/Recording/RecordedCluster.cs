@@ -45,6 +45,7 @@ internal sealed class RecordedCluster : IDisposable
     private TransferSource? _source;
     private TransferServer? _server;
     private RecordedTopics? _topics;
+    private IRemoteCopy? _remote;
     private FollowingReport? _sourcesOf;
     private volatile RecordedLog? _recorded;
     private Thread? _opening;
@@ -115,6 +116,9 @@ internal sealed class RecordedCluster : IDisposable
         };
     }
 
+    /// <summary>Says what the cluster is called as a group of a sharded store.</summary>
+    public void UseGroup(string name) => _remote?.UseGroup(name);
+
     /// <summary>Opens folder and sockets.</summary>
     /// <param name="transfer">What serves the record to those who fetch.</param>
     public RecordedLog Open(out TransferService transfer)
@@ -125,8 +129,9 @@ internal sealed class RecordedCluster : IDisposable
             _directory.Files, FileWatcher.IsOfNode,
             "Then start the logger again: it fetches what it lacks while its sources still have it");
         _outlet = new ZmqFeedOutlet(_context, At(_options.FeedEndpoint), "-feed", _logger);
+        _remote = _host.RemoteCopy?.Invoke(new RemoteCopySource(_options.Id, _directory, _view, _context));
         _topics = new RecordedTopics(
-            _options.Id, _directory.Storage, _view, _host.KeepBytes, _context, _clock, _logger);
+            _options.Id, _directory.Storage, _view, _host.KeepBytes, _context, _clock, _logger, _remote);
         var socket = new ZmqTransferServer(_context, At(_options.TransferEndpoint), "-hrecov", null, _logger)
         {
             Clients = new ArchiveRequests(_topics.Reads, new AccessLog(_logger, _clock)).Answer,
@@ -262,6 +267,8 @@ internal sealed class RecordedCluster : IDisposable
     {
         EndOpening();
         CloseRecorder();
+        _remote?.Dispose();
+        _remote = null;
         _topics?.Dispose();
         _topics = null;
         _files?.Dispose();
@@ -372,6 +379,7 @@ internal sealed class RecordedCluster : IDisposable
                 View = _view,
                 Following = _following,
                 LowestPinned = () => _server!.LowestPinned,
+                FirstNeeded = _remote is { } remote ? () => remote.FirstNeeded : null,
                 Reports = _reports,
                 Base = new RecordBasePorts(opened.Snapshots, opened.Disk, _snapshots),
                 Clock = _clock,

@@ -104,6 +104,7 @@ internal sealed class RecordedGroups(
                 _layout = layout;
                 foreach ((ShardGroup group, HostEndpoint join) in findings.Joins)
                     Add(group, join);
+                NameGroups(layout);
                 CloseEnded(layout);
             }
         }
@@ -124,6 +125,15 @@ internal sealed class RecordedGroups(
         Store(found = found with { Name = group.Name, IsClosed = false });
         _logger.GroupFound(group.Name, IdOf(found));
         Open(found, join);
+    }
+
+    private void NameGroups(ShardLayout layout)
+    {
+        foreach (RecordedCluster cluster in clusters)
+        {
+            if (layout.Find(ByteString.CopyFrom(cluster.ClusterId.ToByteArray())) is { } group)
+                cluster.UseGroup(group.Name);
+        }
     }
 
     private void CloseEnded(ShardLayout layout)

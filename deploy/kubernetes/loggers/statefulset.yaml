@@ -60,6 +60,9 @@ spec:
             - {name: CHORUS_JOIN, value: chorus.$(POD_NAMESPACE).svc:13000}
             - {name: CHORUS_HTTP, value: "0.0.0.0:18000"}
             - {name: CHORUS_LOGFOLDER, value: /data}
+          envFrom:
+            # CHORUS_BUCKET and the key for it; see docs/bucket.md.
+            - secretRef: {name: chorus-bucket, optional: true}
           ports:
             - {name: transfer, containerPort: 14000}
             - {name: feed, containerPort: 16000}

@@ -77,6 +77,10 @@ internal sealed class Server(Run run, Programs programs, string name, string pro
 
     public void Thaw() => Signal(Signals.Continue);
 
+    public static void Freeze(int process) => _ = Kill(process, Signals.Stop);
+
+    public static void Thaw(int process) => _ = Kill(process, Signals.Continue);
+
     public string Tail() => string.Join('\n', Output.Split('\n').TakeLast(12));
 
     private void Signal(int signal) => _ = Kill(_process!.Id, signal);

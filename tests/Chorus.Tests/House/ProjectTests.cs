@@ -63,6 +63,7 @@ public sealed class ProjectTests
         from reference in References(Load($"{name}/{name}.csproj"))
         where reference != "../Common/CommandLine/Chorus.CommandLine.csproj"
             && !(reference == "../Web/Chorus.Web.csproj" && Servers.Contains(name))
+            && !(reference == "../Bucket/Chorus.Bucket.csproj" && name is ("Logger" or "Client"))
             && !(reference == "../Doors/Chorus.Doors.csproj" && name == "Kvstore")
             && !(reference == "../Kafka/Chorus.Kafka.csproj" && name is ("Kvstore" or "Logger"))
         select $"{name}: {reference}");

@@ -15,11 +15,20 @@ internal sealed record ToolRun(int Code, string Output, string Error)
 
     public static ToolRun Of(params string[] args) => Of(isTerminal: false, args);
 
-    public static ToolRun Of(bool isTerminal, params string[] args)
+    public static ToolRun Of(bool isTerminal, params string[] args) => Of(_ => null, isTerminal, args);
+
+    public static ToolRun Of(Func<string, string?> variable, bool isTerminal, string[] args)
     {
         using var output = new MemoryStream();
         var error = new StringWriter();
-        var context = new ToolContext { Output = output, Error = error, IsTerminal = isTerminal, Width = 120 };
+        var context = new ToolContext
+        {
+            Output = output,
+            Error = error,
+            IsTerminal = isTerminal,
+            Width = 120,
+            Variable = variable,
+        };
         int code = CommandHost.Run(
             Chorus.Logger.LoggerProgram.Create(context, (_, _) => throw new NotSupportedException()), args,
             TextWriter.Null, error, CommandHost.WantsJson);

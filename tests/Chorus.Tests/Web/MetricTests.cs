@@ -180,7 +180,11 @@ public sealed partial class MetricTests
         var log = new LogView();
         log.Show(new LogExtent(Guid.NewGuid(), new LogIndex(1), default, []));
         var following = new FollowingView();
-        following.Show(new FollowingReport { State = "live", Counters = [.. new FollowerCounters().All()] });
+        var uploads = new Following();
+        new Bucket.UploadStatus { Options = new(), NowMicros = 0 }.AddTo(uploads);
+        var ofBucket = uploads.Counters.ToDictionary(one => one.Key, one => (long)one.Value);
+        following.Show(
+            new FollowingReport { State = "live", Counters = [.. new FollowerCounters().All(), .. ofBucket] });
         var storage = new MemoryStorage();
         using var context = new ZmqContext();
         using var topics =

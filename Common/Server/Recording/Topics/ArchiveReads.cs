@@ -8,49 +8,66 @@ using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 namespace Chorus.Common.Hosting;
 
 /// <summary>Serves a Logger's archive to readers, replicas, backups and other Loggers. Thread-safe; blocks.</summary>
-internal sealed class ArchiveReads(TopicArchive archive)
+/// <param name="archive">The files.</param>
+/// <param name="old">Has messages for readers that the archive lacks; null: nothing has.</param>
+internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = null)
 {
     private readonly ExtentReader _reader = new(archive.Storage);
     private readonly PageBuilder _page = new();
 
-    /// <summary>Whether the archive knows its topics.</summary>
-    public bool IsLoaded => archive.IsLoaded;
+    /// <summary>Whether it knows all its topics, and where they begin.</summary>
+    public bool IsLoaded => archive.IsLoaded && !AwaitsListing;
+
+    /// <summary>Whether it does not know yet which old messages it has.</summary>
+    public bool AwaitsListing => old is { IsListed: false };
 
     /// <summary>Describes all topics, also deleted ones, as far as they are here.</summary>
     public TopicInfo[] List()
     {
         lock (archive.Lock)
-            return [.. archive.Topics.Select(topic => Describe(topic, partition => partition.First))];
+            return [.. archive.Topics.Concat(ForgottenTopics()).Select(DescribeForReaders).OfType<TopicInfo>()];
     }
 
-    /// <summary>Describes the newest topic with a name, as far as it is here; null if there is none.</summary>
+    /// <summary>
+    /// Describes the newest topic with a name, as far as it is here; null if there is none, or it is not known yet
+    /// where it begins.
+    /// </summary>
     public TopicInfo? Describe(string name)
     {
         lock (archive.Lock)
-            return archive.Find(name, 0) is { } topic ? Describe(topic, partition => partition.First) : null;
+            return FindTopic(name, 0) is { } topic ? DescribeForReaders(topic) : null;
     }
 
     /// <summary>A serialized <see cref="TopicPage"/>. It does not wait for messages.</summary>
-    public byte[] Fetch(string name, TopicFetch fetch)
+    public byte[] Fetch(string name, TopicFetch fetch) => Fetch(name, fetch, out _);
+
+    /// <inheritdoc cref="Fetch(string, TopicFetch)"/>
+    /// <param name="name">The topic.</param>
+    /// <param name="fetch">What is wanted.</param>
+    /// <param name="download">See <see cref="OldPage.Download"/>.</param>
+    public byte[] Fetch(string name, TopicFetch fetch, out Task? download)
     {
+        download = null;
         lock (archive.Lock)
         {
             _page.Begin(fetch);
-            TopicInfo? topic = archive.Find(name, fetch.TopicId);
-            if (topic is null || archive.Find(topic.Files, (int)fetch.Partition) is not { } partition)
+            TopicInfo? topic = FindTopic(name, fetch.TopicId);
+            if (topic is null || FindPartition(topic, fetch.Partition) is not { } partition)
             {
-                bool mayCome = topic is null && (!archive.IsLoaded || fetch.TopicId > archive.LastId);
+                bool mayCome = topic is null && (!IsLoaded || fetch.TopicId > archive.LastId);
                 return _page.Finish(
                     new TopicPage { State = mayCome ? PageState.Ok : PageState.NoTopic, Lagging = mayCome }).ToArray();
             }
             var rest = new TopicPage
             {
                 TopicId = topic.Id,
-                First = partition.First,
+                First = FirstOf(partition),
                 End = partition.Next,
                 Lagging = partition.Lag > 0 || archive.SourceLastId == 0,
             };
             Fill(partition, fetch, rest);
+            if (old is not null && rest.State != PageState.Ok)
+                download = FillOld(old, partition, fetch, rest);
             return _page.Finish(rest).ToArray();
         }
     }
@@ -79,6 +96,56 @@ internal sealed class ArchiveReads(TopicArchive archive)
                 _ => null,
             };
         }
+    }
+
+    // Deleted topics of which only old messages are left.
+    private IEnumerable<TopicInfo> ForgottenTopics() =>
+        old?.Topics.Where(topic => archive.Find(topic.Files, 0) is null && topic.Files <= archive.LastId) ?? [];
+
+    private TopicInfo? FindTopic(string name, ulong id) => archive.Find(name, id)
+        ?? ForgottenTopics().Where(topic => topic.Name == name && (id == 0 || topic.Id == id)).MaxBy(topic => topic.Id);
+
+    private ArchivedPartition? FindPartition(TopicInfo topic, uint number)
+    {
+        if (archive.Find(topic.Files, (int)number) is { } partition)
+            return partition;
+        if (old is null || number >= topic.Settings.Partitions)
+            return null;
+        ulong end = old.RangeOf(topic.Files, (int)number)?.End ?? 0;
+        return new ArchivedPartition(topic.Files, (int)number) { Next = end };
+    }
+
+    private ulong FirstOf(ArchivedPartition partition) => AwaitsListing
+        ? 0
+        : Math.Min(partition.First, old?.RangeOf(partition.Files, partition.Number)?.First ?? ulong.MaxValue);
+
+    // Readers would skip the old messages if they were told that the topic begins with the archive.
+    private TopicInfo? DescribeForReaders(TopicInfo topic)
+    {
+        if (!AwaitsListing)
+            return Describe(topic, FirstOf);
+        TopicInfo local = Describe(topic, partition => partition.First);
+        return local.Partitions.All(partition => partition.First == 0) ? local : null;
+    }
+
+    // For messages that the archive has removed, never had, or has damaged.
+    private Task? FillOld(IOldMessages source, ArchivedPartition partition, TopicFetch fetch, TopicPage rest)
+    {
+        bool isTrimmed = rest.State == PageState.Trimmed;
+        _page.Begin(fetch);
+        OldPage found = source.Fill(partition.Files, fetch, isTrimmed ? rest.First : fetch.Offset, _page);
+        if (found.State != PageState.Trimmed)
+        {
+            rest.State = found.State;
+            rest.First = FirstOf(partition);
+            // Tells readers that the messages will come, so that they wait and report no gap.
+            rest.Lagging |= found.State == PageState.Unavailable;
+        }
+        else if (isTrimmed)
+        {
+            rest.First = Math.Min(rest.First, found.First);
+        }
+        return found.Download;
     }
 
     private void Fill(ArchivedPartition partition, TopicFetch fetch, TopicPage rest)
@@ -134,7 +201,7 @@ internal sealed class ArchiveReads(TopicArchive archive)
         TopicInfo info = topic.Clone();
         for (int number = 0; number < topic.Settings.Partitions; number++)
         {
-            ArchivedPartition partition = archive.Find(topic.Files, number)!;
+            ArchivedPartition partition = FindPartition(topic, (uint)number)!;
             info.Partitions.Add(new PartitionInfo
             {
                 First = first(partition),

@@ -73,6 +73,9 @@ internal sealed class ArchivedExtent(ExtentPrefix content)
     /// <summary>How much of the file holds batches.</summary>
     public int Bytes => Content.Bytes;
 
+    /// <summary>How much of the file a bucket has, or does not want. Set by the uploader's thread.</summary>
+    public int UploadedBytes { get; set; }
+
     /// <summary>Whether only its length is known, because no index has listed it and no scrub has read it.</summary>
     public bool IsUnread => Content.End == Key.First;
 

@@ -23,6 +23,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private readonly LogView _view;
     private readonly IClock _clock;
     private readonly ILogger _logger;
+    private readonly IRemoteCopy? _remote;
     private readonly CancellationTokenSource _stop = new();
     private readonly Thread _thread;
     private volatile Sources _sources = new([], []);
@@ -33,11 +34,16 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     /// <summary>Starts the thread, which opens the archive, and copies once the record is open.</summary>
     public RecordedTopics(
         string name, IStorage directory, LogView view, long? keepBytes, ZmqContext context, IClock clock,
-        ILogger logger)
+        ILogger logger, IRemoteCopy? remote = null)
     {
         (_name, _view, _clock, _logger) = (name, view, clock, logger);
-        _archive = new TopicArchive(directory, new TopicFolder(directory), keepBytes);
-        Reads = new ArchiveReads(_archive);
+        _remote = remote;
+        _archive = new TopicArchive(directory, new TopicFolder(directory), keepBytes)
+        {
+            WaitsForUpload = remote is not null,
+        };
+        Reads = new ArchiveReads(_archive, remote?.OldMessages);
+        remote?.Start(_archive);
         _thread = new Thread(() => Run(context)) { Name = $"archive {name}", IsBackground = true };
         _thread.Start();
     }
@@ -57,6 +63,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             .OrderBy(member => member.Id != followed)
             .ToLookup(member => !member.IsLogger || member.Id == followed, member => member.TransferAddress);
         _sources = new Sources([.. isNear[true].Distinct()], [.. isNear[false].Distinct()]);
+        _remote?.Use(members, followed);
     }
 
     /// <inheritdoc/>
@@ -78,6 +85,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         following.Counters[LoggerStatus.ArchiveStopped] = trouble.Length > 0 || _failure is not null ? 1ul : 0;
         string[] notices = [following.Notice, trouble.Length > 0 ? $"it {trouble}" : "", .. worker?.Notices() ?? []];
         following.Notice = string.Join("; ", notices.Where(notice => notice.Length > 0));
+        _remote?.Describe(following);
     }
 
     /// <summary>Ends the thread.</summary>

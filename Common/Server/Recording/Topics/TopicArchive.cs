@@ -52,6 +52,9 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Whether old files are removed.</summary>
     public bool HasLimit => keepBytes is not null;
 
+    /// <summary>Whether a file stays, beyond the limit too, until a bucket has it.</summary>
+    public bool WaitsForUpload { get; set; }
+
     /// <summary>Whether <see cref="Load"/> has ended.</summary>
     public bool IsLoaded { get; private set; }
 
@@ -279,6 +282,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     {
         while (Bytes > keepBytes
             && Partitions.Where(one => one.Extents.Count > (one is { IsDeleted: true, Lag: 0 } ? 0 : 1))
+                .Where(one => !WaitsForUpload || one.Extents[0].UploadedBytes >= one.Extents[0].Bytes)
                 .MinBy(one => one.Extents[0].FirstMicros(storage) ?? 0) is { Extents: [{ } oldest, ..] } partition)
         {
             _garbage[oldest.Key] = oldest.Bytes;

@@ -1,0 +1,209 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Replica;
+
+namespace Chorus.Bucket;
+
+/// <summary>
+/// A folder of limited size, into which extents are downloaded for readers. Thread-safe; downloads run on threads of
+/// their own. Nothing in it outlives the process.
+/// </summary>
+/// <param name="open">Creates the folder, when the first download begins.</param>
+/// <param name="bytesMax">Its size. At the limit, readers wait until others have read what they asked for.</param>
+/// <param name="download">Downloads and verifies an object; null if it no longer exists.</param>
+/// <param name="failed">Hears why a download has failed.</param>
+/// <param name="clock">Time.</param>
+internal sealed class ExtentCache(
+    Func<IStorage> open, long bytesMax, Func<StoredExtent, byte[]?> download, Action<Exception> failed, IClock clock)
+    : IDisposable
+{
+    private const int DownloadsMax = 16;
+    private const int DownloadsAheadMax = 8;
+    private const long RetryMicros = 500_000;
+
+    // Readers do not wait for a download that takes longer; they get an error and ask again.
+    private const long SlowMicros = 3_000_000;
+
+    // Without this, many readers could evict each other's downloads before any is read.
+    private const long UnreadMicros = 10_000_000;
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<ExtentKey, Entry> _entries = [];
+    private readonly List<Entry> _running = [];
+    private (IStorage Storage, ExtentReader Reader)? _folder;
+    private long _bytes;
+    private bool _isClosed;
+
+    /// <summary>Downloads that were started for a waiting reader.</summary>
+    public long MissesTotal { get; private set; }
+
+    /// <summary>Adds the batches of an extent to a page, if the extent is here.</summary>
+    public bool TryFill(ExtentObject extent, PageBuilder page)
+    {
+        lock (_lock)
+        {
+            if (_entries.GetValueOrDefault(extent.Extent) is not { IsReady: true } entry || entry.Extent != extent)
+                return false;
+            entry.UsedMicros = clock.MonotonicMicros;
+            entry.WasRead = true;
+            if (_folder!.Value.Reader.TryFill(extent.Extent, extent.Bytes, page))
+                return true;
+            Evict(entry);
+            return false;
+        }
+    }
+
+    /// <summary>Starts the download of an extent that a reader waits for, if there is room.</summary>
+    /// <returns>Ends when another attempt may succeed; null if waiting is not worthwhile.</returns>
+    public Task? Request(StoredExtent extent)
+    {
+        lock (_lock)
+        {
+            if (TryStart(extent, isAhead: false))
+                MissesTotal++;
+            long now = clock.MonotonicMicros;
+            Entry? own = _entries.GetValueOrDefault(extent.Object.Extent);
+            if (own is { IsReady: true })
+                return Task.CompletedTask;
+            Task[] awaited =
+            [
+                .. _running.Where(one => (own is null || one == own) && now - one.UsedMicros < SlowMicros)
+                    .Select(one => one.Download),
+            ];
+            return awaited.Length == 0 ? null : Task.WhenAny(awaited);
+        }
+    }
+
+    /// <summary>Starts the download of an extent that a reader will probably need, if there is much room.</summary>
+    public void ReadAhead(StoredExtent extent)
+    {
+        lock (_lock)
+            TryStart(extent, isAhead: true);
+    }
+
+    /// <summary>Waits for the downloads, which the caller has cancelled.</summary>
+    public void Dispose()
+    {
+        Task[] running;
+        lock (_lock)
+        {
+            _isClosed = true;
+            running = [.. _running.Select(entry => entry.Download)];
+        }
+        Task.WaitAll(running);
+    }
+
+    private bool TryStart(StoredExtent stored, bool isAhead)
+    {
+        long now = clock.MonotonicMicros;
+        ExtentObject extent = stored.Object;
+        if (_entries.TryGetValue(extent.Extent, out Entry? old))
+        {
+            bool isCurrent = old.IsReady ? old.Extent == extent : now - old.UsedMicros < RetryMicros;
+            if (isCurrent || _running.Contains(old))
+                return false;
+            Evict(old);
+        }
+        if (_isClosed || _running.Count >= (isAhead ? DownloadsAheadMax : DownloadsMax)
+            || !TryMakeRoom(extent.Bytes, isAhead, now))
+            return false;
+        var entry = new Entry(extent) { UsedMicros = now };
+        _entries[extent.Extent] = entry;
+        _bytes += extent.Bytes;
+        _running.Add(entry);
+        entry.Download = Task.Factory.StartNew(() => Download(entry, stored), TaskCreationOptions.LongRunning);
+        return true;
+    }
+
+    // Reading ahead takes at most half of the room, and evicts nothing that a reader may still be in.
+    private bool TryMakeRoom(long bytes, bool isAhead, long nowMicros)
+    {
+        bool IsAwaited(Entry entry) => _running.Contains(entry)
+            || (entry is { IsReady: true, WasRead: false } && nowMicros - entry.UsedMicros < UnreadMicros);
+        long awaitedBytes = _entries.Values.Where(IsAwaited).Sum(entry => (long)entry.Extent.Bytes);
+        if (awaitedBytes + bytes > (isAhead ? bytesMax / 2 : Math.Max(bytesMax, bytes)))
+            return false;
+        while (_bytes + bytes > bytesMax
+            && _entries.Values.Where(entry => !IsAwaited(entry)).MinBy(entry => entry.UsedMicros) is { } oldest)
+            Evict(oldest);
+        return true;
+    }
+
+    private void Download(Entry entry, StoredExtent stored)
+    {
+        bool isReady = false;
+        try
+        {
+            if (download(stored) is { } bytes)
+            {
+                using IStorageFile file = Folder().CreateAnew(stored.Object.Extent.FileName);
+                file.Write(0, bytes);
+                isReady = true;
+            }
+        }
+        catch (Exception error)
+        {
+            NoteFailure(error);
+        }
+        lock (_lock)
+        {
+            _running.Remove(entry);
+            entry.IsReady = isReady;
+            entry.UsedMicros = clock.MonotonicMicros;
+        }
+    }
+
+    private IStorage Folder()
+    {
+        lock (_lock)
+        {
+            if (_folder is null && open() is var storage)
+                _folder = (storage, new ExtentReader(storage));
+            return _folder!.Value.Storage;
+        }
+    }
+
+    private void NoteFailure(Exception error)
+    {
+        if (error is not OperationCanceledException)
+            failed(error);
+        if (error is not (IOException or UnauthorizedAccessException))
+            return;
+        // The disk may be full, or the folder gone.
+        lock (_lock)
+        {
+            foreach (Entry entry in _entries.Values.Except(_running).ToArray())
+                Evict(entry);
+            if (_running.Count == 1)
+                _folder = null;
+        }
+    }
+
+    private void Evict(Entry entry)
+    {
+        _entries.Remove(entry.Extent.Extent);
+        _bytes -= entry.Extent.Bytes;
+        try
+        {
+            _folder?.Storage.DeleteIfExists(entry.Extent.Extent.FileName);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            failed(error);
+        }
+    }
+
+    private sealed class Entry(ExtentObject extent)
+    {
+        public ExtentObject Extent => extent;
+
+        public Task Download { get; set; } = Task.CompletedTask;
+
+        public bool IsReady { get; set; }
+
+        public bool WasRead { get; set; }
+
+        /// <summary>When its download began or ended, or it was last read.</summary>
+        public long UsedMicros { get; set; }
+    }
+}

@@ -1,0 +1,175 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Bucket;
+
+/// <summary>An extent object, and the folder that holds it: that of the cluster, or of an ancestor.</summary>
+internal sealed record StoredExtent(ExtentObject Object, IBucket Folder);
+
+/// <summary>
+/// The messages of a cluster that a bucket has: the longest object of each extent, and the names of the topics.
+/// Thread-safe; only <see cref="Take"/> and <see cref="Name"/> call the bucket, and one thread calls those.
+/// </summary>
+internal sealed class StoredMessages(IBucket root, Guid clusterId)
+{
+    private const string CatalogFolder = "catalog/";
+    private const int CatalogCallsMax = 16;
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<ulong, TopicInfo> _topics = [];
+    private Dictionary<(ulong Files, int Number), List<StoredExtent>> _partitions = [];
+    private HashSet<string> _catalog = [];
+    private volatile bool _isListed;
+
+    /// <summary>The cluster's folder.</summary>
+    public IBucket Folder { get; } = BucketFolder.Of(root, clusterId);
+
+    /// <summary>Whether it knows what the bucket has.</summary>
+    public bool IsListed => _isListed;
+
+    /// <summary>Downloads that run at the same time while the names of topics are read.</summary>
+    public int CallsMax { get; init; } = CatalogCallsMax;
+
+    /// <summary>The topics that have messages here, without their partitions.</summary>
+    public TopicInfo[] Topics
+    {
+        get
+        {
+            lock (_lock)
+                return [.. _topics.Values.Where(HasMessages)];
+        }
+    }
+
+    /// <summary>Replaces what it knows by a listing, and by what the cluster inherits.</summary>
+    public void Take(FolderListing listing)
+    {
+        IEnumerable<StoredExtent> own = listing.Extents.Select(extent => new StoredExtent(extent, Folder));
+        Dictionary<(ulong Files, int Number), List<StoredExtent>> partitions = own.Concat(Inherited())
+            .GroupBy(one => one.Object.Extent, (_, same) => same.MaxBy(one => one.Object.Bytes)!)
+            .GroupBy(one => PartitionOf(one.Object.Extent))
+            .ToDictionary(same => same.Key, same => same.OrderBy(one => one.Object.Extent.First).ToList());
+        _catalog = [.. Folder.List(CatalogFolder).Select(listed => listed.Key)];
+        ReadTopics([.. partitions.Keys.Select(partition => partition.Files)]);
+        lock (_lock)
+            _partitions = partitions;
+        _isListed = true;
+    }
+
+    /// <summary>Stores the name of a topic, unless the bucket has it.</summary>
+    public void Name(TopicInfo topic)
+    {
+        string key = ObjectKey.Of(CatalogFolder, topic.Files, topic.Id);
+        if (!_catalog.Contains(key))
+            Folder.PutMessage(key, topic);
+        _catalog.Add(key);
+        lock (_lock)
+            _topics[topic.Files] = topic;
+    }
+
+    /// <summary>The longest object of an extent in the cluster's own folder; null if there is none.</summary>
+    public ExtentObject? FindOwn(ExtentKey key) =>
+        From(key, 1) is [var found] && found.Object.Extent == key && found.Folder == Folder ? found.Object : null;
+
+    /// <summary>The first extents of a partition that end after the offset in a key.</summary>
+    public List<StoredExtent> From(ExtentKey place, int countMax)
+    {
+        lock (_lock)
+        {
+            if (!_partitions.TryGetValue(PartitionOf(place), out List<StoredExtent>? extents))
+                return [];
+            int at = extents.CountWhile(place.First, (one, offset) => one.Object.End <= offset);
+            return extents.GetRange(at, Math.Min(countMax, extents.Count - at));
+        }
+    }
+
+    /// <summary>The end of the last extent of a partition that is older than a time; 0 if none is.</summary>
+    public ulong EndBefore(ulong files, int partition, long timeMicros)
+    {
+        lock (_lock)
+        {
+            List<StoredExtent> extents = _partitions.GetValueOrDefault((files, partition), []);
+            int count = extents.CountWhile(timeMicros, (one, time) => one.Object.LastMicros < time);
+            return count == 0 ? 0 : extents[count - 1].Object.End;
+        }
+    }
+
+    /// <summary>Notes an object of the cluster's own folder.</summary>
+    public void Add(ExtentObject extent) => Add(new StoredExtent(extent, Folder));
+
+    /// <summary>Notes an object, unless a longer one of its extent is known.</summary>
+    public void Add(StoredExtent added)
+    {
+        ExtentKey key = added.Object.Extent;
+        lock (_lock)
+        {
+            if (!_partitions.TryGetValue(PartitionOf(key), out List<StoredExtent>? extents))
+                _partitions[PartitionOf(key)] = extents = [];
+            int at = PlaceOf(extents, key);
+            if (at == extents.Count || extents[at].Object.Extent != key)
+                extents.Insert(at, added);
+            else if (extents[at].Object.Bytes <= added.Object.Bytes)
+                extents[at] = added;
+        }
+    }
+
+    /// <summary>Forgets an object that is deleted.</summary>
+    public void Remove(ExtentObject extent)
+    {
+        lock (_lock)
+        {
+            List<StoredExtent> extents = _partitions.GetValueOrDefault(PartitionOf(extent.Extent), []);
+            int at = PlaceOf(extents, extent.Extent);
+            if (at < extents.Count && extents[at].Object == extent)
+                extents.RemoveAt(at);
+        }
+    }
+
+    private static (ulong Files, int Number) PartitionOf(ExtentKey key) => (key.Files, key.Partition);
+
+    private static int PlaceOf(List<StoredExtent> extents, ExtentKey key) =>
+        extents.CountWhile(key.First, (one, first) => one.Object.Extent.First < first);
+
+    private bool HasMessages(TopicInfo topic) => Enumerable.Range(0, (int)topic.Settings.Partitions)
+        .Any(number => _partitions.GetValueOrDefault((topic.Files, number)) is { Count: > 0 });
+
+    // An object of a grandparent must lie before the restore of each generation after it.
+    private IEnumerable<StoredExtent> Inherited()
+    {
+        List<Inheritance> line = [];
+        IBucket folder = Folder;
+        while (Inheritance.ParentOf(folder) is { } parent && !line.Exists(one => one.ClusterId == parent.ClusterId))
+        {
+            line.Add(parent);
+            folder = BucketFolder.Of(root, parent.ClusterId);
+            foreach (ExtentObject extent in FolderListing.ListExtents(folder, ExtentObject.Folder))
+            {
+                if (line.TrueForAll(one => one.Includes(extent)))
+                    yield return new StoredExtent(extent, folder);
+            }
+        }
+    }
+
+    // The Logger's archive forgets a deleted topic with its last file, and a new archive never knew it.
+    private void ReadTopics(HashSet<ulong> withMessages)
+    {
+        List<string> unread = [];
+        foreach (string key in _catalog.Order(StringComparer.Ordinal))
+        {
+            if (ObjectKey.Parse(CatalogFolder, key) is [var files, var id] && withMessages.Contains(files)
+                && !(_topics.GetValueOrDefault(files)?.Id >= id))
+                unread.Add(key);
+        }
+        foreach ((string key, TopicInfo? topic) in
+            new ParallelCalls(CallsMax).Run(unread, _ => 0, key => Folder.GetMessage(key, TopicInfo.Parser)))
+        {
+            if (topic is not { Settings.Partitions: <= TopicLimits.PartitionsMax })
+            {
+                _catalog.Remove(key);
+                continue;
+            }
+            lock (_lock)
+                _topics[topic.Files] = topic;
+        }
+    }
+}

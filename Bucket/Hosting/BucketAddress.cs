@@ -1,0 +1,76 @@
+using System.CommandLine;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Bucket;
+
+/// <summary>Where a bucket is.</summary>
+/// <param name="Name">The bucket.</param>
+/// <param name="Prefix">How all keys begin: empty, or ending with a slash.</param>
+internal sealed record BucketAddress(string Name, string Prefix)
+{
+    private const string Scheme = "s3://";
+    private const int NameLengthMax = 255;
+    private const int PrefixLengthMax = 512;
+
+    /// <summary>The server; null: Amazon's.</summary>
+    public Uri? Endpoint { get; init; }
+
+    /// <summary>Whether a text is meant as an address, and not as a path.</summary>
+    public static bool IsOne(string text) => text.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase);
+
+    /// <summary>Reads <c>s3://BUCKET/PREFIX</c>.</summary>
+    /// <exception cref="ChorusException">It is not one. The message leaves it out, since it may hold a key.</exception>
+    public static BucketAddress Parse(string text)
+    {
+        string[] words = IsOne(text) ? text[Scheme.Length..].TrimEnd('/').Split('/') : [""];
+        if (words[0].Length > NameLengthMax || text.Length > PrefixLengthMax || !words.All(IsPlain))
+        {
+            throw ChorusException.Usage(
+                "the address of the bucket is not of the form s3://BUCKET or s3://BUCKET/PREFIX",
+                "Use letters, digits and . _ - = between the slashes. Name the server with -bucket-endpoint, and put "
+                    + "the key into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
+        }
+        return new BucketAddress(words[0], string.Concat(words.Skip(1).Select(word => word + "/")));
+    }
+
+    public override string ToString() => $"{Scheme}{Name}/{Prefix}";
+
+    private static bool IsPlain(string word) => word is not ("" or "." or "..")
+        && word.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '.' or '_' or '-' or '=');
+}
+
+/// <summary>The flags that name the server of a bucket.</summary>
+internal sealed class EndpointFlags
+{
+    private readonly FlagOption<Uri?> _endpoint = Flag.Value<Uri?>(
+        "bucket-endpoint", "URL", "server of the bucket, if it is not Amazon's (default: $AWS_ENDPOINT_URL)",
+        text => ParseEndpoint("-bucket-endpoint", text), null, null);
+    private readonly FlagOption<bool> _insecure = Flag.Switch(
+        "bucket-insecure", "allow http:// to a server on another machine: the data is not encrypted on its way");
+
+    public IEnumerable<Option> Options => [_endpoint, _insecure];
+
+    /// <summary>Adds the server to an address.</summary>
+    /// <param name="parsed">The command line.</param>
+    /// <param name="address">The bucket.</param>
+    /// <param name="variable">Reads the environment.</param>
+    /// <exception cref="ChorusException">The connection would not be encrypted.</exception>
+    public BucketAddress Complete(ParseResult parsed, BucketAddress address, Func<string, string?> variable)
+    {
+        Uri? Of(string name) => variable(name) is { Length: > 0 } text ? ParseEndpoint(name, text) : null;
+        Uri? endpoint = parsed.GetValue(_endpoint) ?? Of("AWS_ENDPOINT_URL_S3") ?? Of("AWS_ENDPOINT_URL");
+        FlagChecks.Require(
+            endpoint is null or { Scheme: "https" } or { IsLoopback: true } || parsed.GetValue(_insecure),
+            $"the connection to the bucket at {endpoint} would not be encrypted",
+            "Use https://, or add -bucket-insecure if the network is trusted");
+        return address with { Endpoint = endpoint };
+    }
+
+    private static Uri ParseEndpoint(string name, string text) =>
+        Uri.TryCreate(text, UriKind.Absolute, out Uri? uri)
+        && uri is { Scheme: "http" or "https", UserInfo: "", Query: "", Fragment: "" }
+            ? uri
+            : throw ChorusException.Usage(
+                $"{name} is not the URL of a server",
+                "Write https://HOST or https://HOST:PORT, without a user or a key");
+}

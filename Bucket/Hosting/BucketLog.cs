@@ -1,0 +1,29 @@
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Bucket;
+
+/// <summary>What a Logger logs about its bucket. Event ids 4440 to 4459.</summary>
+internal static partial class BucketLog
+{
+    [LoggerMessage(4440, LogLevel.Information, "{Name} uploads to {Location}")]
+    public static partial void UploadBegins(this ILogger logger, string name, string location);
+
+    [LoggerMessage(4441, LogLevel.Warning, "{Name} cannot upload {What}: {Why} It keeps its files, and tries again")]
+    public static partial void UploadFails(this ILogger logger, string name, string what, string why);
+
+    [LoggerMessage(4442, LogLevel.Information, "{Name} uploads {What} again")]
+    public static partial void UploadResumes(this ILogger logger, string name, string what);
+
+    [LoggerMessage(4443, LogLevel.Information, "{Name} has a base of index {Index} in its bucket")]
+    public static partial void HasBase(this ILogger logger, string name, ulong index);
+
+    [LoggerMessage(4444, LogLevel.Warning, "{Name} cannot read old messages from its bucket: {Why}")]
+    public static partial void DownloadFails(this ILogger logger, string name, string why);
+
+    [LoggerMessage(4445, LogLevel.Warning,
+        "{Name} stops with its log uploaded only up to index {Index}; the next start uploads the rest")]
+    public static partial void UploadUnfinished(this ILogger logger, string name, ulong index);
+
+    [LoggerMessage(4446, LogLevel.Warning, "{Why} Recording begins without the bucket")]
+    public static partial void StartsWithoutBucket(this ILogger logger, string why);
+}

@@ -1,0 +1,39 @@
+using System.Security.Cryptography;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Bucket;
+
+/// <summary>Finds out whether a bucket can be used, before anything is entrusted to it.</summary>
+internal static class BucketProbe
+{
+    private const string Folder = "probes/";
+
+    // More than the library sends in one chunk.
+    private const int Bytes = 100_000;
+
+    /// <summary>Writes an object, reads it back, lists it and deletes it.</summary>
+    /// <param name="root">The bucket.</param>
+    /// <param name="needsDelete">Whether retention is on. Otherwise the key need not be allowed to delete.</param>
+    /// <exception cref="ChorusException">One of these has failed.</exception>
+    public static void Run(IBucket root, bool needsDelete)
+    {
+        string key = $"{Folder}{Guid.NewGuid()}";
+        byte[] content = RandomNumberGenerator.GetBytes(Bytes);
+        // Some servers create a missing bucket at the first put, which would hide a misspelled name.
+        _ = root.List(key).Count();
+        root.Put(key, content);
+        bool isSame = root.Get(key).AsSpan().SequenceEqual(content);
+        bool isListed = root.List(key).Contains(new ListedObject(key, Bytes));
+        try
+        {
+            root.Delete(key);
+        }
+        catch (ChorusException) when (!needsDelete)
+        {
+        }
+        if (!isSame)
+            throw BucketErrors.Corrupts(root.Location, "a test object came back changed");
+        if (!isListed)
+            throw BucketErrors.Corrupts(root.Location, "a test object is missing from the listing");
+    }
+}

@@ -1,0 +1,214 @@
+using System.Net;
+using System.Runtime.InteropServices;
+using System.Security.Cryptography;
+using Amazon;
+using Amazon.Runtime;
+using Amazon.S3;
+using Amazon.S3.Model;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Bucket;
+
+/// <summary>
+/// A bucket at a server that speaks S3. It uses only the plain requests, which all such servers have.
+/// </summary>
+internal sealed class S3Bucket : IBucket, IDisposable
+{
+    private const int ObjectBytesMax = 1 << 30;
+    private const int PutBytesPerSecondMin = 128 << 10;
+    private const int RetriesMax = 2;
+    private const int ServerTextLengthMax = 200;
+
+    private readonly BucketAddress _address;
+    private readonly AmazonS3Client _client;
+    private readonly CancellationToken _stop;
+    private long _requestsTotal;
+    private long _errorsTotal;
+
+    /// <summary>Sends nothing yet.</summary>
+    /// <param name="address">The bucket.</param>
+    /// <param name="credentials">Sign the requests.</param>
+    /// <param name="stop">Ends all calls with an <see cref="OperationCanceledException"/>.</param>
+    public S3Bucket(BucketAddress address, BucketCredentials credentials, CancellationToken stop)
+    {
+        _address = address;
+        _stop = stop;
+        // Some servers store the library's default, a body in chunks with a trailing checksum, with its framing.
+        var config = new AmazonS3Config
+        {
+            RequestChecksumCalculation = RequestChecksumCalculation.WHEN_REQUIRED,
+            ResponseChecksumValidation = ResponseChecksumValidation.WHEN_REQUIRED,
+            DefaultConfigurationMode = DefaultConfigurationMode.Standard,
+            IgnoreConfiguredEndpointUrls = true,
+            MaxErrorRetry = RetriesMax,
+            ThrottleRetries = false,
+        };
+        if (address.Endpoint is { } endpoint)
+        {
+            config.ServiceURL = endpoint.AbsoluteUri;
+            config.AuthenticationRegion = credentials.Region;
+            config.ForcePathStyle = true;
+        }
+        else
+        {
+            config.RegionEndpoint = RegionEndpoint.GetBySystemName(credentials.Region);
+        }
+        _client = new AmazonS3Client(credentials, config);
+    }
+
+    public string Location => _address.ToString();
+
+    /// <summary>How long a request may make no progress. A put gets a second more for each 128 KiB.</summary>
+    public TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(15);
+
+    /// <summary>Calls so far.</summary>
+    public long RequestsTotal => Volatile.Read(ref _requestsTotal);
+
+    /// <summary>Those of them that have failed.</summary>
+    public long ErrorsTotal => Volatile.Read(ref _errorsTotal);
+
+    public void Put(string key, ReadOnlyMemory<byte> bytes) => Call("write", deadline =>
+    {
+        deadline.CancelAfter(Patience + TimeSpan.FromSeconds(bytes.Length / PutBytesPerSecondMin));
+        ArraySegment<byte> array = MemoryMarshal.TryGetArray(bytes, out ArraySegment<byte> own) ? own : bytes.ToArray();
+        var request = new PutObjectRequest
+        {
+            BucketName = _address.Name,
+            Key = _address.Prefix + key,
+            InputStream = new MemoryStream(array.Array!, array.Offset, array.Count, writable: false),
+            MD5Digest = Convert.ToBase64String(MD5.HashData(bytes.Span)),
+            UseChunkEncoding = false,
+            // TLS and the MD5 protect the body; without TLS, the signature has to.
+            DisablePayloadSigning = _address.Endpoint is null or { Scheme: "https" },
+        };
+        return _client.PutObjectAsync(request, deadline.Token);
+    });
+
+    public byte[]? Get(string key) => Call("read", async deadline =>
+    {
+        try
+        {
+            using GetObjectResponse response = await _client
+                .GetObjectAsync(_address.Name, _address.Prefix + key, deadline.Token).ConfigureAwait(false);
+            return await ReadBodyAsync(response, deadline).ConfigureAwait(false);
+        }
+        catch (AmazonS3Exception error) when (error.ErrorCode == "NoSuchKey")
+        {
+            return null;
+        }
+    });
+
+    public long? LengthOf(string key) => Call<long?>("read", async deadline =>
+    {
+        try
+        {
+            GetObjectMetadataResponse response = await _client
+                .GetObjectMetadataAsync(_address.Name, _address.Prefix + key, deadline.Token).ConfigureAwait(false);
+            return response.ContentLength;
+        }
+        catch (AmazonS3Exception error) when (error.StatusCode == HttpStatusCode.NotFound)
+        {
+            return null;
+        }
+    });
+
+    public IEnumerable<ListedObject> List(string prefix, string? after = null)
+    {
+        var request = new ListObjectsV2Request
+        {
+            BucketName = _address.Name,
+            Prefix = _address.Prefix + prefix,
+            StartAfter = after is null ? null : _address.Prefix + after,
+        };
+        while (true)
+        {
+            ListObjectsV2Response page = Call("list", deadline => _client.ListObjectsV2Async(request, deadline.Token));
+            foreach (S3Object listed in page.S3Objects ?? [])
+            {
+                if (listed.Key?.StartsWith(request.Prefix, StringComparison.Ordinal) == true)
+                    yield return new ListedObject(listed.Key[_address.Prefix.Length..], listed.Size ?? 0);
+            }
+            if (page.IsTruncated != true)
+                yield break;
+            if (page.NextContinuationToken is not { Length: > 0 } token || token == request.ContinuationToken)
+                throw BucketErrors.Corrupts(Location, "a listing cannot be continued");
+            request.ContinuationToken = token;
+        }
+    }
+
+    public void Delete(string key) =>
+        Call("delete", deadline => _client.DeleteObjectAsync(_address.Name, _address.Prefix + key, deadline.Token));
+
+    public void Dispose() => _client.Dispose();
+
+    // The library's own time-out does not end a body that stalls.
+    private async Task<byte[]?> ReadBodyAsync(GetObjectResponse response, CancellationTokenSource deadline)
+    {
+        if (response.ContentLength is < 0 or > ObjectBytesMax)
+            throw new IOException($"the server has announced an object of {response.ContentLength} bytes");
+        byte[] bytes = GC.AllocateUninitializedArray<byte>((int)response.ContentLength);
+        for (int at = 0; at < bytes.Length;)
+        {
+            deadline.CancelAfter(Patience);
+            int read =
+                await response.ResponseStream.ReadAsync(bytes.AsMemory(at), deadline.Token).ConfigureAwait(false);
+            at += read > 0 ? read : throw new IOException("the connection was closed in the middle of an object");
+        }
+        return bytes;
+    }
+
+    private T Call<T>(string action, Func<CancellationTokenSource, Task<T>> request)
+    {
+        _stop.ThrowIfCancellationRequested();
+        Interlocked.Increment(ref _requestsTotal);
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(_stop);
+        deadline.CancelAfter(Patience);
+        try
+        {
+            return request(deadline).GetAwaiter().GetResult();
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            _stop.ThrowIfCancellationRequested();
+            Interlocked.Increment(ref _errorsTotal);
+            throw deadline.IsCancellationRequested
+                ? BucketErrors.Unreachable(Location, "the server did not respond in time")
+                : Explain(error, action);
+        }
+    }
+
+    // The server's own message is left out where it may quote the key or the signature.
+    private ChorusException Explain(Exception error, string action)
+    {
+        if (error is not AmazonServiceException { StatusCode: not 0 } response)
+            return BucketErrors.Unreachable(Location, Printable(error.GetBaseException().Message));
+        int status = (int)response.StatusCode;
+        string code = Printable(response.ErrorCode ?? $"status {status}");
+        return response.ErrorCode switch
+        {
+            "NoSuchBucket" => Refused(
+                $"the bucket {_address.Name} does not exist", "Create it, or correct its name or -bucket-endpoint"),
+            "InvalidAccessKeyId" or "SignatureDoesNotMatch" or "ExpiredToken" or "InvalidToken" => Refused(
+                $"the server of {Location} does not accept the key ({code})",
+                "Check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the credentials file"),
+            "PermanentRedirect" or "AuthorizationHeaderMalformed" or "IllegalLocationConstraintException" => Refused(
+                $"{Location} is in another region ({code})", "Name it in AWS_REGION"),
+            "RequestTimeTooSkewed" => Refused(
+                $"the clock of this machine differs too much from that of {Location}", "Set the clock"),
+            _ when status is 401 or 403 => Refused(
+                $"the key may not {action} objects in {Location} ({code})",
+                "Check the key, and allow it ListBucket, GetObject, PutObject and DeleteObject there"),
+            _ when status is >= 500 or 408 or 429 || response.ErrorCode == "RequestTimeout" =>
+                BucketErrors.Unreachable(Location, $"the server has failed ({code})"),
+            _ => Refused(
+                $"the server of {Location} refuses to {action} objects ({code})",
+                "Check that -bucket-endpoint names an S3 server, and look into its log"),
+        };
+    }
+
+    private static ChorusException Refused(string message, string cure) =>
+        ChorusException.Failed("bucket_refused", message, cure);
+
+    private static string Printable(string text) =>
+        string.Concat(text.Take(ServerTextLengthMax).Select(letter => char.IsControl(letter) ? ' ' : letter));
+}

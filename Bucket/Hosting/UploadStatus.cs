@@ -1,0 +1,96 @@
+using Chorus.Common.Hosting;
+using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Bucket;
+
+/// <summary>How a Logger's uploads are at one moment, and what operators are told of that.</summary>
+internal sealed record UploadStatus
+{
+    private const long SecondMicros = 1_000_000;
+    private const long PatienceMicros = 10 * SecondMicros;
+
+    // A replica needs time to take a snapshot, and the Logger to upload it.
+    private const long NeededBaseMicros = 60 * SecondMicros;
+    private const long DueBaseMicros = 3_600 * SecondMicros;
+
+    public required UploadOptions Options { get; init; }
+
+    /// <summary>Monotonic time.</summary>
+    public required long NowMicros { get; init; }
+
+    /// <summary>The time of the Logger's last record.</summary>
+    public long LogMicros { get; init; }
+
+    public long LagMicros { get; init; }
+
+    public bool IsBucketAhead { get; init; }
+
+    public UploadFailure? LogFailure { get; init; }
+
+    public UploadFailure? KeeperFailure { get; init; }
+
+    public BaseStatus Base { get; init; } = BaseStatus.Unknown;
+
+    public string BaseRefusals { get; init; } = "";
+
+    public long WaitingBytes { get; init; }
+
+    public long RequestsTotal { get; init; }
+
+    public long ErrorsTotal { get; init; }
+
+    public long CacheMissesTotal { get; init; }
+
+    /// <summary>Adds the counters, and a notice if something is wrong.</summary>
+    public void AddTo(Following following)
+    {
+        string? trouble = LogTrouble() ?? KeeperTrouble() ?? BaseTrouble();
+        long baseAgeMicros = Base.Newest is { Index: > 0 } newest
+            ? LogMicros - newest.TimeMicros
+            : NowMicros - Base.DueSinceMicros ?? 0;
+        following.Counters[LoggerStatus.BucketLagSeconds] = (ulong)(Math.Max(0, LagMicros) / SecondMicros);
+        following.Counters[LoggerStatus.BucketImpaired] = trouble is null ? 0ul : 1;
+        following.Counters["chorus_bucket_base_age_seconds"] = (ulong)(Math.Max(0, baseAgeMicros) / SecondMicros);
+        following.Counters["chorus_bucket_waiting_bytes"] = (ulong)WaitingBytes;
+        following.Counters["chorus_bucket_requests_total"] = (ulong)RequestsTotal;
+        following.Counters["chorus_bucket_errors_total"] = (ulong)ErrorsTotal;
+        following.Counters["chorus_bucket_cache_misses_total"] = (ulong)CacheMissesTotal;
+        if (trouble is not null)
+            following.Notice = following.Notice.Length > 0 ? $"{following.Notice}; {trouble}" : trouble;
+    }
+
+    private static string TextOf(UploadFailure failure) => Failures.Sentences(failure.Error).TrimEnd('.');
+
+    private string? LogTrouble()
+    {
+        if (LogFailure is { Error.Code: BucketErrors.OtherHistoryCode })
+            return $"it uploads nothing: {TextOf(LogFailure)}";
+        if (LagMicros <= PatienceMicros + (2 * Options.EveryMicros))
+            return null;
+        string why = "the bucket is slow, or does not respond";
+        if (LogFailure is not null)
+            why = TextOf(LogFailure);
+        else if (IsBucketAhead)
+            why = "the log in the bucket ends after its own. It is catching up, or the cluster was set back";
+        return $"its upload is {LagMicros / SecondMicros} s behind: {why}";
+    }
+
+    private string? KeeperTrouble() => KeeperFailure is { } failure && NowMicros - failure.SinceMicros > PatienceMicros
+        ? $"it cannot upload messages and bases: {TextOf(failure)}"
+        : null;
+
+    private string? BaseTrouble()
+    {
+        if (Base.DueSinceMicros is not { } since
+            || NowMicros - since <= (Base.IsNeeded ? NeededBaseMicros : DueBaseMicros))
+            return null;
+        string what = Base.IsNeeded
+            ? "its newest records cannot be restored from the bucket before it has a new base"
+            : "a new base for its bucket is overdue";
+        return BaseRefusals.Length == 0
+            ? what
+            : $"{what}, and no replica has sent a snapshot ({BaseRefusals}). Replicas before 0.5.0 take none on "
+                + "request";
+    }
+}

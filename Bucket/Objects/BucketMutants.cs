@@ -1,0 +1,38 @@
+namespace Chorus.Bucket;
+
+/// <summary>Deliberate breakages of the rules of the bucket, which the simulator must find.</summary>
+internal static class BucketMutants
+{
+#if CHORUS_SIMULATION
+#pragma warning disable CA2211, CS0649 // switches that the simulator sets between runs
+    public static bool
+#else
+    public const bool
+#endif
+        // An object counts as stored when its put has returned.
+        PutsTrusted = false,
+        // The local log is cut without regard to the bucket.
+        LogCutBeforeUpload = false,
+        // Message files are removed without regard to the bucket.
+        MessagesRemovedBeforeUpload = false,
+        // A Logger continues the log in the bucket without comparing it with its own.
+        HistoriesNotCompared = false,
+        // A bucket that is ahead of the Logger counts as up to date.
+        AheadMeansUploaded = false,
+        // A base is written although some of its messages are lost.
+        BasesWithoutMessages = false,
+        // A base counts although objects that it needs are missing.
+        IncompleteBasesCount = false,
+        // After a gap, the next base comes at the usual time.
+        NoBaseAfterGap = false,
+        // A restore continues after a hole in the log.
+        HolesCrossed = false,
+        // A Logger uploads log that retention has deleted.
+        PrunedLogUploaded = false,
+        // A Logger uploads messages that retention has deleted.
+        PrunedMessagesUploaded = false,
+        // Retention deletes all parts of snapshots that no base lists, also those of an upload under way.
+        UnlistedPartsPruned = false,
+        // Retention deletes old messages that a base still needs.
+        NeededMessagesPruned = false;
+}

@@ -1,0 +1,103 @@
+namespace Chorus.Bucket;
+
+/// <summary>
+/// What the folder of a cluster holds. There is no manifest: a key describes its object. Used by one thread.
+/// </summary>
+internal sealed class FolderListing
+{
+    private readonly IBucket _folder;
+    private readonly Dictionary<BaseObject, List<ExtentObject>?> _lists = [];
+
+    /// <summary>Lists bases, snapshots and messages.</summary>
+    public FolderListing(IBucket folder)
+    {
+        _folder = folder;
+        // A base is written last, so it is listed first.
+        Bases = BaseObject.List(folder);
+        Parts = [.. folder.List(BaseObject.PartsFolder)];
+        Extents = [.. ListExtents(folder, ExtentObject.Folder, WrongLengths)];
+    }
+
+    /// <summary>Oldest first; some may be incomplete.</summary>
+    public List<BaseObject> Bases { get; }
+
+    /// <summary>The parts of snapshots.</summary>
+    public HashSet<ListedObject> Parts { get; }
+
+    /// <summary>The messages. An extent may have several objects of different lengths.</summary>
+    public HashSet<ExtentObject> Extents { get; }
+
+    /// <summary>The log, ordered by first index; objects may overlap. Listed when it is first needed.</summary>
+    public List<LogObject> Log => field ??= ListLog(_folder, 0, WrongLengths);
+
+    /// <summary>The keys of the objects that were left out because their length is not that in their key.</summary>
+    public List<string> WrongLengths { get; } = [];
+
+    /// <summary>Lists the log objects that reach an index, ordered by first index.</summary>
+    public static List<LogObject> ListLog(IBucket folder, ulong index, List<string>? wrongLengths = null)
+    {
+        List<LogObject> log = [];
+        foreach ((string key, long bytes) in folder.List(LogObject.Folder, ObjectKey.Of(LogObject.Folder, index)))
+        {
+            if (LogObject.Parse(key) is not { } records || records.Last < index)
+                continue;
+            if (records.Bytes == bytes)
+                log.Add(records);
+            else
+                wrongLengths?.Add(key);
+        }
+        log.Sort((one, other) => (one.First, one.Last).CompareTo((other.First, other.Last)));
+        return log;
+    }
+
+    /// <summary>Lists the extent objects whose keys have a prefix.</summary>
+    public static IEnumerable<ExtentObject> ListExtents(
+        IBucket folder, string prefix, List<string>? wrongLengths = null)
+    {
+        foreach ((string key, long bytes) in folder.List(prefix))
+        {
+            if (ExtentObject.Parse(key) is not { } extent)
+                continue;
+            if (extent.Bytes == bytes)
+                yield return extent;
+            else
+                wrongLengths?.Add(key);
+        }
+    }
+
+    /// <summary>The extents that a base needs; null if its list cannot be read.</summary>
+    public List<ExtentObject>? ExtentsOf(BaseObject one)
+    {
+        if (!_lists.TryGetValue(one, out List<ExtentObject>? extents))
+            _lists[one] = extents = one.ReadExtents(_folder);
+        return extents;
+    }
+
+    /// <summary>The key of an object that a base needs and that is missing; null if it is complete.</summary>
+    /// <param name="one">The base.</param>
+    /// <param name="withMessages">Whether messages count.</param>
+    public string? FindLack(BaseObject one, bool withMessages = true)
+    {
+        if (ExtentsOf(one) is not { } extents)
+            return one.Key;
+        if (BucketMutants.IncompleteBasesCount)
+            return null;
+        IEnumerable<string> parts = one.Parts.Where(part => !Parts.Contains(part)).Select(part => part.Key);
+        IEnumerable<string> messages = extents.Where(extent => !Extents.Contains(extent)).Select(extent => extent.Key);
+        return (withMessages ? parts.Concat(messages) : parts).FirstOrDefault();
+    }
+
+    /// <summary>The complete bases, newest first. Each is checked when its turn comes.</summary>
+    public IEnumerable<BaseObject> CompleteBases(Func<BaseObject, bool> isWanted, bool withMessages = true) =>
+        Enumerable.Reverse(Bases).Where(one => isWanted(one) && FindLack(one, withMessages) is null);
+
+    /// <summary>Leaves out an object that was found damaged.</summary>
+    public void Exclude(string key)
+    {
+        Log.RemoveAll(records => records.Key == key);
+        Bases.RemoveAll(one => one.Key == key);
+        Parts.RemoveWhere(part => part.Key == key);
+        if (ExtentObject.Parse(key) is { } extent)
+            Extents.Remove(extent);
+    }
+}

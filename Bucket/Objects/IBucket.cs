@@ -1,0 +1,63 @@
+using Chorus.Common.Hosting;
+
+namespace Chorus.Bucket;
+
+/// <summary>
+/// An object store. Thread-safe; every call blocks, ends within a deadline, and may throw a
+/// <see cref="ChorusException"/> of <see cref="BucketErrors"/>.
+/// </summary>
+internal interface IBucket
+{
+    /// <summary>Where it is, for people; ends with a slash.</summary>
+    string Location { get; }
+
+    /// <summary>Stores an object. One that has failed may still be stored, also much later.</summary>
+    void Put(string key, ReadOnlyMemory<byte> bytes);
+
+    /// <summary>Reads an object; null if there is none.</summary>
+    byte[]? Get(string key);
+
+    /// <summary>The length of an object; null if there is none.</summary>
+    long? LengthOf(string key);
+
+    /// <summary>Lists objects in any order. Those that are stored or deleted meanwhile may be listed or not.</summary>
+    /// <param name="prefix">How their keys begin.</param>
+    /// <param name="after">A key up to which they may be left out; null: none.</param>
+    IEnumerable<ListedObject> List(string prefix, string? after = null);
+
+    /// <summary>Deletes an object, if it exists.</summary>
+    void Delete(string key);
+}
+
+/// <summary>An object in a listing.</summary>
+internal readonly record struct ListedObject(string Key, long Bytes);
+
+/// <summary>The failures of a bucket that callers tell apart.</summary>
+internal static class BucketErrors
+{
+    /// <summary>The server did not respond in time, or failed. Another attempt may succeed.</summary>
+    public const string UnreachableCode = "bucket_unreachable";
+
+    /// <summary>The bucket holds another history of the cluster.</summary>
+    public const string OtherHistoryCode = "bucket_other_history";
+
+    /// <summary>An object is missing, or is not what its name says.</summary>
+    public const string DamagedCode = "bucket_damaged";
+
+    public static ChorusException Unreachable(string location, string why) => new(
+        ExitCodes.Unreachable, UnreachableCode, $"{location} cannot be reached: {why.TrimEnd('.')}",
+        "Check -bucket-endpoint, the network and the server");
+
+    public static ChorusException Corrupts(string location, string what) => ChorusException.Failed(
+        "bucket_corrupts", $"{location} does not keep what is written to it: {what}", "Use another server");
+
+    public static ChorusException OtherHistory(string location, ulong index) => ChorusException.Failed(
+        OtherHistoryCode,
+        $"{location} holds another history of this cluster, which differs at or before index {index}: the cluster "
+            + "was set back to an earlier state",
+        "Give -bucket another prefix. The old one can still be restored");
+
+    public static ChorusException Damaged(string location, string key, string what) => new(
+        ExitCodes.Corruption, DamagedCode, $"{location}{key} {what}",
+        "Logger verify -deep shows which times can still be restored");
+}

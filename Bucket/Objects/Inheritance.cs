@@ -1,0 +1,74 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Bucket;
+
+/// <summary>
+/// The old messages that a restored cluster reads from the folder of its parent: those before each partition's first
+/// restored extent. From there on, the two clusters may have different messages at the same offsets.
+/// </summary>
+/// <remarks>
+/// The same list stands in the folder of each. That of the parent keeps its retention from deleting the messages.
+/// </remarks>
+internal sealed class Inheritance
+{
+    private const string ParentFolder = "parent/";
+    private const string HeirsFolder = "heirs/";
+
+    private readonly Dictionary<(ulong Files, int Partition), ulong> _ends = [];
+
+    private Inheritance(Guid clusterId, ExtentList ends)
+    {
+        ClusterId = clusterId;
+        foreach (ExtentInfo end in ends.Extents)
+            _ends[(end.Files, (int)end.Partition)] = end.First;
+    }
+
+    /// <summary>The cluster at the other end: the parent of an heir, or the heir of a parent.</summary>
+    public Guid ClusterId { get; }
+
+    /// <summary>What a cluster that is restored with some topics can inherit from a parent.</summary>
+    public static Inheritance Of(Guid parent, TopicState restored)
+    {
+        IEnumerable<ExtentKey> ends =
+            from topic in restored.Topics
+            from partition in topic.Partitions
+            select partition.Extents is [var first, ..]
+                ? first.Key
+                : new ExtentKey(topic.Files, partition.Number, partition.End);
+        return new Inheritance(parent, new ExtentList { Extents = { ends.Select(end => end.Describe()) } });
+    }
+
+    /// <summary>The parent of the cluster of a folder; null if it has none.</summary>
+    public static Inheritance? ParentOf(IBucket folder) => Read(folder, ParentFolder).FirstOrDefault();
+
+    /// <summary>The clusters that read messages of a folder.</summary>
+    public static List<Inheritance> HeirsOf(IBucket folder) => [.. Read(folder, HeirsFolder)];
+
+    /// <summary>Whether an object of the parent is inherited.</summary>
+    public bool Includes(ExtentObject extent) =>
+        extent.End <= _ends.GetValueOrDefault((extent.Extent.Files, extent.Extent.Partition));
+
+    /// <summary>Makes a new cluster the heir.</summary>
+    public void GiveTo(IBucket root, Guid heir)
+    {
+        var ends = new ExtentList
+        {
+            Extents = { _ends.Select(end => new ExtentKey(end.Key.Files, end.Key.Partition, end.Value).Describe()) },
+        };
+        BucketFolder.Of(root, ClusterId).PutMessage($"{HeirsFolder}{heir}", ends);
+        BucketFolder.Of(root, heir).PutMessage($"{ParentFolder}{ClusterId}", ends);
+    }
+
+    private static IEnumerable<Inheritance> Read(IBucket folder, string prefix)
+    {
+        foreach ((string key, _) in folder.List(prefix))
+        {
+            if (!Guid.TryParseExact(key[prefix.Length..], "D", out Guid clusterId))
+                continue;
+            ExtentList ends = folder.GetMessage(key, ExtentList.Parser)
+                ?? throw BucketErrors.Damaged(folder.Location, key, "is damaged");
+            yield return new Inheritance(clusterId, ends);
+        }
+    }
+}

@@ -1,0 +1,197 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Common.Snapshots;
+using Chorus.Raft;
+
+namespace Chorus.Bucket;
+
+/// <summary>The replicas, from which a Logger gets what it needs for a base. Used by one thread; blocks.</summary>
+internal interface IBaseSource
+{
+    /// <summary>Holds the fetched snapshot.</summary>
+    IStorage Storage { get; }
+
+    /// <summary>Fetches and verifies a snapshot, and asks a replica to take one if none is new enough.</summary>
+    /// <returns>Null if there is none yet.</returns>
+    SnapshotInfo? FetchSnapshot(LogIndex atLeast);
+
+    /// <summary>Fetches an extent, unverified; null if no replica has it.</summary>
+    byte[]? FetchExtent(ExtentPrefix extent);
+}
+
+/// <summary>How the bases of a bucket are.</summary>
+/// <param name="Newest">The newest that is complete; null if there is none.</param>
+/// <param name="IsNeeded">Whether what is uploaded now cannot be restored before there is a new one.</param>
+/// <param name="DueSinceMicros">The monotonic time since which a new one is due; null while none is.</param>
+internal sealed record BaseStatus(BaseObject? Newest, bool IsNeeded, long? DueSinceMicros)
+{
+    /// <summary>Before the first listing.</summary>
+    public static readonly BaseStatus Unknown = new(null, false, null);
+}
+
+/// <summary>
+/// Decides when a new base is due, and uploads it. A base is written only when the bucket has all its messages. If some
+/// are lost, the cluster has trimmed them, and a newer snapshot does not need them. Used by one thread; blocks.
+/// </summary>
+internal sealed class BaseUploader(
+    IBucket folder, IBaseSource source, LogUploader log, MessageUploader messages, StoredMessages stored,
+    UploadOptions options, IClock clock)
+{
+    private const long PauseMicrosMin = 250_000;
+    private const long PauseMicrosMax = 30_000_000;
+    private const int BusyBasesPerPeriod = 24;
+
+    private readonly ParallelCalls _calls = new(options.CallsMax);
+    private (BaseObject Base, long LogBytes)? _newest;
+    private bool _isNewestDamaged;
+    private ulong _wantedIndex;
+    private SnapshotInfo? _snapshot;
+    private volatile BaseStatus _status = BaseStatus.Unknown;
+    private long _pauseMicros;
+    private long _retryAtMicros = long.MinValue;
+
+    /// <summary>How the bases are. Any thread.</summary>
+    public BaseStatus Status => _status;
+
+    private BaseObject? Newest => _newest?.Base;
+
+    private bool IsNeeded => Newest is not { } newest || newest.Index < log.BaseNeededFrom || _isNewestDamaged;
+
+    /// <summary>Takes note of the bases that the bucket has.</summary>
+    public void Take(FolderListing listing)
+    {
+        BaseObject? newest = listing.CompleteBases(_ => true).Cast<BaseObject?>().FirstOrDefault();
+        if (newest != Newest)
+            _newest = newest is { } one ? (one, log.UploadedBytes) : null;
+        // The log uploader relies on the newest base that is listed.
+        _isNewestDamaged = newest?.Index < listing.Bases.LastOrDefault().Index;
+    }
+
+    /// <summary>Does what is due.</summary>
+    /// <param name="logMicros">The time of the Logger's last record.</param>
+    /// <returns>Whether it has uploaded a base.</returns>
+    public bool Work(long logMicros)
+    {
+        if (_snapshot is null && !TryFetch(logMicros))
+            return false;
+        SnapshotInfo snapshot = _snapshot!;
+        // Only the Logger's own log can show that the snapshot belongs to the history in the bucket.
+        if (log.Uploaded < snapshot.Index.Value)
+            return false;
+        try
+        {
+            log.Compare(snapshot.Index.Value, snapshot.Header.Last.Chain);
+            bool isUploaded = TryUpload(snapshot);
+            Discard(snapshot);
+            return isUploaded;
+        }
+        catch (Exception error) when (error is IOException or LogCorruptionException)
+        {
+            Discard(snapshot);
+            throw;
+        }
+    }
+
+    private bool IsDue(long logMicros)
+    {
+        if (IsNeeded)
+            return log.Uploaded > 0;
+        (BaseObject newest, long logBytes) = _newest!.Value;
+        bool isBusy = log.UploadedBytes - logBytes >= Math.Max(options.BaseLogBytes, newest.Bytes);
+        return log.Uploaded > newest.Index
+            && logMicros - newest.TimeMicros >= options.BaseMicros / (isBusy ? BusyBasesPerPeriod : 1);
+    }
+
+    private bool TryFetch(long logMicros)
+    {
+        long now = clock.MonotonicMicros;
+        if (!IsDue(logMicros))
+        {
+            Show(dueSinceMicros: null);
+            _wantedIndex = 0;
+            _pauseMicros = 0;
+            return false;
+        }
+        Show(Status.DueSinceMicros ?? now);
+        if (now < _retryAtMicros)
+            return false;
+        _pauseMicros = Math.Clamp(2 * _pauseMicros, PauseMicrosMin, PauseMicrosMax);
+        _retryAtMicros = now + _pauseMicros;
+        // It stays the same while a replica takes the snapshot.
+        if (_wantedIndex == 0 || _wantedIndex < log.BaseNeededFrom)
+            _wantedIndex = log.Uploaded;
+        _snapshot = source.FetchSnapshot(new LogIndex(_wantedIndex));
+        return _snapshot is not null;
+    }
+
+    private void Show(long? dueSinceMicros) => _status = new BaseStatus(Newest, IsNeeded, dueSinceMicros);
+
+    private void Discard(SnapshotInfo snapshot)
+    {
+        _snapshot = null;
+        _wantedIndex = 0;
+        source.Storage.DeleteIfExists(snapshot.Name);
+    }
+
+    private bool TryUpload(SnapshotInfo snapshot)
+    {
+        List<ExtentInfo> extents = SnapshotExtents.Read(source.Storage, snapshot.Name);
+        if (!TryUploadMessages(extents.Select(ExtentObject.Of)) && !BucketMutants.BasesWithoutMessages)
+            return false;
+        using IStorageFile file = source.Storage.Open(snapshot.Name, writable: false);
+        byte[] buffer = new byte[Math.Min(options.ObjectBytes, file.Length)];
+        RecordHeader last = snapshot.Header.Last;
+        var made = new BaseObject(
+            last.Index.Value, last.TimeMicros, last.Chain, ChecksumOf(file, buffer), file.Length, options.ObjectBytes);
+        long position = 0;
+        foreach ((string key, long bytes) in made.Parts)
+        {
+            // An earlier attempt may have come this far.
+            if (folder.LengthOf(key) != bytes)
+                folder.PutVerified(key, buffer.AsMemory(0, file.Read(position, buffer)));
+            position += bytes;
+        }
+        folder.PutMessage(made.Key, new ExtentList { Extents = { extents } });
+        _newest = (made, log.UploadedBytes);
+        _isNewestDamaged = false;
+        _pauseMicros = 0;
+        Show(dueSinceMicros: null);
+        return true;
+    }
+
+    private bool TryUploadMessages(IEnumerable<ExtentObject> needed)
+    {
+        IEnumerable<ExtentObject> missing = needed.Where(extent => stored.FindOwn(extent.Extent) != extent);
+        foreach ((ExtentObject extent, bool isStored) in _calls.Run(missing, extent => extent.Bytes, TryUploadCopy))
+        {
+            if (!isStored && !TryStore(extent, source.FetchExtent(extent.Content)))
+                return false;
+        }
+        return true;
+    }
+
+    // The extent may have grown since the snapshot, and the archive may have removed its file after the upload.
+    private bool TryUploadCopy(ExtentObject extent) =>
+        TryStore(extent, messages.ReadFile(extent.Extent, extent.Bytes))
+        || TryStore(extent, stored.FindOwn(extent.Extent) is { } longer && longer.Bytes >= extent.Bytes
+            ? longer.Read(folder)
+            : null);
+
+    private bool TryStore(ExtentObject extent, byte[]? bytes)
+    {
+        if (bytes is null || !extent.Begins(bytes))
+            return false;
+        messages.Store(extent, bytes);
+        return true;
+    }
+
+    private static uint ChecksumOf(IStorageFile file, byte[] buffer)
+    {
+        uint checksum = 0;
+        for (long position = 0; position < file.Length; position += buffer.Length)
+            checksum = Crc32C.Compute(buffer.AsSpan(0, file.Read(position, buffer)), checksum);
+        return checksum;
+    }
+}

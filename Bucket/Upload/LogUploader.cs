@@ -1,0 +1,200 @@
+using System.Buffers;
+using Chorus.Common.Hosting;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Raft;
+
+namespace Chorus.Bucket;
+
+/// <summary>
+/// Uploads the records of a Logger that the bucket lacks. One thread calls <see cref="Work"/>, which blocks and may be
+/// called again after any failure. The properties are for any thread.
+/// </summary>
+/// <remarks>
+/// It keeps nothing on the disk. It lists the bucket's log, compares the end of that with its own, and fills what is
+/// missing. Another Logger may upload the same records in other objects.
+/// </remarks>
+/// <param name="folder">The cluster's folder.</param>
+/// <param name="directory">The Logger's folder.</param>
+/// <param name="view">Its log, which is open.</param>
+/// <param name="options">Intervals and sizes.</param>
+/// <param name="clock">Time.</param>
+internal sealed class LogUploader(IBucket folder, IStorage directory, LogView view, UploadOptions options, IClock clock)
+{
+    private const int ReadBytes = 1 << 20;
+
+    private readonly ArrayBufferWriter<byte> _records = new();
+    private Queue<LogObject> _listed = new();
+    private (ulong Index, ulong Chain) _bucketEnd;
+    private ulong _oldestBase;
+    private ulong _next = 1;
+    private ulong _baseNeededFrom;
+    private long _uploadedBytes;
+    private long _dueMicros = long.MinValue;
+    private long _completeAtMicros = clock.MonotonicMicros;
+    private volatile bool _isListed;
+    private volatile bool _isCompared;
+
+    /// <summary>The first record that the Logger must keep: the bucket has all before it that it ever will.</summary>
+    public LogIndex FirstNeeded => new(BucketMutants.LogCutBeforeUpload ? ulong.MaxValue : Next);
+
+    /// <summary>The last index that needs no upload.</summary>
+    public ulong Uploaded => Next - 1;
+
+    /// <summary>Whether the bucket is known to hold no other history. Nothing may be written to it before.</summary>
+    public bool IsCompared => _isCompared;
+
+    /// <summary>Whether the bucket's log ends after the Logger's, so that the two cannot be compared yet.</summary>
+    public bool IsBucketAhead => _isListed && !_isCompared && view.Extent!.Limit.Index.Value < _bucketEnd.Index;
+
+    /// <summary>What is uploaded now can be restored only from a base of at least this index.</summary>
+    public ulong BaseNeededFrom => Volatile.Read(ref _baseNeededFrom);
+
+    /// <summary>The length of what it has uploaded.</summary>
+    public long UploadedBytes => Volatile.Read(ref _uploadedBytes);
+
+    /// <summary>The time since the bucket had all that the Logger had; 0 if it has now.</summary>
+    public long LagMicros => IsCompared && Next > view.Extent!.Limit.Index.Value
+        ? 0
+        : clock.MonotonicMicros - Volatile.Read(ref _completeAtMicros);
+
+    private ulong Next
+    {
+        get => Volatile.Read(ref _next);
+        set => Volatile.Write(ref _next, value);
+    }
+
+    /// <summary>Makes the next round list the bucket again, because objects have vanished from it.</summary>
+    public void ListAgain() => _isListed = false;
+
+    /// <summary>Uploads one object, if one is due.</summary>
+    /// <param name="isLast">Whether the Logger stops, so that nothing waits for its time.</param>
+    /// <returns>Whether another round should follow at once.</returns>
+    public bool Work(bool isLast = false)
+    {
+        long now = clock.MonotonicMicros;
+        LogExtent extent = view.Extent!;
+        ulong limit = extent.Limit.Index.Value;
+        // The recorder may have begun anew after a gap, so no file stays open from one round to the next.
+        using var reader = new LogReader(directory);
+        if (!_isListed || Next < extent.First.Value)
+            List(extent);
+        if (!_isCompared && !TryCompare(reader, extent, now))
+            return false;
+        SkipListed();
+        if (Next <= limit)
+        {
+            if (now < _dueMicros && !isLast)
+                return false;
+            Upload(reader, extent, _listed.TryPeek(out LogObject ahead) ? Math.Min(ahead.First - 1, limit) : limit);
+            if (Next <= limit)
+                return true;
+            _dueMicros = now + options.EveryMicros;
+        }
+        Volatile.Write(ref _completeAtMicros, now);
+        return false;
+    }
+
+    /// <summary>Checks that the Logger's log has a chain at an index, if it has that index.</summary>
+    /// <exception cref="ChorusException">It has another.</exception>
+    public void Compare(ulong index, ulong chain)
+    {
+        using var reader = new LogReader(directory);
+        Compare(reader, view.Extent!, index, chain);
+    }
+
+    private void List(LogExtent extent)
+    {
+        _isListed = false;
+        _isCompared = false;
+        ulong first = extent.First.Value;
+        Next = first;
+        List<BaseObject> bases = BaseObject.List(folder);
+        BaseObject newest = bases.LastOrDefault();
+        List<LogObject> log = FolderListing.ListLog(folder, Math.Min(first - 1, newest.Index));
+        if (bases.Count == 0 && first == 1)
+            folder.PutMessage(BaseObject.Empty.Key, new ExtentList());
+        ulong reached = newest.Index;
+        _bucketEnd = (newest.Index, newest.Chain);
+        foreach (LogObject records in log)
+        {
+            if (records.First <= reached + 1)
+                reached = Math.Max(reached, records.Last);
+            if (records.Last > _bucketEnd.Index)
+                _bucketEnd = (records.Last, records.Chain);
+        }
+        bool hasGap = bases.Count == 0 || reached + 1 < first;
+        Volatile.Write(ref _baseNeededFrom, hasGap && !BucketMutants.NoBaseAfterGap ? first - 1 : 0);
+        _oldestBase = BucketMutants.PrunedLogUploaded ? 0 : bases.FirstOrDefault().Index;
+        _listed = new Queue<LogObject>(log);
+        _isListed = true;
+    }
+
+    // A chain covers all records before it, so one comparison is enough.
+    private bool TryCompare(LogReader reader, LogExtent extent, long nowMicros)
+    {
+        RecordHeader limit = extent.Limit;
+        if (limit.Index.Value < _bucketEnd.Index && !BucketMutants.AheadMeansUploaded)
+        {
+            if (nowMicros >= _dueMicros)
+                CompareLast(limit, nowMicros);
+            return false;
+        }
+        Compare(reader, extent, _bucketEnd.Index, _bucketEnd.Chain);
+        // Retention has deleted the log before the oldest base, or no restore could use it.
+        Next = Math.Max(Next, _oldestBase + 1);
+        SkipListed();
+        _listed.TrimExcess();
+        _isCompared = true;
+        return true;
+    }
+
+    // A cluster that was set back may never reach the end of the bucket.
+    private void CompareLast(RecordHeader limit, long nowMicros)
+    {
+        _dueMicros = nowMicros + options.EveryMicros;
+        ulong index = limit.Index.Value;
+        LogObject records = _listed.FirstOrDefault(one => one.First <= index && index <= one.Last);
+        if (records == default || records.Read(folder) is not { } bytes || BucketMutants.HistoriesNotCompared)
+            return;
+        if (RecordCodec.Header(records.From(bytes, index)).Chain != limit.Chain)
+            throw BucketErrors.OtherHistory(folder.Location, index);
+    }
+
+    private void Compare(LogReader reader, LogExtent extent, ulong index, ulong chain)
+    {
+        if (index == 0 || index + 1 < extent.First.Value || index > extent.Limit.Index.Value)
+            return;
+        RecordHeader own = reader.HeaderAt(extent, new LogIndex(index)) ?? throw Moved();
+        if (own.Chain != chain && !BucketMutants.HistoriesNotCompared)
+            throw BucketErrors.OtherHistory(folder.Location, index);
+    }
+
+    private void SkipListed()
+    {
+        while (_listed.TryPeek(out LogObject records) && records.First <= Next)
+            Next = Math.Max(Next, _listed.Dequeue().Last + 1);
+    }
+
+    private void Upload(LogReader reader, LogExtent extent, ulong last)
+    {
+        _records.ResetWrittenCount();
+        var until = new LogIndex(last + 1);
+        for (var from = new LogIndex(Next); from < until && _records.WrittenCount < options.ObjectBytes;)
+        {
+            ReadOnlySpan<byte> read =
+                reader.Read(extent, from, until, Math.Min(ReadBytes, options.ObjectBytes), out from);
+            if (read.IsEmpty)
+                throw Moved();
+            _records.Write(read);
+        }
+        LogObject records = LogObject.Of(_records.WrittenSpan, Next) ?? throw new IOException(
+            $"the records from index {Next} on in {directory.Location} do not continue each other");
+        folder.PutVerified(records.Key, _records.WrittenMemory);
+        Interlocked.Add(ref _uploadedBytes, records.Bytes);
+        Next = records.Last + 1;
+    }
+
+    private IOException Moved() => new($"a file of the log in {directory.Location} was moved while it was read");
+}

@@ -1,0 +1,132 @@
+using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Bucket;
+
+/// <summary>
+/// Uploads the message files of a Logger's archive once they no longer grow, and then lets the archive remove them.
+/// Used by one thread; blocks.
+/// </summary>
+/// <param name="folder">The cluster's folder.</param>
+/// <param name="archive">Loaded.</param>
+/// <param name="stored">What the bucket has.</param>
+/// <param name="options">Limits.</param>
+internal sealed class MessageUploader(
+    IBucket folder, TopicArchive archive, StoredMessages stored, UploadOptions options)
+{
+    private const int FilesPerRound = 64;
+
+    private readonly ParallelCalls _calls = new(options.CallsMax);
+    private ulong? _uploadedVersion;
+
+    /// <summary>The length of the files that waited at the beginning of the last round. Any thread.</summary>
+    public long WaitingBytes { get; private set; }
+
+    /// <summary>Forgets which files the bucket has, after a new listing.</summary>
+    public void Recheck()
+    {
+        _uploadedVersion = null;
+        lock (archive.Lock)
+        {
+            foreach (ArchivedExtent extent in archive.Partitions.SelectMany(partition => partition.Extents))
+                extent.UploadedBytes = IsStored(extent.Content) ? extent.Bytes : 0;
+        }
+    }
+
+    /// <summary>Uploads some files.</summary>
+    /// <param name="isExpired">Whether retention would delete an object.</param>
+    /// <returns>Whether another round should follow at once.</returns>
+    public bool Work(Func<ExtentObject, bool> isExpired)
+    {
+        TopicInfo[] topics;
+        List<(ArchivedExtent Extent, ExtentPrefix Content)> waiting;
+        ulong version;
+        lock (archive.Lock)
+        {
+            version = archive.Version;
+            if (version == _uploadedVersion)
+                return false;
+            topics = [.. archive.Topics];
+            waiting = [.. Waiting().Select(extent => (extent, extent.Content))];
+        }
+        WaitingBytes = waiting.Sum(one => (long)one.Content.Bytes);
+        foreach (TopicInfo topic in topics)
+            stored.Name(topic);
+        foreach (((ArchivedExtent extent, ExtentPrefix content), bool isValid) in
+            _calls.Run(waiting.Take(FilesPerRound), one => one.Content.Bytes, one => TryUpload(one.Content, isExpired)))
+        {
+            WaitingBytes -= content.Bytes;
+            lock (archive.Lock)
+                Note(extent, content, isValid);
+        }
+        if (waiting.Count > FilesPerRound)
+            return true;
+        _uploadedVersion = version;
+        return false;
+    }
+
+    /// <summary>Stores an object that another Logger may have stored already. Any thread.</summary>
+    public void Store(ExtentObject extent, ReadOnlyMemory<byte> bytes)
+    {
+        if (folder.LengthOf(extent.Key) != extent.Bytes)
+            folder.PutVerified(extent.Key, bytes[..extent.Bytes]);
+        stored.Add(extent);
+    }
+
+    /// <summary>Reads the beginning of a file of the archive; null if that fails. Any thread.</summary>
+    public byte[]? ReadFile(ExtentKey key, int bytes)
+    {
+        try
+        {
+            using IStorageFile file = archive.Storage.Open(key.FileName, writable: false);
+            byte[] content = new byte[bytes];
+            return file.Read(0, content) == bytes ? content : null;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
+
+    // The partitions take turns, because the archive removes the oldest files of all.
+    private IEnumerable<ArchivedExtent> Waiting() => archive.Partitions
+        .SelectMany(partition => partition.Extents.Where(extent => IsWaiting(partition, extent)).Index())
+        .OrderBy(one => one.Index)
+        .Select(one => one.Item);
+
+    private bool IsWaiting(ArchivedPartition partition, ArchivedExtent extent)
+    {
+        if (extent.UploadedBytes >= extent.Bytes)
+            return false;
+        bool isTrimmed = partition.Lag == 0 && partition.Next <= partition.TrimmedUntil;
+        return (extent != partition.Extents[^1] || isTrimmed) && !archive.Damaged.Contains(extent);
+    }
+
+    private bool IsStored(ExtentPrefix content) => stored.FindOwn(content.Key) is { } found
+        && (found.Bytes > content.Bytes || found.Content == content);
+
+    private bool TryUpload(ExtentPrefix content, Func<ExtentObject, bool> isExpired)
+    {
+        if (IsStored(content))
+            return true;
+        if (ReadFile(content.Key, content.Bytes) is not { } bytes
+            || ExtentObject.Of(content.Key, bytes) is not { } found)
+            return false;
+        // Of a file that no index has listed, only the length is known.
+        if (content.End != content.Key.First && found.Content != content)
+            return false;
+        if (!isExpired(found) || BucketMutants.PrunedMessagesUploaded)
+            Store(found, bytes);
+        return true;
+    }
+
+    private void Note(ArchivedExtent extent, ExtentPrefix content, bool isValid)
+    {
+        if (isValid)
+            extent.UploadedBytes = content.Bytes;
+        else if (archive.Has(extent))
+            archive.NoteDamaged(extent);
+    }
+}

@@ -1,0 +1,231 @@
+using Chorus.Bucket;
+using Chorus.Common.Backup;
+using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Snapshots;
+using Chorus.Common.Transfer;
+using Chorus.Raft;
+using Plural = Chorus.Common.Protocol.Plural;
+
+namespace Chorus.Client.Commands;
+
+/// <summary>
+/// The first half of <c>restore s3://…</c>: downloads a base and its log into a temporary folder, which is then
+/// restored like a backup.
+/// </summary>
+internal sealed class BucketRestore : IDisposable
+{
+    private const string NodeName = "download";
+    private const int CallsMax = 16;
+    private const int AttemptsMax = 4;
+    private const int ChunkBytes = 1 << 20;
+
+    private static readonly string[] NodeFiles = [NodeDirectory.IdentityName, "lock", "pid"];
+
+    private readonly Terminal _terminal;
+    private readonly S3Bucket _server;
+    private readonly PatientBucket _root;
+    private readonly ClusterEntry _cluster;
+    private readonly BucketFolder _folder;
+    private readonly FolderListing _listing;
+    private NodeDirectory? _directory;
+
+    /// <summary>Finds the cluster, and lists its folder.</summary>
+    /// <param name="address">The bucket.</param>
+    /// <param name="cluster">The id of the cluster; null: the only one.</param>
+    /// <param name="group">Its name in a sharded store; null: any.</param>
+    /// <param name="terminal">Has the environment, and gets the progress.</param>
+    /// <param name="stop">Ends it early.</param>
+    public BucketRestore(BucketAddress address, Guid? cluster, string? group, Terminal terminal, CancellationToken stop)
+    {
+        _terminal = terminal;
+        _server = new S3Bucket(address, new BucketCredentials(terminal.Variable), stop);
+        _root = new PatientBucket(_server, stop);
+        try
+        {
+            _cluster = Choose(cluster, group);
+            _folder = BucketFolder.Of(_root, _cluster.Id);
+            _listing = new FolderListing(_folder);
+        }
+        catch
+        {
+            _server.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>The cluster's folder in the bucket.</summary>
+    public string Location => _folder.Location;
+
+    /// <summary>Downloads. Objects that turn out to be damaged are replaced by others, if the bucket has any.</summary>
+    /// <param name="to">The state that is wanted; null: the newest.</param>
+    /// <param name="data">The data directory that is to be made.</param>
+    /// <param name="allowsMissing">Whether messages may be missing.</param>
+    /// <returns>The temporary folder.</returns>
+    public string Download(LogPoint? to, string data, bool allowsMissing)
+    {
+        var planner = new RestorePlanner(Location, _listing, allowsMissing);
+        RestorePlan plan = to switch
+        {
+            null => planner.ToEnd(),
+            { Index: { } index } => planner.ToIndex(index.Value),
+            _ => planner.ToTime(to.TimeMicros),
+        };
+        NodeDirectory directory = _directory = OpenDirectory(data);
+        directory.SetCluster(_cluster.Id, _cluster.ReadStateBase(_root));
+        for (int attempt = 1; ; attempt++)
+        {
+            _terminal.Error.WriteLine(
+                $"downloading {DownloadProgress.TextOf(plan.Bytes)} from {Location} to "
+                    + $"{directory.Storage.Location}: {plan}");
+            using var progress = new DownloadProgress(_terminal.Error, _terminal.IsErrorTerminal, plan.Bytes);
+            var download = new PlanDownload(_folder, plan, new ParallelCalls(CallsMax), progress.Add);
+            try
+            {
+                Write(download, plan.Base, directory);
+                return directory.Storage.Location;
+            }
+            catch (ChorusException error) when (download.DamagedKey is { } key && attempt < AttemptsMax)
+            {
+                _terminal.Error.WriteLine($"warning: {error.Message}");
+                _listing.Exclude(key);
+                plan = Replan(planner, to, plan);
+                Empty(directory);
+            }
+        }
+    }
+
+    /// <summary>Lets the new cluster read the old messages of the bucket, or says that it could.</summary>
+    /// <param name="restored">Its topics.</param>
+    /// <param name="clusterId">Its id.</param>
+    /// <param name="inherits">Whether that is wanted.</param>
+    public void OfferHistory(TopicState restored, Guid clusterId, bool inherits)
+    {
+        var inheritance = Inheritance.Of(_cluster.Id, restored);
+        if (inherits)
+        {
+            try
+            {
+                inheritance.GiveTo(_root, clusterId);
+                return;
+            }
+            catch (ChorusException error)
+            {
+                throw new ChorusException(
+                    error.ExitCode, error.Code, $"the cluster was restored, but -inherit has failed: {error.Message}",
+                    $"{error.Cure}. Then remove the new data directory, and restore again", error);
+            }
+        }
+        if (_listing.Extents.Any(inheritance.Includes))
+        {
+            _terminal.Error.WriteLine(
+                "note: the bucket has older messages than this state. To read them in the new cluster, restore with "
+                    + "-inherit");
+        }
+    }
+
+    /// <summary>Removes the temporary folder.</summary>
+    public void Dispose()
+    {
+        _server.Dispose();
+        if (_directory is not { } directory)
+            return;
+        directory.Dispose();
+        Directory.Delete(directory.Storage.Location, recursive: true);
+    }
+
+    // Without the damaged object the log may end earlier, which must not pass for its end.
+    private static RestorePlan Replan(RestorePlanner planner, LogPoint? to, RestorePlan failed)
+    {
+        if (to is { Index: null } && planner.ToTime(to.TimeMicros) is var plan && plan.LastMicros >= to.TimeMicros)
+            return plan;
+        return planner.ToIndex(to?.Index?.Value ?? failed.Last);
+    }
+
+    private static void Write(PlanDownload download, BaseObject from, NodeDirectory directory)
+    {
+        IStorage storage = directory.Storage;
+        download.GetSnapshot(storage);
+        download.GetMessages(new TopicFolder(storage));
+        RecordHeader? snapshot = null;
+        if (from.Index > 0)
+        {
+            using SnapshotReader reader = SnapshotReader.Open(storage, SnapshotNames.Of(new LogIndex(from.Index)));
+            snapshot = reader.Header.Last;
+        }
+        using var log = new RecordLogFile(storage.Location, storage, directory.ClusterId, snapshot);
+        var chunk = new FetchedRecords(new byte[ChunkBytes]);
+        download.GetLog(records => Append(log, records, chunk));
+        log.Complete();
+    }
+
+    private static void Append(RecordLogFile log, ReadOnlySpan<byte> records, FetchedRecords chunk)
+    {
+        while (!records.IsEmpty)
+        {
+            int length = 0;
+            while (length < records.Length && length < ChunkBytes / 2)
+            {
+                chunk.Last = RecordCodec.Header(records[length..]);
+                length += chunk.Last.RecordLength;
+            }
+            chunk.Fill(records[..length]);
+            log.Append(chunk);
+            records = records[length..];
+        }
+    }
+
+    // Beside the data directory, whose disk must have room for the state anyway. A killed run may have left it.
+    private static NodeDirectory OpenDirectory(string data)
+    {
+        string path = $"{Path.TrimEndingDirectorySeparator(Path.GetFullPath(data))}.{NodeName}";
+        try
+        {
+            Directory.CreateDirectory(path);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // The data directory may be a mount point in a folder that is not writable.
+            path = Directory.CreateTempSubdirectory("chorus-restore-").FullName;
+        }
+        try
+        {
+            NodeDirectory.Open(path, NodeName, isObserver: true).Dispose();
+            Directory.Delete(path, recursive: true);
+            return NodeDirectory.Open(path, NodeName, isObserver: true);
+        }
+        catch (NodeDirectoryException error)
+        {
+            throw error.ForTool("The download needs that directory: remove it, or choose another -data");
+        }
+    }
+
+    private static void Empty(NodeDirectory directory)
+    {
+        string messages = Path.Combine(directory.Storage.Location, TopicFolder.Name);
+        if (Directory.Exists(messages))
+            Directory.Delete(messages, recursive: true);
+        foreach (string name in directory.Storage.List().Except(NodeFiles))
+            directory.Storage.Delete(name);
+    }
+
+    private ClusterEntry Choose(Guid? cluster, string? group)
+    {
+        List<ClusterEntry> all = ClusterEntry.List(_root);
+        if (all.Count == 0)
+        {
+            throw ChorusException.Failed(
+                "not_a_backup", $"no Logger has uploaded to {_root.Location}", "Name the -bucket of the Logger");
+        }
+        List<ClusterEntry> found = all.FindAll(
+            one => cluster is null ? group is null || one.Group == group : one.Id == cluster);
+        if (found is [var only])
+            return only;
+        string what = found.Count == 0 ? "has no such cluster, only" : $"has {Plural.Of(found.Count, "cluster")}:";
+        throw ChorusException.Failed(
+            "which_cluster", $"{_root.Location} {what} {string.Join(", ", found.Count == 0 ? all : found)}",
+            "Choose one with -cluster ID; Logger verify shows the times of each. Restore each group of a sharded store "
+                + "with -group NAME, start them, and run Client shards rebind");
+    }
+}

@@ -1,0 +1,15 @@
+# Lets the Logger upload to a bucket: docker compose -f deploy/compose.yaml -f deploy/compose.bucket.yaml up
+# The values come from the environment; see docs/bucket.md.
+services:
+  logger:
+    environment:
+      CHORUS_BUCKET: ${CHORUS_BUCKET:?name it, as in s3://acme/chorus}
+      CHORUS_BUCKET_KEEP: ${CHORUS_BUCKET_KEEP:-all}
+      CHORUS_BUCKET_HISTORY: ${CHORUS_BUCKET_HISTORY:-all}
+      CHORUS_BUCKET_INSECURE: ${CHORUS_BUCKET_INSECURE:-false}
+      CHORUS_KEEP: ${LOGGER_KEEP:-all}
+      AWS_ACCESS_KEY_ID: ${AWS_ACCESS_KEY_ID:?the bucket needs a key}
+      AWS_SECRET_ACCESS_KEY: ${AWS_SECRET_ACCESS_KEY:?the bucket needs a key}
+      AWS_SESSION_TOKEN: ${AWS_SESSION_TOKEN:-}
+      AWS_REGION: ${AWS_REGION:-}
+      AWS_ENDPOINT_URL: ${AWS_ENDPOINT_URL:-}

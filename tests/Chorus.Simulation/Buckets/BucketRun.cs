@@ -1,0 +1,177 @@
+using Chorus.Bucket;
+using Chorus.Common.Replica;
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.World;
+
+namespace Chorus.Simulation.Buckets;
+
+/// <summary>
+/// One or two Loggers upload a model cluster to one bucket, and prune it, while they are killed, lose their disks and
+/// meet gaps, and while the bucket fails. The seed decides everything.
+/// </summary>
+internal sealed class BucketRun : IClock
+{
+    private const int Steps = 1_500;
+    private const int CalmRounds = 250;
+    private const int NestingMax = 3;
+    private const long Second = 1_000_000;
+
+    private readonly SeededRandom _random;
+    private readonly UploadingLogger[] _loggers;
+    private readonly double _faultRate;
+    private long _downUntilMicros;
+    private bool _isCalm;
+    private int _nesting;
+
+    public BucketRun(ulong seed)
+    {
+        _random = new SeededRandom(seed);
+        bool prunes = _random.Chance(0.6);
+        Options = new UploadOptions
+        {
+            EveryMicros = Second,
+            BaseMicros = _random.Pick([5 * Second, 15 * Second, 1_000 * Second]),
+            KeepMicros = prunes ? _random.Pick([Second, 20 * Second]) : null,
+            HistoryMicros = prunes && _random.Chance(0.5) ? 10 * Second : null,
+            ObjectBytes = _random.Pick([600, 4_000]),
+            CallsMax = 1,
+        };
+        _faultRate = _random.Pick([0.005, 0.05]);
+        Watch = new BucketWatch(this, Cluster);
+        Bucket.Stored = Watch.Stored;
+        Bucket.Deleted = Watch.Deleted;
+        _loggers =
+        [
+            .. Enumerable.Range(0, 1 + _random.Next(2))
+                .Select(_ => new UploadingLogger(this, _random.Chance(0.7) ? 4_000 : null, _random.Fork())),
+        ];
+    }
+
+    public long MonotonicMicros { get; private set; }
+
+    public long UnixMicros => (1_900_000_000 * Second) + MonotonicMicros;
+
+    public UploadOptions Options { get; }
+
+    public SimulatedBucket Bucket { get; } = new();
+
+    public ModelCluster Cluster { get; private set; } = new([]);
+
+    public BucketWatch Watch { get; }
+
+    /// <summary>Puts that have timed out, and may still take effect.</summary>
+    public List<(string Key, byte[] Bytes)> DelayedPuts { get; } = [];
+
+    public double FaultRate => _isCalm ? 0 : _faultRate;
+
+    public bool IsBucketDown => !_isCalm && MonotonicMicros < _downUntilMicros;
+
+    /// <summary>Runs it.</summary>
+    /// <exception cref="Violation">A promise is broken.</exception>
+    public void Run()
+    {
+        for (int step = 1; step <= Steps; step++)
+        {
+            Step();
+            if (step % 100 == 0)
+                Watch.CheckRestores(_random);
+        }
+        _isCalm = true;
+        DelayedPuts.Clear();
+        RestartAndSettle();
+        Watch.CheckEnd();
+        Watch.PutsBreak = "an idle cluster causes no uploads";
+        RestartAndSettle();
+        Watch.CheckRestores(_random);
+        SetBack();
+    }
+
+    /// <summary>Lets others run while a call to the bucket is under way.</summary>
+    public void Interleave()
+    {
+        if (_isCalm || _nesting == NestingMax)
+            return;
+        _nesting++;
+        for (int steps = _random.Chance(0.005) ? 40 : _random.Next(8) / 7; steps > 0; steps--)
+            Step();
+        _nesting--;
+    }
+
+    private void Step()
+    {
+        MonotonicMicros += 1 + _random.Exponential(40_000);
+        UploadingLogger logger = _random.Pick(_loggers);
+        Action step = _random.Next(100) switch
+        {
+            < 30 => () => Cluster.Write(_random, UnixMicros),
+            < 45 => logger.Record,
+            < 60 => logger.Archive,
+            < 78 => logger.UploadLog,
+            < 96 => logger.Keep,
+            < 99 => logger.Start,
+            _ => () => Break(logger),
+        };
+        step();
+    }
+
+    private void Break(UploadingLogger logger)
+    {
+        int fault = _random.Next(100);
+        if (fault < 30)
+            logger.Kill();
+        else if (fault < 35)
+            logger.LoseDisk();
+        else if (fault < 45)
+            logger.BeginRecord(after: Cluster.Last.Index.Value);
+        else if (fault < 55)
+            _downUntilMicros = MonotonicMicros + _random.Exponential(8 * Second);
+        else if (fault < 60)
+            Watch.HarmBase(_random);
+        else if (DelayedPuts.Count > 0)
+            LandPut(_random.Next(DelayedPuts.Count));
+    }
+
+    private void LandPut(int number)
+    {
+        (string key, byte[] bytes) = DelayedPuts[number];
+        DelayedPuts.RemoveAt(number);
+        Bucket.Put(key, bytes);
+    }
+
+    private void RestartAndSettle()
+    {
+        foreach (UploadingLogger logger in _loggers)
+        {
+            logger.Kill();
+            logger.Start();
+        }
+        for (int round = 0; round < CalmRounds; round++)
+        {
+            MonotonicMicros += Second / 4;
+            foreach (UploadingLogger logger in _loggers)
+            {
+                logger.Record();
+                logger.Archive();
+                // A Logger may have the whole log to upload, in objects of two records.
+                for (int objects = 0; objects < 4; objects++)
+                    logger.UploadLog();
+                logger.Keep();
+            }
+        }
+    }
+
+    // The cluster returns to an earlier state under its old id, and goes on to before or beyond its earlier end.
+    private void SetBack()
+    {
+        int lost = 2 + _random.Next(30);
+        Cluster = new ModelCluster(Cluster.Records.SkipLast(lost));
+        for (int written = _random.Next(2 * lost); written >= 0; written--)
+            Cluster.Write(_random, UnixMicros);
+        foreach (UploadingLogger logger in _loggers)
+            logger.LoseDisk();
+        Watch.PutsBreak = "two histories are never mixed";
+        RestartAndSettle();
+        if (_loggers.Any(logger => logger.Uploader!.LagMicros == 0))
+            throw new Violation("a bucket with another history is not up to date", "a Logger reports no lag");
+    }
+}

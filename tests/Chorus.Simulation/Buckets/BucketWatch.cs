@@ -1,0 +1,171 @@
+using System.Buffers;
+using Chorus.Bucket;
+using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Replica;
+using Chorus.Common.Snapshots;
+using Chorus.Raft;
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.World;
+
+namespace Chorus.Simulation.Buckets;
+
+/// <summary>Checks the promises of a bucket.</summary>
+/// <param name="run">The run.</param>
+/// <param name="history">The cluster whose history the bucket must hold.</param>
+internal sealed class BucketWatch(BucketRun run, ModelCluster history)
+{
+    private readonly HashSet<ulong> _storedIndexes = [];
+    private readonly Dictionary<ExtentKey, int> _storedBytes = [];
+    private readonly HashSet<ulong> _harmedBases = [];
+    private ulong _oldestBase;
+
+    public IBucket Folder { get; } = BucketFolder.Of(run.Bucket, ModelCluster.Id);
+
+    /// <summary>The promise that any put would break now; null if there is none.</summary>
+    public string? PutsBreak { get; set; }
+
+    /// <summary>Counts what has happened, so that a test can tell that it has.</summary>
+    public Dictionary<string, int> Counts { get; } = [];
+
+    public void Stored(string path)
+    {
+        string key = path[(path.IndexOf('/') + 1)..];
+        if (PutsBreak is { } promise)
+            throw new Violation(promise, $"{key} is uploaded");
+        if (LogObject.Parse(key) is { } records)
+            _storedIndexes.UnionWith(Indexes(records.First, records.Last + 1));
+        if (ExtentObject.Parse(key) is { } extent)
+            _storedBytes[extent.Extent] = Math.Max(_storedBytes.GetValueOrDefault(extent.Extent), extent.Bytes);
+        if (BaseObject.Parse(key) is not null)
+            _oldestBase = Math.Max(_oldestBase, BaseObject.List(Folder)[0].Index);
+        Count($"put {key[..key.IndexOf('/')]}");
+    }
+
+    public void Deleted(string path)
+    {
+        string key = path[(path.IndexOf('/') + 1)..];
+        if (LogObject.Parse(key) is { } records && IsInWindow(records.TimeMicros))
+            throw new Violation("retention keeps its window", $"{key} is deleted");
+        if (BaseObject.Parse(key) is not null)
+            _oldestBase = Math.Max(_oldestBase, BaseObject.List(Folder).FirstOrDefault().Index);
+        Count($"delete {key[..key.IndexOf('/')]}");
+    }
+
+    /// <summary>Deletes a part of a snapshot, as a lifecycle rule may.</summary>
+    public void HarmBase(SeededRandom random)
+    {
+        if (BaseObject.List(Folder).FindAll(one => one.Index > 0) is not [_, ..] bases)
+            return;
+        BaseObject harmed = random.Pick(bases);
+        _harmedBases.Add(harmed.Index);
+        Folder.Delete(harmed.Parts.First().Key);
+    }
+
+    public void LogRemoved(ulong from, ulong until)
+    {
+        Count("log cut");
+        foreach (ulong index in Indexes(from, until).Where(index => index > _oldestBase))
+        {
+            if (!_storedIndexes.Contains(index))
+                throw new Violation("only uploaded records are removed", $"the bucket never had index {index}");
+        }
+    }
+
+    public void MessagesRemoved(ExtentPrefix content)
+    {
+        Count("messages removed");
+        // With an age for messages, a Logger that was away may hold some that have expired.
+        if (_storedBytes.GetValueOrDefault(content.Key) < content.Bytes && run.Options.HistoryMicros is null)
+            throw new Violation("only uploaded messages are removed", $"the bucket never had {content}");
+    }
+
+    public void Failed(Exception error)
+    {
+        if (error is not ChorusException { Code: BucketErrors.OtherHistoryCode })
+            return;
+        Count("other history");
+        if (run.Cluster == history)
+            throw new Violation("one history is never taken for two", error.Message);
+    }
+
+    /// <summary>Restores a state of each range that the bucket advertises, and checks its bases.</summary>
+    public void CheckRestores(SeededRandom random)
+    {
+        var listing = new FolderListing(Folder);
+        var planner = new RestorePlanner(Folder.Location, listing);
+        foreach (RestorePlan range in planner.Ranges())
+        {
+            ulong index = (ulong)random.Between(Math.Max(1, (long)range.Base.Index), (long)range.Last + 1);
+            long timeMicros = history.HeaderAt(index).TimeMicros;
+            Restore(() => planner.ToIndex(index), index);
+            if (timeMicros > range.Base.TimeMicros)
+                Restore(() => planner.ToTime(timeMicros), index);
+        }
+        foreach (BaseObject one in listing.Bases.Where(one => IsInWindow(one.TimeMicros) || one == listing.Bases[^1]))
+        {
+            if (!_harmedBases.Contains(one.Index) && listing.FindLack(one) is { } lack)
+                throw new Violation("a base is complete", $"that of index {one.Index} lacks {lack}");
+        }
+    }
+
+    /// <summary>Checks that the last committed state can be restored.</summary>
+    public void CheckEnd() =>
+        Restore(new RestorePlanner(Folder.Location, new FolderListing(Folder)).ToEnd, history.Last.Index.Value);
+
+    private static IEnumerable<ulong> Indexes(ulong from, ulong until) =>
+        Enumerable.Range((int)from, (int)(until - from)).Select(index => (ulong)index);
+
+    private bool IsInWindow(long timeMicros) => !(timeMicros < run.UnixMicros - run.Options.KeepMicros);
+
+    private void Count(string what) => Counts[what] = Counts.GetValueOrDefault(what) + 1;
+
+    private void Restore(Func<RestorePlan> plan, ulong index)
+    {
+        const string promise = "what is advertised can be restored";
+        var messages = new MemoryStorage();
+        RestorePlan planned;
+        KvStateMachine store;
+        try
+        {
+            planned = plan();
+            store = Rebuild(planned, index, messages);
+        }
+        catch (ChorusException error)
+        {
+            throw new Violation(promise, $"index {index}: {error.Message}");
+        }
+        if (store.Digest != history.Digests[(int)index - 1])
+            throw new Violation(promise, $"index {index} has another digest, by the plan for {planned}");
+        foreach (Extent extent in store.Topics.Extents)
+        {
+            if (!ExtentReader.Verify(messages, extent.Key, extent.Bytes).Is(extent.Describe()))
+                throw new Violation(promise, $"index {index} lacks {extent.Key.FileName}");
+        }
+        Count("restore");
+    }
+
+    private KvStateMachine Rebuild(RestorePlan plan, ulong index, IStorage messages)
+    {
+        var directory = new MemoryStorage();
+        var store = new KvStateMachine();
+        var download = new PlanDownload(Folder, plan, new ParallelCalls(1), _ => { });
+        download.GetSnapshot(directory);
+        download.GetMessages(messages);
+        if (directory.List() is [var name])
+        {
+            using SnapshotReader snapshot = SnapshotReader.Open(directory, name);
+            store.Restore(new LogIndex(plan.Base.Index), new SnapshotRestore(snapshot));
+        }
+        store.Topics.Sink = new FileSink(messages);
+        var state = new ReplicatedState(store, null);
+        download.GetLog(records =>
+        {
+            var reader = new RecordReader(records, RecordCodec.Header(records).Index, verify: false);
+            while (reader.Read() && reader.Header.Index.Value <= index)
+                state.Apply(reader.Header, reader.Payload, new ArrayBufferWriter<byte>());
+        });
+        return store;
+    }
+}

@@ -1,0 +1,67 @@
+using Chorus.Bucket;
+using Chorus.Simulation.Buckets;
+using Chorus.Simulation.Checks;
+
+namespace Chorus.SimulationTests.Buckets;
+
+/// <summary>
+/// Uploads, retention and restores under faults. The mutants are static, so all tests are in one class.
+/// </summary>
+public sealed class BucketRunTests
+{
+    private const int MutantSeeds = 300;
+
+    public static TheoryData<string> Mutants => [.. typeof(BucketMutants).GetFields().Select(mutant => mutant.Name)];
+
+    [Fact]
+    public void What_a_bucket_advertises_can_be_restored_after_any_fault()
+    {
+        HashSet<string> happened = [.. Enumerable.Range(1, 8).SelectMany(seed => Run(seed).Watch.Counts.Keys)];
+
+        Assert.Superset(
+            new HashSet<string>
+            {
+                "put log", "put topics", "put bases", "delete log", "delete topics", "delete bases", "log cut",
+                "messages removed", "restore", "other history",
+            },
+            happened);
+    }
+
+    [Fact]
+    [Trait("Run", "long")]
+    public void The_promises_hold_for_many_seeds()
+    {
+        for (int seed = 9; seed <= 100; seed++)
+            Assert.True(Run(seed).Watch.Counts["restore"] > 0);
+    }
+
+    [Theory]
+    [Trait("Run", "long")]
+    [MemberData(nameof(Mutants))]
+    public void A_broken_rule_is_found(string mutant)
+    {
+        typeof(BucketMutants).GetField(mutant)!.SetValue(null, true);
+        try
+        {
+            Assert.Contains(Enumerable.Range(1, MutantSeeds), seed => Record.Exception(() => Run(seed)) is Violation);
+        }
+        finally
+        {
+            typeof(BucketMutants).GetField(mutant)!.SetValue(null, false);
+        }
+    }
+
+    private static BucketRun Run(int seed)
+    {
+        var run = new BucketRun((ulong)seed);
+        try
+        {
+            run.Run();
+            return run;
+        }
+        catch (Violation violation)
+        {
+            throw new Violation(violation.Invariant, $"seed {seed}: {violation.Message}");
+        }
+    }
+}

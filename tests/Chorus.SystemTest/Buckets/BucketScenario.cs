@@ -1,0 +1,207 @@
+using System.Text.Json;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Tests.Fixtures;
+
+namespace Chorus.SystemTest;
+
+/// <summary>
+/// A Logger and its bucket are killed and frozen under load, and then all data directories are deleted. The restored
+/// cluster must have the old digest, and its Logger all messages, also for readers that meet a frozen bucket.
+/// </summary>
+internal sealed class BucketScenario(Run run, World world)
+{
+    public const string Topic = "history";
+
+    private const string Address = $"s3://{SeaweedServer.BucketName}/system";
+    private const int KeepBytes = 1 << 20;
+    private const int MessageBytes = 8_000;
+    private const int MessagesMin = 8 * KeepBytes / MessageBytes;
+
+    private readonly Server _logger = new(run, world.Programs, "logger", "Logger", Node.HeapBytes);
+    private readonly string[] _ports = [.. Enumerable.Range(0, 5).Select(_ => world.Programs.NewAddress())];
+    private readonly List<string> _published = [];
+    private SeaweedServer _bucket = null!;
+
+    private Cluster Kv => world.Kv;
+
+    private string LoggerFolder => Path.Combine(run.Folder, "logger");
+
+    private string[] Endpoint => ["-bucket-endpoint", _bucket.Endpoint];
+
+    public async Task PlayAsync()
+    {
+        foreach ((string name, string value) in SeaweedServer.Variables)
+            Environment.SetEnvironmentVariable(name, value);
+        int[] ports = [.. Enumerable.Range(0, 8).Select(_ => int.Parse(world.Programs.NewAddress().Split(':')[1]))];
+        using SeaweedServer bucket = _bucket = new SeaweedServer(run.Root, Path.Combine(run.Folder, "bucket"), ports);
+        await run.AllAsync(StartBucketAsync(), Kv.StartAsync());
+        StartLogger();
+        await Kv.ClientAsync("topic", "create", Topic, "-size", "64M");
+        await BreakUnderLoadAsync();
+        // The restore goes back to here, so the new cluster uses offsets again that the bucket has other messages for.
+        await TrimAsync();
+        Status restored = await Kv.LeaderStatusAsync();
+        int kept = _published.Count;
+        await PublishAsync("abandoned", () => _published.Count < kept + 700);
+        await TrimAsync();
+        _published.RemoveRange(kept, _published.Count - kept);
+        await RestoreAsync(restored);
+        await PublishAsync("new", () => _published.Count < kept + 700);
+        await TrimAsync();
+        await ReadThroughOutagesAsync();
+    }
+
+    private Task StartBucketAsync()
+    {
+        _bucket.Start();
+        return run.UntilAsync("the bucket runs", _bucket.TryPrepareAsync);
+    }
+
+    private void StartLogger() => _logger.Start(
+    [
+        "-id", "log", "-logfolder", LoggerFolder, "-join", Kv.Nodes[0].Join, "-raft", _ports[0], "-hrecov", _ports[1],
+        "-feed", _ports[2], "-http", _ports[3], "-kafka", _ports[4], "-keep", $"{KeepBytes}", "-bucket", Address,
+        .. Endpoint, "-bucket-every", "200ms", "-bucket-base", "3s", "-bucket-cache", "16M",
+    ]);
+
+    private async Task BreakUnderLoadAsync()
+    {
+        bool isBreaking = true;
+        Task load = run.Spawn(
+            "the load", () => PublishAsync("old", () => isBreaking || _published.Count < MessagesMin));
+        Func<Task>[] faults = [KillLoggerAsync, FreezeLoggerAsync, KillBucketAsync, FreezeBucketAsync];
+        do
+        {
+            run.RandomFor($"faults at {_published.Count}").Shuffle(faults);
+            foreach (Func<Task> fault in faults)
+            {
+                await run.PauseAsync(1_000);
+                await fault();
+            }
+        }
+        while (run.Now < run.Time);
+        isBreaking = false;
+        await load;
+    }
+
+    private async Task KillLoggerAsync()
+    {
+        run.Say("the Logger is killed");
+        await _logger.KillAsync();
+        StartLogger();
+        await UploadedAsync();
+    }
+
+    private async Task FreezeLoggerAsync()
+    {
+        run.Say("the Logger is frozen");
+        _logger.Freeze();
+        await run.PauseAsync(2_000);
+        _logger.Thaw();
+    }
+
+    private async Task KillBucketAsync()
+    {
+        run.Say("the bucket is killed");
+        _bucket.Kill();
+        await StartBucketAsync();
+    }
+
+    private async Task FreezeBucketAsync()
+    {
+        run.Say("the bucket is frozen");
+        Server.Freeze(_bucket.Id);
+        int before = _published.Count;
+        foreach (string[] check in (string[][])[["status", "-check"], ["doctor"]])
+        {
+            await run.UntilAsync($"{check[0]} reports the bucket", async () =>
+                await world.Programs.TryAsync("Client", [.. check, "-servers", Kv.Servers]) is { ExitCode: 4 } output
+                && (output.Text + output.Errors).Contains("its bucket up to date"));
+        }
+        Run.Expect(_published.Count > before, "a frozen bucket has stopped the writes");
+        Server.Thaw(_bucket.Id);
+    }
+
+    private async Task PublishAsync(string era, Func<bool> goesOn)
+    {
+        await using var client = new ChorusClient(Kv.Options with { Timeout = Run.Deadline });
+        var store = new KeyValueStore(client);
+        while (goesOn())
+        {
+            string[] values = [.. Enumerable.Range(_published.Count, 10).Select(number => $"{era} {number}")];
+            await Task.WhenAll(values.Select(value => store.Topic(Topic).PublishAsync(value.PadRight(MessageBytes))));
+            await store.SetAsync($"key {_published.Count % 70}", values[0]);
+            _published.AddRange(values);
+            await run.PauseAsync(era == "old" ? 100 : 1);
+        }
+    }
+
+    // Leaves the messages only to the Logger, and most of them only to the bucket.
+    private async Task TrimAsync()
+    {
+        await run.UntilClearAsync("the Logger has all messages", async () =>
+            await Web.ObstacleAsync($"http://{_ports[3]}/readyz")
+            ?? ((await HistoryReaders.PageAsync(_ports[3], _published.Count - 1)).Count == 1 ? null : _logger.Tail()));
+        await Kv.ClientAsync("topic", "trim", Topic, "-before", $"{_published.Count - 1}");
+        await Kv.EqualAsync();
+        await UploadedAsync();
+        await run.UntilAsync(
+            "the Logger has removed its old messages",
+            () => Directory.GetFiles(Path.Combine(LoggerFolder, "log", "topics"), "*.messages").Length == 1);
+    }
+
+    private async Task UploadedAsync()
+    {
+        ulong end = (await Kv.LeaderStatusAsync()).CommitIndex;
+        await run.UntilClearAsync($"the bucket has index {end}", async () =>
+        {
+            Output output = await world.Programs.TryAsync("Logger", ["verify", Address, .. Endpoint, "-o", "json"]);
+            bool isThere = output.ExitCode == 0 && JsonDocument.Parse(output.Text).RootElement.EnumerateArray()
+                .SelectMany(cluster => cluster.GetProperty("restorable").EnumerateArray())
+                .Any(range => range.GetProperty("last_index").GetUInt64() >= end);
+            return isThere ? null : output.Text + output.Errors + _logger.Tail();
+        });
+    }
+
+    private async Task RestoreAsync(Status state)
+    {
+        run.Say("all data directories are deleted");
+        await Task.WhenAll([_logger.KillAsync(), .. Kv.Nodes.Select(node => node.WipeAsync())]);
+        Directory.Delete(LoggerFolder, recursive: true);
+        await world.Programs.RunAsync("Logger", ["verify", Address, .. Endpoint, "-deep"]);
+        string text = await world.Programs.RunAsync(
+            "Client",
+            ["restore", Address, .. Endpoint, "-to", $"{state.AppliedIndex}", "-inherit", .. Kv.Nodes[0].Identity]);
+        Run.Expect(text.Contains($"digest {state.Digest}"), $"the digest was {state.Digest}, but now: {text}");
+        await Kv.StartAsync();
+        StartLogger();
+    }
+
+    // The Logger starts without its bucket, and later loses it again while its cache is empty.
+    private async Task ReadThroughOutagesAsync()
+    {
+        var readers = new HistoryReaders(run, Kv.Options, _ports[3], _ports[4], _published);
+        foreach (bool isListed in (bool[])[false, true])
+        {
+            run.Say(isListed ? "readers meet a frozen bucket" : "readers meet a Logger that cannot list its bucket");
+            await _logger.StopAsync();
+            if (!isListed)
+                Server.Freeze(_bucket.Id);
+            StartLogger();
+            await run.UntilClearAsync("the Logger is ready", () => Web.ObstacleAsync($"http://{_ports[3]}/readyz"));
+            if (isListed)
+            {
+                await run.UntilAsync(
+                    "the Logger has listed its bucket",
+                    async () => (await HistoryReaders.PageAsync(_ports[3], _published.Count - 1)).Count == 1);
+                Server.Freeze(_bucket.Id);
+            }
+            Task reading = readers.ReadAllAsync();
+            await run.PauseAsync(7_000);
+            Server.Thaw(_bucket.Id);
+            await reading;
+        }
+        run.Say($"every reader got {_published.Count * (long)MessageBytes / KeepBytes} times the Logger's -keep");
+    }
+}

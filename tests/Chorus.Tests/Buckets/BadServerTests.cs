@@ -1,0 +1,101 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using Chorus.Bucket;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+using Chorus.Tests.Log;
+using Chorus.Tests.LoggerProgram;
+
+namespace Chorus.Tests.Buckets;
+
+/// <summary>Servers that misbehave, and settings that are refused before any request.</summary>
+public sealed class BadServerTests
+{
+    private static readonly BucketCredentials Key = new(SeaweedServer.Variables.GetValueOrDefault);
+
+    public BadServerTests() => Environment.SetEnvironmentVariable("AWS_EC2_METADATA_DISABLED", "true");
+
+    [Fact]
+    public async Task A_body_that_stalls_ends_at_the_deadline()
+    {
+        using var listener = new TcpListener(IPAddress.Loopback, 0);
+        listener.Start();
+        var address = new BucketAddress("chorus", "") { Endpoint = new Uri($"http://{listener.LocalEndpoint}") };
+        using var bucket = new S3Bucket(address, Key, default) { Patience = TimeSpan.FromSeconds(1) };
+        Task<byte[]?> get = Task.Factory.StartNew(() => bucket.Get("key"), TaskCreationOptions.LongRunning);
+        Task<Socket> accepted = listener.AcceptSocketAsync();
+
+        using Socket? connection = await Task.WhenAny(accepted, get) == accepted ? await accepted : null;
+        connection?.Send(Encoding.ASCII.GetBytes("HTTP/1.1 200 OK\r\nContent-Length: 1000\r\n\r\nthe beginning"));
+
+        ChorusException error = await Assert.ThrowsAsync<ChorusException>(() => get.WaitAsync(Waiting.Patience));
+        Assert.Equal(BucketErrors.UnreachableCode, error.Code);
+    }
+
+    [Fact]
+    public void A_server_that_changes_objects_fails_the_probe() => Assert.Equal(
+        "s3://bad/ does not keep what is written to it: a test object came back changed",
+        Assert.Throws<ChorusException>(() => BucketProbe.Run(new ChangingBucket(), needsDelete: false)).Message);
+
+    [Theory]
+    [InlineData("is not of the form", "-bucket", "s3://key:top-secret@acme/chorus")]
+    [InlineData("is not of the form", "-bucket", "acme/chorus")]
+    [InlineData("is not the URL", "-bucket", "s3://acme", "-bucket-endpoint", "https://key:top-secret@host.invalid")]
+    [InlineData("would not be encrypted", "-bucket", "s3://acme", "-bucket-endpoint", "http://host.invalid")]
+    [InlineData("-bucket-keep requires -bucket", "-bucket-keep", "30d")]
+    [InlineData("Write it with a unit", "-bucket", "s3://acme", "-bucket-keep", "30")]
+    [InlineData("requires -bucket-keep", "-bucket", "s3://acme", "-bucket-history", "30d")]
+    public void Flags_that_cannot_work_are_refused_without_showing_a_key(string expected, params string[] flags)
+    {
+        ToolRun run = ToolRun.Of(["-id", "log0", "-raft", ":12003", .. flags]);
+
+        Assert.Equal(ExitCodes.Usage, run.Code);
+        Assert.Contains(expected, run.Error);
+        Assert.DoesNotContain("top-secret", run.Error);
+    }
+
+    [Fact]
+    public void The_key_may_come_from_a_file_and_from_nowhere_else()
+    {
+        using var folder = new TemporaryDirectory();
+        string file = Path.Combine(folder.Path, "credentials");
+        string? Variable(string name) => name == "AWS_SHARED_CREDENTIALS_FILE" ? file : null;
+        Assert.Contains(
+            "there is no key", Assert.Throws<ChorusException>(() => new BucketCredentials(Variable)).Message);
+
+        File.WriteAllText(file, "[default]\naws_access_key_id = id\naws_secret_access_key = secret\n");
+
+        Assert.Equal("secret", new BucketCredentials(Variable).GetCredentials().SecretKey);
+    }
+
+    [Theory]
+    [InlineData(20, 0ul)]
+    [InlineData(21, 1ul)]
+    public void An_upload_that_lags_by_ten_seconds_and_two_intervals_is_reported(int seconds, ulong impaired)
+    {
+        var following = new Following();
+
+        new UploadStatus { Options = new(), NowMicros = 0, LagMicros = seconds * 1_000_000L }.AddTo(following);
+
+        Assert.Equal(impaired, following.Counters["chorus_bucket_impaired"]);
+        Assert.Equal(impaired == 1, following.Notice.Contains("21 s behind"));
+    }
+
+    private sealed class ChangingBucket : IBucket
+    {
+        private byte[] _bytes = [];
+
+        public string Location => "s3://bad/";
+
+        public void Put(string key, ReadOnlyMemory<byte> bytes) => _bytes = [.. "186a0\r\n"u8, .. bytes.Span];
+
+        public byte[]? Get(string key) => _bytes;
+
+        public long? LengthOf(string key) => _bytes.Length;
+
+        public IEnumerable<ListedObject> List(string prefix, string? after = null) => [new(prefix, _bytes.Length)];
+
+        public void Delete(string key) => throw BucketErrors.Unreachable(Location, "not allowed");
+    }
+}

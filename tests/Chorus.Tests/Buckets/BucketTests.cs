@@ -1,0 +1,249 @@
+using System.Text.Json;
+using Chorus.Bucket;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Tests.ClientProgram;
+using Chorus.Tests.House;
+using Chorus.Tests.Log;
+using Chorus.Tests.LoggerProgram;
+using Chorus.Web;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Chorus.Tests.Buckets;
+
+/// <summary>One SeaweedFS for the tests of a class.</summary>
+public sealed class SeaweedFixture : IAsyncLifetime
+{
+    private readonly TemporaryDirectory _folder = new();
+
+    public SeaweedFixture() => Server = new SeaweedServer(Repository.Root, _folder.Path, FreePorts.Take(8));
+
+    internal SeaweedServer Server { get; }
+
+    public Task InitializeAsync()
+    {
+        Environment.SetEnvironmentVariable("AWS_EC2_METADATA_DISABLED", "true");
+        Server.Start();
+        return Waiting.UntilAsync(Server.TryPrepareAsync, "SeaweedFS runs");
+    }
+
+    public Task DisposeAsync()
+    {
+        Server.Dispose();
+        _folder.Dispose();
+        return Task.CompletedTask;
+    }
+}
+
+/// <summary>A replica, a Logger and the commands against a real S3 server.</summary>
+[Trait("Needs", "seaweedfs")]
+public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedFixture>, IDisposable
+{
+    private static readonly BucketCredentials Key = new(SeaweedServer.Variables.GetValueOrDefault);
+
+    private readonly TemporaryDirectory _folder = new();
+    private readonly BucketAddress _address = new(SeaweedServer.BucketName, $"{Guid.NewGuid()}/")
+    {
+        Endpoint = new Uri(seaweed.Server.Endpoint),
+    };
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public void A_wrong_key_and_a_missing_bucket_are_named_at_the_start()
+    {
+        var wrong = new BucketCredentials(name => name == "AWS_SECRET_ACCESS_KEY" ? "wrong-secret" : Variable(name));
+
+        ChorusException ofKey = Assert.Throws<ChorusException>(() => Open(_address, wrong));
+        ChorusException ofBucket = Assert.Throws<ChorusException>(() => Open(_address with { Name = "absent" }, Key));
+
+        Assert.Contains("does not accept the key", ofKey.Message);
+        Assert.DoesNotContain("wrong-secret", ofKey.ToString());
+        Assert.Equal("the bucket absent does not exist", ofBucket.Message);
+    }
+
+    [Fact]
+    public async Task A_cluster_is_restored_with_its_history_after_every_disk_is_lost()
+    {
+        string digest;
+        using (var replica = new RunningReplica("a", Folder("a")))
+        {
+            using RunningLogger logger = StartLogger("log0", replica);
+            await PublishTrimmedAsync(replica, logger, 0, 200);
+            await replica.SetAsync(0, 10);
+            WaitForTrim(logger, "log0");
+            Assert.Equal(Enumerable.Range(0, 200), await ReadAsync(replica));
+            Status status = (await replica.StatusAsync())!;
+            digest = status.Digest;
+            logger.WaitFor("log0", status.AppliedIndex);
+        }
+        Assert.Contains("restorable: index 1 to", Verify(ExitCodes.Ok, "-deep").Output);
+
+        HostEndpoint[] ports = FreePorts.Endpoints(5);
+        string[] member =
+            ["-port", $"{ports[0]}", "-raft", $"{ports[1]}", "-hrecov", $"{ports[2]}", "-feed", $"{ports[3]}"];
+        Assert.Contains($"digest {digest}", Restore(ExitCodes.Ok, ["-inherit", .. member]).Out);
+        Assert.Empty(Directory.GetDirectories(_folder.Path, "*.download"));
+
+        using var restored = new RunningReplica("b", Folder("b"), endpoints: ports);
+        using RunningLogger heir = StartLogger("log1", restored);
+        await PublishTrimmedAsync(restored, heir, 200, 280);
+        Assert.Equal(Enumerable.Range(0, 280), await ReadAsync(restored));
+        HostEndpoint http = FreePorts.Endpoints(1)[0];
+        using IDisposable? web = LoggerWeb.Start("log1", http, heir.View, NullLoggerFactory.Instance, default);
+        using var browser = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        Assert.Contains(
+            "\"offset\":0", await browser.GetStringAsync($"http://{http}/topic/orders/messages?from=1h&limit=1"));
+        Assert.Contains("has 2 clusters", Restore(ExitCodes.Failed, ["-dry-run"], "c").Error);
+    }
+
+    [Fact]
+    public async Task An_earlier_state_is_restored_and_damage_is_found_and_never_crossed()
+    {
+        Status early;
+        DateTimeOffset between;
+        using (var replica = new RunningReplica("a", Folder("a")))
+        {
+            using RunningLogger logger = StartLogger("log0", replica);
+            await replica.SetAsync(0, 5);
+            Waiting.Poll(() => Listing() is { Bases.Count: 2 }, "the replica has taken a snapshot on request");
+            early = await SetAndUploadAsync(replica, 5);
+            between = DateTimeOffset.UtcNow;
+            await SetAndUploadAsync(replica, 10);
+            await SetAndUploadAsync(replica, 15);
+        }
+        Assert.Contains($"digest {early.Digest}", Restore(ExitCodes.Ok, ["-dry-run", "-to", $"{between:O}"]).Out);
+
+        using var root = new S3Bucket(_address, Key, default);
+        IBucket folder = BucketFolder.Of(root, ClusterEntry.List(root)[0].Id);
+        ListedObject part = Listing()!.Parts.Single();
+        folder.Put(part.Key, new byte[part.Bytes]);
+        Assert.Contains("has a damaged snapshot", Restore(ExitCodes.Ok, ["-dry-run"]).Error);
+        Verify(ExitCodes.Ok);
+        Assert.Contains("is damaged", Verify(ExitCodes.Corruption, "-deep").Output);
+
+        folder.Delete(Listing()!.Log.First(records => records.First > early.AppliedIndex).Key);
+        JsonElement verdict = Verify(ExitCodes.Corruption, "-o", "json").Json[0];
+        Assert.Equal(early.AppliedIndex, verdict.GetProperty("restorable")[0].GetProperty("last_index").GetUInt64());
+        Assert.Contains("the newest state cannot be restored", Restore(ExitCodes.Failed, []).Error);
+        Assert.Contains($"digest {early.Digest}", Restore(ExitCodes.Ok, ["-to", $"{early.AppliedIndex}"]).Out);
+    }
+
+    [Fact]
+    [Trait("Run", "long")]
+    public async Task Without_its_bucket_a_logger_removes_nothing_and_calls_no_message_trimmed()
+    {
+        using var replica = new RunningReplica("a", Folder("a"));
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), replica.Join);
+        BucketAddress absent = _address with { Endpoint = new Uri($"http://{FreePorts.Endpoints(1)[0]}") };
+        using (RunningLogger cutOff = StartLogger(log0, absent))
+        {
+            await PublishTrimmedAsync(replica, cutOff, 0, 200);
+            Assert.Equal(1ul, LogFolder.Open(Folder("log0")).Extent.First.Value);
+            Assert.Equal(Enumerable.Range(0, 200), await ReadAsync(replica));
+        }
+        using (RunningLogger logger = StartLogger(log0, _address))
+        {
+            WaitForTrim(logger, "log0");
+            Waiting.Poll(() => LogFolder.Open(Folder("log0")).Extent.First.Value > 1, "the log is cut");
+        }
+
+        using RunningLogger again = StartLogger(log0, absent);
+
+        Waiting.Poll(() => again.View.FetchTopic("orders", new TopicFetch { Offset = 199 }).HasMessages, "it serves");
+        Assert.Equal(TopicPage.Types.State.Unavailable, again.View.FetchTopic("orders", new TopicFetch()).State);
+        Assert.Null(again.View.DescribeTopic("orders"));
+    }
+
+    private static string? Variable(string name) => SeaweedServer.Variables.GetValueOrDefault(name);
+
+    private static Func<RemoteCopySource, IRemoteCopy> Open(BucketAddress address, BucketCredentials key) =>
+        new BucketSettings(address, key, new UploadOptions { EveryMicros = 100_000, CacheBytes = 500_000 })
+            .Open(NullLogger.Instance, default);
+
+    private static RunningLogger StartLogger(LoggerCluster cluster, BucketAddress address) => new(new LoggerHostOptions
+    {
+        Clusters = [cluster],
+        KeepBytes = 500_000,
+        Log = new LogOptions { SegmentSizeBytes = 400_000, PayloadBytesMax = 200_000 },
+        RemoteCopy = Open(address, Key),
+    });
+
+    // The replica keeps about 70 messages, so the Logger gets the time to copy each.
+    private static async Task PublishTrimmedAsync(RunningReplica replica, RunningLogger logger, int from, int until)
+    {
+        var create = new TopicStep { Kind = TopicStep.Types.Kind.Create, Topic = "orders" };
+        create.Settings = new TopicSettings { Bytes = 1 << 20 };
+        if (from == 0)
+            await new TopicRequests(replica.Caller).ApplyAsync(create, default);
+        TopicClient orders = new KeyValueStore(replica.Caller).Topic("orders");
+        foreach (int[] numbers in Enumerable.Range(from, until - from).Chunk(40))
+        {
+            await Waiting.UntilAsync(
+                () => Task.FromResult(logger.View.FetchTopic("orders", new TopicFetch { BytesMax = 1 }) is
+                { TopicId: > 0 } page && page.End == (ulong)numbers[0]),
+                "the Logger has all messages");
+            foreach (int number in numbers)
+                await orders.PublishAsync($"{number}".PadLeft(15_000));
+        }
+    }
+
+    private static async Task<List<int>> ReadAsync(RunningReplica replica) =>
+        await new KeyValueStore(replica.Caller).Topic("orders")
+            .ReadAsync<string>(TopicPosition.At(0), new ReadOptions { StopAtEnd = true })
+            .Select(message => int.Parse(message.Value!)).ToListAsync();
+
+    private void WaitForTrim(RunningLogger logger, string id) => Waiting.Poll(
+        () => logger.View.Statuses is [{ Following: { } status }]
+            && status.Counters.GetValueOrDefault("chorus_archive_bytes") is > 0 and <= 500_000
+            && Directory.GetFiles(Path.Combine(Folder(id), "topics"), "*-0000000000000000.messages").Length == 0,
+        "the oldest messages are only in the bucket");
+
+    private async Task<Status> SetAndUploadAsync(RunningReplica replica, int from)
+    {
+        await replica.SetAsync(from, from + 5);
+        Status status = (await replica.StatusAsync())!;
+        Waiting.Poll(() => Listing()!.Log.Exists(records => records.Last >= status.AppliedIndex), "all is uploaded");
+        return status;
+    }
+
+    private RunningLogger StartLogger(string id, RunningReplica replica) =>
+        StartLogger(RunningLogger.Cluster(id, Folder(id), replica.Join), _address);
+
+    private FolderListing? Listing()
+    {
+        using var root = new S3Bucket(_address, Key, default);
+        if (ClusterEntry.List(root) is not [var cluster])
+            return null;
+        var listing = new FolderListing(BucketFolder.Of(root, cluster.Id));
+        _ = listing.Log;
+        return listing;
+    }
+
+    private ToolRun Verify(int exitCode, params string[] flags)
+    {
+        ToolRun run = ToolRun.Of(
+            Variable, isTerminal: false,
+            ["verify", $"{_address}", "-bucket-endpoint", seaweed.Server.Endpoint, .. flags]);
+        Assert.True(run.Code == exitCode, run.Output + run.Error);
+        return run;
+    }
+
+    private ProgramRun Restore(int exitCode, string[] flags, string data = "b")
+    {
+        using var client = new ProgramRun();
+        foreach ((string name, string value) in SeaweedServer.Variables)
+            client.Set(name, value);
+        int code = client.Run(
+        [
+            "restore", $"{_address}", "-bucket-endpoint", seaweed.Server.Endpoint, "-data", Folder(data), "-id", "b",
+            .. flags,
+        ]);
+        Assert.True(code == exitCode, client.Out + client.Error);
+        return client;
+    }
+
+    private string Folder(string name) => Path.Combine(_folder.Path, name);
+}
