@@ -66,7 +66,7 @@ internal sealed class BucketCopy : IRemoteCopy
 
     public void Start(TopicArchive archive)
     {
-        _logThread.Start(UploadLog, LogPauseMs, FinishLog);
+        _logThread.Start(() => UploadLog(isLast: false), LogPauseMs, FinishLog);
         _keeperThread.Start(() => Keep(archive), KeeperPauseMs, () => _pump?.Dispose());
     }
 
@@ -109,7 +109,7 @@ internal sealed class BucketCopy : IRemoteCopy
         _abort.Dispose();
     }
 
-    private bool UploadLog()
+    private bool UploadLog(bool isLast)
     {
         if (!_isProbed)
             BucketProbe.Run(_root, needsDelete: _settings.Upload.KeepMicros is not null);
@@ -120,7 +120,7 @@ internal sealed class BucketCopy : IRemoteCopy
         if (entry != _entry)
             entry.Register(_root, _source.Directory.StateBase);
         _entry = entry;
-        return (_log ?? BeginUpload(extent.ClusterId)).Work();
+        return (_log ?? BeginUpload(extent.ClusterId)).Work(isLast);
     }
 
     private LogUploader BeginUpload(Guid clusterId)
@@ -133,12 +133,11 @@ internal sealed class BucketCopy : IRemoteCopy
 
     private void FinishLog()
     {
-        if (_log is not { } log)
-            return;
-        bool hasMore = log.IsCompared;
+        // After a failure, another attempt would only delay the stop.
+        bool hasMore = _logThread.Failure is null;
         while (hasMore)
-            hasMore = _logThread.TryRun(() => log.Work(isLast: true));
-        if (log.LagMicros > 0)
+            hasMore = _logThread.TryRun(() => UploadLog(isLast: true));
+        if (_log is { LagMicros: > 0 } log)
             _logger.UploadUnfinished(_source.Name, log.Uploaded);
     }
 
