@@ -30,7 +30,7 @@ internal sealed class KafkaGroups : IKafkaGroupStore
         port.Add(KafkaApi.FindCoordinator, admin.FindCoordinatorAsync);
         port.Add(KafkaApi.JoinGroup, members.JoinAsync);
         port.Add(KafkaApi.SyncGroup, members.SyncAsync);
-        port.Add(KafkaApi.Heartbeat, members.HeartbeatAsync);
+        port.Add(KafkaApi.Heartbeat, HeartbeatRequest.Read, members.HeartbeatAsync);
         port.Add(KafkaApi.LeaveGroup, members.LeaveAsync);
         port.Add(KafkaApi.OffsetCommit, offsets.CommitAsync);
         port.Add(KafkaApi.OffsetFetch, offsets.FetchAsync);
@@ -43,18 +43,18 @@ internal sealed class KafkaGroups : IKafkaGroupStore
 
     /// <summary>Whether the caller may use a group, and the group may have that name.</summary>
     /// <remarks>The id counts as well, or the prefix "app_" would cover "app@x", whose name is "app_x0040_x".</remarks>
-    public static Error Check(KafkaRequest request, Rights needed, string group) =>
+    public static Error Check(KafkaCall request, Rights needed, string group) =>
         !request.Allows(needed, group) || !request.Allows(needed, KafkaGroupNames.IdOf(group))
             ? Error.GroupAuthorizationFailed
         : KafkaGroupRules.IsName(group) ? Error.None
         : Error.InvalidGroupId;
 
     /// <summary>The error for a response.</summary>
-    public static KafkaError ErrorOf(KafkaRequest request, Error error) =>
+    public static KafkaError ErrorOf(KafkaCall request, Error error) =>
         error == Error.CoordinatorNotAvailable ? request.Unreachable((KafkaError)error) : (KafkaError)error;
 
     /// <summary>Lists all topics with one consumer, or without a name with all; null if the store fails.</summary>
-    public static async Task<TopicInfo[]?> TryListAsync(KafkaRequest request, TopicRequests topics, string consumer)
+    public static async Task<TopicInfo[]?> TryListAsync(KafkaCall request, TopicRequests topics, string consumer)
     {
         try
         {

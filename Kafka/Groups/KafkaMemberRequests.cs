@@ -84,13 +84,19 @@ internal sealed class KafkaMemberRequests(KafkaMembership membership)
         request.Response.Bytes(reply.Assignment.Span);
     }
 
-    public async Task HeartbeatAsync(KafkaRequest request)
+    public async Task<HeartbeatResponse> HeartbeatAsync(HeartbeatRequest request, KafkaCall call)
     {
-        (string group, KafkaCaller caller) = (request.Body.Group(), ReadCaller(request.Body, request.Version >= 3));
-        Error error = Check(request, Rights.Write, group);
+        string group = KafkaGroupNames.NameOf(request.GroupId);
+        var caller = new KafkaCaller
+        {
+            Generation = request.GenerationId,
+            Id = request.MemberId,
+            Instance = request.GroupInstanceId ?? "",
+        };
+        Error error = Check(call, Rights.Write, group);
         if (error == Error.None)
-            error = await membership.HeartbeatAsync(group, caller, request.Closed).ConfigureAwait(false);
-        request.Response.Throttle(request.Version >= 1).Error(ErrorOf(request, error));
+            error = await membership.HeartbeatAsync(group, caller, call.Closed).ConfigureAwait(false);
+        return new HeartbeatResponse(ErrorOf(call, error));
     }
 
     public async Task LeaveAsync(KafkaRequest request)

@@ -28,12 +28,19 @@ internal static class KafkaReadOnly
         Refuse(KafkaApi.JoinGroup with { Newest = 6 }, NoGroups, request => request.Response
             .Throttle(request.Version >= 2).Error(GroupError).Int32(-1).String("").String("").String("").Length(0));
         Refuse(KafkaApi.SyncGroup with { Newest = 4 }, NoGroups, request => BeginRefusal(request).Bytes([]));
-        Refuse(KafkaApi.Heartbeat, NoGroups, request => BeginRefusal(request));
+        port.Add(KafkaApi.Heartbeat, HeartbeatRequest.Read, (_, call) =>
+            Refused(call, NoGroups, new HeartbeatResponse(GroupError)));
         Refuse(KafkaApi.LeaveGroup with { Newest = 2 }, NoGroups, request => BeginRefusal(request));
         Refuse(KafkaApi.OffsetCommit, NoGroups, Commit);
         // librdkafka needs a group's name even to assign partitions, and reports an error if these two fail.
         port.Add(KafkaApi.FindCoordinator with { Newest = 3 }, FindCoordinatorAsync);
         port.Add(KafkaApi.OffsetFetch with { Newest = 7 }, FetchOffsetsAsync);
+    }
+
+    private static TResponse Refused<TResponse>(KafkaCall call, string reason, TResponse response)
+    {
+        call.Connection.LogRefusal($"Kafka {call.Api.Name}", reason);
+        return response;
     }
 
     private static KafkaWriter BeginRefusal(KafkaRequest request) =>

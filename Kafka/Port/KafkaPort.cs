@@ -55,11 +55,35 @@ internal sealed class KafkaPort : IDisposable
     /// </summary>
     public void Add(KafkaApi api, Func<KafkaRequest, Task> answer) => _handlers.Add(api.Key, new(api, answer, null));
 
+    /// <summary>
+    /// Serves a request. Its handler runs after all earlier requests of its connection are answered, and before any
+    /// later one begins. If it throws a failure of the store, the connection is closed, and the client tries again.
+    /// </summary>
+    public void Add<TRequest, TResponse>(
+        KafkaApi api, RequestReader<TRequest> read, Func<TRequest, KafkaCall, Task<TResponse>> handle)
+        where TResponse : IKafkaResponse =>
+        Add(api, request => WriteAsync(request, handle(read(request.Body, request.Version), request)));
+
+    /// <summary>The same for a handler that does not wait.</summary>
+    public void Add<TRequest, TResponse>(
+        KafkaApi api, RequestReader<TRequest> read, Func<TRequest, KafkaCall, TResponse> handle)
+        where TResponse : IKafkaResponse =>
+        Add(api, read, (TRequest request, KafkaCall call) => Task.FromResult(handle(request, call)));
+
     /// <summary>Serves a request of which a connection may have several under way.</summary>
     /// <param name="api">The request.</param>
     /// <param name="begin">Runs for one request after the other; returns the task that writes the response.</param>
     public void AddPipelined(KafkaApi api, Func<KafkaRequest, ValueTask<Task>> begin) =>
         _handlers.Add(api.Key, new(api, null, begin));
+
+    /// <summary>Serves a request of which a connection may have several under way. Responses stay in order.</summary>
+    /// <param name="api">The kind of request.</param>
+    /// <param name="read">Its layout.</param>
+    /// <param name="begin">Runs for one request after the other; returns the task that makes the response.</param>
+    public void AddPipelined<TRequest, TResponse>(
+        KafkaApi api, RequestReader<TRequest> read, Func<TRequest, KafkaCall, ValueTask<Task<TResponse>>> begin)
+        where TResponse : IKafkaResponse => AddPipelined(api, async request =>
+            WriteAsync(request, await begin(read(request.Body, request.Version), request).ConfigureAwait(false)));
 
     public KafkaHandler? Find(short key) => _handlers.GetValueOrDefault(key);
 
@@ -93,6 +117,10 @@ internal sealed class KafkaPort : IDisposable
         _server?.Dispose();
         _stop.Cancel();
     }
+
+    private static async Task WriteAsync<TResponse>(KafkaRequest request, Task<TResponse> response)
+        where TResponse : IKafkaResponse =>
+        (await response.ConfigureAwait(false)).Write(request.Response, request.Version);
 
     // As a Kafka with that protocol turned off. If the request were not listed, librdkafka would retry in silence.
     private static Task RefuseNewGroupsAsync(KafkaRequest request)

@@ -49,13 +49,13 @@ internal sealed class KafkaTopics(IKafkaStore store)
 
     /// <summary>Learns the names for UUIDs that a client has from another broker.</summary>
     /// <returns>False if the store, or a part of it, did not answer.</returns>
-    public async ValueTask<bool> TryResolveAsync(KafkaRequest request, IEnumerable<Guid> uuids)
+    public async ValueTask<bool> TryResolveAsync(KafkaCall call, IEnumerable<Guid> uuids)
     {
         if (uuids.All(uuid => uuid == Guid.Empty || _names.ContainsKey(uuid)))
             return true;
         try
         {
-            KafkaListing listing = await store.ListAsync(request.Closed).ConfigureAwait(false);
+            KafkaListing listing = await store.ListAsync(call.Closed).ConfigureAwait(false);
             foreach (TopicInfo topic in listing.Topics)
                 UuidOf(topic);
             return listing.Unreachable is null;
@@ -67,31 +67,31 @@ internal sealed class KafkaTopics(IKafkaStore store)
     }
 
     /// <summary>Finds a topic by a UUID that was resolved.</summary>
-    public async Task<FoundTopic> FindAsync(KafkaRequest request, Guid uuid, Rights needed = Rights.Read)
+    public async Task<FoundTopic> FindAsync(KafkaCall call, Guid uuid, Rights needed = Rights.Read)
     {
         if (!_names.TryGetValue(uuid, out string? name))
             return new(KafkaError.UnknownTopicId);
-        FoundTopic found = await FindAsync(request, name, needed).ConfigureAwait(false);
+        FoundTopic found = await FindAsync(call, name, needed).ConfigureAwait(false);
         return found.Error == KafkaError.UnknownTopicOrPartition || (found.Info is { } info && UuidOf(info) != uuid)
             ? new(KafkaError.UnknownTopicId)
             : found;
     }
 
     /// <summary>Finds a topic by its name, linearizably, if the caller has the rights.</summary>
-    public async Task<FoundTopic> FindAsync(KafkaRequest request, string name, Rights needed = Rights.Read)
+    public async Task<FoundTopic> FindAsync(KafkaCall call, string name, Rights needed = Rights.Read)
     {
-        if (!request.Allows(needed, name))
+        if (!call.Allows(needed, name))
             return new(KafkaError.TopicAuthorizationFailed);
         try
         {
             return TopicRules.CheckName("topic", name) is null
-                && await store.FindAsync(name, request.Closed).ConfigureAwait(false) is { } info
+                && await store.FindAsync(name, call.Closed).ConfigureAwait(false) is { } info
                     ? new(KafkaError.None, info)
                     : new(KafkaError.UnknownTopicOrPartition);
         }
         catch (Exception error) when (KafkaRequest.IsStoreFailure(error))
         {
-            return new(request.Unreachable());
+            return new(call.Unreachable());
         }
     }
 }
