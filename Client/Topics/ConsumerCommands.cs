@@ -12,9 +12,10 @@ internal sealed class ConsumerCommands(CommandContext context)
     private readonly Argument<string> _topic = TopicCommandParts.TopicArgument();
     private readonly Argument<string> _name = new("NAME") { Description = "name of the consumer" };
 
-    public Command Create() => new("consumer", "Shows, moves and deletes the stored offsets of consumers.")
+    public Command Create() => new(
+        "consumer", "Shows and changes the offsets of consumers; replays dead letters.")
     {
-        List().AlsoCalled("ls", "show", "describe"), Reset(), Delete(),
+        List().AlsoCalled("ls", "show", "describe"), Reset(), Delete(), Replay(),
     };
 
     private Command List()
@@ -69,6 +70,35 @@ internal sealed class ConsumerCommands(CommandContext context)
                 return topics.TellDeleted(
                     await topic.DeleteConsumerAsync(name, topics.Stop).ConfigureAwait(false), topic.Name, name);
             });
+
+    private Command Replay()
+    {
+        FlagOption<bool> all = Flag.Switch("all", "publish to TOPIC although its other consumers get the messages too")
+            .WithoutVariable();
+        FlagOption<string?> to = TopicFlag("to", "publish to this topic (default: TOPIC)");
+        FlagOption<string?> source =
+            TopicFlag("dead-letters", "the consumer's DeadLetterTopic (default: {TOPIC}.NAME.dead)");
+        return new Command("replay", "Publishes the dead letters of a consumer to its topic again, each of them once.")
+        {
+            _topic, _name,
+        }
+            .Does(
+                context, [all, to, source],
+                [
+                    new("Client consumer replay orders kitchen", "after the cause is fixed"),
+                    new("Client consumer replay orders kitchen -to '{orders}.retry'", "spare the other consumers"),
+                ],
+                (parsed, topics) =>
+                    new DeadLetterReplay(topics, topics.Topic(parsed.GetRequiredValue(_topic)).Name, NameOf(parsed))
+                    {
+                        Source = parsed.GetValue(source),
+                        Target = parsed.GetValue(to),
+                        ReachesAllConsumers = parsed.GetValue(all),
+                    }.RunAsync());
+    }
+
+    private static FlagOption<string?> TopicFlag(string name, string help) =>
+        Flag.Value<string?>(name, "TOPIC", help, text => TopicWords.Name("topic", text), null, null).WithoutVariable();
 
     private string NameOf(ParseResult parsed) => TopicWords.Name("consumer", parsed.GetRequiredValue(_name));
 }

@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Json;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
@@ -41,10 +42,16 @@ internal sealed class LineFormat(TopicMessage common, bool isHex, bool isJson, s
 
     private PostedMessage ReadJson(ReadOnlySpan<byte> line, long number)
     {
+        if (line.TrimStart(" \t"u8).StartsWith((byte)'['))
+        {
+            throw ChorusException.Usage(
+                $"line {number} is not a message: it begins a JSON array",
+                "Write one object on each line; jq -c '.[]' does that with an array");
+        }
         try
         {
-            PostedMessage read =
-                PostedMessage.Read(JsonFields.TryParse(line) ?? throw JsonFields.Invalid("it is not JSON"), isHex);
+            JsonElement json = JsonFields.TryParse(line) ?? throw JsonFields.Invalid("the line by itself is not JSON");
+            PostedMessage read = PostedMessage.Read(json, isHex);
             read.Message.Headers.Add(common.Headers);
             if (common.HasKey && !read.Message.HasKey)
             {

@@ -108,11 +108,13 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
     private async Task ConsumeAsync(string consumer)
     {
         ConsumeOptions options = Options(new ConsumeOptions());
-        await CreateConsumerAsync(consumer, options).ConfigureAwait(false);
+        var loop = new ConsumerLoop(topic, consumer, options);
+        if (await PrepareConsumerAsync(consumer, options).ConfigureAwait(false))
+            loop.OnJoined = () => topics.NoteNewConsumer(topic.Name, consumer);
         await foreach ((List<StoredMessage> page, OwnedPartition owned) in
-            new ConsumerMembership(topic, consumer, options).ReadAsync(topics.Stop).ConfigureAwait(false))
+            loop.ReadAsync(topics.Stop).ConfigureAwait(false))
         {
-            if (owned.IsLost)
+            if (page.Count > 0 && !owned.TryBegin((ulong)page[^1].Offset + 1))
                 continue;
             if (!await printer.PrintAsync(topic.Name, page).ConfigureAwait(false))
                 return;
@@ -130,7 +132,8 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
     }
 
     // The same command line must continue where it stopped, so the position never moves a consumer that exists.
-    private async Task CreateConsumerAsync(string consumer, ConsumeOptions options)
+    // True if the consumer is new.
+    private async Task<bool> PrepareConsumerAsync(string consumer, ConsumeOptions options)
     {
         await new TopicReading(topic.Requests, topic.Name, options).FindAsync(!StopsAtEnd, topics.Stop)
             .ConfigureAwait(false);
@@ -138,18 +141,19 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
         {
             if (From is not null)
                 topics.Warn($"note: consumer {consumer} exists, so -from is ignored; Client consumer reset moves it");
-            return;
+            return false;
         }
         try
         {
             // Otherwise the join that follows creates it, at the oldest message.
             if (From is not null && (!_wasMissing || From != TopicPosition.End))
                 await topic.ResetConsumerAsync(consumer, From, null, topics.Stop).ConfigureAwait(false);
-            topics.NoteNewConsumer(topic.Name, consumer);
+            return true;
         }
         catch (TopicException error) when (error.Error == TopicError.Fenced)
         {
             // Another process has created it meanwhile.
+            return false;
         }
     }
 
@@ -159,8 +163,10 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
         string cause = "another member owns the partition now";
         try
         {
-            if (await owned.CommitAsync((ulong)page[^1].Offset + 1, null, CancellationToken.None).ConfigureAwait(false)
-                == CommitOutcome.Committed)
+            CommitOutcome outcome = await RunningMember
+                .CommitAsync(owned, (ulong)page[^1].Offset + 1, CommitEffects.None, CancellationToken.None)
+                .ConfigureAwait(false);
+            if (outcome == CommitOutcome.Committed)
                 return;
         }
         catch (ChorusClientException error) when (error is not TopicException && !printer.IsDone && !StopsAtEnd)

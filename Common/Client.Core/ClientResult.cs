@@ -65,6 +65,11 @@ public readonly record struct ClientResult(
     /// <exception cref="ClientException">There was no response; the message gives the cause and the fix.</exception>
     public ClientResult EnsureAnswered() => IsAnswer ? this : throw new ClientException(this);
 
+    /// <summary>The same for a command, whose outcome may be unknown.</summary>
+    internal ClientResult EnsureWritten() => Code is Code.OutcomeUnknown or Code.Internal or Code.SessionExpired
+        ? throw new WriteOutcomeUnknownException($"{Message}. {Cure}".TrimEnd())
+        : EnsureAnswered();
+
     // Logs of programs show results: the payload's contents stay out of them.
     private bool PrintMembers(StringBuilder builder)
     {

@@ -94,6 +94,9 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
             TypeOf<T>(_options);
     }
 
+    /// <summary>How a type is read and written.</summary>
+    internal JsonTypeInfo TypeInfoOf<T>() => TypeOf<T>(_options);
+
     private T ReadAdapted<T>(ReadOnlySpan<byte> bytes, bool ignoresOnlyCase, bool isStrict)
     {
         JsonTypeInfo<T> type = TypeOf<T>(_options);

@@ -6,6 +6,7 @@ namespace Chorus.Common.Client;
 /// Up to 128 conditions and writes for <see cref="IKeyValueStore.TryCommitAsync"/>. All conditions are checked before
 /// the first write. Each method adds a step and returns this transaction. Not thread-safe.
 /// </summary>
+/// <remarks>Values are serialized at the commit; in the effects of a handler, when they are added.</remarks>
 public sealed class KeyValueTransaction
 {
     private readonly List<TransactionStep> _steps = [];
@@ -23,7 +24,7 @@ public sealed class KeyValueTransaction
     /// <summary>Requires that a key does not exist.</summary>
     public KeyValueTransaction IfAbsent(string key) => Add(new TransactionStep(TransactionStepKind.IfAbsent, key));
 
-    /// <summary>Sets a key, as <see cref="IKeyValueStore.SetAsync"/>. The value is serialized at the commit.</summary>
+    /// <summary>Sets a key, as <see cref="IKeyValueStore.SetAsync"/>.</summary>
     public KeyValueTransaction Set<T>(string key, T value, TimeSpan? expiry = null) =>
         Add(new TransactionStep(TransactionStepKind.Set, key)
         {
@@ -37,7 +38,7 @@ public sealed class KeyValueTransaction
 
     /// <summary>Publishes a message, and creates its topic if that is missing.</summary>
     /// <param name="topic">The topic; in a sharded store it needs the same <c>{tag}</c> as the keys.</param>
-    /// <param name="value">Serialized at the commit; null for none.</param>
+    /// <param name="value">The value; null for none.</param>
     /// <param name="options">An expected offset is a condition of the transaction.</param>
     public KeyValueTransaction Publish<T>(string topic, T? value, PublishOptions? options = null) =>
         Add(new TransactionStep(TransactionStepKind.Publish, topic)
@@ -49,12 +50,17 @@ public sealed class KeyValueTransaction
 
     internal (KeyEdit[] Edits, TopicStep[] Publishes) ToCommands(IStateSerializer serializer)
     {
-        if (_steps.Count > KvEditView.StepsMax)
-            throw CountError();
+        CheckCount();
         static bool Publishes(TransactionStep step) => step.Kind == TransactionStepKind.Publish;
         return (
             [.. _steps.Where(step => !Publishes(step)).Select(step => step.ToEdit(serializer))],
             [.. _steps.Where(Publishes).Select(step => step.ToStep(serializer))]);
+    }
+
+    internal void CheckCount()
+    {
+        if (_steps.Count > KvEditView.StepsMax)
+            throw CountError();
     }
 
     internal ArgumentException CountError() =>
@@ -62,8 +68,10 @@ public sealed class KeyValueTransaction
 
     private KeyValueTransaction Add(TransactionStep step)
     {
-        Call?.RequireRunning();
-        _steps.Add(step);
+        if (Call is null)
+            _steps.Add(step);
+        else
+            Call.Add(step, _steps);
         return this;
     }
 }

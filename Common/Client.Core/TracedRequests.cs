@@ -6,18 +6,15 @@ namespace Chorus.Common.Client;
 /// <summary>Sends the requests of a <see cref="KeyValueStore"/>, each in a span without keys or values.</summary>
 internal sealed class TracedRequests(ICommandClient client)
 {
+    /// <summary>The tag for the code of a response.</summary>
+    public const string StatusTag = "db.response.status_code";
+
     /// <summary>The source of all spans of the client.</summary>
     public static ActivitySource Source { get; } = new(KeyValueStore.ActivitySourceName);
 
     /// <summary>Sends a command, and throws unless the state machine answers.</summary>
     public async ValueTask<ClientResult> WriteAsync(string operation, byte[] command, CancellationToken cancellation) =>
-        EnsureWritten(await SendAsync(operation, command, isWrite: true, cancellation).ConfigureAwait(false));
-
-    /// <summary>Throws unless the state machine has answered a command.</summary>
-    public static ClientResult EnsureWritten(in ClientResult result) =>
-        result.Code is Code.OutcomeUnknown or Code.Internal or Code.SessionExpired
-            ? throw new WriteOutcomeUnknownException($"{result.Message}. {result.Cure}".TrimEnd())
-            : result.EnsureAnswered();
+        (await SendAsync(operation, command, isWrite: true, cancellation).ConfigureAwait(false)).EnsureWritten();
 
     /// <summary>Sends a query, and throws unless the state machine answers.</summary>
     public async ValueTask<ClientResult> ReadAsync(string operation, byte[] query, CancellationToken cancellation) =>
@@ -31,15 +28,13 @@ internal sealed class TracedRequests(ICommandClient client)
         string operation, byte[] request, bool isWrite, CancellationToken cancellation)
     {
         // Listeners are the application's code, which must not hold up leases.
-        using Activity? span =
-            LeaseScheduler.Current is null ? Source.StartActivity(operation, ActivityKind.Client) : null;
-        span?.SetTag("db.system.name", "chorus").SetTag("db.operation.name", operation);
+        using Activity? span = LeaseScheduler.Current is null ? Start(operation) : null;
         try
         {
             ClientResult result = isWrite
                 ? await client.WriteAsync(request, cancellation).ConfigureAwait(false)
                 : await client.ReadAsync(request, cancellation).ConfigureAwait(false);
-            span?.SetTag("db.response.status_code", result.Code.ToString());
+            span?.SetTag(StatusTag, result.Code.ToString());
             if (result.IsAnswer)
                 return result;
             // A client that was passed in may report cancellation as a result.
@@ -53,6 +48,13 @@ internal sealed class TracedRequests(ICommandClient client)
             throw;
         }
     }
+
+    /// <summary>Begins the span of a request. A sampler sees only the tags that it is created with.</summary>
+    public static Activity? Start(string operation) => !Source.HasListeners()
+        ? null
+        : Source.StartActivity(
+            ActivityKind.Client, tags: [new("db.system.name", "chorus"), new("db.operation.name", operation)],
+            name: operation);
 
     /// <summary>Marks a span as failed. It gets no description, because that may quote a key.</summary>
     public static void Fail(Activity? span, string? type) =>

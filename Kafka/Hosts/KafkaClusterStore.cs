@@ -36,7 +36,7 @@ internal sealed class KafkaClusterStore(TopicRequests requests, KafkaBrokers bro
         ClientResult[] read = results.Any(result => result.IsOk) ? [.. results.Where(result => result.IsOk)] : results;
         TopicInfo[] topics =
         [
-            .. read.SelectMany(result => TopicRequests.ListOf(result))
+            .. read.SelectMany(result => TopicResponses.ListOf(result))
                 .OrderBy(topic => topic.Name, StringComparer.Ordinal),
         ];
         IEnumerable<string> names = topics.Select(topic => topic.Name);

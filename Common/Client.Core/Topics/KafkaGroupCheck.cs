@@ -46,7 +46,7 @@ internal static class KafkaGroupCheck
             return null;
         byte[] query = TopicCommand.Query(step.Topic, new TopicQuery { Consumer = step.Consumer });
         ClientResult result = await routed.ReadAsync(query, ReadMode.Index, cancellation).ConfigureAwait(false);
-        if (TopicRequests.ListOf(result) is not [{ Consumers: [{ Kafka: not null }] }])
+        if (TopicResponses.ListOf(result) is not [{ Consumers: [{ Kafka: not null }] }])
             return null;
         result = await routed.ReadAsync(KafkaGroupCommand.Query(step.Consumer), ReadMode.Index, cancellation)
             .ConfigureAwait(false);

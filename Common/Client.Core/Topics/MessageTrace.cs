@@ -10,16 +10,20 @@ internal static class MessageTrace
 {
     private const string ParentHeader = "traceparent";
     private const string StateHeader = "tracestate";
+    private const string PartitionTag = "messaging.destination.partition.id";
+    private const string OffsetTag = "messaging.chorus.offset";
 
     // For the two headers: W3C asks to pass on 512 characters of state.
     private const int RoomBytes = 1024;
 
-    /// <summary>Whether anybody listens. If not, messages stay as their publishers made them.</summary>
+    /// <summary>Whether a trace listener is attached. Without one, messages get no trace headers.</summary>
     public static bool IsOn => TracedRequests.Source.HasListeners();
 
     /// <summary>Begins the span of a publish.</summary>
-    public static Activity? StartSend(string topic) =>
-        Describe(TracedRequests.Source.StartActivity($"send {topic}", ActivityKind.Producer), "send", topic);
+    public static Activity? StartSend(string topic) => StartProducing("send", topic);
+
+    /// <summary>Begins the span of a message that a transaction will publish.</summary>
+    public static Activity? StartCreate(string topic) => StartProducing("create", topic);
 
     /// <summary>Begins the span of a handler, within the trace of the message's publisher.</summary>
     public static Activity? StartProcess<T>(string topic, string consumer, ReceivedMessage<T> message)
@@ -29,15 +33,20 @@ internal static class MessageTrace
         bool hasContext = ActivityContext.TryParse(
             message.Headers.GetValueOrDefault(ParentHeader), message.Headers.GetValueOrDefault(StateHeader),
             isRemote: true, out ActivityContext sent);
-        Activity? span = TracedRequests.Source.StartActivity(
-            $"process {topic}", ActivityKind.Consumer, sent, links: hasContext ? [new ActivityLink(sent)] : null);
-        Describe(span, "process", topic)?.SetTag("messaging.consumer.group.name", consumer);
-        return Locate(span, message.Partition, message.Offset);
+        KeyValuePair<string, object?>[] tags =
+        [
+            .. TagsOf("process", topic),
+            new("messaging.consumer.group.name", consumer),
+            new(PartitionTag, $"{message.Partition}"),
+            new(OffsetTag, message.Offset),
+        ];
+        return TracedRequests.Source.StartActivity(
+            $"process {topic}", ActivityKind.Consumer, sent, tags, hasContext ? [new ActivityLink(sent)] : null);
     }
 
     /// <summary>Adds the place of the message.</summary>
     public static Activity? Locate(Activity? span, int partition, long offset) =>
-        span?.SetTag("messaging.destination.partition.id", $"{partition}").SetTag("messaging.chorus.offset", offset);
+        span?.SetTag(PartitionTag, $"{partition}").SetTag(OffsetTag, offset);
 
     /// <summary>Adds the current context to a message, unless that has one, or would become too large.</summary>
     public static TopicMessage Inject(TopicMessage message)
@@ -52,7 +61,17 @@ internal static class MessageTrace
         return message;
     }
 
-    private static Activity? Describe(Activity? span, string operation, string topic) => span?
-        .SetTag("messaging.system", "chorus").SetTag("messaging.destination.name", topic)
-        .SetTag("messaging.operation.name", operation).SetTag("messaging.operation.type", operation);
+    private static Activity? StartProducing(string operation, string topic) => !IsOn
+        ? null
+        : TracedRequests.Source.StartActivity(
+            ActivityKind.Producer, tags: TagsOf(operation, topic), name: $"{operation} {topic}");
+
+    // A sampler sees only the tags that a span is created with.
+    private static KeyValuePair<string, object?>[] TagsOf(string operation, string topic) =>
+    [
+        new("messaging.system", "chorus"),
+        new("messaging.destination.name", topic),
+        new("messaging.operation.name", operation),
+        new("messaging.operation.type", operation),
+    ];
 }

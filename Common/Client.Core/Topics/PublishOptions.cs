@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
@@ -58,6 +59,7 @@ public sealed record PublishOptions
     {
         if (Producer is not null)
             throw new ArgumentException("a transaction cannot name a producer; make it conditional instead");
+        using Activity? span = MessageTrace.StartCreate(topic);
         var step = new TopicStep
         {
             Kind = TopicStep.Types.Kind.Publish,

@@ -83,30 +83,19 @@ public class ReceivedMessage<T>
     internal T Decode(bool isStrict) => (_value = (_topic.Decode(this, isStrict), true)).Value!;
 }
 
-/// <summary>How a commit has ended.</summary>
-public enum CommitOutcome
-{
-    /// <summary>The offset is stored, and the transaction applied.</summary>
-    Committed,
-
-    /// <summary>A condition of the transaction does not hold. Nothing was changed; build it again, and retry.</summary>
-    ConditionFailed,
-
-    /// <summary>
-    /// This process no longer has the message. Nothing was changed, and the partition's owner continues at the stored
-    /// offset. Go on with the next message.
-    /// </summary>
-    Fenced,
-}
-
 /// <summary>A message that a consumer has received. It is delivered again unless it is committed.</summary>
 /// <typeparam name="T">The type of its value.</typeparam>
 public sealed class ConsumedMessage<T> : ReceivedMessage<T>
 {
     private readonly OwnedPartition _owned;
+    private readonly IStateSerializer _serializer;
 
     internal ConsumedMessage(TopicClient topic, in StoredMessage stored, OwnedPartition owned)
-        : base(topic, stored) => _owned = owned;
+        : base(topic, stored)
+    {
+        _owned = owned;
+        _serializer = topic.Serializer;
+    }
 
     /// <summary>Commits this message and all before it in its partition.</summary>
     /// <param name="effects">Applied in the same record, so that they take place exactly once.</param>
@@ -114,7 +103,11 @@ public sealed class ConsumedMessage<T> : ReceivedMessage<T>
     /// <exception cref="WriteOutcomeUnknownException">
     /// The commit may have been applied. The loop can go on: it continues at the stored offset.
     /// </exception>
-    public ValueTask<CommitOutcome> CommitAsync(
-        KeyValueTransaction? effects = null, CancellationToken cancellation = default) =>
-        _owned.CommitAsync((ulong)Offset + 1, effects, cancellation);
+    public async ValueTask<CommitOutcome> CommitAsync(
+        KeyValueTransaction? effects = null, CancellationToken cancellation = default)
+    {
+        (KeyEdit[] edits, TopicStep[] publishes) = effects?.ToCommands(_serializer) ?? ([], []);
+        var encoded = new CommitEffects(edits.Length == 0 ? null : KeyEdit.ToCommand(edits), publishes);
+        return await RunningMember.CommitAsync(_owned, (ulong)Offset + 1, encoded, cancellation).ConfigureAwait(false);
+    }
 }

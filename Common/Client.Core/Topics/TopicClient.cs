@@ -78,13 +78,15 @@ public sealed class TopicClient
         [EnumeratorCancellation] CancellationToken cancellation = default)
     {
         options = (options ?? new ConsumeOptions()) with { WaitsForCluster = true };
-        var member = new ConsumerMembership(this, consumer, options);
-        await foreach ((List<StoredMessage> page, OwnedPartition owned) in member.ReadAsync(cancellation)
+        var loop = new ConsumerLoop(this, consumer, options);
+        await foreach ((List<StoredMessage> page, OwnedPartition owned) in loop.ReadAsync(cancellation)
             .ConfigureAwait(false))
         {
-            foreach (StoredMessage message in page.TakeWhile(_ => !owned.IsLost))
+            foreach (StoredMessage message in page)
             {
                 cancellation.ThrowIfCancellationRequested();
+                if (!owned.TryBegin((ulong)message.Offset + 1))
+                    break;
                 yield return new ConsumedMessage<T>(this, message, owned);
             }
         }

@@ -13,13 +13,15 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
     /// <summary>Whether <see cref="FindAsync"/> had to wait for the topic.</summary>
     public bool WasMissing { get; private set; }
 
+    /// <summary>Whether an outage at the start is reported and waited out, instead of thrown.</summary>
+    public bool WaitsAtStart => options is { WaitsForCluster: true, StopAtEnd: false, OnUnavailable: not null };
+
     /// <summary>Describes the topic, and waits for it unless reading stops at the end; then it throws.</summary>
     public async ValueTask<TopicInfo> FindAsync(bool mayWait, CancellationToken cancellation)
     {
         while (true)
         {
-            if (await BeginAsync(() => requests.FindAsync(name, false, cancellation), cancellation)
-                .ConfigureAwait(false) is { } topic)
+            if (await DescribeAsync(cancellation).ConfigureAwait(false) is { } topic)
                 return topic;
             if (!mayWait)
                 throw new TopicException(TopicError.NoTopic, $"there is no topic {name}");
@@ -27,28 +29,6 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
                 options.OnMissing?.Invoke();
             WasMissing = true;
             await Task.Delay(Pause, cancellation).ConfigureAwait(false);
-        }
-    }
-
-    /// <summary>Makes a request that reading begins with, and repeats it in an outage if the options say so.</summary>
-    public async ValueTask<T> BeginAsync<T>(Func<ValueTask<T>> request, CancellationToken cancellation)
-    {
-        for (long reportMs = long.MinValue; ; await Task.Delay(Pause, cancellation).ConfigureAwait(false))
-        {
-            try
-            {
-                return await request().ConfigureAwait(false);
-            }
-            catch (ChorusClientException error) when (
-                options is { WaitsForCluster: true, StopAtEnd: false, OnUnavailable: { } report }
-                && error is WriteOutcomeUnknownException or TopicException { Error: TopicError.Unavailable }
-                    or ClientException { Result.Code: not (Code.BadRequest or Code.Refused or Code.TooLarge) })
-            {
-                if (Environment.TickCount64 < reportMs)
-                    continue;
-                reportMs = Environment.TickCount64 + (long)options.Patience.TotalMilliseconds;
-                report(new TopicException(TopicError.Unavailable, $"topic {name} cannot be read: {error.Message}"));
-            }
         }
     }
 
@@ -107,6 +87,28 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             else
                 page.RemoveAll(message => (ulong)message.Offset >= end);
             yield return page;
+        }
+    }
+
+    // Repeated in an outage if the options say so.
+    private async ValueTask<TopicInfo?> DescribeAsync(CancellationToken cancellation)
+    {
+        for (long reportMs = long.MinValue; ; await Task.Delay(Pause, cancellation).ConfigureAwait(false))
+        {
+            try
+            {
+                return await requests.PollAsync(name, cancellation).ConfigureAwait(false);
+            }
+            catch (ChorusClientException error) when (WaitsAtStart
+                && error is WriteOutcomeUnknownException or TopicException { Error: TopicError.Unavailable }
+                    or ClientException { Result.Code: not (Code.BadRequest or Code.Refused or Code.TooLarge) })
+            {
+                if (Environment.TickCount64 < reportMs)
+                    continue;
+                reportMs = Environment.TickCount64 + (long)options.Patience.TotalMilliseconds;
+                options.OnUnavailable!(
+                    new TopicException(TopicError.Unavailable, $"topic {name} cannot be read: {error.Message}"));
+            }
         }
     }
 }

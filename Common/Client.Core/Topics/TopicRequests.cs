@@ -58,10 +58,19 @@ internal sealed class TopicRequests(ICommandClient client)
     public async ValueTask<TopicInfo?> FindAsync(string name, bool withConsumers, CancellationToken cancellation)
     {
         byte[] query = TopicCommand.Query(name, new TopicQuery { Consumers = withConsumers });
-        TopicInfo[] found =
-            ListOf(await _traced.SendAsync("describe", query, false, cancellation).ConfigureAwait(false));
+        ClientResult result = await _traced.SendAsync("describe", query, false, cancellation).ConfigureAwait(false);
+        TopicInfo[] found = TopicResponses.ListOf(result);
         _hasTopics = true;
         return found.FirstOrDefault();
+    }
+
+    /// <summary>The same without a span, for a caller that polls.</summary>
+    public async ValueTask<TopicInfo?> PollAsync(string name, CancellationToken cancellation)
+    {
+        ClientResult result =
+            await client.ReadAsync(TopicCommand.Query(name, new TopicQuery()), cancellation).ConfigureAwait(false);
+        cancellation.ThrowIfCancellationRequested();
+        return TopicResponses.ListOf(result).FirstOrDefault();
     }
 
     /// <summary>The same for people: with its consumers, and their members in all groups of the store.</summary>
@@ -111,7 +120,7 @@ internal sealed class TopicRequests(ICommandClient client)
         string prefix, TopicQuery query, CancellationToken cancellation) =>
     [
         .. (await ReadAllAsync(TopicCommand.Query(prefix, query), cancellation).ConfigureAwait(false))
-            .SelectMany(result => ListOf(result)).OrderBy(topic => topic.Name, StringComparer.Ordinal),
+            .SelectMany(result => TopicResponses.ListOf(result)).OrderBy(topic => topic.Name, StringComparer.Ordinal),
     ];
 
     /// <summary>Sends a listing to every group of the store.</summary>
@@ -134,32 +143,18 @@ internal sealed class TopicRequests(ICommandClient client)
             .ConfigureAwait(false);
     }
 
-    /// <summary>Reads the response to a TOPIC_QUERY, and throws if it is a failure.</summary>
-    public static TopicInfo[] ListOf(in ClientResult result) =>
-        [.. TopicList.Parser.ParseFrom(Explain(result).EnsureAnswered().Payload.Span).Topics];
-
     private static string OperationOf(Kind kind) =>
         kind == Kind.Publish ? "publish" : kind.ToString().ToLowerInvariant();
-
-    // Older servers, and DiskStorage, only say that they do not know the operation.
-    private static ClientResult Explain(in ClientResult result) =>
-        result is { Code: Code.BadRequest, Message: KvCommandView.UnknownOperation }
-            ? result with { Message = "the server has no topics", Cure = "Use Kvstore 0.3.0 or later" }
-            : result;
 
     private async ValueTask<(TopicReply? Reply, ClientResult Result)> TryAsync(
         string operation, byte[] command, CancellationToken cancellation)
     {
         for (long end = Environment.TickCount64 + (long)Timeout.TotalMilliseconds; ;)
         {
-            ClientResult result = TracedRequests.EnsureWritten(
-                Explain(await _traced.SendAsync(operation, command, true, cancellation).ConfigureAwait(false)));
-            TopicReply reply = TopicReply.Parser.ParseFrom(result.Payload.Span);
-            // The leader has changed to a server before 0.3.0.
-            if (result.IsOk && reply.Results.Count == 0)
-                throw new WriteOutcomeUnknownException("the server has no topics, and has written only the keys");
-            if (reply.Failure != Failure.Moving || Environment.TickCount64 >= end)
-                return (result.IsOk || reply.Failure != Failure.None ? reply : null, result);
+            ClientResult result = await _traced.SendAsync(operation, command, true, cancellation).ConfigureAwait(false);
+            TopicReply? reply = TopicResponses.ReplyOf(result);
+            if (reply?.Failure != Failure.Moving || Environment.TickCount64 >= end)
+                return (reply, result);
             await LeaseScheduler.DelayAsync(MovePause, cancellation).ConfigureAwait(false);
         }
     }

@@ -47,7 +47,11 @@ public sealed class HeldLock : IAsyncDisposable
     public CancellationToken Lost => _lost.Token;
 
     /// <summary>Releases the lock. If the cluster does not respond in two seconds, the lease ends by itself.</summary>
-    public async ValueTask DisposeAsync()
+    /// <remarks>In a handler whose effects require the lock, it is released after their commit.</remarks>
+    public ValueTask DisposeAsync() =>
+        HandlerCall.TryPostponeRelease(Name, Version, ReleaseAsync) ? ValueTask.CompletedTask : ReleaseAsync();
+
+    private async ValueTask ReleaseAsync()
     {
         if (Interlocked.Exchange(ref _isReleased, 1) == 1)
             return;

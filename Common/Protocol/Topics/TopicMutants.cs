@@ -33,6 +33,12 @@ internal static class TopicMutants
         ProducersOutsideSnapshot = false,
         // A commit is taken with any generation and any previous offset.
         StaleOwnersCommit = false,
+        // A member keeps a partition after a commit has failed, so that the next commit passes that message.
+        CommitsPassFailedMessages = false,
+        // A member commits a gap before the messages in front of it.
+        GapsCommittedEarly = false,
+        // A member goes on delivering when its lease has ended.
+        PartitionsKeptAfterLease = false,
         // A replica that is behind the reader says that the offset is out of range.
         LaggingMeansTrimmed = false,
         // A partition without messages begins at offset 0 again.

@@ -1,3 +1,4 @@
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Network;
@@ -40,6 +41,8 @@ internal sealed class TopicCaller : IEndpoint
     /// <summary>Whether programs begin new work.</summary>
     public bool IsRunning => _cluster.Context.Plan.Workload.IsRunning;
 
+    public long NowMicros => _cluster.Context.Events.Now;
+
     /// <summary>The client address of some node.</summary>
     public string AnyServer() =>
         _cluster.Nodes.Where(node => !node.IsRetired).ToArray() is { Length: > 0 } nodes
@@ -50,24 +53,25 @@ internal sealed class TopicCaller : IEndpoint
     public void After(double meanMicros, Action action) =>
         _cluster.Context.Events.After(1 + Random.Exponential(meanMicros), action);
 
+    /// <summary>Does something after a fixed time.</summary>
+    public void Later(long micros, Action action) => _cluster.Context.Events.After(micros, action);
+
+    /// <summary>Sends a command or a query to the leader, with a result as from the real client.</summary>
+    public void Request(byte[] body, bool isWrite, Action<ClientResult> done)
+    {
+        ByteString bytes = ByteString.CopyFrom(body);
+        Code silence = isWrite ? Code.OutcomeUnknown : Code.NotLeader;
+        SendToLeader(
+            isWrite ? new Request { Write = bytes } : new Request { Read = bytes },
+            response => done(new(response?.Code ?? silence, response?.Payload.Memory ?? default, 0, "", "")));
+    }
+
     /// <summary>Sends a command.</summary>
     /// <param name="command">The command.</param>
     /// <param name="done">Gets its reply, which has no results if a key's condition failed; null: none came.</param>
-    public void Write(byte[] command, Action<TopicReply?> done)
-    {
-        string server = _leader;
-        Send(server, new Request { Write = ByteString.CopyFrom(command) }, response =>
-        {
-            if (response is { Code: Code.Ok or Code.ConditionFailed })
-            {
-                done(TopicReply.Parser.ParseFrom(response.Payload));
-                return;
-            }
-            if (_leader == server)
-                _leader = response is { Leader.Length: > 0 } ? response.Leader : AnyServer();
-            After(30_000, () => done(null));
-        });
-    }
+    public void Write(byte[] command, Action<TopicReply?> done) => SendToLeader(
+        new Request { Write = ByteString.CopyFrom(command) },
+        response => done(response is null ? null : TopicReply.Parser.ParseFrom(response.Payload)));
 
     /// <summary>Fetches a page, and checks it.</summary>
     /// <param name="server">The replica.</param>
@@ -102,6 +106,23 @@ internal sealed class TopicCaller : IEndpoint
                 throw new Violation("clients understood", $"{Name}: {response.Code} {response.Message}");
             End(response.Id, response);
         }
+    }
+
+    // The response is null unless it is one of the state machine.
+    private void SendToLeader(Request request, Action<Response?> done)
+    {
+        string server = _leader;
+        Send(server, request, response =>
+        {
+            if (response is { Code: Code.Ok or Code.ConditionFailed })
+            {
+                done(response);
+                return;
+            }
+            if (_leader == server)
+                _leader = response is { Leader.Length: > 0 } ? response.Leader : AnyServer();
+            After(30_000, () => done(null));
+        });
     }
 
     private void Send(string server, Request request, Action<Response?> done)

@@ -240,7 +240,8 @@ internal sealed class TopicLedger
 
     private static void Commit(ModelPosition position, TopicStep step)
     {
-        if (step.From != position.Offset || step.Generation < position.Generation)
+        // Generation 0 is that of a consumer without members.
+        if (step.From != position.Offset || (step.Generation != 0 && step.Generation < position.Generation))
         {
             throw new Violation(
                 "only the owner commits, from the stored offset",

@@ -20,6 +20,8 @@ internal sealed class TopicWorkload
     private readonly KafkaProducer[] _kafka;
     private readonly TopicMember[] _members;
     private readonly TopicReader[] _readers;
+    private readonly MemberProgram[] _programs;
+    private readonly HashSet<(string Stream, ulong Offset)> _handledWithoutEffects = [];
 
     /// <param name="cluster">The cluster.</param>
     /// <param name="operator">Replaces members.</param>
@@ -45,6 +47,11 @@ internal sealed class TopicWorkload
         var admin = new TopicOperator(
             new(cluster, "admin"), hasKafka, ignored: seed % 4 == 0 ? Partitioner.Murmur2 : default);
         admin.Think();
+        // In every second seed, because they slow a run down.
+        bool[] areHosted = seed % 2 == 1 ? [true, false, cluster.Context.Random.Chance(0.5)] : [];
+        _programs = [.. areHosted.Select(
+            (isHosted, i) => new MemberProgram(new(cluster, $"app{i}"), isHosted, _handledWithoutEffects))];
+        Array.ForEach(_programs, program => program.Start());
         if (!hasKafka)
             return;
         admin.Grow();
@@ -67,11 +74,12 @@ internal sealed class TopicWorkload
             : _faults.IsReplacing ? "members are replaced"
             : null);
         Array.ForEach(_members, member => member.IsStopped = true);
+        Array.ForEach(_programs, program => program.Stop());
         foreach ((string effects, ModelPartition partition, ModelPosition position) in Positions())
         {
             for (ulong offset = Math.Max(position.Start, partition.Released); offset < partition.End; offset++)
             {
-                if (!_ledger.Has(effects, (long)offset + 1))
+                if (!_ledger.Has(effects, (long)offset + 1) && !_handledWithoutEffects.Contains((effects, offset)))
                     throw new Violation("every job has its effect", $"offset {offset} of {effects} has none");
             }
         }

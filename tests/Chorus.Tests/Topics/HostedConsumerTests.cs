@@ -257,10 +257,13 @@ public sealed class HostedConsumerTests : IAsyncLifetime
             {
                 if ((await Orders.Requests.FindAsync("orders", true, default))!.Consumers[0].Members is [_, var added])
                     renewals.Add(added.ExpiresMicros);
-                return renewals.Count > 25;
+                return renewals.Count > 8;
             },
             "the new member has waited");
         await HealthAsync(_hosts[1], HealthStatus.Degraded, "hand over");
+        // A crash now would cost seconds, not the handler's Timeout.
+        ConsumerMember finishing = (await Orders.Requests.FindAsync("orders", true, default))!.Consumers[0].Members[0];
+        Assert.True(finishing.ExpiresMicros - renewals.Max() < 10_000_000);
         _gate.SetResult();
         await CommittedAsync();
         Assert.Equal([0, 1, 2, 3], _calls.Order());
@@ -337,7 +340,7 @@ public sealed class HostedConsumerTests : IAsyncLifetime
 
     [Fact]
     public void A_publish_behind_one_that_met_an_outage_has_met_it_too() => Assert.True(
-        ConsumerContext.IsOutage(new TopicException(TopicError.OutOfOrder, "", new WriteOutcomeUnknownException(""))));
+        TopicResponses.IsOutage(new TopicException(TopicError.OutOfOrder, "", new WriteOutcomeUnknownException(""))));
 
     [Fact]
     public async Task Missing_JSON_code_ends_the_host()
@@ -382,7 +385,7 @@ public sealed class HostedConsumerTests : IAsyncLifetime
         {
             ShouldListenTo = source => source.Name == KeyValueStore.ActivitySourceName,
             // Other tests run at the same time, and their messages must get no headers.
-            Sample = (ref span) => span.Parent.TraceState == "t=1"
+            Sample = (ref span) => span.Parent.TraceState == "t=1" && span.Tags?.Any() == true
                 ? ActivitySamplingResult.AllDataAndRecorded
                 : ActivitySamplingResult.None,
             ActivityStopped = spans.Enqueue,
@@ -404,8 +407,128 @@ public sealed class HostedConsumerTests : IAsyncLifetime
             Activity process = spans.Single(span => span.ParentSpanId == send.SpanId && span.HasRemoteParent);
             Assert.Equal(("send orders", "process orders"), (send.DisplayName, process.DisplayName));
             Assert.Equal(send.SpanId, process.Links.Single().Context.SpanId);
-            Assert.Equal((request.TraceId, process.Id), (process.TraceId, effect.Headers["traceparent"]));
+            Activity create = spans.Single(span => span.Parent == process && span.Kind == ActivityKind.Producer);
+            Assert.Equal("create done", create.DisplayName);
+            Assert.Equal((request.TraceId, create.Id), (process.TraceId, effect.Headers["traceparent"]));
         }
+    }
+
+    [Fact]
+    public async Task Effects_have_the_values_of_the_moment_in_which_they_are_added()
+    {
+        await PublishAsync(1);
+
+        await StartAsync((_, effects, _) =>
+        {
+            byte[] reused = [1];
+            effects.Set("first", reused).Publish("done", reused);
+            reused[0] = 2;
+            return Task.FromResult(effects.Publish("done", reused));
+        });
+
+        await CommittedAsync();
+        Assert.Equal([1], await _store.GetAsync<byte[]>("first"));
+        Assert.Equal([1, 2], (await ReadAsync("done")).Select(one => (int)one.Data!.Value.Span[0]));
+    }
+
+    [Fact]
+    public async Task An_effect_that_cannot_be_serialized_fails_its_message_although_the_handler_catches_all()
+    {
+        await PublishAsync(1);
+
+        await StartAsync((_, effects, _) => Task.FromResult(Record.Exception(() => effects.Set("type", typeof(int)))));
+
+        await CommittedAsync();
+        Assert.Single(await ReadAsync(Dead));
+    }
+
+    [Fact]
+    public async Task A_lock_that_fences_the_effects_is_released_after_their_commit()
+    {
+        await PublishAsync(2);
+
+        await StartAsync(async (message, effects, token) =>
+        {
+            await using HeldLock held = await _store.Lock("stock").AcquireAsync(token);
+            effects.IfHeld(held).Publish("done", message.Value);
+        });
+
+        await CommittedAsync();
+        Assert.Equal([0, 1], _calls);
+        Assert.Equal(2, (await ReadAsync("done")).Count);
+    }
+
+    [Fact]
+    public async Task A_health_check_makes_no_other_hosted_service()
+    {
+        await using ServiceProvider services = new ServiceCollection()
+            .AddChorusClient(_cluster.Client).AddChorusConsumer<Order, Handler>("orders", "c")
+            .AddTransient<IHostedService>(_ => throw new InvalidOperationException("it was made"))
+            .BuildServiceProvider();
+        var check = new ConsumerHealthCheck(services);
+
+        HealthCheckResult health = await check.CheckHealthAsync(new() { Registration = new("c", check, null, null) });
+
+        Assert.Equal(HealthStatus.Healthy, health.Status);
+    }
+
+    [Fact]
+    public void Two_handlers_cannot_share_a_consumer_of_one_cluster()
+    {
+        IServiceCollection services = new ServiceCollection()
+            .AddChorusConsumer<Order, Handler>("orders", "c").AddChorusConsumer<Order, Handler>("orders", "c")
+            .AddChorusConsumer<Order, Idle<Order>>("orders", "c", new() { ClientKey = "other" });
+
+        var error =
+            Assert.Throws<ArgumentException>(() => services.AddChorusConsumer<Order, Idle<Order>>("orders", "c"));
+
+        Assert.Contains("a consumer name of its own", error.Message);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_type_that_JSON_cannot_be_read_into_ends_the_host_and_uses_up_no_message(bool isNested)
+    {
+        await Orders.PublishAsync(isNested ? """[{"Id":1}]""" : """{"Id":1}""");
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddChorusClient(_cluster.Client);
+        if (isNested)
+            builder.Services.AddChorusConsumer<IDisposable[], Idle<IDisposable[]>>("orders", "c");
+        else
+            builder.Services.AddChorusConsumer<Unbound, Idle<Unbound>>("orders", "c");
+
+        var failure = await Assert.ThrowsAsync<ChorusClientException>(() => builder.Build().RunAsync());
+
+        Environment.ExitCode = 0;
+        Assert.Contains("change the type", failure.Message);
+        Assert.Equal(1, (await Orders.DescribeAsync())!.Consumers[0].Lag);
+    }
+
+    [Fact]
+    public async Task A_loop_that_joins_waits_for_the_message_in_hand_of_a_hosted_member()
+    {
+        await PublishAsync(4, partitions: 2);
+        TimeSpan lease = TimeSpan.FromMinutes(10);
+        await StartAsync((_, _, _) => _gate.Task, Quick with { Lease = lease });
+        Waiting.Until(() => _calls.Count == 2, "both partitions have a message in hand");
+
+        Task<ConsumedMessage<Order>> first =
+            Orders.ConsumeAsync<Order>("c", new() { Lease = lease }).FirstAsync().AsTask();
+        await UntilAsync(consumer => consumer.Members == 2);
+        HashSet<long> ends = [];
+        await Waiting.UntilAsync(
+            async () =>
+            {
+                TopicInfo topic = (await Orders.Requests.FindAsync("orders", true, default))!;
+                ends.Add(topic.Consumers[0].Members[0].ExpiresMicros);
+                return ends.Max() - ends.Min() > 4_000_000;
+            },
+            "the hosted member has asked for time");
+        Assert.False(first.IsCompleted);
+        _gate.SetResult();
+
+        Assert.Equal(1, (await first).Offset);
     }
 
     private static Task HealthAsync(IHost host, HealthStatus status, string text)
@@ -444,6 +567,18 @@ public sealed class HostedConsumerTests : IAsyncLifetime
         _store.Topic(topic).ReadAsync<Order>(TopicPosition.At(0), new() { StopAtEnd = true }).ToListAsync().AsTask();
 
     private sealed record Order(int Id);
+
+    private sealed class Unbound(int orderId)
+    {
+        public int Id => orderId;
+    }
+
+    private sealed class Idle<T> : IMessageHandler<T>
+    {
+        public Task HandleAsync(
+            ReceivedMessage<T> message, KeyValueTransaction effects, CancellationToken cancellation) =>
+            Task.CompletedTask;
+    }
 
     private sealed class Handler(Script script, ConcurrentQueue<int> calls) : IMessageHandler<Order>
     {

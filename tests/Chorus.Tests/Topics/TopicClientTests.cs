@@ -233,9 +233,9 @@ public sealed class TopicClientTests : IAsyncLifetime
         await foreach (var message in Orders.ConsumeAsync<string>("billing", new() { StopAtEnd = true }))
             outcomes.Add(await message.CommitAsync(effects));
 
-        Assert.Equal(CommitOutcome.Fenced, await paused.Current.CommitAsync(effects));
-        if (outcomes.Count == 0 && await paused.MoveNextAsync())
-            await paused.Current.CommitAsync(effects);
+        outcomes.Add(await paused.Current.CommitAsync(effects));
+
+        Assert.Single(outcomes, CommitOutcome.Committed);
         Assert.Equal(1, (await _store.Topic("mails").DescribeAsync())!.Partitions[0].End);
     }
 

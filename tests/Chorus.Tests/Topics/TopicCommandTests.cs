@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Chorus.Client.Commands;
 using Chorus.Client.Prompt;
 using Chorus.Client.Topics;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Shards;
@@ -315,6 +316,64 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
             await new Completer(cluster, new KeyText(hex: false), patience).CompleteAsync("subscribe ty", []);
         Assert.Equal("subscribe typed ", completion.Text);
     }
+
+    [Fact]
+    public void An_array_is_named_as_such()
+    {
+        Assert.Equal(ExitCodes.Usage, WithInput("[\n{}\n]\n", "publish", "array", "-json"));
+        Assert.Contains("begins a JSON array", Program.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Dead_letters_are_replayed_once_as_they_were_published()
+    {
+        Store.Run("topic", "create", "mails", "-partitions", "2");
+        Store.Run("consumer", "reset", "mails", "send", "-to", "start");
+        Assert.Equal("replayed 0 dead letters to mails\n", Store.Run("consumer", "replay", "mails", "send"));
+        Refused("has no consumer typo", "consumer", "replay", "mails", "typo");
+        string[] dead = ["publish", "{mails}.send.dead"];
+        Assert.Equal(0, WithInput(Lines(0, 250), [.. dead, "-header", "own=1", .. LetterHeaders("mails", "send")]));
+        Store.Run("consumer", "reset", "mails", "audit", "-to", "start");
+
+        Refused("other consumers .* audit", "consumer", "replay", "mails", "send");
+        Assert.Equal(250, (int)Json("consumer", "replay", "mails", "send", "-all")[0]["replayed"]!);
+        Assert.Equal(0, (int)Json("consumer", "replay", "mails", "send", "-all")[0]["replayed"]!);
+        Store.Run([.. dead, "late", .. LetterHeaders("mails", "send")]);
+        Assert.Equal(
+            "replayed 1 dead letter to again\n", Store.Run("consumer", "replay", "mails", "send", "-to", "again"));
+
+        Assert.Equal(Lines(0, 250), Store.Run("subscribe", "mails", "-stop-at-end", "-partition", "1"));
+        JsonNode first = Json("subscribe", "mails", "-from", "start", "-count", "1")[0];
+        Assert.Equal("""{"own":"1"}""", first["headers"]!.ToJsonString());
+    }
+
+    [Fact]
+    public async Task A_replay_leaves_the_letters_of_other_consumers_and_joins_the_halves_of_a_large_one()
+    {
+        Store.Run("topic", "create", "letters", "-until-consumed");
+        Store.Run("topic", "create", "bills");
+        Store.Run(["publish", "letters", "theirs", .. LetterHeaders("bills", "b")]);
+        string large = new('x', (1 << 20) - 16);
+        var cause = new PublishOptions
+        {
+            Headers = LetterHeaders("bills", "a").Where(word => word != "-header").Select(word => word.Split('='))
+                .ToDictionary(pair => pair[0], pair => pair[1]),
+        };
+        await using var store = new KeyValueStore(Store.Home.ClientAddress);
+        await store.TryCommitAsync(
+            new KeyValueTransaction().Publish<string>("letters", null, cause).Publish("letters", large));
+
+        Store.Run("consumer", "replay", "bills", "a", "-dead-letters", "letters");
+        Store.Run("consumer", "replay", "bills", "b", "-dead-letters", "letters");
+
+        Assert.Equal($"{large}\ntheirs\n", Store.Run("subscribe", "bills", "-stop-at-end"));
+    }
+
+    private static string[] LetterHeaders(string topic, string consumer) =>
+    [
+        "-header", "chorus-error=no", "-header", $"chorus-topic={topic}", "-header", $"chorus-consumer={consumer}",
+        "-header", "chorus-partition=1", "-header", "chorus-offset=7",
+    ];
 
     private static string Lines(int first, int count) =>
         string.Concat(Enumerable.Range(first, count).Select(number => $"{number}\n"));

@@ -3,12 +3,16 @@ using Chorus.Common.Protocol;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Common.Client;
 
 /// <summary>Registers consumers that run with the host, on the client of <see cref="ChorusClientServices"/>.</summary>
 public static class ChorusConsumerServices
 {
+    private const string LogCategory = "Chorus.Consumer";
+
     /// <summary>
     /// Gives each message of a topic to a handler, until that succeeds or the message becomes a dead letter. The
     /// consumer waits for its cluster and its topic. If it fails for good, it stops the host, whose <c>RunAsync</c>
@@ -20,7 +24,9 @@ public static class ChorusConsumerServices
     /// <param name="topic">The topic.</param>
     /// <param name="consumer">The name of the consumer. Processes that use the same one share the partitions.</param>
     /// <param name="options">Null: the defaults.</param>
-    /// <exception cref="ArgumentException">A name or an option is not valid.</exception>
+    /// <exception cref="ArgumentException">
+    /// A name or an option is not valid, or the consumer has another handler already.
+    /// </exception>
     public static IServiceCollection AddChorusConsumer<
         T, [DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] THandler>(
         this IServiceCollection services, string topic, string consumer, HostedConsumerOptions? options = null)
@@ -30,8 +36,26 @@ public static class ChorusConsumerServices
             throw new ArgumentException(error);
         (options ??= new HostedConsumerOptions()).Validate();
         options = options with { DeadLetterTopic = DeadLetters.NameOf(topic, consumer, options.DeadLetterTopic) };
+        var registration = new ConsumerRegistration(topic, consumer, options, typeof(T), typeof(THandler));
+        CheckNameIsFree(services, registration);
         services.TryAddScoped<THandler>();
+        services.AddSingleton(registration);
+        services.AddSingleton(provider => new ConsumerHealth(
+            registration, provider.GetService<ILoggerFactory>()?.CreateLogger(LogCategory) ?? NullLogger.Instance));
         return services.AddSingleton<IHostedService>(provider => new HostedConsumer(
-            provider, topic, consumer, options, context => new Delivery<T, THandler>(context, provider)));
+            provider, registration, context => new Delivery<T, THandler>(context, provider)));
+    }
+
+    private static void CheckNameIsFree(IServiceCollection services, ConsumerRegistration added)
+    {
+        ConsumerRegistration? other = services.Where(service => !service.IsKeyedService)
+            .Select(service => service.ImplementationInstance).OfType<ConsumerRegistration>()
+            .FirstOrDefault(added.ConflictsWith);
+        if (other is null)
+            return;
+        throw new ArgumentException(
+            $"consumer {added.Name} of topic {added.Topic} has the handler {other.HandlerType.Name} already, so "
+                + $"{added.HandlerType.Name} would get only a part of the messages. Give each handler a consumer name "
+                + "of its own");
     }
 }

@@ -1,5 +1,3 @@
-using Chorus.Common.Protocol;
-
 namespace Chorus.Common.Client;
 
 /// <summary>What the parts of a hosted consumer share.</summary>
@@ -19,20 +17,16 @@ internal sealed record ConsumerContext(
     /// <summary>The cluster.</summary>
     public TopicRequests Requests => Topic.Requests;
 
-    /// <summary>
-    /// Whether an error is due to the state of the cluster and not to the request: no leader, a full disk or topic, the
-    /// memory quota. Waiting, or an operator, cures it.
-    /// </summary>
-    public static bool IsOutage(Exception? error) => error switch
-    {
-        WriteOutcomeUnknownException => true,
-        ClientException refusal => refusal.Result.Code is not (Code.BadRequest or Code.TooLarge),
-        TopicException { Error: not TopicError.OutOfOrder } refusal => refusal.Error
-            is TopicError.Unavailable or TopicError.Full or TopicError.Limit or TopicError.Fenced or TopicError.Other,
-        _ => error is not null && IsOutage(error.InnerException),
-    };
-
     /// <summary>Repeats a request for as long as an outage lasts.</summary>
+    public Task PersistAsync(Func<ValueTask> request, CancellationToken cancellation) => PersistAsync(
+        async () =>
+        {
+            await request().ConfigureAwait(false);
+            return true;
+        },
+        cancellation);
+
+    /// <summary>The same with a result.</summary>
     public async Task<T> PersistAsync<T>(Func<ValueTask<T>> request, CancellationToken cancellation)
     {
         try
@@ -43,7 +37,7 @@ internal sealed record ConsumerContext(
                 {
                     return await request().ConfigureAwait(false);
                 }
-                catch (ChorusClientException error) when (IsOutage(error))
+                catch (ChorusClientException error) when (TopicResponses.IsOutage(error))
                 {
                     Health.Waits(request, error.Message);
                 }
@@ -54,9 +48,4 @@ internal sealed record ConsumerContext(
             Health.Clear(request);
         }
     }
-
-    /// <summary>The consumer as the cluster has it now; null if it is gone.</summary>
-    public async ValueTask<ConsumerInfo?> DescribeAsync() =>
-        (await Requests.FindAsync(Topic.Name, withConsumers: true, Aborted).ConfigureAwait(false))?
-            .Consumers.FirstOrDefault(consumer => consumer.Name == Name);
 }

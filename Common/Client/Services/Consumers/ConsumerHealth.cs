@@ -4,13 +4,16 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Client;
 
 /// <summary>What holds up the parts of a consumer, for its health check and its log. Event ids 3210 to 3219.</summary>
-internal sealed partial class ConsumerHealth(string topic, string consumer, ILogger logger)
+internal sealed partial class ConsumerHealth(ConsumerRegistration registration, ILogger logger)
 {
     private const long RemindMs = 10_000;
 
     private readonly ConcurrentDictionary<object, (bool IsStalled, string Text)> _problems = new();
-    private readonly string _name = $"consumer {consumer} of topic {topic}";
+    private readonly string _name = $"consumer {registration.Name} of topic {registration.Topic}";
     private long _quietUntilMs = long.MinValue;
+
+    /// <summary>The consumer.</summary>
+    public ConsumerRegistration Registration => registration;
 
     /// <summary>The problems that last.</summary>
     public IEnumerable<(bool IsStalled, string Text)> Problems => _problems.Values;
@@ -44,7 +47,7 @@ internal sealed partial class ConsumerHealth(string topic, string consumer, ILog
     {
         Set(
             part, $"message {message.Offset} of partition {message.Partition} is being retried",
-            isStalled: ConsumerContext.IsOutage(error));
+            isStalled: TopicResponses.IsOutage(error));
         LogRetry(logger, error, _name, message.Offset, message.Partition, delay);
     }
 
@@ -63,7 +66,8 @@ internal sealed partial class ConsumerHealth(string topic, string consumer, ILog
     {
         Set(this, error.Message);
         string cure = error is TopicGapException gap
-            ? $". Set OnGap, or run Client consumer reset {topic} {consumer} -to start -partition {gap.Partition}"
+            ? $". Set OnGap, or run Client consumer reset {registration.Topic} {registration.Name} -to start "
+                + $"-partition {gap.Partition}"
             : "";
         LogFailure(logger, error, _name, error.Message + cure);
     }

@@ -1,6 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
-using Microsoft.Extensions.Hosting;
 
 namespace Chorus.Common.Client;
 
@@ -16,7 +15,7 @@ public sealed class ConsumerHealthCheck(IServiceProvider services) : IHealthChec
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
         (bool IsStalled, string Text)[] problems =
-            [.. services.GetServices<IHostedService>().OfType<HostedConsumer>().SelectMany(one => one.Health.Problems)];
+            [.. services.GetServices<ConsumerHealth>().SelectMany(health => health.Problems)];
         HealthStatus status = problems.Any(problem => problem.IsStalled) ? context.Registration.FailureStatus
             : problems.Length > 0 ? HealthStatus.Degraded
             : HealthStatus.Healthy;

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
-using Chorus.Common.Protocol;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace Chorus.Common.Client;
@@ -11,9 +10,9 @@ internal interface IDelivery
     /// <summary>Throws if no handler can be made, which would turn every message into a dead letter.</summary>
     Task CheckHandlerAsync();
 
-    /// <summary>Returns when the message is handled, a dead letter, or committed by another member.</summary>
+    /// <summary>Returns when the message is handled or a dead letter, or its partition is lost.</summary>
     /// <exception cref="OperationCanceledException">It is released, and the message will come again.</exception>
-    Task DeliverAsync(StoredMessage stored, PartitionCommits commits, CancellationToken released);
+    Task DeliverAsync(StoredMessage stored, OwnedPartition partition, CancellationToken released);
 }
 
 /// <summary>Calls a handler for a message until it succeeds, or has had its tries.</summary>
@@ -21,7 +20,9 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
     where THandler : IMessageHandler<T>
 {
     private const int DoublingsMax = 6;
-    private const int ConflictsUntilWarning = 100;
+    private const int ConflictsWithoutPause = 4;
+    private const int ConflictsUntilWarning = 20;
+    private const int ConflictPauseMsMax = 1_000;
 
     /// <inheritdoc/>
     public async Task CheckHandlerAsync()
@@ -32,39 +33,55 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
     }
 
     /// <inheritdoc/>
-    public async Task DeliverAsync(StoredMessage stored, PartitionCommits commits, CancellationToken released)
+    public async Task DeliverAsync(StoredMessage stored, OwnedPartition partition, CancellationToken released)
     {
         try
         {
-            for (int failures = 0, tries = 0; !commits.IsOvertaken; failures++)
+            for (int failures = 0, tries = 0; ; failures++)
             {
                 var message = new ReceivedMessage<T>(context.Topic, stored);
                 using Activity? span = MessageTrace.StartProcess(context.Topic.Name, context.Name, message);
                 Exception? malformed = Decode(message);
-                if ((malformed ?? await TryAsync(message, stored, commits, released).ConfigureAwait(false))
+                if ((malformed ?? await TryAsync(message, stored, partition, released).ConfigureAwait(false))
                     is not { } error)
                     return;
                 TracedRequests.Fail(span, error.GetType().FullName);
                 // A handler that has met an outage of the cluster says nothing about its message.
-                if (malformed is not null || (!ConsumerContext.IsOutage(error) && ++tries == context.Options.Tries))
+                if (malformed is not null || (!TopicResponses.IsOutage(error) && ++tries == context.Options.Tries))
                 {
-                    await DeadLetters.CommitAsync(context, stored, error, commits).ConfigureAwait(false);
+                    await DeadLetters.CommitAsync(context, stored, error, partition).ConfigureAwait(false);
                     return;
                 }
                 span?.Stop();
                 TimeSpan delay = context.Options.RetryDelay * (1 << Math.Min(failures, DoublingsMax));
-                context.Health.Retries(commits, stored, delay, error);
+                context.Health.Retries(partition, stored, delay, error);
                 await Task.Delay(delay, released).ConfigureAwait(false);
+                if (!partition.TryBegin((ulong)stored.Offset + 1))
+                    return;
             }
         }
         finally
         {
-            context.Health.Clear(commits);
+            context.Health.Clear(partition);
         }
     }
 
+    // Random, so that the partitions that race for a key fall out of step.
+    private static TimeSpan PauseAfter(int conflicts)
+    {
+        if (conflicts <= ConflictsWithoutPause)
+            return TimeSpan.Zero;
+        double longestMs = Math.Min(Math.Pow(2, conflicts - ConflictsWithoutPause), ConflictPauseMsMax);
+        return TimeSpan.FromMilliseconds(longestMs * (1 + Random.Shared.NextDouble()) / 2);
+    }
+
+    private static string ConditionsOf(KeyValueTransaction effects) => string.Join('\n', effects.Steps
+        .Where(step => step.Kind is TransactionStepKind.IfVersion or TransactionStepKind.IfAbsent
+            || step.Options?.ExpectedOffset is not null)
+        .Select(step => (step.Key, step.Version, step.Options?.ExpectedOffset)));
+
     // Before the handler, which might catch the error. A message without a value is the handler's to judge.
-    private static ValueFormatException? Decode(ReceivedMessage<T> message)
+    private ValueFormatException? Decode(ReceivedMessage<T> message)
     {
         try
         {
@@ -74,42 +91,33 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
         }
         catch (ValueFormatException error)
         {
-            return error;
+            if (!UnreadableTypes.AreCause<T>(context.Topic.Serializer, error.InnerException))
+                return error;
+            throw new InvalidOperationException(
+                $"change the type {typeof(T).Name}, which JSON cannot be read into. {error.InnerException!.Message}",
+                error.InnerException);
         }
     }
 
-    private static string ConditionsOf(KeyValueTransaction effects) => string.Join('\n', effects.Steps
-        .Where(step => step.Kind is TransactionStepKind.IfVersion or TransactionStepKind.IfAbsent
-            || step.Options?.ExpectedOffset is not null)
-        .Select(step => (step.Key, step.Version, step.Options?.ExpectedOffset)));
-
     // One try; null if it has succeeded. Losing a race for a key is no failure, as long as the conditions change.
     private async Task<Exception?> TryAsync(
-        ReceivedMessage<T> message, StoredMessage stored, PartitionCommits commits, CancellationToken released)
+        ReceivedMessage<T> message, StoredMessage stored, OwnedPartition partition, CancellationToken released)
     {
-        ulong next = (ulong)stored.Offset + 1;
         try
         {
             string? failed = null;
             for (int conflicts = 1; ; conflicts++)
             {
-                KeyValueTransaction effects = await CallAsync(message, stored, commits).ConfigureAwait(false);
-                if (effects.Steps.Count == 0)
-                {
-                    commits.Defer(next);
+                if (await HandleAndCommitAsync(message, stored, partition).ConfigureAwait(false) is not { } conditions)
                     return null;
-                }
-                (KeyEdit[] edits, TopicStep[] publishes) = effects.ToCommands(context.Topic.Serializer);
-                if (await commits.CommitAsync(next, edits, publishes).ConfigureAwait(false)
-                    != CommitOutcome.ConditionFailed)
-                    return null;
-                string conditions = ConditionsOf(effects);
                 if (conditions == failed)
                     return new InvalidOperationException("a condition of the handler's effects does not hold");
                 failed = conditions;
-                released.ThrowIfCancellationRequested();
                 if (conflicts >= ConflictsUntilWarning)
-                    context.Health.Waits(commits, "the conditions of its effects keep failing", isStalled: false);
+                    context.Health.Waits(partition, "the conditions of its effects keep failing", isStalled: false);
+                await Task.Delay(PauseAfter(conflicts), released).ConfigureAwait(false);
+                if (!partition.TryBegin((ulong)stored.Offset + 1))
+                    return null;
                 // The handler may have changed the value.
                 Decode(message);
             }
@@ -124,8 +132,27 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
         }
     }
 
+    // Returns the conditions of the effects if they do not hold.
+    private async Task<string?> HandleAndCommitAsync(
+        ReceivedMessage<T> message, StoredMessage stored, OwnedPartition partition)
+    {
+        var call = new HandlerCall(context.Topic.Serializer, context.Health.LateEffect);
+        await using ConfiguredAsyncDisposable ending = call.ConfigureAwait(false);
+        await CallAsync(call, message, stored, partition).ConfigureAwait(false);
+        CommitEffects effects = call.ToCommit();
+        ulong next = (ulong)stored.Offset + 1;
+        if (effects.IsEmpty)
+        {
+            partition.CommitLater(next);
+            return null;
+        }
+        CommitOutcome outcome =
+            await RunningMember.CommitAsync(partition, next, effects, context.Aborted).ConfigureAwait(false);
+        return outcome == CommitOutcome.ConditionFailed ? ConditionsOf(call.Effects) : null;
+    }
+
     // A handler that ignores its token is awaited all the same, because the next call would overtake it.
-    private async Task<KeyValueTransaction> CallAsync(ReceivedMessage<T> message, StoredMessage stored, object part)
+    private async Task CallAsync(HandlerCall call, ReceivedMessage<T> message, StoredMessage stored, object part)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(context.Aborted);
         using CancellationTokenRegistration alarm = deadline.Token.Register(() =>
@@ -134,7 +161,7 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
                 context.Health.TimedOut(part, stored);
         });
         deadline.CancelAfter(context.Options.Timeout);
-        var call = new HandlerCall(context.Health.LateEffect);
+        call.Begin();
         AsyncServiceScope scope = services.CreateAsyncScope();
         await using ConfiguredAsyncDisposable ending = scope.ConfigureAwait(false);
         Task publishes;
@@ -154,10 +181,9 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
         if (deadline.IsCancellationRequested)
         {
             // The handler may have waited for the cluster. Then this throws the outage, which uses up no try.
-            await context.DescribeAsync().ConfigureAwait(false);
+            await context.Requests.FindAsync(context.Topic.Name, false, context.Aborted).ConfigureAwait(false);
             throw new TimeoutException($"the handler has taken longer than its Timeout of {context.Options.Timeout}");
         }
         await publishes.ConfigureAwait(false);
-        return call.Effects;
     }
 }

@@ -1,41 +1,40 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Common.Client;
 
-/// <summary>Runs a <see cref="HostedMember"/> as long as the host runs, and stops the host if that fails.</summary>
+/// <summary>Runs <see cref="PartitionWorkers"/> as long as the host runs, and stops the host if they fail.</summary>
 internal sealed class HostedConsumer(
-    IServiceProvider services, string topic, string name, HostedConsumerOptions options,
-    Func<ConsumerContext, IDelivery> makeDelivery) : IHostedService, IDisposable
+    IServiceProvider services, ConsumerRegistration registration, Func<ConsumerContext, IDelivery> makeDelivery)
+    : IHostedService, IDisposable
 {
     // After an abort, so that the others need not wait for the lease.
     private static readonly TimeSpan LeaveTime = TimeSpan.FromSeconds(1);
 
     // Made before this service, so that the host disposes it later.
-    private readonly KeyValueStore _store = ChorusClientServices.StoreOf(services, options.ClientKey);
+    private readonly KeyValueStore _store = ChorusClientServices.StoreOf(services, registration.Options.ClientKey);
     private readonly IHostApplicationLifetime? _lifetime = services.GetService<IHostApplicationLifetime>();
     private readonly CancellationTokenSource _stop = new();
     private readonly CancellationTokenSource _abort = new();
     private Task _running = Task.CompletedTask;
     private Exception? _failure;
 
-    /// <summary>Its problems.</summary>
-    public ConsumerHealth Health { get; } = new(
-        topic, name, services.GetService<ILoggerFactory>()?.CreateLogger("Chorus.Consumer") ?? NullLogger.Instance);
+    private ConsumerHealth Health { get; } =
+        services.GetServices<ConsumerHealth>().First(health => ReferenceEquals(health.Registration, registration));
 
     /// <summary>Does not wait for the cluster.</summary>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        var context = new ConsumerContext(_store.Topic(topic), name, options, Health, _stop.Token, _abort.Token);
+        var context = new ConsumerContext(
+            _store.Topic(registration.Topic), registration.Name, registration.Options, Health, _stop.Token,
+            _abort.Token);
         IDelivery delivery = makeDelivery(context);
         await delivery.CheckHandlerAsync().ConfigureAwait(false);
-        var member = new HostedMember(context, delivery);
-        Health.Set(member, "it has not joined yet");
+        var workers = new PartitionWorkers(context, delivery);
+        Health.Set(workers, "it has not joined yet");
         // The host stops its services one after the other, and all must finish within one timeout.
         _lifetime?.ApplicationStopping.Register(_stop.Cancel);
-        _running = Task.Run(() => RunAsync(member), CancellationToken.None);
+        _running = Task.Run(() => RunAsync(workers), CancellationToken.None);
     }
 
     /// <summary>Finishes the messages in hand, unless the token fires first.</summary>
@@ -48,7 +47,10 @@ internal sealed class HostedConsumer(
         await _running.WaitAsync(LeaveTime, CancellationToken.None)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (Interlocked.Exchange(ref _failure, null) is { } failure)
-            throw new ChorusClientException($"consumer {name} of topic {topic} has failed: {failure.Message}", failure);
+        {
+            throw new ChorusClientException(
+                $"consumer {registration.Name} of topic {registration.Topic} has failed: {failure.Message}", failure);
+        }
     }
 
     /// <summary>Gives up the messages in hand, without running the callbacks of handlers on this thread.</summary>
@@ -58,11 +60,11 @@ internal sealed class HostedConsumer(
         _ = _abort.CancelAsync();
     }
 
-    private async Task RunAsync(HostedMember member)
+    private async Task RunAsync(PartitionWorkers workers)
     {
         try
         {
-            await member.RunAsync().ConfigureAwait(false);
+            await workers.RunAsync().ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (_stop.IsCancellationRequested)
         {
@@ -71,15 +73,16 @@ internal sealed class HostedConsumer(
         catch (Exception error) when (!_abort.IsCancellationRequested)
         {
             // The code is for a program that catches what the host throws.
-            (_failure, Environment.ExitCode) = (error, 1);
+            Environment.ExitCode = 1;
+            _failure = error;
             Health.Failed(error);
             await _stop.CancelAsync().ConfigureAwait(false);
             _lifetime?.StopApplication();
         }
         finally
         {
-            Health.Set(member, "it has stopped");
-            await member.LeaveAsync().ConfigureAwait(false);
+            Health.Set(workers, "it has stopped");
+            await workers.LeaveAsync().ConfigureAwait(false);
         }
     }
 }

@@ -5,7 +5,7 @@ namespace Chorus.Common.Client;
 /// <summary>Settings of a hosted consumer.</summary>
 public sealed record HostedConsumerOptions
 {
-    internal static readonly TimeSpan LeaseMax = TimeSpan.FromMilliseconds(TopicLimits.LeaseMsMax);
+    private static readonly TimeSpan LeaseMax = TimeSpan.FromMilliseconds(TopicLimits.LeaseMsMax);
 
     /// <summary>How often the handler may fail before the message becomes a dead letter. Default 5.</summary>
     public int Tries { get; init; } = 5;

@@ -1,51 +1,53 @@
-using Chorus.Common.Protocol;
-
 namespace Chorus.Common.Client;
 
-/// <summary>Delivers the messages of one partition in order, until it is released or the consumer stops.</summary>
+/// <summary>Delivers the messages of one partition in order, until it is lost or the consumer stops.</summary>
 internal sealed class PartitionWorker : IDisposable
 {
+    // How long synchronous handlers of one partition keep a thread of the pool while other work waits for one.
+    private const long TurnMs = 20;
+
     // Between fetches that do not wait at the server.
     private static readonly TimeSpan PollPause = TimeSpan.FromMilliseconds(20);
 
     private readonly ConsumerContext _context;
     private readonly PartitionReader _reader;
+    private readonly OwnedPartition _partition;
+    private readonly IDelivery _delivery;
     private readonly CancellationTokenSource _released;
 
     /// <summary>Starts it.</summary>
-    public PartitionWorker(ConsumerContext context, PartitionReader reader, TopicStep commit, IDelivery delivery)
+    public PartitionWorker(
+        ConsumerContext context, PartitionReader reader, OwnedPartition partition, IDelivery delivery)
     {
-        (_context, _reader) = (context, reader);
+        _context = context;
+        _reader = reader;
+        _partition = partition;
+        _delivery = delivery;
         _released = CancellationTokenSource.CreateLinkedTokenSource(context.Stopping);
-        Ended = Task.Run(() => RunAsync(new PartitionCommits(context, commit, Release), delivery));
+        Ended = Task.Run(RunAsync);
     }
 
-    /// <summary>Ends when all that was handled is committed. A failure is that of the whole consumer.</summary>
+    /// <summary>Ends after its last message. A failure is that of the whole consumer.</summary>
     public Task Ended { get; }
 
-    /// <summary>Makes the message in hand the last one.</summary>
-    public void Release() => _released.Cancel();
+    /// <summary>Ends its waits for a page or a retry, because the partition is lost.</summary>
+    public void Release() => _ = _released.CancelAsync();
 
     /// <inheritdoc/>
     public void Dispose() => _released.Dispose();
 
-    private async Task RunAsync(PartitionCommits commits, IDelivery delivery)
+    private async Task RunAsync()
     {
         CancellationToken released = _released.Token;
-        Task deferred = commits.SendDeferredAsync();
         try
         {
-            while (true)
+            while (!_partition.IsLost)
             {
                 List<StoredMessage> page =
                     await _context.PersistAsync(() => ReadAsync(released), released).ConfigureAwait(false);
-                if (_reader.Gap is var (_, until))
-                    commits.Defer(until);
-                foreach (StoredMessage message in page)
-                {
-                    released.ThrowIfCancellationRequested();
-                    await delivery.DeliverAsync(message, commits, released).ConfigureAwait(false);
-                }
+                if (_reader.Gap is var (from, until))
+                    _partition.SkipGap(from, until);
+                await DeliverAsync(page, released).ConfigureAwait(false);
             }
         }
         catch (OperationCanceledException) when (released.IsCancellationRequested)
@@ -60,8 +62,31 @@ internal sealed class PartitionWorker : IDisposable
         finally
         {
             _context.Health.Clear(this);
-            commits.EndDeferring();
-            await deferred.ConfigureAwait(false);
+            _partition.Release();
+        }
+    }
+
+    private async Task DeliverAsync(List<StoredMessage> page, CancellationToken released)
+    {
+        long turnEndMs = Environment.TickCount64 + TurnMs;
+        foreach (StoredMessage message in page)
+        {
+            if (Environment.TickCount64 >= turnEndMs)
+            {
+                await Task.Yield();
+                turnEndMs = Environment.TickCount64 + TurnMs;
+            }
+            released.ThrowIfCancellationRequested();
+            if (!_partition.TryBegin((ulong)message.Offset + 1))
+                return;
+            try
+            {
+                await _delivery.DeliverAsync(message, _partition, released).ConfigureAwait(false);
+            }
+            finally
+            {
+                _partition.End();
+            }
         }
     }
 

@@ -1,0 +1,211 @@
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Json.Nodes;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+
+namespace Chorus.Client.Topics;
+
+/// <summary>
+/// Publishes the dead letters of a consumer again. It is itself a consumer of their topic, and commits each letter in
+/// the record that publishes it. So it can be interrupted and repeated.
+/// </summary>
+internal sealed class DeadLetterReplay(TopicOperations topics, string topic, string consumer)
+{
+    private const int RecordLettersMax = 100;
+    private const int RecordBytesMax = 512 << 10;
+
+    private readonly HashSet<string> _readers = [];
+
+    // The last message of each partition, while the next one may be its second half.
+    private readonly Dictionary<OwnedPartition, StoredMessage> _undecided = [];
+    private TopicClient _source = null!;
+    private int _partitions;
+    private long _replayed;
+
+    /// <summary>The topic of the letters; null for the default.</summary>
+    public string? Source { get; init; }
+
+    /// <summary>The topic that gets them; null for the one that they came from.</summary>
+    public string? Target { get; init; }
+
+    /// <summary>Whether the topic's other consumers may get the messages a second time.</summary>
+    public bool ReachesAllConsumers { get; init; }
+
+    private string TargetName => Target ?? topic;
+
+    public async Task<int> RunAsync()
+    {
+        _source = topics.Topic(Source ?? DeadLetters.DefaultNameOf(topic, consumer));
+        TopicDescription origin = await topics.DescribeAsync(topic).ConfigureAwait(false);
+        TopicDescription? letters = Source is null
+            ? await _source.DescribeAsync(topics.Stop).ConfigureAwait(false)
+            : await topics.DescribeAsync(Source).ConfigureAwait(false);
+        Check(origin, letters);
+        _partitions = origin.Partitions.Count;
+        if (letters is null)
+            topics.Warn($"note: there is no topic {_source.Name}; -dead-letters names another one");
+        else
+        {
+            try
+            {
+                await ReplayAsync(letters).ConfigureAwait(false);
+            }
+            catch (Exception) when (_replayed > 0)
+            {
+                topics.Warn($"note: {Summary()}; the same command continues after them");
+                throw;
+            }
+        }
+        topics.Answer.Tell(Summary(), () => new JsonObject
+        {
+            ["topic"] = topic,
+            ["consumer"] = consumer,
+            ["dead_letters"] = _source.Name,
+            ["to"] = TargetName,
+            ["replayed"] = _replayed,
+        });
+        return ExitCodes.Ok;
+    }
+
+    // Several consumers may share a topic for their letters, so each has a reader of its own.
+    private static string ReaderOf(string topic, string consumer)
+    {
+        string name = $"replay/{topic}/{consumer}";
+        return TopicRules.CheckName("consumer", name) is null
+            ? name
+            : $"replay/{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)))}";
+    }
+
+    private string Summary() => $"replayed {_replayed} dead letter{(_replayed == 1 ? "" : "s")} to {TargetName}";
+
+    private void Check(TopicDescription origin, TopicDescription? letters)
+    {
+        if (letters is null && origin.Consumers.All(one => one.Name != consumer))
+        {
+            throw ChorusException.Failed(
+                "no_consumer", $"topic {topic} has no consumer {consumer}", $"Client consumer list {topic} shows all");
+        }
+        if (TargetName == _source.Name)
+            throw ChorusException.Usage($"the letters would go back to {TargetName}", "Name two different topics");
+        string[] others = [.. origin.Consumers.Select(one => one.Name).Where(name => name != consumer)];
+        if (TargetName == topic && others.Length > 0 && !ReachesAllConsumers)
+        {
+            throw ChorusException.Failed(
+                "other_consumers",
+                $"the other consumers of topic {topic} would get the messages again: {string.Join(", ", others)}",
+                "Pass -all to accept that, or -to TOPIC to publish them elsewhere");
+        }
+        if (DeadLetters.AreInDifferentSlots(topics.Cluster.Topics.Client, _source.Name, TargetName))
+        {
+            throw ChorusException.Failed(
+                "other_slot", $"in a sharded store, {TargetName} needs the same {{tag}} as {_source.Name}",
+                "Pass -to with a name that has this tag");
+        }
+    }
+
+    // Up to the ends that it has seen first, because a letter that fails again comes back.
+    private async Task ReplayAsync(TopicDescription letters)
+    {
+        string reader = ReaderOf(topic, consumer);
+        _readers.UnionWith(letters.Consumers.Select(one => one.Name));
+        var options = new ConsumeOptions { StopAtEnd = true, OnGap = gap => topics.Warn($"warning: {gap.Message}") };
+        await foreach ((List<StoredMessage> page, OwnedPartition owned) in
+            new ConsumerLoop(_source, reader, options).ReadAsync(topics.Stop).ConfigureAwait(false))
+        {
+            if (letters.Partitions.ElementAtOrDefault((int)owned.Number) is not { } range)
+                continue;
+            page.RemoveAll(message => message.Offset >= range.End);
+            if (page.Count > 0 && owned.TryBegin((ulong)page[^1].Offset + 1))
+                await ReplayAsync(page, owned, range).ConfigureAwait(false);
+        }
+        ConsumerDescription? reached = await topics.FindConsumerAsync(_source.Name, reader).ConfigureAwait(false);
+        if (reached is null || reached.Offsets.Zip(letters.Partitions).Any(pair => pair.First < pair.Second.End))
+        {
+            throw ChorusException.Failed(
+                "fenced", "another replay of these dead letters is running, or was killed a moment ago",
+                $"Try again in {options.Lease.TotalSeconds:0} s");
+        }
+    }
+
+    private async Task ReplayAsync(List<StoredMessage> page, OwnedPartition owned, PartitionDescription range)
+    {
+        if (_undecided.Remove(owned, out StoredMessage before))
+            page.Insert(0, before);
+        List<TopicStep> publishes = [];
+        int bytes = 0;
+        for (int i = 0; i < page.Count; i++)
+        {
+            StoredMessage stored = page[i];
+            if (i + 1 == page.Count && stored.Offset + 1 < range.End)
+            {
+                _undecided[owned] = stored;
+                await CommitAsync(owned, stored.Offset, publishes).ConfigureAwait(false);
+                return;
+            }
+            TopicMessage message = TopicMessage.Parser.ParseFrom(stored.Bytes.Span);
+            LetterOrigin? origin = DeadLetters.TakeOrigin(message);
+            if (origin is not null && i + 1 < page.Count && DeadLetters.AreSplit(stored, page[i + 1]))
+                message = TopicMessage.Parser.ParseFrom(page[++i].Bytes.Span);
+            // A Logger still serves the letters that an operator has trimmed to discard them.
+            if (stored.Offset < range.First)
+                continue;
+            if (origin is not null && (origin.Topic != topic || origin.Consumer != consumer))
+            {
+                await KeepForAsync(origin).ConfigureAwait(false);
+                continue;
+            }
+            TopicStep publish = PublishOf(message, origin);
+            if (publishes.Count == RecordLettersMax || bytes + publish.Messages.Length > RecordBytesMax)
+            {
+                await CommitAsync(owned, stored.Offset, publishes).ConfigureAwait(false);
+                publishes = [];
+                bytes = 0;
+            }
+            publishes.Add(publish);
+            bytes += publish.Messages.Length;
+        }
+        await CommitAsync(owned, page[^1].Offset + 1, publishes).ConfigureAwait(false);
+    }
+
+    // A key chooses the partition anew, because the topic may have got more of them.
+    private TopicStep PublishOf(TopicMessage message, LetterOrigin? origin)
+    {
+        var publish = new TopicStep
+        {
+            Kind = TopicStep.Types.Kind.Publish,
+            Topic = TargetName,
+            Messages = new TopicMessages { Messages = { message } }.ToByteString(),
+        };
+        if (!message.HasKey && TargetName == topic && origin?.Partition < _partitions)
+            publish.Partition = origin.Partition;
+        return publish;
+    }
+
+    // The topic drops what all its consumers have committed. So the letters of another consumer need their reader now.
+    private async Task KeepForAsync(LetterOrigin origin)
+    {
+        string reader = ReaderOf(origin.Topic, origin.Consumer);
+        if (!_readers.Add(reader)
+            || await topics.FindConsumerAsync(_source.Name, reader).ConfigureAwait(false) is not null)
+            return;
+        var reset = new TopicStep { Kind = TopicStep.Types.Kind.Reset, Topic = _source.Name, Consumer = reader };
+        TopicReply reply = await _source.Requests.TryAsync(reset, topics.Stop).ConfigureAwait(false);
+        // Fenced: its replay has begun meanwhile.
+        if (reply.Failure is not (TopicReply.Types.Failure.None or TopicReply.Types.Failure.Fenced))
+            throw TopicException.Of(reply);
+    }
+
+    // Not cancelled by Ctrl-C, so that the count is right. After a fenced commit the loop reads the letters again.
+    private async Task CommitAsync(OwnedPartition owned, long offset, List<TopicStep> publishes)
+    {
+        topics.Stop.ThrowIfCancellationRequested();
+        CommitOutcome outcome = await RunningMember
+            .CommitAsync(owned, (ulong)offset, new CommitEffects(null, publishes), CancellationToken.None)
+            .ConfigureAwait(false);
+        if (outcome == CommitOutcome.Committed)
+            _replayed += publishes.Count;
+    }
+}

@@ -1,0 +1,116 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.ExceptionServices;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>Reads the partitions of one member in one loop, for <c>ConsumeAsync</c> and the command line.</summary>
+internal sealed class ConsumerLoop(TopicClient client, string consumer, ConsumeOptions options)
+{
+    private readonly TopicReading _reading = new(client.Requests, client.Name, options);
+    private readonly Dictionary<PartitionReader, OwnedPartition> _readers = [];
+    private long? _failingSinceMs;
+
+    /// <summary>Called once, when the cluster has accepted the member.</summary>
+    public Action? OnJoined { get; set; }
+
+    /// <summary>
+    /// Joins, delivers pages with their partitions, and leaves. The caller takes messages in hand with
+    /// <see cref="OwnedPartition.TryBegin"/>, and has them until it asks for the next page.
+    /// </summary>
+    public async IAsyncEnumerable<(List<StoredMessage> Page, OwnedPartition Owned)> ReadAsync(
+        [EnumeratorCancellation] CancellationToken cancellation)
+    {
+        TopicInfo topic = await _reading.FindAsync(!options.StopAtEnd, cancellation).ConfigureAwait(false);
+        var poll = new PartitionPoll(cancellation);
+        await using ConfiguredAsyncDisposable polling = poll.ConfigureAwait(false);
+        var member = new RunningMember(client.Requests.Client, new MemberOptions(client.Name, consumer, options.Lease)
+        {
+            TopicId = topic.Id,
+            BeginsAtEnd = options.BeginsAtEnd && !_reading.WasMissing,
+        });
+        try
+        {
+            for (double waitedMs = 0; ;)
+            {
+                // A test cluster's time passes in the waits of fetches, far ahead of the member's clock.
+                if (waitedMs >= member.IntervalMs && client.Requests.Client is not RoutedClient)
+                {
+                    waitedMs = 0;
+                    await member.RenewAsync().WaitAsync(cancellation).ConfigureAwait(false);
+                }
+                (MembershipStatus status, Task changed) = member.Observe();
+                CheckProblems(status);
+                Follow(status, topic, poll);
+                if (options.StopAtEnd && poll.Count == 0 && status.IsSettled)
+                    yield break;
+                if (await poll.NextAsync(changed).ConfigureAwait(false) is not var (reader, page))
+                    continue;
+                OwnedPartition owned = _readers[reader];
+                if (reader.Gap is var (from, until))
+                    owned.SkipGap(from, until);
+                waitedMs += page.Count == 0 ? (double)reader.WaitMs / (poll.Count + 1) : 0;
+                if (!options.StopAtEnd || reader.Next < topic.Partitions[(int)owned.Number].End)
+                    poll.Add(reader);
+                try
+                {
+                    yield return (page, owned);
+                }
+                finally
+                {
+                    owned.End();
+                }
+            }
+        }
+        finally
+        {
+            await member.LeaveAsync().ConfigureAwait(false);
+        }
+    }
+
+    // Brings the readers in line with the member's partitions.
+    private void Follow(MembershipStatus status, TopicInfo topic, PartitionPoll poll)
+    {
+        if (status.Assigned is not null)
+        {
+            OnJoined?.Invoke();
+            OnJoined = null;
+        }
+        HashSet<OwnedPartition> gained = [.. status.Partitions];
+        foreach ((PartitionReader reader, OwnedPartition owned) in _readers)
+        {
+            if (!gained.Remove(owned))
+                _readers.Remove(reader);
+        }
+        poll.Remove(reader => !_readers.ContainsKey(reader));
+        foreach (OwnedPartition owned in status.Partitions.Where(gained.Contains))
+        {
+            PartitionReader reader = _reading.ReaderOf(topic, (int)owned.Number, owned.FirstOffset);
+            _readers[reader] = owned;
+            poll.Add(reader);
+        }
+    }
+
+    private void CheckProblems(MembershipStatus status)
+    {
+        if (status.Failure is { } failure)
+            ExceptionDispatchInfo.Throw(failure);
+        if (status.Outage is not { } error)
+        {
+            _failingSinceMs = null;
+            return;
+        }
+        bool isRefusal = error is TopicException or ClientException { Result.Code: Code.Refused };
+        if (isRefusal || (status.Assigned is null && !_reading.WaitsAtStart))
+            ExceptionDispatchInfo.Throw(error);
+
+        long now = Environment.TickCount64;
+        _failingSinceMs ??= now;
+        if (now - _failingSinceMs < options.Patience.TotalMilliseconds)
+            return;
+        _failingSinceMs = now;
+        var outage = new TopicException(
+            TopicError.Unavailable, $"consumer {consumer} cannot renew its lease: {error.Message}");
+        (options.OnUnavailable ?? throw outage)(outage);
+    }
+}

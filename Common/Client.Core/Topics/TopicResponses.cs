@@ -1,0 +1,42 @@
+using Chorus.Common.Protocol;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+
+namespace Chorus.Common.Client;
+
+/// <summary>Reads the responses to the commands and queries of topics.</summary>
+internal static class TopicResponses
+{
+    /// <summary>Reads the response to steps; null if the condition of a key has failed.</summary>
+    /// <exception cref="ChorusClientException">The state machine has not responded.</exception>
+    public static TopicReply? ReplyOf(ClientResult result)
+    {
+        TopicReply reply = TopicReply.Parser.ParseFrom(Explain(result).EnsureWritten().Payload.Span);
+        // The leader has changed to a server before 0.3.0.
+        if (result.IsOk && reply.Results.Count == 0)
+            throw new WriteOutcomeUnknownException("the server has no topics, and has written only the keys");
+        return result.IsOk || reply.Failure != Failure.None ? reply : null;
+    }
+
+    /// <summary>Reads the response to a TOPIC_QUERY, and throws if it is a failure.</summary>
+    public static TopicInfo[] ListOf(in ClientResult result) =>
+        [.. TopicList.Parser.ParseFrom(Explain(result).EnsureAnswered().Payload.Span).Topics];
+
+    /// <summary>
+    /// Whether an error is due to the state of the cluster and not to the request: no leader, a full disk or topic, the
+    /// memory quota. Waiting, or an operator, cures it.
+    /// </summary>
+    public static bool IsOutage(Exception? error) => error switch
+    {
+        WriteOutcomeUnknownException => true,
+        ClientException refusal => refusal.Result.Code is not (Code.BadRequest or Code.TooLarge),
+        TopicException { Error: not TopicError.OutOfOrder } refusal => refusal.Error
+            is TopicError.Unavailable or TopicError.Full or TopicError.Limit or TopicError.Fenced or TopicError.Other,
+        _ => error is not null && IsOutage(error.InnerException),
+    };
+
+    // Older servers, and DiskStorage, only say that they do not know the operation.
+    private static ClientResult Explain(in ClientResult result) =>
+        result is { Code: Code.BadRequest, Message: KvCommandView.UnknownOperation }
+            ? result with { Message = "the server has no topics", Cure = "Use Kvstore 0.3.0 or later" }
+            : result;
+}

@@ -1,0 +1,114 @@
+using System.Runtime.ExceptionServices;
+
+namespace Chorus.Common.Client;
+
+/// <summary>Runs a worker for each partition of a hosted consumer's member, and reports the member's health.</summary>
+internal sealed class PartitionWorkers(ConsumerContext context, IDelivery delivery)
+{
+    private readonly Dictionary<OwnedPartition, PartitionWorker> _workers = [];
+    private readonly object _commitsPart = new();
+
+    // A fetch that waits would make the time of a test cluster race, and so end the leases.
+    private readonly TopicReading _reading = new(
+        context.Requests, context.Topic.Name,
+        new ReadOptions
+        {
+            StopAtEnd = context.Requests.Client is not RoutedClient,
+            OnGap = context.Options.OnGap,
+            OnUnavailable = static _ => { },
+        });
+
+    private RunningMember? _member;
+    private Task? _left;
+    private string _assigned = "";
+
+    /// <summary>Returns when the consumer is stopped and has left. Throws if it cannot go on.</summary>
+    public async Task RunAsync()
+    {
+        await context.PersistAsync(() => DeadLetters.CheckAsync(context), context.Stopping).ConfigureAwait(false);
+        _member = new RunningMember(
+            context.Requests.Client,
+            new MemberOptions(context.Topic.Name, context.Name, context.Options.Lease)
+            {
+                BeginsAtEnd = context.Options.BeginsAtEnd,
+                FinishTime = context.Options.Timeout,
+                RetriesMessages = true,
+            });
+        context.Aborted.Register(_member.Abort);
+        var stopping = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        context.Stopping.Register(stopping.SetResult);
+        while (_workers.Count > 0 || _left is not { IsCompleted: true })
+        {
+            if (context.Stopping.IsCancellationRequested)
+                _left ??= _member.LeaveAsync();
+            (MembershipStatus status, Task changed) = _member.Observe();
+            if (status.Failure is { } failure)
+                ExceptionDispatchInfo.Throw(failure);
+            Follow(status);
+            Report(status);
+
+            List<Task> events = [changed, .. _workers.Values.Select(worker => worker.Ended)];
+            if (_left is not { IsCompleted: true } || _workers.Count == 0)
+                events.Add(_left ?? stopping.Task);
+            await Task.WhenAny(events).WaitAsync(context.Aborted).ConfigureAwait(false);
+            await RemoveEndedAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Leaves the consumer once the messages in hand are committed, or the consumer is aborted.</summary>
+    public Task LeaveAsync() => _left ??= _member?.LeaveAsync() ?? Task.CompletedTask;
+
+    private void Follow(MembershipStatus status)
+    {
+        foreach ((OwnedPartition partition, PartitionWorker worker) in _workers)
+        {
+            if (partition.IsLost)
+                worker.Release();
+        }
+        foreach (OwnedPartition partition in status.Partitions)
+        {
+            if (_workers.ContainsKey(partition) || context.Stopping.IsCancellationRequested)
+                continue;
+            PartitionReader reader = _reading.ReaderOf(status.Topic!, (int)partition.Number, partition.FirstOffset);
+            _workers[partition] = new PartitionWorker(context, reader, partition, delivery);
+        }
+    }
+
+    private void Report(MembershipStatus status)
+    {
+        ConsumerHealth health = context.Health;
+        string assigned = string.Join(", ", status.Assigned ?? []);
+        if (assigned != _assigned)
+            health.Assigned(assigned);
+        _assigned = assigned;
+
+        if (status.CommitOutage is { } commitOutage)
+            health.Waits(_commitsPart, commitOutage.Message);
+        else
+            health.Clear(_commitsPart);
+
+        if (status.HasLostLease)
+            health.Waits(this, $"it has no lease: {status.Outage?.Message ?? "the renewal has taken too long"}");
+        else if (status.Outage is { } outage)
+            health.Waits(this, outage.Message);
+        else if (status.AwaitsTopic)
+            health.Waits(this, "the topic does not exist yet", isStalled: false);
+        else if (status.AwaitsHandover)
+            health.Set(this, "it waits for other members to hand over its partitions", isStalled: false);
+        else if (status.Assigned is not null)
+            health.Clear(this);
+    }
+
+    // The failure of a worker is that of the whole consumer.
+    private async Task RemoveEndedAsync()
+    {
+        foreach ((OwnedPartition partition, PartitionWorker worker) in _workers.ToArray())
+        {
+            if (!worker.Ended.IsCompleted)
+                continue;
+            _workers.Remove(partition);
+            worker.Dispose();
+            await worker.Ended.ConfigureAwait(false);
+        }
+    }
+}
