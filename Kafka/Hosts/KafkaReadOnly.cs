@@ -22,9 +22,9 @@ internal static class KafkaReadOnly
             return Task.CompletedTask;
         });
 
-        Refuse(KafkaApi.Produce, NoWrites, Produce);
-        Refuse(KafkaApi.InitProducerId, NoWrites, request =>
-            request.Response.Throttle().Error(KafkaError.ClusterAuthorizationFailed).Int64(-1).Int16(-1));
+        port.Add(KafkaApi.Produce, ProduceRequest.Read, RefuseProduce);
+        port.Add(KafkaApi.InitProducerId, InitProducerIdRequest.Read, (_, call) =>
+            Refused(call, NoWrites, new InitProducerIdResponse(KafkaError.ClusterAuthorizationFailed)));
         Refuse(KafkaApi.JoinGroup with { Newest = 6 }, NoGroups, request => request.Response
             .Throttle(request.Version >= 2).Error(GroupError).Int32(-1).String("").String("").String("").Length(0));
         Refuse(KafkaApi.SyncGroup with { Newest = 4 }, NoGroups, request => BeginRefusal(request).Bytes([]));
@@ -46,22 +46,16 @@ internal static class KafkaReadOnly
     private static KafkaWriter BeginRefusal(KafkaRequest request) =>
         request.Response.Throttle(request.Version >= 1).Error(GroupError);
 
-    private static void Produce(KafkaRequest request)
+    private static ProduceResponse RefuseProduce(ProduceRequest request, KafkaCall call)
     {
-        (KafkaReader body, KafkaWriter response, int version) = (request.Body, request.Response, request.Version);
-        (_, short acks, _) = (version >= 3 ? body.NullableString() : null, body.Int16(), body.Int32());
-        (request.HasResponse, request.HangsUp) = (acks != 0, acks == 0);
-        ForEachPartition(request, () => body.Bytes(), () =>
-        {
-            response.Error(KafkaError.PolicyViolation).Int64(-1);
-            if (version >= 2)
-                response.Int64(-1);
-            if (version >= 5)
-                response.Int64(-1);
-            if (version >= 8)
-                response.Length(0).String(NoWrites);
-        });
-        response.Throttle(version >= 1);
+        // Without responses, only the end of its connection tells a client that something is wrong.
+        call.HasResponse = request.Acks != 0;
+        call.HangsUp = !call.HasResponse;
+        ProduceResponse.Topic[] topics = Array.ConvertAll(request.TopicData, topic => new ProduceResponse.Topic(
+            topic.Name,
+            Array.ConvertAll(topic.PartitionData, partition =>
+                new ProduceResponse.Partition(partition.Index, KafkaError.PolicyViolation, ErrorMessage: NoWrites))));
+        return Refused(call, NoWrites, new ProduceResponse(topics));
     }
 
     private static void Commit(KafkaRequest request)

@@ -1,13 +1,24 @@
-using Chorus.Common.Client;
 using Chorus.Common.Protocol;
-using Chorus.Common.Storage;
 using Chorus.Kafka.Wire;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 using Verdict = Chorus.Common.Protocol.KafkaBatchResult.Types.Verdict;
 
 namespace Chorus.Kafka.Topics;
 
+/// <summary>A partition, as one connection writes to it.</summary>
+internal readonly record struct Lane(string Topic, int Partition);
+
 /// <summary>What became of a batch: its first offset, or -1 with an error.</summary>
-internal readonly record struct Appended(KafkaOutcome Outcome, long Offset = -1);
+internal readonly record struct Appended(KafkaOutcome Outcome, long Offset = -1)
+{
+    public bool IsStored => Outcome.Error == KafkaError.None;
+}
+
+/// <summary>A checked batch of a Produce.</summary>
+/// <param name="Header">The number of its messages, and their producer.</param>
+/// <param name="Messages">A serialized <see cref="TopicMessages"/>.</param>
+/// <param name="WireBytes">Its length as the producer sent it.</param>
+internal sealed record ProducedBatch(KafkaBatch Header, PooledBuffer Messages, int WireBytes);
 
 /// <summary>
 /// Sends the batches of one connection to the store. Commands can overtake each other, so each partition has one under
@@ -18,123 +29,169 @@ internal sealed class AppendLanes
     // Less than a client has in flight, so that it has the next command's batches ready when one ends.
     private const int SharedBytesMax = 5 << 19;
 
-    private readonly Dictionary<(string Topic, int Partition), Queue<Waiting>> _lanes = [];
-    private readonly AwaitedRetries _retries = new();
+    // Not "out of order": librdkafka would begin a new epoch, and repeat in it batches that may be stored already.
+    private static readonly Appended Behind =
+        new(new(KafkaError.NotEnoughReplicas, "an earlier batch has failed, and must be sent again first"));
 
-    /// <summary>Queues a batch, and disposes of its messages when they are sent.</summary>
-    public Task<Appended> AppendAsync(
-        ICommandClient client, MemoryBudget budget, (string Topic, int Partition) lane, KafkaBatch batch,
-        PooledBuffer messages)
+    private static readonly Appended Unconfirmed = new(new(
+        KafkaError.NotEnoughReplicas, "the producer's earlier batches are not here; it goes on when it retries"));
+
+    private readonly Dictionary<Lane, Queue<Waiting>> _lanes = [];
+    private readonly ProducerOrder _order = new();
+
+    /// <summary>Queues a batch, and disposes of its messages when they are no longer needed.</summary>
+    public Task<Appended> AppendAsync(AppendStore store, Lane lane, ProducedBatch batch)
     {
-        var waiting = new Waiting(batch, messages);
+        var waiting = new Waiting(batch);
         if (TopicMutants.AppendsOvertake)
         {
-            _ = SendAsync(client, budget, lane, [waiting]);
+            _ = SendAsync(store, lane, [waiting]);
             return waiting.Done.Task;
         }
         bool isIdle;
         lock (_lanes)
         {
-            if (isIdle = !_lanes.TryGetValue(lane, out Queue<Waiting>? queue))
-                _lanes[lane] = queue = new Queue<Waiting>();
-            queue!.Enqueue(waiting);
+            isIdle = !_lanes.TryGetValue(lane, out Queue<Waiting>? queue);
+            _lanes[lane] = queue ??= new Queue<Waiting>();
+            queue.Enqueue(waiting);
         }
         if (isIdle)
-            _ = RunAsync(client, budget, lane);
+            _ = RunAsync(store, lane);
         return waiting.Done.Task;
     }
 
-    private static Appended Of(KafkaBatchResult result) => result.Verdict switch
-    {
-        Verdict.Appended or Verdict.Repeated => new(default, (long)result.Offset),
-        Verdict.StaleEpoch => new(new(KafkaError.InvalidProducerEpoch, "the producer has a newer epoch")),
-        Verdict.OutOfOrder => new(new(KafkaError.OutOfOrderSequenceNumber, "an earlier batch is not stored")),
-        Verdict.Full => new(new(
-            KafkaError.KafkaStorageError,
-            "the topic is full of messages that are not consumed yet; run its consumers, or raise its size")),
-        _ => new(new(KafkaError.NotEnoughReplicas, "too many idempotent producers have begun within ten minutes")),
-    };
-
-    // Only error 7 leaves open whether the batch is stored. Clients retry after all but error 3.
-    private static KafkaOutcome FailureOf(in ClientResult result) => result.Code switch
-    {
-        // An APPEND has no other condition.
-        Code.ConditionFailed =>
-            new(KafkaError.UnknownTopicOrPartition, TopicReply.Parser.ParseFrom(result.Payload.Span).Message),
-        Code.NotLeader => new(KafkaError.NotLeaderOrFollower, result.Message),
-        Code.DiskFull => new(KafkaError.KafkaStorageError, result.Message),
-        // The batch is valid, so the last two come from a leader that is not upgraded yet.
-        Code.Overloaded or Code.Refused or Code.BadRequest or Code.TooLarge =>
-            new(KafkaError.NotEnoughReplicas, result.Message),
-        _ => new(KafkaError.RequestTimedOut, result.Message),
-    };
-
-    private async Task SendAsync(
-        ICommandClient client, MemoryBudget budget, (string Topic, int Partition) lane, List<Waiting> batches)
-    {
-        var step = new TopicStep
-        {
-            Kind = TopicStep.Types.Kind.Append,
-            Topic = lane.Topic,
-            Partition = (uint)lane.Partition,
-            Batches = { batches.Select(one => one.Batch) },
-        };
-        using var command = new PooledBuffer(budget);
-        TopicCommand.BeginWrite(command, step, batches.Sum(one => one.Messages.Length));
-        foreach (PooledBuffer messages in batches.Select(one => one.Messages))
-        {
-            messages.Written.Span.CopyTo(command.Append(messages.Length));
-            messages.Dispose();
-        }
-        ClientResult result = await client.WriteAsync(command.Written).ConfigureAwait(false);
-        TopicResult? results = result.IsOk ? TopicReply.Parser.ParseFrom(result.Payload.Span).Results[0] : null;
-        for (int i = 0; i < batches.Count; i++)
-        {
-            Appended outcome = results is null ? new Appended(FailureOf(result)) : Of(results.Batches[i]);
-            batches[i].Done.SetResult(_retries.Note(lane, batches[i].Batch, outcome));
-        }
-    }
-
-    private async Task RunAsync(ICommandClient client, MemoryBudget budget, (string, int) lane)
+    private async Task RunAsync(AppendStore store, Lane lane)
     {
         while (TakeBatches(lane) is { Count: > 0 } batches)
         {
             try
             {
-                await SendAsync(client, budget, lane, batches).ConfigureAwait(false);
+                await SendAsync(store, lane, batches).ConfigureAwait(false);
             }
             catch (Exception error)
             {
-                foreach (Waiting batch in batches)
+                foreach (Waiting waiting in batches)
                 {
-                    batch.Messages.Dispose();
-                    batch.Done.TrySetException(error);
+                    waiting.Batch.Messages.Dispose();
+                    waiting.Done.TrySetException(error);
                 }
             }
         }
     }
 
-    // A lane without batches ends.
-    private List<Waiting> TakeBatches((string, int) lane)
+    private async Task SendAsync(AppendStore store, Lane lane, List<Waiting> batches)
     {
-        List<Waiting> batches = [];
+        (ProduceRules? rules, KafkaOutcome failure) = await store.RulesOfAsync(lane.Topic).ConfigureAwait(false);
+        List<Waiting> accepted = [];
+        foreach (Waiting waiting in batches)
+        {
+            KafkaOutcome refusal = rules?.Enforce(waiting.Batch) ?? failure;
+            if (refusal.Error != KafkaError.None)
+                End(lane, waiting, new Appended(refusal));
+            else if (_order.IsBehindFailure(lane, waiting.Header) && waiting != batches[0])
+                End(lane, waiting, Behind);
+            else
+                accepted.Add(waiting);
+        }
+        if (accepted.Count == 0)
+            return;
+        if (!_order.IsNext(lane, accepted[0].Header))
+        {
+            End(lane, accepted[0], await CheckAndSendAsync(store, lane, accepted[0].Batch).ConfigureAwait(false));
+            return;
+        }
+        Appended[] results = await store
+            .AppendAsync(Kind.Append, lane, [.. accepted.Select(one => one.Batch)], keepsMessages: false)
+            .ConfigureAwait(false);
+        foreach ((Waiting waiting, Appended result) in accepted.Zip(results))
+        {
+            // It follows a stored batch, so the store has lost that one. The retry will find out why.
+            bool isInDoubt = IsOutOfOrder(result) && waiting.Header.Sequence > 0;
+            End(lane, waiting, isInDoubt ? Unconfirmed : result);
+        }
+    }
+
+    // For a batch that follows none that this connection has stored.
+    private async Task<Appended> CheckAndSendAsync(AppendStore store, Lane lane, ProducedBatch batch)
+    {
+        (KafkaBatchResult? check, KafkaOutcome failure) =
+            await store.CheckAsync(lane, batch.Header).ConfigureAwait(false);
+        if (check is null)
+            return new Appended(failure);
+        bool isLost = check.Verdict == Verdict.HistoryLost;
+        if (!isLost && check.Verdict != Verdict.Appended)
+            return AppendStore.ResultOf(check);
+        // Java's producer may still have an earlier batch under way to another broker, but retries only its oldest.
+        if (isLost && !_order.IsRetry(lane, batch.Header))
+            return Unconfirmed;
+        Appended[] results = await store.AppendAsync(Kind.Append, lane, [batch], isLost).ConfigureAwait(false);
+        // Tried second, because it needs command version 5.
+        if (isLost && IsOutOfOrder(results[0]))
+            results = await store.AppendAsync(Kind.Resume, lane, [batch], keepsMessages: false).ConfigureAwait(false);
+        return results[0];
+    }
+
+    private static bool IsOutOfOrder(Appended result) => result.Outcome.Error == KafkaError.OutOfOrderSequenceNumber;
+
+    private void End(Lane lane, Waiting waiting, Appended result)
+    {
+        bool isInDoubt = IsOutOfOrder(result) || result == Unconfirmed;
+        if (isInDoubt && _order.IsBehindFailure(lane, waiting.Header))
+            result = Behind;
+        _order.Note(lane, waiting.Header, result.IsStored);
+        waiting.Batch.Messages.Dispose();
+        waiting.Done.SetResult(result);
+        if (!result.IsStored)
+            EndFollowers(lane, waiting.Header);
+    }
+
+    // They cannot be stored before the failed batch, and each would wait for the store in turn to learn that.
+    private void EndFollowers(Lane lane, KafkaBatch failed)
+    {
+        lock (_lanes)
+        {
+            Queue<Waiting>? queue = _lanes.GetValueOrDefault(lane);
+            while (queue?.TryPeek(out Waiting? next) == true && ProducerOrder.Precedes(failed, next.Header))
+            {
+                queue.Dequeue();
+                next.Batch.Messages.Dispose();
+                next.Done.SetResult(Behind);
+            }
+        }
+    }
+
+    // Batches that certainly follow each other, or one that must be checked. A lane without batches ends.
+    private List<Waiting> TakeBatches(Lane lane)
+    {
         lock (_lanes)
         {
             Queue<Waiting> queue = _lanes[lane];
-            for (int bytes = 0; batches.Count < TopicLimits.AppendBatchesMax && queue.TryPeek(out Waiting? next);)
+            if (!queue.TryDequeue(out Waiting? first))
             {
-                if ((bytes += next.Messages.Length) > SharedBytesMax && batches.Count > 0)
+                _lanes.Remove(lane);
+                return [];
+            }
+            List<Waiting> batches = [first];
+            int countMax = _order.IsNext(lane, first.Header) ? TopicLimits.AppendBatchesMax : 1;
+            int bytes = first.Batch.Messages.Length;
+            while (batches.Count < countMax && queue.TryPeek(out Waiting? next))
+            {
+                bytes += next.Batch.Messages.Length;
+                bool follows = next.Header.Producer == 0 || ProducerOrder.AreAdjacent(batches[^1].Header, next.Header);
+                if (bytes > SharedBytesMax || !follows)
                     break;
                 batches.Add(queue.Dequeue());
             }
-            if (batches.Count == 0)
-                _lanes.Remove(lane);
+            return batches;
         }
-        return batches;
     }
 
-    private sealed record Waiting(KafkaBatch Batch, PooledBuffer Messages)
+    private sealed class Waiting(ProducedBatch batch)
     {
+        public ProducedBatch Batch => batch;
+
+        public KafkaBatch Header => batch.Header;
+
         public TaskCompletionSource<Appended> Done { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }
 }

@@ -1,83 +1,89 @@
-using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Wire;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+using Resource = Chorus.Kafka.Wire.IncrementalAlterConfigsRequest.Resource;
 
 namespace Chorus.Kafka.Topics;
 
 /// <summary>Answers DescribeConfigs, AlterConfigs and IncrementalAlterConfigs.</summary>
-/// <param name="requests">The way to the store.</param>
+/// <param name="writer">Stores settings.</param>
 /// <param name="topics">Finds topics.</param>
 /// <param name="partitions">Of a topic that is created at its first use; 0: none is.</param>
-internal sealed class KafkaConfigAdmin(TopicRequests requests, KafkaTopics topics, int partitions)
+internal sealed class KafkaConfigAdmin(SettingsWriter writer, KafkaTopics topics, int partitions)
 {
-    private const sbyte Topic = 2, Broker = 4;
-    private const sbyte Set = 0, Delete = 1, Append = 2;
-
-    private static readonly KafkaOutcome OnlyTopics =
-        new(KafkaError.InvalidRequest, "only topics have settings that can be changed");
-
-    public async Task DescribeAsync(KafkaRequest request)
+    public async Task<DescribeConfigsResponse> DescribeAsync(DescribeConfigsRequest request, KafkaCall call)
     {
-        (KafkaReader body, KafkaWriter response) = (request.Body, request.Response);
-        (sbyte Type, string Name, string[]? Keys)[] asked =
-            body.Structs(() => (body.Int8(), body.String(), body.NullableArray(body.String)));
-        var results = await KafkaTopics.ForEachAsync(asked.DistinctBy(one => (one.Type, one.Name)), async one =>
+        int replicas = await SettingsWriter.CountReplicasAsync(call).ConfigureAwait(false);
+        return new(await KafkaTopics.ForEachAsync(
+            request.Resources.DistinctBy(one => (one.ResourceType, one.ResourceName)),
+            resource => DescribeAsync(call, resource, replicas)).ConfigureAwait(false));
+    }
+
+    public async Task<AlterConfigsResponse> ReplaceAsync(AlterConfigsRequest request, KafkaCall call)
+    {
+        IEnumerable<Resource> resources = request.Resources.Select(resource => new Resource(
+            resource.ResourceType, resource.ResourceName,
+            Array.ConvertAll(resource.Configs, config => new IncrementalAlterConfigsRequest.Config(
+                config.Name, ConfigOperation.Set, config.Value))));
+        return new(await AlterAllAsync(call, resources, request.ValidateOnly, replaces: true).ConfigureAwait(false));
+    }
+
+    public async Task<IncrementalAlterConfigsResponse> AlterAsync(
+        IncrementalAlterConfigsRequest request, KafkaCall call) =>
+        new(await AlterAllAsync(call, request.Resources, request.ValidateOnly, replaces: false).ConfigureAwait(false));
+
+    private async Task<DescribeConfigsResponse.Result> DescribeAsync(
+        KafkaCall call, DescribeConfigsRequest.Resource resource, int replicas)
+    {
+        var result = new DescribeConfigsResponse.Result(
+            KafkaError.None, ErrorMessage: null, resource.ResourceType, resource.ResourceName, []);
+        KafkaConfig[] Asked(KafkaConfig[] all) => resource.ConfigurationKeys is [_, ..] keys
+            ? Array.FindAll(all, config => keys.Contains(config.Name))
+            : all;
+
+        if (resource.ResourceType == ConfigResourceType.Broker)
+            return result with { Configs = Asked(KafkaConfigs.OfBroker(partitions, replicas)) };
+        if (resource.ResourceType != ConfigResourceType.Topic)
+            return result with { ErrorCode = KafkaError.InvalidRequest };
+        FoundTopic found = await topics.FindAsync(call, resource.ResourceName).ConfigureAwait(false);
+        return found.Info is { } topic
+            ? result with { Configs = Asked(KafkaConfigs.Of(topic.Settings, replicas)) }
+            : result with { ErrorCode = found.Error };
+    }
+
+    private Task<AlterConfigsResponse.Resource[]> AlterAllAsync(
+        KafkaCall call, IEnumerable<Resource> resources, bool onlyChecks, bool replaces) =>
+        KafkaTopics.ForEachAsync(resources.GroupBy(one => (one.ResourceType, one.ResourceName)), async same =>
         {
-            FoundTopic found = one.Type == Topic
-                ? await topics.FindAsync(request, one.Name).ConfigureAwait(false)
-                : new FoundTopic(one.Type == Broker ? KafkaError.None : KafkaError.InvalidRequest);
-            KafkaConfig[] all = found.Error != KafkaError.None ? []
-                : found.Info is { } info ? KafkaConfigs.Of(info.Settings) : KafkaConfigs.OfBroker(partitions);
-            return (one.Type, one.Name, found.Error, Configs: Array.FindAll(
-                all, config => one.Keys is not [_, ..] || one.Keys.Contains(config.Name)));
-        }).ConfigureAwait(false);
-        response.Throttle().Structs(results, result => response
-            .Error(result.Error).String(null).Int8(result.Type).String(result.Name).Structs(result.Configs, config =>
-            {
-                // Neither sensitive, nor with synonyms, a type or documentation.
-                response.String(config.Name).String(config.Value).Boolean(config.IsReadOnly).Int8(config.Source)
-                    .Boolean(false).Length(0);
-                if (request.Version >= 3)
-                    response.Int8(0).String(null);
-            }));
-    }
+            KafkaOutcome outcome = same.Count() > 1
+                ? KafkaTopicAdmin.Twice
+                : await AlterAsync(call, same.First(), onlyChecks, replaces).ConfigureAwait(false);
+            return new AlterConfigsResponse.Resource(
+                outcome.Error, outcome.Message, same.Key.ResourceType, same.Key.ResourceName);
+        });
 
-    /// <summary>Unlike Kafka, AlterConfigs leaves what it does not name: a default limit could remove messages.
-    /// </summary>
-    public async Task AlterAsync(KafkaRequest request)
+    private async Task<KafkaOutcome> AlterAsync(KafkaCall call, Resource resource, bool onlyChecks, bool replaces)
     {
-        (KafkaReader body, KafkaWriter response) = (request.Body, request.Response);
-        bool hasOperations = request.Api == KafkaApi.IncrementalAlterConfigs;
-        (sbyte Type, string Name, Change[] Changes)[] asked = body.Structs(() => (body.Int8(), body.String(),
-            body.Structs(() => new Change(body.String(), hasOperations ? body.Int8() : Set, body.NullableString()))));
-        bool onlyChecks = body.Boolean();
-        var results = await KafkaTopics.ForEachAsync(asked.GroupBy(one => (one.Type, one.Name)), async same =>
-            (same.Key.Type, same.Key.Name, Outcome: same.Key.Type != Topic ? OnlyTopics
-                : same.Count() > 1 ? KafkaTopicAdmin.Twice
-                : await AlterAsync(request, same.Key.Name, same.First().Changes, onlyChecks).ConfigureAwait(false)))
-            .ConfigureAwait(false);
-        response.Throttle().Structs(results, result =>
-            response.Error(result.Outcome.Error).String(result.Outcome.Message).Int8(result.Type).String(result.Name));
-    }
-
-    private async Task<KafkaOutcome> AlterAsync(KafkaRequest request, string name, Change[] changes, bool onlyChecks)
-    {
-        FoundTopic found = await topics.FindAsync(request, name, Rights.Write).ConfigureAwait(false);
+        if (resource.ResourceType != ConfigResourceType.Topic)
+            return new(KafkaError.InvalidRequest, "only topics have settings that can be changed");
+        FoundTopic found = await topics.FindAsync(call, resource.ResourceName, Rights.Write).ConfigureAwait(false);
         if (found.Info is not { } topic)
-            return new KafkaOutcome(found.Error);
-        if (changes.Any(change => change.Operation is not (Set or Delete) && change.Name != "cleanup.policy"))
-            return new KafkaOutcome(KafkaError.InvalidConfig, "only a list can be appended to or subtracted from");
-        var step = new TopicStep { Kind = Kind.Set, Topic = name, TopicId = topic.Id, Settings = new() };
-        // Nothing can be subtracted from the one policy that there is.
-        KafkaOutcome outcome = KafkaConfigs.Apply(
-            changes.Select(one => (one.Name, one.Operation is Set or Append ? one.Value : null)),
-            topic.Settings.Partitions, step.Settings);
-        return outcome.Error != KafkaError.None || onlyChecks
-            ? outcome
-            : (await KafkaTopicAdmin.ApplyAsync(request, requests, step).ConfigureAwait(false)).Outcome;
+            return new(found.Error);
+        List<(string Name, string? Value)> values = [];
+        if (replaces)
+            values.AddRange(KafkaConfigs.Resettable(topic.Settings).Select(name => (name, (string?)null)));
+        foreach ((string name, ConfigOperation operation, string? value) in resource.Configs)
+        {
+            if (operation is not (ConfigOperation.Set or ConfigOperation.Delete) && name != "cleanup.policy")
+                return new(KafkaError.InvalidConfig, "only a list can be appended to or subtracted from");
+            // Nothing can be subtracted from the one policy that there is.
+            values.Add((name, operation is ConfigOperation.Set or ConfigOperation.Append ? value : null));
+        }
+        KafkaOutcome outcome = KafkaConfigs.Read(values, topic.Settings, out SettingsChange change);
+        if (outcome.Error != KafkaError.None || onlyChecks)
+            return outcome;
+        var step = new TopicStep { Kind = Kind.Set, Topic = topic.Name, TopicId = topic.Id, Settings = new() };
+        return (await writer.WriteAsync(call, step, change).ConfigureAwait(false)).Outcome;
     }
-
-    private sealed record Change(string Name, sbyte Operation, string? Value);
 }

@@ -5,98 +5,188 @@ using Chorus.Kafka.Wire;
 
 namespace Chorus.Kafka.Topics;
 
-/// <summary>One of Kafka's settings with its value.</summary>
-internal sealed record KafkaConfig(string Name, string Value, bool IsReadOnly = true, bool IsDefault = true)
-{
-    /// <summary>Kafka's ConfigSource: the default, or set for the topic.</summary>
-    public int Source => IsDefault ? 5 : 1;
-}
+/// <summary>New settings of a topic, in two forms.</summary>
+/// <param name="Full">For a step of command version 5; null if the other form loses nothing.</param>
+/// <param name="Plain">What version 4 can store of them; null if release 0.4.0 refused them.</param>
+internal sealed record SettingsChange(TopicSettings? Full, TopicSettings? Plain);
 
 /// <summary>Translates between Kafka's settings of a topic and <see cref="TopicSettings"/>.</summary>
 internal static class KafkaConfigs
 {
-    private const string Age = "retention.ms", Size = "retention.bytes", Cleanup = "cleanup.policy";
-    private const string TimeType = "message.timestamp.type", MessageSize = "max.message.bytes";
+    private const string Age = "retention.ms";
+    private const string Size = "retention.bytes";
+    private const string Cleanup = "cleanup.policy";
+    private const string MinInSync = "min.insync.replicas";
+    private const string NoLimit = "-1";
 
     // Kafka's default, which counts some bytes of the batch.
-    private const long MessageSizeMax = 1_048_588;
+    private const long BatchSizeMax = 1_048_588;
 
     private static readonly ulong BytesMin = (ulong)new KvStateMachineOptions().TopicBytesMin;
 
+    private static readonly string[] TimeLimits =
+        [ProduceRules.TimeDifference, ProduceRules.TimeBefore, ProduceRules.TimeAfter];
+
     // They tune Kafka's files and replication, and no client can tell the difference.
-    private static readonly HashSet<string> Ignored =
+    private static readonly HashSet<string> OnlyStored =
     [
         "compression.gzip.level", "compression.lz4.level", "compression.type", "compression.zstd.level",
         "delete.retention.ms", "file.delete.delay.ms", "flush.messages", "flush.ms",
         "follower.replication.throttled.replicas", "index.interval.bytes", "leader.replication.throttled.replicas",
         "local.retention.bytes", "local.retention.ms", "max.compaction.lag.ms", "message.downconversion.enable",
         "message.format.version", "min.cleanable.dirty.ratio", "min.compaction.lag.ms",
-        "min.insync.replicas", "preallocate", "segment.bytes", "segment.index.bytes", "segment.jitter.ms",
+        MinInSync, "preallocate", "segment.bytes", "segment.index.bytes", "segment.jitter.ms",
         "segment.ms", "unclean.leader.election.enable",
     ];
 
-    /// <summary>The settings of a topic. Kafka's size limit is that of one partition.</summary>
-    public static KafkaConfig[] Of(TopicSettings settings) =>
-    [
-        new(Cleanup, "delete", IsReadOnly: false),
-        new("compression.type", "uncompressed"),
-        new(MessageSize, $"{TopicLimits.BatchBytesMax}"),
-        new(TimeType, "CreateTime"),
-        new(Size, TextOf(settings.Bytes / settings.Partitions), false, settings.Bytes == TopicLimits.DefaultBytes),
-        new(Age, TextOf(settings.AgeMs), false, settings.AgeMs == TopicLimits.DefaultAgeMs),
-    ];
+    /// <summary>The settings of a topic, by name. Kafka's size limit is that of one partition.</summary>
+    /// <param name="settings">All settings of the topic.</param>
+    /// <param name="replicas">The number of replicas that clients are told of.</param>
+    public static KafkaConfig[] Of(TopicSettings settings, int replicas)
+    {
+        var configs = new SortedDictionary<string, KafkaConfig>(StringComparer.Ordinal);
+        Put(Cleanup, "delete");
+        Put("compression.type", "uncompressed");
+        Put(ProduceRules.BatchSize, $"{TopicLimits.BatchBytesMax}");
+        Put(ProduceRules.TimeType, "CreateTime");
+        Put(MinInSync, MajorityOf(replicas));
+        Put(Age, TextOf(settings.AgeMs), isDefault: settings.AgeMs == TopicLimits.DefaultAgeMs);
+        bool isLiftedWithAge = settings.Bytes == 0 && ProduceRules.ValueOf(settings, Age) == NoLimit;
+        bool hasDefaultSize = settings is { Bytes: TopicLimits.DefaultBytes, HasPartitionBytes: false };
+        Put(Size, TextOf(settings.Bytes / settings.Partitions), isDefault: hasDefaultSize || isLiftedWithAge);
+        foreach (DeclaredSetting declared in settings.Declared.Where(one => IsInForce(one, settings)))
+            Put(declared.Name, declared.Value, isDefault: false);
+        return [.. configs.Values];
+
+        void Put(string name, string value, bool isDefault = true) =>
+            configs[name] = new(name, value, ReadOnly: false, isDefault ? ConfigSource.Default : ConfigSource.Topic);
+    }
 
     /// <summary>The settings of a broker.</summary>
     /// <param name="partitions">Of a topic that is created at its first use; 0: none is.</param>
-    public static KafkaConfig[] OfBroker(int partitions) =>
+    /// <param name="replicas">The number of replicas that clients are told of.</param>
+    public static KafkaConfig[] OfBroker(int partitions, int replicas) =>
     [
         new("auto.create.topics.enable", partitions > 0 ? "true" : "false"),
+        new("default.replication.factor", $"{replicas}"),
         new("log.retention.ms", TextOf(TopicLimits.DefaultAgeMs)),
         new("message.max.bytes", $"{TopicLimits.BatchBytesMax}"),
+        new(MinInSync, MajorityOf(replicas)),
         new("num.partitions", $"{Math.Max(partitions, 1)}"),
+        new("offsets.topic.replication.factor", $"{replicas}"),
     ];
 
-    /// <summary>Puts values into settings; a null value stands for the default.</summary>
-    public static KafkaOutcome Apply(
-        IEnumerable<(string Name, string? Value)> configs, uint partitions, TopicSettings settings)
+    /// <summary>The settings that AlterConfigs resets by not naming them. A default retention could remove messages.
+    /// </summary>
+    public static IEnumerable<string> Resettable(TopicSettings settings) =>
+        settings.Declared.Select(one => one.Name).Where(name => name is not (Age or Size));
+
+    /// <summary>Checks values, and translates them.</summary>
+    /// <param name="configs">A null value stands for the default.</param>
+    /// <param name="present">All settings of the topic before the change.</param>
+    /// <param name="change">The change, if the values are accepted.</param>
+    public static KafkaOutcome Read(
+        IEnumerable<(string Name, string? Value)> configs, TopicSettings present, out SettingsChange change)
     {
+        change = new SettingsChange(null, null);
+        Dictionary<string, string?> values = [];
         foreach ((string name, string? value) in configs)
         {
-            if (Apply(name, value?.Trim(), partitions, settings) is { } fault)
+            values[name] = value?.Trim();
+            if (Check(name, values[name]) is { } fault)
                 return new KafkaOutcome(KafkaError.InvalidConfig, fault);
         }
+        TopicSettings plain = PlainOf(values, present);
+        TopicSettings full = FullOf(values, plain);
+        if (!DeclaredSettings.Fit(DeclaredSettings.Merge(present.Declared, full.Declared))
+            || !DeclaredSettings.Fit(full.Declared))
+            return new KafkaOutcome(KafkaError.InvalidConfig, DeclaredSettings.TooLongText);
+
+        bool isPlainEnough = !full.HasPartitionBytes && present.Declared.Count == 0
+            && Of(TopicState.Merge(present, plain), 1).SequenceEqual(Of(TopicState.MergeAll(present, full), 1));
+        bool isNew = TimeLimits.Any(name => values.GetValueOrDefault(name) is not null)
+            || values.GetValueOrDefault(ProduceRules.TimeType) == ProduceRules.LogAppendTime;
+        change = new SettingsChange(isPlainEnough ? null : full, isNew ? null : plain);
         return default;
     }
 
-    private static string TextOf(ulong limit) => limit == 0 ? "-1" : $"{limit}";
+    private static string MajorityOf(int replicas) => $"{(replicas / 2) + 1}";
+
+    private static string TextOf(ulong limit) => limit == 0 ? NoLimit : $"{limit}";
+
+    // Null if the value is no number, or less than -1.
+    private static long? NumberOf(string? value) =>
+        long.TryParse(value, CultureInfo.InvariantCulture, out long number) && number >= -1 ? number : null;
+
+    private static ulong AgeOf(string? value) => NumberOf(value) switch
+    {
+        null => TopicLimits.DefaultAgeMs,
+        -1 or > (long)TopicLimits.AgeMsMax => 0,
+        long ms => Math.Max((ulong)ms, 1),
+    };
+
+    // Null: no limit.
+    private static ulong? PartitionBytesOf(string? value) =>
+        NumberOf(value) is >= 0 and <= (long)TopicLimits.PartitionBytesMax and long bytes ? (ulong)bytes : null;
+
+    // Chorus' own tools may have changed the retention since.
+    private static bool IsInForce(DeclaredSetting declared, TopicSettings settings) => declared.Name switch
+    {
+        Age => AgeOf(declared.Value) == settings.AgeMs,
+        Size when PartitionBytesOf(declared.Value) is { } bytes => Math.Max(bytes, BytesMin) == settings.PartitionBytes,
+        Size => settings.Bytes == 0,
+        _ => true,
+    };
+
+    private static TopicSettings PlainOf(Dictionary<string, string?> values, TopicSettings present)
+    {
+        var plain = new TopicSettings();
+        if (values.TryGetValue(Age, out string? age))
+            plain.AgeMs = AgeOf(age);
+        // Kafka has no default size limit, so a topic without an age limit is meant to keep everything.
+        bool keepsAll = (plain.HasAgeMs ? plain.AgeMs : present.AgeMs) == 0;
+        if (values.TryGetValue(Size, out string? size) && size is not null)
+            plain.Bytes = PartitionBytesOf(size) is { } bytes ? Math.Max(bytes * present.Partitions, BytesMin) : 0;
+        else if (values.ContainsKey(Size))
+            plain.Bytes = keepsAll ? 0 : TopicLimits.DefaultBytes;
+        else if (plain.HasAgeMs && keepsAll && Of(present, 1).Any(one => one is { Name: Size, IsDefault: true }))
+            plain.Bytes = 0;
+        return plain;
+    }
+
+    private static TopicSettings FullOf(Dictionary<string, string?> values, TopicSettings plain)
+    {
+        var full = new TopicSettings(plain);
+        foreach ((string name, string? value) in values)
+        {
+            full.Declared.Add(new DeclaredSetting { Name = name });
+            if (value is not null)
+                full.Declared[^1].Value = value;
+        }
+        if (PartitionBytesOf(values.GetValueOrDefault(Size)) is { } bytes)
+        {
+            full.ClearBytes();
+            full.PartitionBytes = Math.Max(bytes, BytesMin);
+        }
+        return full;
+    }
 
     // Null if it is accepted.
-    private static string? Apply(string name, string? value, uint partitions, TopicSettings settings)
+    private static string? Check(string name, string? value)
     {
-        long number = 0;
-        if (name is Age or Size or MessageSize && value is not null
-            && !(long.TryParse(value, CultureInfo.InvariantCulture, out number) && number >= -1))
-            return $"{name} must be a number, or -1 for no limit";
-        switch (name)
+        bool isNumber = name is Age or Size or ProduceRules.BatchSize || TimeLimits.Contains(name);
+        if (!isNumber && name is not (Cleanup or ProduceRules.TimeType) && !OnlyStored.Contains(name))
+            return $"Unknown topic config name: {name[..Math.Min(name.Length, TopicLimits.NameLengthMax)]}";
+        return name switch
         {
-            case Age:
-                settings.AgeMs = value is null ? TopicLimits.DefaultAgeMs
-                    : (ulong)number > TopicLimits.AgeMsMax ? 0 : Math.Max((ulong)number, 1);
-                return null;
-            case Size:
-                settings.Bytes = value is null ? TopicLimits.DefaultBytes
-                    : (ulong)number > TopicLimits.BytesMax / partitions ? 0
-                    : Math.Max((ulong)number * partitions, BytesMin);
-                return null;
-            case Cleanup:
-                return value is null or "delete" ? null : $"Chorus does not compact topics, so {name} must be delete";
-            case TimeType:
-                return value is null or "CreateTime" ? null : $"{name} must be CreateTime";
-            case MessageSize:
-                return number <= MessageSizeMax ? null : $"a message can have up to {TopicLimits.BatchBytesMax} bytes";
-            default:
-                return Ignored.Contains(name) ? null
-                    : $"Unknown topic config name: {name[..Math.Min(name.Length, TopicLimits.NameLengthMax)]}";
-        }
+            _ when value is null => null,
+            _ when isNumber && NumberOf(value) is null => $"{name} must be a number, or -1 for no limit",
+            Cleanup when value != "delete" => $"Chorus does not compact topics, so {name} must be delete",
+            ProduceRules.TimeType when value is not ("CreateTime" or ProduceRules.LogAppendTime) =>
+                $"{name} must be CreateTime or LogAppendTime",
+            ProduceRules.BatchSize when NumberOf(value) > BatchSizeMax =>
+                $"a message can have up to {TopicLimits.BatchBytesMax} bytes",
+            _ => null,
+        };
     }
 }

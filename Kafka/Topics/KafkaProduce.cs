@@ -1,4 +1,3 @@
-using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Wire;
@@ -6,106 +5,103 @@ using Chorus.Kafka.Wire;
 namespace Chorus.Kafka.Topics;
 
 /// <summary>Answers Produce and InitProducerId. Whatever <c>acks</c> says, a response follows the commit.</summary>
-internal sealed class KafkaProduce(ICommandClient client)
+internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
 {
-    // Its slot decides which group of a sharded store gives out the ids.
-    private static readonly byte[] NewProducer =
-        TopicCommand.Write(new TopicStep { Kind = TopicStep.Types.Kind.NewProducer, Topic = "kafka-producers" });
-
     /// <summary>Queues the batches of a Produce, and returns the task that answers it.</summary>
-    public async ValueTask<Task> BeginAsync(KafkaRequest request)
+    public async ValueTask<Task<ProduceResponse>> BeginAsync(ProduceRequest request, KafkaCall call)
     {
-        KafkaReader body = request.Body;
-        string? transaction = request.Version >= 3 ? body.NullableString() : null;
-        (short acks, _) = (body.Int16(), body.Int32());
-        (string Name, (int Number, ReadOnlyMemory<byte> Records)[] Partitions)[] topics =
-            body.Structs(() => (body.String(), body.Structs(() => (body.Int32(), body.Bytes()))));
-        request.HasResponse = acks != 0;
-        KafkaOutcome refusal = request.Version < 3 ? new(KafkaError.UnsupportedVersion)
-            : transaction is not null ? RecordBatchReader.NoTransactions
-            : acks is < -1 or > 1 ? new(KafkaError.InvalidRequiredAcks, "acks must be 0, 1 or all")
-            : default;
-        List<Task<Appended>> appends = [];
-        foreach (var (name, partitions) in topics)
+        call.HasResponse = request.Acks != 0;
+        KafkaOutcome refusal = Check(request);
+        List<PendingTopic> topics = [];
+        foreach (ProduceRequest.Topic topic in request.TopicData)
         {
-            KafkaOutcome outcome = refusal.Error == KafkaError.None ? Check(request, name) : refusal;
-            foreach ((int number, ReadOnlyMemory<byte> records) in partitions)
+            KafkaOutcome outcome = refusal.Error == KafkaError.None ? Check(call, topic.Name) : refusal;
+            var pending = new PendingTopic(topic.Name, []);
+            topics.Add(pending);
+            foreach (ProduceRequest.Partition partition in topic.PartitionData)
             {
-                await request.Connection.Port.WaitForRoomAsync(1).ConfigureAwait(false);
-                appends.Add(outcome.Error == KafkaError.None
-                    ? AppendAsync(request, name, number, records)
-                    : Task.FromResult(new Appended(outcome)));
+                await call.Connection.Port.WaitForRoomAsync(1).ConfigureAwait(false);
+                Task<Appended> result = outcome.Error == KafkaError.None
+                    ? AppendAsync(call, new Lane(topic.Name, partition.Index), partition.Records)
+                    : Task.FromResult(new Appended(outcome));
+                pending.Partitions.Add((partition.Index, result));
             }
         }
-        request.ReleaseBody();
-        return AnswerAsync(
-            request, [.. topics.Select(one => (one.Name, Array.ConvertAll(one.Partitions, part => part.Number)))],
-            appends);
+        call.ReleaseBody();
+        return AnswerAsync(call, topics);
     }
 
     /// <summary>Answers InitProducerId. A producer that has an id gets a new one, as in Kafka.</summary>
-    public async Task InitProducerAsync(KafkaRequest request)
+    public async Task<InitProducerIdResponse> InitProducerAsync(InitProducerIdRequest request, KafkaCall call)
     {
-        KafkaError error = request.Body.NullableString() is not null ? RecordBatchReader.NoTransactions.Error
-            : request.Allows(Rights.Write) ? KafkaError.None : KafkaError.ClusterAuthorizationFailed;
-        long id = -1;
-        if (error == KafkaError.None)
+        if (request.TransactionalId is not null)
         {
-            ClientResult result = await client.WriteAsync(NewProducer).ConfigureAwait(false);
-            if (result.IsOk)
-                id = (long)TopicReply.Parser.ParseFrom(result.Payload.Span).Results[0].Producer;
-            else
-            {
-                request.Connection.LogRefusal("Kafka InitProducerId", result.Message);
-                error = request.Unreachable(KafkaError.CoordinatorLoadInProgress);
-            }
+            call.Connection.LogRefusal("Kafka InitProducerId", RecordBatchReader.NoTransactions.Message!);
+            return new(RecordBatchReader.NoTransactions.Error);
         }
-        request.Response.Throttle().Error(error).Int64(id).Int16(id < 0 ? -1 : 0);
+        if (!call.Allows(Rights.Write))
+            return new(KafkaError.ClusterAuthorizationFailed);
+        (long id, string failure) = await ids.TakeAsync().ConfigureAwait(false);
+        if (id >= 0)
+            return new(KafkaError.None, id, ProducerEpoch: 0);
+        call.Connection.LogRefusal("Kafka InitProducerId", failure);
+        return new(call.Unreachable(KafkaError.CoordinatorLoadInProgress));
     }
 
-    private static KafkaOutcome Check(KafkaRequest request, string topic) =>
-        request.Refuse(Rights.Write, topic) is { } denial ? new(KafkaError.TopicAuthorizationFailed, denial)
-        : TopicRules.CheckName("topic", topic) is { } fault ? new(KafkaError.InvalidTopic, fault)
-        : default;
-
-    private static async Task AnswerAsync(
-        KafkaRequest request, (string Name, int[] Partitions)[] topics, List<Task<Appended>> appends)
+    private static KafkaOutcome Check(ProduceRequest request) => request switch
     {
-        var results = new Queue<Appended>(await Task.WhenAll(appends).ConfigureAwait(false));
-        KafkaWriter response = request.Response;
-        response.Structs(topics, topic => response.String(topic.Name).Structs(topic.Partitions, partition =>
+        { HasRecordBatches: false } => new(KafkaError.UnsupportedVersion),
+        { TransactionalId: not null } => RecordBatchReader.NoTransactions,
+        { Acks: < -1 or > 1 } => new(KafkaError.InvalidRequiredAcks, "acks must be 0, 1 or all"),
+        _ => default,
+    };
+
+    private static KafkaOutcome Check(KafkaCall call, string topic)
+    {
+        if (call.Refuse(Rights.Write, topic) is { } denial)
+            return new(KafkaError.TopicAuthorizationFailed, denial);
+        return TopicRules.CheckName("topic", topic) is { } fault ? new(KafkaError.InvalidTopic, fault) : default;
+    }
+
+    private static async Task<ProduceResponse> AnswerAsync(KafkaCall call, List<PendingTopic> topics)
+    {
+        List<ProduceResponse.Topic> responses = [];
+        foreach (PendingTopic topic in topics)
         {
-            ((KafkaError error, string? message), long offset) = results.Dequeue();
-            response.Int32(partition).Error(error).Int64(offset);
-            // The log's time and the first offset, which are not given.
-            if (request.Version >= 2)
-                response.Int64(-1);
-            if (request.Version >= 5)
-                response.Int64(-1);
-            if (request.Version >= 8)
-                response.Length(0).String(message);
-            if (error is KafkaError.NotLeaderOrFollower or KafkaError.RequestTimedOut)
-                request.Unreachable();
-            // Clients retry these until their own timeout, and few show the cause.
-            if (error is KafkaError.NotEnoughReplicas or KafkaError.KafkaStorageError)
-                request.Connection.LogRefusal("Kafka Produce", message ?? "");
-            // Without responses, only the end of its connection tells a client that something is wrong.
-            request.HangsUp |= error != KafkaError.None && !request.HasResponse;
-        })).Throttle(request.Version >= 1);
+            List<ProduceResponse.Partition> partitions = [];
+            foreach ((int index, Task<Appended> result) in topic.Partitions)
+                partitions.Add(Answer(call, index, await result.ConfigureAwait(false)));
+            responses.Add(new(topic.Name, [.. partitions]));
+        }
+        return new ProduceResponse([.. responses]);
     }
 
-    private Task<Appended> AppendAsync(KafkaRequest request, string topic, int partition, ReadOnlyMemory<byte> records)
+    private static ProduceResponse.Partition Answer(KafkaCall call, int index, Appended result)
     {
-        (var batch, var messages) = (new KafkaBatch(), new PooledBuffer(request.Connection.Port.Budget));
-        KafkaOutcome outcome = partition < 0
+        (KafkaError error, string? message) = result.Outcome;
+        if (error is KafkaError.NotLeaderOrFollower or KafkaError.RequestTimedOut)
+            call.Unreachable();
+        // Clients handle these by themselves, and few show the cause.
+        if (error is KafkaError.NotEnoughReplicas or KafkaError.KafkaStorageError or KafkaError.UnknownProducerId)
+            call.Connection.LogRefusal("Kafka Produce", message ?? "");
+        // Without responses, only the end of its connection tells a client that something is wrong.
+        call.HangsUp |= error != KafkaError.None && !call.HasResponse;
+        // Java's producer begins a new epoch after that error only if it is given some first offset.
+        long firstOffset = error == KafkaError.UnknownProducerId ? 0 : -1;
+        return new(index, error, result.Offset, LogStartOffset: firstOffset, ErrorMessage: message);
+    }
+
+    private Task<Appended> AppendAsync(KafkaCall call, Lane lane, ReadOnlyMemory<byte> records)
+    {
+        var batch = new ProducedBatch(new KafkaBatch(), new PooledBuffer(call.Connection.Port.Budget), records.Length);
+        KafkaOutcome outcome = lane.Partition < 0
             ? new(KafkaError.UnknownTopicOrPartition)
-            : RecordBatchReader.Read(records, messages, batch);
+            : RecordBatchReader.Read(records, batch.Messages, batch.Header);
         if (outcome.Error == KafkaError.None)
-        {
-            return request.Connection.State<AppendLanes>()
-                .AppendAsync(client, request.Connection.Port.Budget, (topic, partition), batch, messages);
-        }
-        messages.Dispose();
+            return call.Connection.State<AppendLanes>().AppendAsync(store, lane, batch);
+        batch.Messages.Dispose();
         return Task.FromResult(new Appended(outcome));
     }
+
+    private sealed record PendingTopic(string Name, List<(int Index, Task<Appended> Result)> Partitions);
 }

@@ -26,11 +26,11 @@ internal sealed record KafkaApi(short Key, string Name, short Oldest, short Newe
     public static readonly KafkaApi ListGroups = new(16, nameof(ListGroups), 0, 5, 3);
     public static readonly KafkaApi SaslHandshake = new(17, nameof(SaslHandshake), 0, 1, Never);
     public static readonly KafkaApi ApiVersions = new(18, nameof(ApiVersions), 0, 4, 3);
-    public static readonly KafkaApi CreateTopics = new(19, nameof(CreateTopics), 2, 7, 5);
+    public static readonly KafkaApi CreateTopics = new(19, nameof(CreateTopics), 0, 7, 5);
     public static readonly KafkaApi DeleteTopics = new(20, nameof(DeleteTopics), 1, 6, 4);
     public static readonly KafkaApi DeleteRecords = new(21, nameof(DeleteRecords), 0, 2, 2);
     public static readonly KafkaApi InitProducerId = new(22, nameof(InitProducerId), 0, 4, 2);
-    public static readonly KafkaApi DescribeConfigs = new(32, nameof(DescribeConfigs), 1, 4, 4);
+    public static readonly KafkaApi DescribeConfigs = new(32, nameof(DescribeConfigs), 0, 4, 4);
     public static readonly KafkaApi AlterConfigs = new(33, nameof(AlterConfigs), 0, 2, 2);
     public static readonly KafkaApi SaslAuthenticate = new(36, nameof(SaslAuthenticate), 0, 2, 2);
     public static readonly KafkaApi CreatePartitions = new(37, nameof(CreatePartitions), 0, 3, 2);

@@ -39,7 +39,10 @@ public static class RestoredDirectory
         state.Messages?.Check();
         state.Store.BeginNewCluster(state.Last.Index, state.RestoredAtMicros);
         // The programs around a restored cluster are those of the original.
-        Guid clusterId = ClusterIds.Draw(ClusterIds.FoundingVersionOf(state.ClusterId));
+        byte foundingVersion = ClusterIds.FoundingVersionOf(state.ClusterId);
+        Guid clusterId = ClusterIds.Draw(foundingVersion);
+        if (Math.Max(foundingVersion, state.Store.Topics.EnabledVersion) < CommandVersions.Settings)
+            state.Store.Topics.KafkaProducers.ForgetAll();
         RecordHeader last = SnapshotHeader.Mark(state.Last);
         last = last with { Index = FirstIndex(last.Index, new SystemClock().UnixMicros) };
         using (NodeDirectory directory = NodeDirectory.Open(unfinished, founder.Id.Value))

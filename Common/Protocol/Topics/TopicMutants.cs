@@ -81,14 +81,6 @@ internal static class TopicMutants
         LaggingReplicasDescribe = false,
         // The steps for Kafka have the version that replicas of 0.3.0 know.
         KafkaStepsInOldVersion = false,
-        // The steps of version 5 have the version that replicas of 0.4.0 know.
-        SettingsInOldVersion = false,
-        // A leader appends them although no operator has switched that version on.
-        VersionsSlipIn = false,
-        // A limit for each partition is applied to their sum.
-        QuietPartitionsTrimmed = false,
-        // A Kafka producer that was dropped to make room may go on with any batch.
-        DisplacedKafkaProducersResume = false,
         // A CREATE takes the partitioner from a field that replicas of 0.3.0 ignore.
         NewFieldInOldStep = false,
         // The files of a partition that a topic has yet to get count as trimmed.

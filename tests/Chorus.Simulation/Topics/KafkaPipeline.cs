@@ -30,8 +30,9 @@ internal sealed class KafkaPipeline(TopicCaller caller) : ICommandClient
             TopicMessage message = TopicLedger.MessageOf(caller.Name, ++_number, 20);
             var messages = new PooledBuffer(_budget);
             new TopicMessages { Messages = { message } }.WriteTo(messages);
-            _sent.Add(
-                (message, _lanes.AppendAsync(this, _budget, (TopicOperator.Events, 0), new() { Count = 1 }, messages)));
+            var store = new AppendStore(this, _budget, TimeProvider.System);
+            var batch = new ProducedBatch(new() { Count = 1 }, messages, WireBytes: 0);
+            _sent.Add((message, _lanes.AppendAsync(store, new Lane(TopicOperator.Events, 0), batch)));
         }
         caller.After(100_000, Think);
     }
@@ -44,8 +45,12 @@ internal sealed class KafkaPipeline(TopicCaller caller) : ICommandClient
         return new(done.Task);
     }
 
-    public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation) =>
-        throw new NotSupportedException("a producer reads nothing");
+    // Without idempotence the door asks only for the topic's settings, and this topic declares none.
+    public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation)
+    {
+        var list = new TopicList { Topics = { new TopicInfo { Settings = new TopicSettings() } } };
+        return new(new ClientResult(Code.Ok, list.ToByteArray(), 0, "", ""));
+    }
 
     private void Take(TopicReply? reply, TaskCompletionSource<ClientResult> done)
     {

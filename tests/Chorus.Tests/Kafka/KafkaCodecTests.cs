@@ -80,11 +80,13 @@ public sealed class KafkaCodecTests
     public async Task A_partition_has_one_command_under_way_and_its_waiting_batches_share_the_next()
     {
         (var lanes, var store) = (new AppendLanes(), new HeldStore());
+        var appendStore = new AppendStore(store, _budget, TimeProvider.System);
         Task<Appended>[] appends = [.. Enumerable.Range(0, 3).Select(i =>
         {
             var messages = new PooledBuffer(_budget);
             new TopicMessages { Messages = { new TopicMessage() } }.WriteTo(messages);
-            return lanes.AppendAsync(store, _budget, ("t", 0), new() { Count = 1, Sequence = (uint)i }, messages);
+            var batch = new ProducedBatch(new() { Count = 1, Sequence = (uint)i }, messages, WireBytes: 0);
+            return lanes.AppendAsync(appendStore, new Lane("t", 0), batch);
         })];
         Assert.Single(store.Steps);
         store.Outcome.SetResult(new ClientResult(Code.OutcomeUnknown, default, 0, "", ""));
@@ -92,25 +94,6 @@ public sealed class KafkaCodecTests
             await Task.WhenAll(appends),
             one => Assert.Equal((KafkaError.RequestTimedOut, -1), (one.Outcome.Error, one.Offset)));
         Assert.Equal(["0", "1,2"], store.Steps.Select(step => string.Join(',', step.Batches.Select(b => b.Sequence))));
-    }
-
-    [Theory]
-    [InlineData(10)]
-    [InlineData(int.MaxValue)]
-    public void A_batch_is_out_of_order_only_if_no_earlier_one_is_about_to_be_sent_again(uint first)
-    {
-        const KafkaError OutOfOrder = KafkaError.OutOfOrderSequenceNumber, Retriable = KafkaError.NotEnoughReplicas;
-        var retries = new AwaitedRetries();
-        KafkaError Told(uint number, KafkaError error, uint epoch = 0) => retries.Note(
-            ("t", 0), new() { Producer = 1, Epoch = epoch, Sequence = (first + number) & int.MaxValue },
-            new(new(error))).Outcome.Error;
-
-        Assert.Equal(KafkaError.RequestTimedOut, Told(0, KafkaError.RequestTimedOut));
-        Assert.Equal(Retriable, Told(1, OutOfOrder));
-        Assert.Equal(KafkaError.None, Told(0, KafkaError.None));
-        Assert.Equal(Retriable, Told(2, OutOfOrder));
-        Assert.Equal(OutOfOrder, Told(1, OutOfOrder));
-        Assert.Equal(OutOfOrder, Told(3, OutOfOrder, epoch: 1));
     }
 
     private static TopicMessage MessageOf(
@@ -184,7 +167,10 @@ public sealed class KafkaCodecTests
             return new(Outcome.Task);
         }
 
-        public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation) =>
-            throw new NotSupportedException();
+        public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation)
+        {
+            var list = new TopicList { Topics = { new TopicInfo { Settings = new TopicSettings() } } };
+            return new(new ClientResult(Code.Ok, list.ToByteArray(), 0, "", ""));
+        }
     }
 }

@@ -103,6 +103,13 @@ internal sealed class KafkaProducers(TopicDigest digest)
         digest.Change(_times);
     }
 
+    /// <summary>Forgets every producer, so that each may go on at any sequence without command version 5.</summary>
+    public void ForgetAll()
+    {
+        foreach (Entry entry in _byUse.ToArray())
+            Drop(entry);
+    }
+
     /// <summary>Forgets the producers of a topic that is deleted.</summary>
     public void Forget(Topic topic)
     {
@@ -151,7 +158,7 @@ internal sealed class KafkaProducers(TopicDigest digest)
     // Only a full table displaces entries, and the oldest first. Those that go for their age are past every retry.
     private bool MayBeDisplaced(Topic topic, ulong id)
     {
-        if (_byUse.Count < CountMax / 2 || TopicMutants.DisplacedKafkaProducersResume)
+        if (_byUse.Count < CountMax / 2)
             return false;
         long displacedUntilMicros = Math.Min(_times!.State.ForgottenMicros, _byUse.First!.Value.State.TimeMicros);
         return displacedUntilMicros >= Math.Max((long)topic.Files, IssuedMicros(id) - ClockMicros);

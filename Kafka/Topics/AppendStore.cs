@@ -1,0 +1,121 @@
+using System.Collections.Concurrent;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
+using Chorus.Kafka.Wire;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+using Verdict = Chorus.Common.Protocol.KafkaBatchResult.Types.Verdict;
+
+namespace Chorus.Kafka.Topics;
+
+/// <summary>The commands and queries behind a Produce, with their results as Kafka's errors. Thread-safe.</summary>
+/// <param name="client">The way to the store.</param>
+/// <param name="budget">Counts the commands that are under way.</param>
+/// <param name="time">The clock.</param>
+internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, TimeProvider time)
+{
+    // A change of settings at another replica takes effect here within this time.
+    private static readonly TimeSpan RulesLifetime = TimeSpan.FromSeconds(1);
+    private const int RulesMax = 16_384;
+
+    private readonly ConcurrentDictionary<string, (ProduceRules Rules, long Timestamp)> _rules = [];
+
+    /// <summary>What a producer is told of a verdict.</summary>
+    public static Appended ResultOf(KafkaBatchResult result) => result.Verdict switch
+    {
+        Verdict.Appended or Verdict.Repeated => new(default, (long)result.Offset),
+        Verdict.StaleEpoch => new(new(KafkaError.InvalidProducerEpoch, "the producer has a newer epoch")),
+        Verdict.OutOfOrder => new(new(KafkaError.OutOfOrderSequenceNumber, "an earlier batch is not stored")),
+        Verdict.Forgotten => new(new(
+            KafkaError.UnknownProducerId,
+            "the producer was forgotten to make room for others, so this batch may be a repeat; start fewer "
+                + "short-lived idempotent producers")),
+        Verdict.Full => new(new(
+            KafkaError.KafkaStorageError,
+            "the topic is full of messages that are not consumed yet; run its consumers, or raise its size")),
+        _ => new(new(KafkaError.NotEnoughReplicas, "too many idempotent producers have begun within ten minutes")),
+    };
+
+    /// <summary>What the settings of a topic demand of its batches; or null, and why they are not known.</summary>
+    public async ValueTask<(ProduceRules? Rules, KafkaOutcome Failure)> RulesOfAsync(string topic)
+    {
+        long now = time.GetTimestamp();
+        if (_rules.TryGetValue(topic, out var known) && time.GetElapsedTime(known.Timestamp, now) < RulesLifetime)
+            return (known.Rules, default);
+        (TopicInfo? info, KafkaOutcome failure) = await FindAsync(topic, new TopicQuery()).ConfigureAwait(false);
+        if (info is null)
+            return (null, failure);
+        if (_rules.Count >= RulesMax)
+            _rules.Clear();
+        var rules = new ProduceRules(info.Settings, time);
+        _rules[topic] = (rules, now);
+        return (rules, default);
+    }
+
+    /// <summary>The settings of a topic have changed.</summary>
+    public void ForgetRules(string topic) => _rules.TryRemove(topic, out _);
+
+    /// <summary>How a batch fits the earlier ones of its producer; or null, and why that is not known.</summary>
+    public async Task<(KafkaBatchResult? Result, KafkaOutcome Failure)> CheckAsync(Lane lane, KafkaBatch batch)
+    {
+        var query = new TopicQuery { Check = new BatchCheck { Partition = (uint)lane.Partition, Batch = batch } };
+        (TopicInfo? info, KafkaOutcome failure) = await FindAsync(lane.Topic, query).ConfigureAwait(false);
+        // A replica of 0.4.0 ignores the question, and a missing partition has no answer. Then the command decides.
+        return info is null ? (null, failure) : (info.Checked ?? new KafkaBatchResult(), default);
+    }
+
+    /// <summary>Sends batches in one command.</summary>
+    /// <param name="kind">APPEND or RESUME.</param>
+    /// <param name="lane">The partition.</param>
+    /// <param name="batches">In their order.</param>
+    /// <param name="keepsMessages">If not, they are disposed of as soon as the command has a copy.</param>
+    public async Task<Appended[]> AppendAsync(Kind kind, Lane lane, ProducedBatch[] batches, bool keepsMessages)
+    {
+        var step = new TopicStep
+        {
+            Kind = kind,
+            Topic = lane.Topic,
+            Partition = (uint)lane.Partition,
+            Batches = { batches.Select(one => one.Header) },
+        };
+        using var command = new PooledBuffer(budget);
+        TopicCommand.BeginWrite(command, step, batches.Sum(one => one.Messages.Length));
+        foreach (PooledBuffer messages in batches.Select(one => one.Messages))
+        {
+            messages.Written.Span.CopyTo(command.Append(messages.Length));
+            if (!keepsMessages)
+                messages.Dispose();
+        }
+        ClientResult result = await client.WriteAsync(command.Written).ConfigureAwait(false);
+        if (result.IsOk)
+            return [.. TopicReply.Parser.ParseFrom(result.Payload.Span).Results[0].Batches.Select(ResultOf)];
+        var failure = new Appended(FailureOf(kind, result));
+        return Array.ConvertAll(batches, _ => failure);
+    }
+
+    // Only error 7 leaves open whether the batch is stored. Clients retry after all but errors 3 and 59.
+    private static KafkaOutcome FailureOf(Kind kind, in ClientResult result) => result.Code switch
+    {
+        // An APPEND has no other condition.
+        Code.ConditionFailed =>
+            new(KafkaError.UnknownTopicOrPartition, TopicReply.Parser.ParseFrom(result.Payload.Span).Message),
+        Code.NotLeader => new(KafkaError.NotLeaderOrFollower, result.Message),
+        Code.DiskFull => new(KafkaError.KafkaStorageError, result.Message),
+        Code.Refused or Code.BadRequest when kind == Kind.Resume => new(
+            KafkaError.UnknownProducerId, $"the producer cannot go on where it was: {result.Message}. {result.Cure}"),
+        // The batch is valid, so the last two come from a leader that is not upgraded yet.
+        Code.Overloaded or Code.Refused or Code.BadRequest or Code.TooLarge =>
+            new(KafkaError.NotEnoughReplicas, result.Message),
+        _ => new(KafkaError.RequestTimedOut, result.Message),
+    };
+
+    private async Task<(TopicInfo? Info, KafkaOutcome Failure)> FindAsync(string topic, TopicQuery query)
+    {
+        ClientResult result = await client.ReadAsync(TopicCommand.Query(topic, query)).ConfigureAwait(false);
+        if (!result.IsOk)
+            return (null, new(KafkaError.NotLeaderOrFollower, result.Message));
+        return TopicList.Parser.ParseFrom(result.Payload.Span).Topics is [{ } info]
+            ? (info, default)
+            : (null, new(KafkaError.UnknownTopicOrPartition, $"there is no topic {topic}"));
+    }
+}

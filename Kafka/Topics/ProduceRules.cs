@@ -1,0 +1,92 @@
+using System.Globalization;
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Wire;
+
+namespace Chorus.Kafka.Topics;
+
+/// <summary>What the declared settings of a topic demand of the batches of Kafka's producers.</summary>
+internal sealed class ProduceRules
+{
+    public const string BatchSize = "max.message.bytes";
+    public const string TimeType = "message.timestamp.type";
+    public const string TimeDifference = "message.timestamp.difference.max.ms";
+    public const string TimeBefore = "message.timestamp.before.max.ms";
+    public const string TimeAfter = "message.timestamp.after.max.ms";
+    public const string LogAppendTime = "LogAppendTime";
+
+    private readonly TimeProvider _time;
+    private readonly long _batchBytesMax;
+    private readonly long _beforeMsMax;
+    private readonly long _afterMsMax;
+    private readonly bool _usesLogTime;
+
+    public ProduceRules(TopicSettings settings, TimeProvider time)
+    {
+        _time = time;
+        _batchBytesMax = LimitOf(settings, BatchSize) ?? long.MaxValue;
+        long differenceMsMax = LimitOf(settings, TimeDifference) ?? long.MaxValue;
+        _beforeMsMax = LimitOf(settings, TimeBefore) ?? differenceMsMax;
+        _afterMsMax = LimitOf(settings, TimeAfter) ?? differenceMsMax;
+        _usesLogTime = UsesLogTime(settings);
+    }
+
+    /// <summary>Whether the messages of a topic have the time of the log instead of their producer's.</summary>
+    public static bool UsesLogTime(TopicSettings settings) => ValueOf(settings, TimeType) == LogAppendTime;
+
+    /// <summary>The declared value of a setting; null if there is none.</summary>
+    public static string? ValueOf(TopicSettings settings, string name) =>
+        settings.Declared.FirstOrDefault(setting => setting.Name == name)?.Value;
+
+    /// <summary>Checks a batch, and removes the times of its messages if those of the log are to count.</summary>
+    public KafkaOutcome Enforce(ProducedBatch batch)
+    {
+        if (batch.WireBytes > _batchBytesMax)
+        {
+            return new(
+                KafkaError.MessageTooLarge,
+                $"the batch has {batch.WireBytes} bytes, and the topic's {BatchSize} is {_batchBytesMax}");
+        }
+        if (_usesLogTime)
+            batch.Messages.Length = RemoveTimes(batch.Messages.Written.Span);
+        else if (Math.Min(_beforeMsMax, _afterMsMax) < long.MaxValue)
+            return CheckTimes(batch.Messages.Written.Span);
+        return default;
+    }
+
+    private static long? LimitOf(TopicSettings settings, string name) =>
+        long.TryParse(ValueOf(settings, name), CultureInfo.InvariantCulture, out long limit) && limit >= 0
+            ? limit
+            : null;
+
+    // In place: a message only gets shorter, since the port has put its time last.
+    private static int RemoveTimes(Span<byte> batch)
+    {
+        int length = 0;
+        for (var messages = new WireReader(batch); messages.Read();)
+        {
+            ulong time = (ulong)MessageBatch.TimeMsOf(messages.Bytes, recordMicros: 0);
+            ReadOnlySpan<byte> rest = messages.Bytes[..^WireWriter.FieldLength(time)];
+            length += WireWriter.WriteDelimiter(batch[length..], TopicMessages.MessagesFieldNumber, rest.Length);
+            rest.CopyTo(batch[length..]);
+            length += rest.Length;
+        }
+        return length;
+    }
+
+    private KafkaOutcome CheckTimes(ReadOnlySpan<byte> batch)
+    {
+        long nowMs = _time.GetUtcNow().ToUnixTimeMilliseconds();
+        for (var messages = new WireReader(batch); messages.Read();)
+        {
+            long timeMs = MessageBatch.TimeMsOf(messages.Bytes, nowMs * 1_000);
+            if (timeMs < nowMs - _beforeMsMax || (timeMs > nowMs && timeMs - nowMs > _afterMsMax))
+            {
+                return new(
+                    KafkaError.InvalidTimestamp,
+                    $"a message has the time {timeMs}, which is further from the server's time {nowMs} than the "
+                        + "topic's settings allow");
+            }
+        }
+        return default;
+    }
+}

@@ -1,0 +1,65 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Kafka.Topics;
+
+/// <summary>How far one connection has come with the batches of its idempotent producers. Thread-safe.</summary>
+/// <remarks>
+/// The store may not know a producer, and then cannot tell its next batch from one that has overtaken another. A
+/// connection can: its client sends the batches of a partition in order, and after a failure the oldest one first.
+/// </remarks>
+internal sealed class ProducerOrder
+{
+    // Beyond it all are forgotten, which costs each of them one query.
+    private const int ProducersMax = 65_536;
+    private const uint SequenceMask = int.MaxValue;
+
+    private readonly Dictionary<(Lane Lane, ulong Producer), Progress> _progress = [];
+
+    /// <summary>Whether two batches are of one epoch of one idempotent producer.</summary>
+    public static bool ShareEpoch(KafkaBatch first, KafkaBatch second) =>
+        first.Producer != 0 && first.Producer == second.Producer && first.Epoch == second.Epoch;
+
+    /// <summary>Whether a batch is the next one after another.</summary>
+    public static bool AreAdjacent(KafkaBatch first, KafkaBatch second) =>
+        ShareEpoch(first, second) && SequenceAfter(first) == second.Sequence;
+
+    /// <summary>Whether a batch comes somewhere before another one of its epoch.</summary>
+    public static bool Precedes(KafkaBatch first, KafkaBatch second) => ShareEpoch(first, second)
+        && ((second.Sequence - first.Sequence) & SequenceMask) is > 0 and < SequenceMask / 2;
+
+    /// <summary>Whether no earlier batch can be missing, so that the store need not be asked first.</summary>
+    public bool IsNext(Lane lane, KafkaBatch batch) => batch.Producer == 0 || batch.Sequence == 0
+        || (Find(lane, batch).Stored is { } stored && AreAdjacent(stored, batch));
+
+    /// <summary>Whether an earlier batch has failed, and is still to be sent again.</summary>
+    public bool IsBehindFailure(Lane lane, KafkaBatch batch) =>
+        Find(lane, batch).Failed is { } failed && Precedes(failed, batch);
+
+    /// <summary>Whether it is the oldest batch that has failed. Its client then has no earlier one left.</summary>
+    public bool IsRetry(Lane lane, KafkaBatch batch) =>
+        Find(lane, batch).Failed is { } failed && ShareEpoch(failed, batch) && failed.Sequence == batch.Sequence;
+
+    /// <summary>Notes what has become of a batch.</summary>
+    public void Note(Lane lane, KafkaBatch batch, bool isStored)
+    {
+        if (batch.Producer == 0 || (!isStored && IsBehindFailure(lane, batch)))
+            return;
+        lock (_progress)
+        {
+            if (_progress.Count >= ProducersMax)
+                _progress.Clear();
+            _progress[(lane, batch.Producer)] = isStored ? new(batch, Failed: null) : new(Stored: null, batch);
+        }
+    }
+
+    private static uint SequenceAfter(KafkaBatch batch) => (batch.Sequence + batch.Count) & SequenceMask;
+
+    private Progress Find(Lane lane, KafkaBatch batch)
+    {
+        lock (_progress)
+            return _progress.GetValueOrDefault((lane, batch.Producer));
+    }
+
+    // Either the last batch that was stored, or the oldest that has failed since.
+    private readonly record struct Progress(KafkaBatch? Stored, KafkaBatch? Failed);
+}

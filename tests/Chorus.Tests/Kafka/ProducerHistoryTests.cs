@@ -1,0 +1,162 @@
+using System.Buffers;
+using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
+using Chorus.Kafka.Topics;
+using Chorus.Kafka.Wire;
+using Chorus.Raft;
+using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>An idempotent producer whose history the store has lost, with the port's lanes over a state in memory.
+/// </summary>
+public sealed class ProducerHistoryTests : ICommandClient
+{
+    private const KafkaError Ok = KafkaError.None, Retriable = KafkaError.NotEnoughReplicas;
+
+    private readonly MemoryBudget _budget = new(long.MaxValue);
+    private readonly ulong _producer;
+    private KvStateMachine _store = new();
+    private AppendLanes _connection = new();
+    private ulong _index;
+    private long _timeMicros = 1_750_000_000_000_000;
+    private int _writesToLose;
+    private bool _refusesVersion5;
+
+    public ProducerHistoryTests()
+    {
+        Write(new TopicStep { Kind = Kind.Create, Topic = "t" });
+        _producer = NewProducer();
+    }
+
+    private ulong End => _store.Topics.Find("t")!.Partitions[0].End;
+
+    [Fact]
+    public async Task A_batch_does_not_overtake_a_failed_one_after_some_topic_was_deleted()
+    {
+        Write(new TopicStep { Kind = Kind.Create, Topic = "scratch" });
+        Write(Append("scratch", 0, NewProducer()));
+        Write(new TopicStep { Kind = Kind.Delete, Topic = "scratch" });
+        _writesToLose = 1;
+
+        Assert.Equal([KafkaError.RequestTimedOut, Retriable, Retriable], await SendAsync(0, 1, 1));
+        Assert.Equal([Ok, Ok], await SendAsync(0, 1));
+        Assert.Equal(2ul, End);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(int.MaxValue - 1)]
+    public async Task After_a_restore_a_repeat_is_recognized_and_the_oldest_retry_goes_on(uint first)
+    {
+        _store.BeginNewCluster(new LogIndex(_index), _timeMicros);
+        Write(Append("t", 0, _producer, first));
+        _store.BeginNewCluster(new LogIndex(_index), _timeMicros += 1_000_000);
+        uint Later(uint count) => (first + count) & int.MaxValue;
+
+        Assert.Equal([Ok], await SendAsync(first));
+        _connection = new AppendLanes();
+        Assert.Equal([Retriable, Retriable], await SendAsync(Later(5), Later(6)));
+        Assert.Equal([Ok, Ok, Ok], await SendAsync(Later(5), Later(6), Later(5)));
+        Assert.Equal([KafkaError.OutOfOrderSequenceNumber], await SendAsync(Later(9)));
+        Assert.Equal(3ul, End);
+    }
+
+    [Theory]
+    [InlineData(false, Ok)]
+    [InlineData(true, KafkaError.UnknownProducerId)]
+    internal async Task After_an_empty_restart_the_producer_goes_on_with_version_5(bool isRefused, KafkaError error)
+    {
+        _store = new KvStateMachine();
+        _refusesVersion5 = isRefused;
+        Write(new TopicStep { Kind = Kind.Create, Topic = "t" });
+        Assert.Equal([Retriable, error], await SendAsync(7, 7));
+    }
+
+    [Fact]
+    public async Task In_a_topic_that_was_created_again_the_producer_goes_on_without_version_5()
+    {
+        _refusesVersion5 = true;
+        Assert.Equal([Ok], await SendAsync(0));
+        Write(new TopicStep { Kind = Kind.Delete, Topic = "t" });
+        Write(new TopicStep { Kind = Kind.Create, Topic = "t" });
+        _connection = new AppendLanes();
+        Assert.Equal([Retriable, Ok, Ok], await SendAsync(1, 1, 2));
+    }
+
+    [Fact]
+    public async Task A_new_producer_must_begin_with_its_first_batch() =>
+        Assert.Equal([KafkaError.OutOfOrderSequenceNumber, Retriable, Ok], await SendAsync(1, 2, 0));
+
+    [Fact]
+    public async Task A_displaced_producer_goes_on_in_its_connection_and_gets_an_error_in_another()
+    {
+        Assert.Equal([Ok, Ok], await SendAsync(0, 1));
+        _timeMicros += 660_000_000;
+        Write(new TopicStep { Kind = Kind.Create, Topic = "crowd" });
+        Write(new TopicStep { Kind = Kind.Create, Topic = "room" });
+        for (int i = 1; i <= KafkaProducers.CountMax; i++)
+            Write(Append(i == 1 ? "room" : "crowd", 0, _producer + (ulong)i));
+        Write(new TopicStep { Kind = Kind.Delete, Topic = "room" });
+        AppendLanes first = _connection;
+
+        _connection = new AppendLanes();
+        Assert.Equal([KafkaError.UnknownProducerId, KafkaError.UnknownProducerId], await SendAsync(1, 1));
+        _connection = first;
+        Assert.Equal([Ok], await SendAsync(2));
+        Assert.Equal(3ul, End);
+    }
+
+    public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation = default)
+    {
+        var response = new ArrayBufferWriter<byte>();
+        Code code = Code.OutcomeUnknown;
+        if (_refusesVersion5 && _store.VersionOf(command.Span) > 4)
+            code = Code.Refused;
+        else if (_writesToLose-- <= 0)
+            code = _store.Apply(new LogIndex(++_index), ++_timeMicros, command.Span, response);
+        return new(new ClientResult(code, response.WrittenMemory, 0, "", ""));
+    }
+
+    public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation = default)
+    {
+        var response = new ArrayBufferWriter<byte>();
+        return new(new ClientResult(_store.Query(query.Span, response, out _), response.WrittenMemory, 0, "", ""));
+    }
+
+    private static TopicStep Append(string topic, uint partition, ulong producer, uint sequence = 0) => new()
+    {
+        Kind = Kind.Append,
+        Topic = topic,
+        Partition = partition,
+        Messages = new TopicMessages { Messages = { new TopicMessage() } }.ToByteString(),
+        Batches = { new KafkaBatch { Producer = producer, Sequence = sequence, Count = 1 } },
+    };
+
+    private ulong NewProducer() => Write(new TopicStep { Kind = Kind.NewProducer, Topic = "ids" }).Producer;
+
+    private TopicResult Write(TopicStep step)
+    {
+        var response = new ArrayBufferWriter<byte>();
+        Assert.Equal(Code.Ok, _store.Apply(new(++_index), ++_timeMicros, TopicCommand.Write(step), response));
+        return TopicReply.Parser.ParseFrom(response.WrittenSpan).Results[0];
+    }
+
+    private async Task<List<KafkaError>> SendAsync(params uint[] sequences)
+    {
+        List<KafkaError> errors = [];
+        foreach (uint sequence in sequences)
+        {
+            TopicStep step = Append("t", 0, _producer, sequence);
+            var messages = new PooledBuffer(_budget);
+            messages.Write(step.Messages.Span);
+            var store = new AppendStore(this, _budget, TimeProvider.System);
+            Appended result = await _connection.AppendAsync(store, new("t", 0), new(step.Batches[0], messages, 0));
+            errors.Add(result.Outcome.Error);
+        }
+        return errors;
+    }
+}
