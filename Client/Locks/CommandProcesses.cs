@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Chorus.Client.Locks;
 
-/// <summary>Finds a command's processes in /proc: its descendants, and orphans by a mark in their environment.</summary>
+/// <summary>Finds a command's processes in /proc: descendants, and orphans by a mark in their environment.</summary>
 internal sealed class CommandProcesses
 {
     private const int StopRoundsMax = 8;

@@ -90,7 +90,8 @@ public sealed class LockCommandTests : IDisposable
     public void The_processes_of_a_holder_that_is_killed_end_without_any_tool_in_PATH()
     {
         using Process client = StartInSession(
-            "/bin/sh", "-c", "PATH=/usr/bin:/bin; (sleep 99 & echo $! > ids); env -i sleep 99 & echo $! $$ >> ids; wait");
+            "/bin/sh", "-c",
+            "PATH=/usr/bin:/bin; (sleep 99 & echo $! > ids); env -i sleep 99 & echo $! $$ >> ids; wait");
         Waiting.Poll(() => Read("ids").Split().Length == 3, "the command runs");
 
         client.Kill();
