@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
 

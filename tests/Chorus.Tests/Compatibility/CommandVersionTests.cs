@@ -8,7 +8,6 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Chorus.Tests.ClientProgram;
-using Chorus.Tests.Fixtures;
 using Chorus.Tests.Log;
 using Google.Protobuf;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
