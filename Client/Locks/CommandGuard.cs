@@ -121,7 +121,7 @@ internal sealed class CommandGuard : IDisposable
         }
         catch (IOException)
         {
-            // Somebody has killed the guard. This process can still end the command.
+            // The guard was killed. This process can still end the command.
         }
     }
 }

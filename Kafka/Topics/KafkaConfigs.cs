@@ -114,7 +114,7 @@ internal static class KafkaConfigs
 
     private static string TextOf(ulong limit) => limit == 0 ? NoLimit : $"{limit}";
 
-    // Null if the value is no number, or less than -1.
+    // Null if the value is not a number, or is less than -1.
     private static long? NumberOf(string? value) =>
         long.TryParse(value, CultureInfo.InvariantCulture, out long number) && number >= -1 ? number : null;
 
