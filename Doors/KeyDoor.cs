@@ -1,5 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Web;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Doors;
@@ -30,6 +31,9 @@ public sealed class KeyDoor : IDisposable
 
     /// <summary>The store.</summary>
     internal KvClient Store { get; }
+
+    /// <summary>Adds the messages that the replicas have trimmed; null: they are not served.</summary>
+    internal HistoryPages? History { get; set; }
 
     /// <summary>
     /// Whether the index of a write is the version of its value. Asks for versions once; a cluster of which one member

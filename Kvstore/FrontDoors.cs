@@ -1,3 +1,4 @@
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -30,6 +31,8 @@ internal sealed class FrontDoors : IDisposable
         {
             var store = new KeyDoor(options.Host, replica.Loggers, replica.Stop);
             doors._open.Add(store);
+            if (options.ServesHistory)
+                store.History = new(new TopicRequests(store.Store.Routed), replica.Loggers.CreateLogger("history"));
             if (ReplicaWeb.Start(replica, routes => KeyRoutes.Map(routes, store, replica)) is { } web)
                 doors._open.Add(web);
             if (options.Memcached is { } memcached)
@@ -39,7 +42,7 @@ internal sealed class FrontDoors : IDisposable
                     replica.Loggers));
             }
             if (options.Kafka is { } kafka)
-                doors._open.Add(KafkaDoor.Start(kafka, store.Store, replica));
+                doors._open.Add(KafkaDoor.Start(kafka, store.Store, replica, store.History));
             if (options.Cs733 is { } classroom)
             {
                 doors._open.Add(Cs733.Start(

@@ -44,6 +44,8 @@ internal sealed class KvstoreCommand
         0, TopicLimits.PartitionsMax);
     private readonly FlagOption<int> _kafkaGroupDelay = Flag.Milliseconds(
         "kafka-group-delay", "how long the first members of a Kafka consumer group wait for more", 3_000, 0, 600_000);
+    private readonly FlagOption<bool> _history = Flag.Switch(
+        "history", "serve trimmed messages at -kafka and -http from the Loggers, and wait for one that is down");
     private readonly FlagOption<HostEndpoint?> _cs733 = Flag.Endpoint(
         "cs733", "serve the protocol of the cs733 course project at this address (default: off)");
 
@@ -56,7 +58,7 @@ internal sealed class KvstoreCommand
             "Kvstore", "Kvstore: one replica of a replicated key-value store.",
             command._preload, command._discard, command._keyMax, command._valueMax, command._maxMemory,
             command._memcached, command._flush, command._kafka, command._kafkaAdvertise, command._kafkaPartitions,
-            command._kafkaGroupDelay, command._cs733);
+            command._kafkaGroupDelay, command._history, command._cs733);
         root.SetAction((parsed, stop) =>
         {
             KvstoreOptions options = command.Read(parsed);
@@ -95,6 +97,7 @@ internal sealed class KvstoreCommand
             },
             Preload = preload,
             Discards = discards,
+            ServesHistory = parsed.GetValue(_history),
             Cs733 = parsed.GetValue(_cs733),
             Memcached = parsed.GetValue(_memcached) is { } memcached
                 ? new MemcachedOptions { Endpoint = memcached, AllowsFlush = parsed.GetValue(_flush) }

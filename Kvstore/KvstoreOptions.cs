@@ -23,6 +23,9 @@ internal sealed record KvstoreOptions
     /// <summary>Where Kafka's clients connect; null: nowhere.</summary>
     public KafkaOptions? Kafka { get; init; }
 
+    /// <summary>Whether the Kafka and HTTP ports serve trimmed messages from the Loggers.</summary>
+    public bool ServesHistory { get; init; }
+
     /// <summary>Where clients of the classroom's dialect connect; null: nowhere.</summary>
     public HostEndpoint? Cs733 { get; init; }
 

@@ -35,6 +35,7 @@ internal static class KvstoreProcess
                         status.Limits["-keymax"] = (ulong)options.Limits.KeyBytesMax;
                         status.Limits["-valuemax"] = (ulong)options.Limits.ValueBytesMax;
                         status.KafkaAddress = options.Kafka?.Advertised.ToString() ?? "";
+                        status.ServesHistory = options.ServesHistory;
                     },
                 },
                 Beside = replica => FrontDoors.Open(options, replica, CountKeys),

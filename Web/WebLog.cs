@@ -14,6 +14,9 @@ internal static partial class WebLog
     [LoggerMessage(502, LogLevel.Warning, "the live page cannot query the cluster; retrying")]
     public static partial void WatchFailed(this ILogger logger, Exception error);
 
+    [LoggerMessage(510, LogLevel.Warning, "readers of topic {Topic} wait for trimmed messages: {Cause}")]
+    public static partial void HistoryUnavailable(this ILogger logger, string topic, string cause);
+
     [LoggerMessage(520, LogLevel.Information, "{Protocol} at {Address}")]
     public static partial void Opened(this ILogger logger, string protocol, string address);
 

@@ -45,7 +45,8 @@ internal sealed partial class KubernetesManifests
         {
             throw ChorusException.Usage(
                 $"-components: '{name}' cannot be added",
-                "Use one-machine, logfolder or tls; -loggers, -kafka, -program and '-- -insecure' choose the others");
+                "Use one-machine, logfolder, history or tls; -loggers, -kafka, -program and '-- -insecure' choose the "
+                    + "others");
         }
         if (_plan.Kafka > 0 && !_files.ContainsKey($"kafka/{Kustomization}"))
         {

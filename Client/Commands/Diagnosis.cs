@@ -26,6 +26,7 @@ internal static class Diagnosis
         .. Memory(status),
         .. Limits(status),
         .. TopicSpace(status),
+        .. History(status),
         .. status.Answered.SelectMany(node => OfNode(node.Status!)),
         .. Clocks(status),
         .. Versions(status),
@@ -145,6 +146,36 @@ internal static class Diagnosis
             $"the size limits of the topics add up to {ShardText.Size(topics.LimitBytes)}, but beside the log its "
                 + $"disk has room for {ShardText.Size(topics.RoomBytes)}, after which publishes are refused",
             "Lower them with Client topic set NAME -size SIZE, lower -keep, or enlarge the disk");
+
+    private static IEnumerable<Finding> History(ClusterStatus status)
+    {
+        Status[] nodes = [.. status.Answered.Select(node => node.Status!)];
+        Status newest = nodes.MaxBy(node => node.ConfigurationIndex)!;
+        if (!newest.Members.Any(member => member.Member.Kind == Member.Types.Kind.Observer))
+        {
+            if (nodes.Any(node => node.ServesHistory))
+                yield return new(
+                    "cluster", "it runs with -history but has no Logger, so readers of trimmed messages wait for one",
+                    "Start a Logger, or restart the members one by one without -history");
+            yield break;
+        }
+        string lacking = string.Join(
+            ", ", from node in nodes where node.KafkaAddress.Length > 0 && !node.ServesHistory select node.Id);
+        if (lacking.Length == 0)
+            yield break;
+        string cure = $"Before the group reads again, restart {lacking} with -history";
+        foreach (ConsumerLag group in TopicStatus.Of(status)?.Lags.Where(lag => lag.Trimmed > 0) ?? [])
+            yield return new(
+                "cluster",
+                KeyText.Printable(
+                    $"Kafka group {group.Consumer} will skip {Plural.Grouped((long)group.Trimmed, "message")} of topic "
+                        + $"{group.Topic} that the replicas have trimmed, although the cluster has a Logger"),
+                cure);
+        if (nodes.Any(node => node.ServesHistory))
+            yield return new(
+                "cluster", "only some members run with -history, so Kafka's clients may skip trimmed messages",
+                $"Restart {lacking} with -history");
+    }
 
     private static IEnumerable<Finding> Voters(ClusterStatus status)
     {

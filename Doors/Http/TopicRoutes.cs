@@ -21,7 +21,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         const string Consumer = Topic + "/consumer/{consumer}";
         string[] reads = [HttpMethods.Get, HttpMethods.Head];
         var requests = new TopicRequests(door.Store.Routed);
-        var pages = new ClusterPages(requests);
+        ITopicPages pages = (ITopicPages?)door.History ?? new ClusterPages(requests);
         var topics = new TopicRoutes(requests, guard.Budget);
         var consumers = new ConsumerRoutes(requests, pages, guard.Budget);
         routes.MapMethods("/topics", reads, guard.Wrap(topics.ListAsync));

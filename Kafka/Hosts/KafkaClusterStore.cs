@@ -11,9 +11,11 @@ namespace Chorus.Kafka.Hosts;
 /// <param name="requests">The way to the store.</param>
 /// <param name="brokers">The ports of this cluster.</param>
 /// <param name="partitions">See <see cref="KafkaOptions.Partitions"/>.</param>
-internal sealed class KafkaClusterStore(TopicRequests requests, KafkaBrokers brokers, int partitions) : IKafkaStore
+/// <param name="history">Adds the messages that are trimmed; null: they are not served.</param>
+internal sealed class KafkaClusterStore(
+    TopicRequests requests, KafkaBrokers brokers, int partitions, HistoryPages? history) : IKafkaStore
 {
-    private readonly ClusterPages _pages = new(requests);
+    private readonly ITopicPages _pages = (ITopicPages?)history ?? new ClusterPages(requests);
     private volatile string[] _listed = [];
 
     public bool MayLag => false;
@@ -24,6 +26,9 @@ internal sealed class KafkaClusterStore(TopicRequests requests, KafkaBrokers bro
 
     public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) =>
         _pages.FindAsync(topic, cancellation);
+
+    public ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
+        _pages.FirstOffsetAsync(topic, partition, cancellation);
 
     public ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation) =>
         _pages.FetchAsync(topic, fetch, cancellation);
@@ -58,6 +63,11 @@ internal sealed class KafkaClusterStore(TopicRequests requests, KafkaBrokers bro
     {
         byte[] query = TopicCommand.Query(topic, new TopicQuery { Search = search });
         ClientResult result = await requests.Client.ReadAsync(query, cancellation).ConfigureAwait(false);
-        return TopicList.Parser.ParseFrom(result.EnsureAnswered().Payload.Span).Topics.FirstOrDefault()?.Found;
+        TopicList list = TopicList.Parser.ParseFrom(result.EnsureAnswered().Payload.Span);
+        OffsetRange? kept = list.Topics.FirstOrDefault()?.Found;
+        if (history is null || !search.HasTimeMs)
+            return kept;
+        // This comes second, so that it covers what was trimmed before the first search.
+        return await history.SearchAsync(topic, search, cancellation).ConfigureAwait(false) ?? kept;
     }
 }

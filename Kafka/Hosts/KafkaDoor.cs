@@ -4,6 +4,7 @@ using Chorus.Kafka.Groups;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Topics;
 using Chorus.Kafka.Wire;
+using Chorus.Web;
 
 namespace Chorus.Kafka.Hosts;
 
@@ -12,12 +13,13 @@ internal static class KafkaDoor
 {
     /// <summary>Starts to listen.</summary>
     /// <exception cref="ChorusException">The port is in use, or the host is not one of this machine.</exception>
-    public static IDisposable Start(KafkaOptions options, KvClient store, ReplicaSurroundings replica)
+    public static IDisposable Start(
+        KafkaOptions options, KvClient store, ReplicaSurroundings replica, HistoryPages? history = null)
     {
         var requests = new TopicRequests(store.Routed);
         var brokers = new KafkaBrokers(options.Advertised, replica.View, store.Client);
         var port = new KafkaPort(
-            new KafkaClusterStore(requests, brokers, options.Partitions), replica.Tokens, replica.Loggers);
+            new KafkaClusterStore(requests, brokers, options.Partitions, history), replica.Tokens, replica.Loggers);
         var topics = new KafkaTopics(port.Store);
         KafkaReads.AddTo(port, topics);
         var appends = new AppendStore(requests.Client, port.Budget, TimeProvider.System);

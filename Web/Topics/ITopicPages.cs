@@ -12,8 +12,15 @@ internal interface ITopicPages
     /// <summary>Whether a reader may know offsets that <see cref="FindAsync"/> does not show yet.</summary>
     bool MayLag { get; }
 
-    /// <summary>The id of a topic, and the first and end offset of each partition; null if there is none.</summary>
+    /// <summary>
+    /// The id of a topic, and the first and end offset of each partition; null if there is none. The first may be too
+    /// low, if only a Logger knows it.
+    /// </summary>
     ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation);
+
+    /// <summary>The exact first offset of a partition of a topic from <see cref="FindAsync"/>.</summary>
+    ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
+        new(topic.Partitions[partition].First);
 
     /// <summary>Answers a fetch. It may ignore <see cref="TopicFetch.WaitMs"/>, and is then polled.</summary>
     ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation);

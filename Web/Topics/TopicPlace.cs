@@ -89,6 +89,8 @@ internal sealed record TopicPlace
     private async ValueTask<ulong> FindOldestAsync(
         ITopicPages pages, string name, TopicInfo topic, int partition, CancellationToken cancellation)
     {
+        if (NotBeforeMicros == 0)
+            return await pages.FirstOffsetAsync(topic, partition, cancellation).ConfigureAwait(false);
         var fetch = new TopicFetch
         {
             TopicId = topic.Id,
@@ -97,7 +99,7 @@ internal sealed record TopicPlace
             NotBeforeMicros = NotBeforeMicros,
             BytesMax = 1,
         };
-        while (NotBeforeMicros > 0 && fetch.Offset < topic.Partitions[partition].End)
+        while (fetch.Offset < topic.Partitions[partition].End)
         {
             FetchedPage page = await pages.FetchAsync(name, fetch, cancellation).ConfigureAwait(false);
             if (page.HasMessages)

@@ -59,13 +59,21 @@ internal sealed class FetchedPage
     public ulong First { get; }
 
     /// <summary>The end of the partition at the source.</summary>
-    public ulong End { get; }
+    public ulong End { get; private set; }
 
     /// <summary>The offset of the next fetch.</summary>
     public ulong Next { get; }
 
     /// <summary>Whether another source may have newer messages.</summary>
     public bool IsLagging { get; }
+
+    /// <summary>The same messages, with the end that the partition has at another source.</summary>
+    public FetchedPage WithEnd(ulong end)
+    {
+        var copy = (FetchedPage)MemberwiseClone();
+        copy.End = end;
+        return copy;
+    }
 
     /// <summary>The messages at or after the offset of a fetch, one at a time.</summary>
     public IEnumerable<StoredMessage> Messages(TopicFetch fetch)

@@ -17,6 +17,7 @@ internal sealed class PartitionReader(
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
+    private readonly LoggerReads _loggers = new(sources);
     private bool _beginsAnywhere = beginsAnywhere;
     private bool _hasBacklog;
     private (string Address, ulong Until)? _logger;
@@ -89,7 +90,7 @@ internal sealed class PartitionReader(
             await sources.FindLeaderAsync(cancellation).ConfigureAwait(false);
         string[] others = await sources.FollowersAsync(cancellation).ConfigureAwait(false);
         if (page is { State: PageState.Unavailable })
-            others = [.. others, .. await sources.LoggersAsync(cancellation).ConfigureAwait(false)];
+            others = [.. others, .. await sources.LoggersAsync(cancellation).ConfigureAwait(false) ?? []];
         foreach (string other in others)
         {
             if (await sources.FetchAsync(other, fetch, cancellation).ConfigureAwait(false) is var found
@@ -99,54 +100,29 @@ internal sealed class PartitionReader(
         return null;
     }
 
-    // Null if a Logger may still get the offset.
+    // Null if a Logger may have the offset, but has not delivered it.
     private async ValueTask<FetchedPage?> FetchTrimmedAsync(ulong first, CancellationToken cancellation)
     {
-        if (_beginsAnywhere && await BeginsAfterAsync(first, cancellation).ConfigureAwait(false))
+        if (_beginsAnywhere && await _loggers.BeginsAtReplicasAsync(fetch, first, cancellation).ConfigureAwait(false))
             return SkipTo(first);
-        List<string> lacking = [];
-        ulong until = first;
-        bool isComing = false;
-        foreach (string logger in await sources.LoggersAsync(cancellation).ConfigureAwait(false))
+        LoggerAnswer answer = await _loggers.FetchAsync(fetch, first, cancellation).ConfigureAwait(false);
+        if (answer.Page is { } page)
         {
-            FetchedPage? page = await sources.FetchAsync(logger, fetch, cancellation).ConfigureAwait(false);
-            if (Advances(page))
-            {
-                _logger = (logger, first);
-                return page;
-            }
-            if (page is { State: PageState.Trimmed } && page.First > fetch.Offset)
-                until = Math.Min(until, page.First);
-            else if (page is not { State: PageState.NoTopic })
-                lacking.Add(logger);
-            isComing |= page is { State: PageState.Unavailable, IsLagging: true };
+            _logger = (answer.Logger!, first);
+            return page;
         }
-        string remark = lacking.Count == 0 ? "" : $"; the Logger at {string.Join(", ", lacking)} did not deliver them";
-        _cause = $"offset {fetch.Offset} is trimmed{remark}";
-        // A Logger has them in its bucket, which is slow or cannot be reached.
-        if (isComing)
-            return null;
-        if (lacking.Count > 0 && (_failingSinceMs is not { } since
-            || Environment.TickCount64 - since < options.Patience.TotalMilliseconds / 4))
-            return null;
-        // A Logger that does not respond may have older messages than the replicas.
-        if (!_beginsAnywhere || lacking.Count > 0)
+        if (answer.Obstacle is { } obstacle)
         {
-            var gap = new TopicGapException(topic, (int)fetch.Partition, (long)fetch.Offset, (long)until, remark);
+            _cause = $"offset {fetch.Offset} of partition {fetch.Partition} is trimmed, and {obstacle}";
+            return null;
+        }
+        if (!_beginsAnywhere)
+        {
+            var gap = new TopicGapException(topic, (int)fetch.Partition, (long)fetch.Offset, (long)answer.GoneUntil);
             (options.OnGap ?? throw gap)(gap);
-            Gap = (fetch.Offset, until);
+            Gap = (fetch.Offset, answer.GoneUntil);
         }
-        return SkipTo(until);
-    }
-
-    // Whether the message at an offset is older than the time at which reading begins.
-    private async ValueTask<bool> BeginsAfterAsync(ulong offset, CancellationToken cancellation)
-    {
-        var probe = new TopicFetch(fetch) { Offset = offset, BytesMax = 1, WaitMs = 0 };
-        return fetch.NotBeforeMicros > 0
-            && await sources.FetchAsync(probe, cancellation).ConfigureAwait(false) is { IsOk: true } result
-            && new FetchedPage(result.Payload) is { State: PageState.Ok } page
-            && page.Messages(probe).Select(found => (ulong)found.Offset).FirstOrDefault(page.Next) > offset;
+        return SkipTo(answer.GoneUntil);
     }
 
     private FetchedPage SkipTo(ulong offset)

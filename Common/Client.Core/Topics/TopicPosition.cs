@@ -7,7 +7,7 @@ public sealed record TopicPosition
     {
     }
 
-    /// <summary>The oldest message that a replica or a Logger has. It is a gap if a Logger does not respond.</summary>
+    /// <summary>The oldest message that a replica or a Logger has. Reading waits for a silent Logger.</summary>
     public static TopicPosition Beginning { get; } = new() { IsBeginning = true };
 
     /// <summary>The next message that is published.</summary>

@@ -14,6 +14,7 @@ internal sealed class TopicSources(ICommandClient client, string topic)
     private readonly ConcurrentDictionary<string, long> _avoidedUntil = new();
     private readonly int _preference = Random.Shared.Next();
     private (string[] Followers, string[] Loggers, long AtMs) _known = ([], [], long.MinValue / 2);
+    private int _failures;
 
     /// <summary>Asks the server that answers the client's reads; usually the leader.</summary>
     public ValueTask<ClientResult> FetchAsync(TopicFetch fetch, CancellationToken cancellation) =>
@@ -49,22 +50,31 @@ internal sealed class TopicSources(ICommandClient client, string topic)
         return [.. _known.Followers.Where(address => _avoidedUntil.GetValueOrDefault(address, long.MinValue) < now)];
     }
 
-    /// <summary>The Loggers that are members.</summary>
-    public async ValueTask<string[]> LoggersAsync(CancellationToken cancellation)
+    /// <summary>The Loggers that are members; null if no replica has said whether there are any.</summary>
+    public async ValueTask<string[]?> LoggersAsync(CancellationToken cancellation)
     {
-        await RefreshAsync(_known.Loggers.Length == 0 ? 0 : RefreshMs, cancellation).ConfigureAwait(false);
-        return _known.Loggers;
+        if (client is not RoutedClient)
+            return [];
+        long ageMs = _known.Loggers.Length == 0 ? 0 : RefreshMs;
+        bool isFresh = await RefreshAsync(ageMs, cancellation).ConfigureAwait(false);
+        return isFresh || _known.Loggers.Length > 0 ? _known.Loggers : null;
     }
 
-    private async ValueTask RefreshAsync(long ageMs, CancellationToken cancellation)
+    // Whether a replica was asked, and has named the members.
+    private async ValueTask<bool> RefreshAsync(long ageMs, CancellationToken cancellation)
     {
         if (client is not RoutedClient routed || Environment.TickCount64 - _known.AtMs < ageMs
             || routed.Groups.ClientOf(routed.Router.Routes[_slot]?.Group) is not { } group)
-            return;
+            return false;
         _known.AtMs = Environment.TickCount64;
-        if ((group.Leader ?? group.Options.ReadFrom) is not { } server
-            || await group.StatusAsync(server, cancellation).ConfigureAwait(false) is not { } status)
-            return;
+        string[] servers = [.. new[] { group.Leader, group.Options.ReadFrom }.OfType<string>(), .. group.KnownServers];
+        if (await group.StatusAsync(servers[_failures % servers.Length], cancellation).ConfigureAwait(false)
+            is not { Members.Count: > 0 } status)
+        {
+            _failures++;
+            return false;
+        }
+        _failures = 0;
         Member[] others = [.. status.Members.Select(one => one.Member).Where(member => member.Id != status.Leader)];
         _known.Followers =
         [
@@ -75,6 +85,7 @@ internal sealed class TopicSources(ICommandClient client, string topic)
             [.. others.Where(member => member.Kind == Member.Types.Kind.Observer).Select(TransferAddressOf)];
         Array.ForEach(loggers, group.NoteLogger);
         _known.Loggers = loggers;
+        return true;
     }
 
     private static string TransferAddressOf(Member member) =>

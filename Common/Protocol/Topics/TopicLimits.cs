@@ -69,6 +69,9 @@ internal static class TopicLimits
     /// <summary>Longest wait of a fetch.</summary>
     public const int WaitMsMax = 30_000;
 
+    /// <summary>The offset of a fetch that asks only where the partition begins and ends.</summary>
+    public const ulong RangeOffset = ulong.MaxValue;
+
     /// <summary>Largest piece of an extent in a transfer; it holds the largest batch.</summary>
     public const int PieceBytesMax = 2 << 20;
 

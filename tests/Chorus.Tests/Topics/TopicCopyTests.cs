@@ -47,7 +47,6 @@ public sealed class TopicCopyTests : IDisposable
             last.SetLength(last.Length - 7);
         Assert.Equal(ExitCodes.Corruption, ToolRun.Of("verify", Folder("log0")).Code);
         await PublishAsync(client, 100);
-        await Assert.ThrowsAsync<TopicGapException>(() => CountAsync(client, TopicPosition.Beginning));
         Assert.Equal(0, await CountAsync(client, TopicPosition.At(DateTimeOffset.UtcNow.AddDays(1))));
 
         using var logger = new RunningLogger(log0);

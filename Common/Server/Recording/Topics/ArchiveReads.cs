@@ -65,6 +65,12 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
                 End = partition.Next,
                 Lagging = partition.Lag > 0 || archive.SourceLastId == 0,
             };
+            if (fetch.Offset == TopicLimits.RangeOffset)
+            {
+                rest.State = AwaitsListing && partition.First > 0 ? PageState.Unavailable : PageState.Ok;
+                rest.Lagging |= AwaitsListing;
+                return _page.Finish(rest).ToArray();
+            }
             Fill(partition, fetch, rest);
             if (old is not null && rest.State != PageState.Ok)
                 download = FillOld(old, partition, fetch, rest);

@@ -44,6 +44,7 @@ internal static class TopicSummaries
             Topic = topic.Name,
             Consumer = consumer.Info.Name,
             Lag = consumer.LagOf(state.IsArchived),
+            Trimmed = consumer.Info.Kafka is null ? 0 : consumer.LagOf(true) - consumer.LagOf(false),
             Members = (uint)(consumer.Info.Members.Count + KafkaOffsets.MembersOf(state, consumer.Info)),
         };
 }

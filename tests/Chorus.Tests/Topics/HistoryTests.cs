@@ -1,0 +1,190 @@
+using System.Net;
+using System.Text.Json.Nodes;
+using Chorus.Client.Commands;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
+using Chorus.Tests.Kafka;
+using Chorus.Tests.Log;
+using Confluent.Kafka;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>Trimmed messages at the Kafka and HTTP ports of a replica.</summary>
+public sealed class HistoryTests : IDisposable
+{
+    private const string Name = "orders";
+
+    private static readonly TopicPartition First = new(Name, 0);
+
+    private readonly TemporaryDirectory _folder = new();
+    private readonly int _kafkaPort = FreePorts.Take(1)[0];
+    private RunningServer _server = null!;
+    private KeyValueStore _store = null!;
+    private LoggerCluster _log0 = null!;
+    private RunningLogger? _logger;
+
+    private KafkaClients Clients => new($"127.0.0.1:{_kafkaPort}", ("fetch.error.backoff.ms", "20"));
+
+    private TopicClient Topic => _store.Topic(Name);
+
+    public void Dispose()
+    {
+        _logger?.Dispose();
+        _store.DisposeAsync().AsTask().Wait();
+        _server.Dispose();
+        _folder.Dispose();
+    }
+
+    [Fact]
+    public async Task Trimmed_messages_are_found_by_offset_by_time_and_from_the_beginning_but_only_of_this_topic()
+    {
+        await StartAsync("-history");
+        StartLogger();
+        await PublishAsync(0, "x", "y", "z", "w", "v");
+        await Topic.DeleteAsync();
+        using (IProducer<string?, string?> producer = Clients.Producer())
+        {
+            foreach ((string value, long timeMs) in new[] { ("a", 1_000L), ("b", 3_000), ("c", 2_000), ("d", 4_000) })
+                await producer.ProduceAsync(First, new() { Value = value, Timestamp = TimeOf(timeMs) });
+        }
+        await TrimWhenArchivedAsync(3);
+
+        using IConsumer<string?, string?> group = Clients.Consumer(("auto.offset.reset", "earliest"));
+        group.Subscribe(Name);
+        Assert.Equal("abcd", ValuesOf(group, 4));
+        Assert.Equal(new WatermarkOffsets(0, 4).ToString(), group.GetWatermarkOffsets(First).ToString());
+        long OffsetAt(long timeMs) =>
+            group.OffsetsForTimes([new(First, TimeOf(timeMs))], Waiting.Patience)[0].Offset.Value;
+        Assert.Equal([0, 1, 3, -1], new long[] { 0, 1_500, 3_500, 5_000 }.Select(OffsetAt));
+        Assert.Equal("abcd", await ReadAsync("from=start"));
+        Assert.Equal("bcd", await ReadAsync("from=1"));
+        Assert.Equal("abcd", await ReadAsync("from=1h"));
+    }
+
+    [Fact]
+    public async Task Readers_of_trimmed_messages_wait_for_a_logger_that_is_down_and_others_do_not()
+    {
+        await StartAsync("-history");
+        StartLogger();
+        await Topic.CreateAsync(new TopicOptions { Partitions = 2 });
+        await PublishAsync(0, "a", "b", "c");
+        await TrimWhenArchivedAsync(2);
+        _logger!.Dispose();
+
+        // At "out of range" this consumer would jump to the end.
+        using IConsumer<string?, string?> consumer = Clients.Consumer(("auto.offset.reset", "latest"));
+        consumer.Assign([new TopicPartitionOffset(First, 1), new TopicPartitionOffset(Name, 1, 0)]);
+        using IConsumer<string?, string?> fromStart = Clients.Consumer(("auto.offset.reset", "latest"));
+        fromStart.Assign(new TopicPartitionOffset(First, Offset.Beginning));
+        var hasty = new ReadOptions { Partition = 0, OnGap = _ => { }, Patience = TimeSpan.Zero };
+        Task<TopicException> native = Assert.ThrowsAsync<TopicException>(
+            async () => await Topic.ReadAsync<string>(TopicPosition.At(0), hasty).FirstAsync());
+        await AssertUnavailableAsync("from=0", "does not respond");
+        await AssertUnavailableAsync("from=start", "does not respond");
+        await PublishAsync(1, "n");
+        Assert.Equal("n", ValuesOf(consumer, 1));
+        Assert.Equal("c", await ReadAsync("from=2&partition=0"));
+        Assert.Equal(TopicError.Unavailable, (await native).Error);
+
+        StartLogger();
+
+        Assert.Equal("bc", ValuesOf(consumer, 2));
+        Assert.Equal("abc", ValuesOf(fromStart, 3));
+    }
+
+    [Fact]
+    public async Task Messages_are_gone_only_when_a_logger_has_joined_and_lacks_them()
+    {
+        await StartAsync("-history");
+        await Topic.CreateAsync(new TopicOptions { Bytes = 4 << 20 });
+        // Its files are so small that each message gets its own.
+        await PublishAsync(0, [.. "abc".Select(letter => new string(letter, 900_000))]);
+        await Topic.TrimAsync(TopicPosition.At(2));
+        await AssertUnavailableAsync("from=0", "has no Logger");
+        Assert.Contains(await FindingsAsync(), finding => finding.Message.Contains("has no Logger"));
+
+        _logger = new RunningLogger(new LoggerHostOptions { Clusters = [_log0], KeepBytes = 2 << 20 });
+        Waiting.Poll(
+            () => _logger.View.DescribeTopic(Name)?.Partitions[0] is { First: 1, End: 3 }, "the first file is gone");
+
+        using IConsumer<string?, string?> consumer = Clients.Consumer(("auto.offset.reset", "earliest"));
+        consumer.Assign(new TopicPartitionOffset(First, 0));
+        Assert.Equal("bc", ValuesOf(consumer, 2));
+        Assert.Equal(HttpStatusCode.Gone, (await _server.AskAsync($"topic/{Name}/messages?from=0"))!.Value.Code);
+        Assert.Equal("bc", await ReadAsync("from=start"));
+    }
+
+    [Fact]
+    public async Task Without_the_flag_the_doctor_names_a_group_that_needs_it()
+    {
+        await StartAsync();
+        StartLogger();
+        await PublishAsync(0, "a", "b", "c", "d");
+        using (IConsumer<string?, string?> consumer = Clients.Consumer(("group.id", "billing")))
+            consumer.Commit([new TopicPartitionOffset(First, 1)]);
+        await TrimWhenArchivedAsync(3);
+
+        await Waiting.UntilAsync(
+            async () => (await FindingsAsync()).Any(finding => finding.Cure.Contains("restart a with -history")
+                && finding.Message.StartsWith("Kafka group billing will skip 2 messages", StringComparison.Ordinal)),
+            "the doctor names the group");
+        Assert.Equal("d", await ReadAsync("from=start"));
+    }
+
+    private static Timestamp TimeOf(long timeMs) => new(timeMs, TimestampType.CreateTime);
+
+    private static string ValuesOf(IConsumer<string?, string?> consumer, int count) =>
+        string.Concat(KafkaClients.Take(consumer, count).Select(one => one.Message.Value![0]));
+
+    private async Task StartAsync(params string[] flags)
+    {
+        _server = new RunningServer(["-kafka", $":{_kafkaPort}", "-kafka-group-delay", "0", .. flags]);
+        _store = new(new ChorusClientOptions { Servers = [_server.ClientAddress], Timeout = Waiting.Patience });
+        _log0 = RunningLogger.Cluster("log0", _folder.Path, new HostEndpoint("127.0.0.1", _server.Ports[4]));
+        await _server.AwaitAsync("readyz");
+    }
+
+    private void StartLogger()
+    {
+        _logger = new RunningLogger(_log0);
+        _logger.WaitFor("log0", 1);
+    }
+
+    private async Task PublishAsync(int partition, params string[] values)
+    {
+        foreach (string value in values)
+            await Topic.PublishAsync(value, new PublishOptions { Partition = partition });
+    }
+
+    private async Task TrimWhenArchivedAsync(long before)
+    {
+        TopicInfo topic = (await Topic.Requests.FindAsync(Name, false, default))!;
+        Waiting.Poll(
+            () => _logger!.View.DescribeTopic(Name) is { } copy && copy.Id == topic.Id
+                && copy.Partitions[0].End == topic.Partitions[0].End,
+            "all is archived");
+        await Topic.TrimAsync(TopicPosition.At(before), partition: 0);
+    }
+
+    // The first letter of each message.
+    private async Task<string> ReadAsync(string query)
+    {
+        JsonNode page = await _server.JsonAsync($"topic/{Name}/messages?{query}");
+        return string.Concat(page["messages"]!.AsArray().Select(message => ((string)message!["value"]!)[0]));
+    }
+
+    private async Task AssertUnavailableAsync(string query, string cause)
+    {
+        (HttpStatusCode code, string text) = (await _server.AskAsync($"topic/{Name}/messages?{query}"))!.Value;
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, code);
+        Assert.Contains(cause, text);
+    }
+
+    private async Task<Finding[]> FindingsAsync()
+    {
+        await using var probe = new ClusterProbe(() => [_server.ClientAddress]);
+        return [.. Diagnosis.Of(await probe.AskAsync())];
+    }
+}
