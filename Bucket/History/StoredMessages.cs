@@ -56,6 +56,9 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
         _isListed = true;
     }
 
+    /// <summary>Makes readers wait until the next <see cref="Take"/>.</summary>
+    public void Withhold() => _isListed = false;
+
     /// <summary>Stores the name of a topic, unless the bucket has it.</summary>
     public void Name(TopicInfo topic)
     {

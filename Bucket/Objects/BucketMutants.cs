@@ -17,6 +17,8 @@ internal static class BucketMutants
         MessagesRemovedBeforeUpload = false,
         // A Logger continues the log in the bucket without comparing it with its own.
         HistoriesNotCompared = false,
+        // After a gap in the log, a Logger serves the messages in the bucket without comparing them.
+        MessagesNotCompared = false,
         // A bucket that is ahead of the Logger counts as up to date.
         AheadMeansUploaded = false,
         // A base is written although some of its messages are lost.

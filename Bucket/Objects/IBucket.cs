@@ -55,7 +55,7 @@ internal static class BucketErrors
         OtherHistoryCode,
         $"{location} holds another history of this cluster, which differs at or before index {index}: the cluster "
             + "was set back to an earlier state",
-        "Give -bucket another prefix. The old one can still be restored");
+        "Give the Logger another prefix in -bucket, and an empty folder. The old prefix can still be restored");
 
     public static ChorusException Damaged(string location, string key, string what) => new(
         ExitCodes.Corruption, DamagedCode, $"{location}{key} {what}",

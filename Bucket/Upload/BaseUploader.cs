@@ -1,3 +1,4 @@
+using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -72,8 +73,30 @@ internal sealed class BaseUploader(
     /// <summary>Does what is due.</summary>
     /// <param name="logMicros">The time of the Logger's last record.</param>
     /// <returns>Whether it has uploaded a base.</returns>
-    public bool Work(long logMicros)
+    public bool Work(long logMicros) => UseSnapshot(logMicros, snapshot =>
     {
+        bool isUploaded = TryUpload(snapshot);
+        Discard(snapshot);
+        return isUploaded;
+    });
+
+    /// <summary>Compares messages with the snapshot of the base that is due; false until that is fetched.</summary>
+    /// <param name="objects">The messages in the bucket.</param>
+    /// <param name="logMicros">The time of the Logger's last record.</param>
+    /// <exception cref="ChorusException">They are of another history.</exception>
+    public bool TryCompare(IEnumerable<ExtentObject> objects, long logMicros) => UseSnapshot(logMicros, snapshot =>
+    {
+        if (BucketMutants.MessagesNotCompared || !new HistoryCheck(folder, source, snapshot).Contradicts(objects))
+            return true;
+        Discard(snapshot);
+        throw log.StopAtOtherHistory(snapshot.Index.Value);
+    });
+
+    private bool UseSnapshot(long logMicros, Func<SnapshotInfo, bool> use)
+    {
+        // After a gap, the Logger's log cannot vouch for an earlier snapshot.
+        if (_snapshot is { } stale && stale.Index.Value < log.BaseNeededFrom)
+            Discard(stale);
         if (_snapshot is null && !TryFetch(logMicros))
             return false;
         SnapshotInfo snapshot = _snapshot!;
@@ -83,9 +106,7 @@ internal sealed class BaseUploader(
         try
         {
             log.Compare(snapshot.Index.Value, snapshot.Header.Last.Chain);
-            bool isUploaded = TryUpload(snapshot);
-            Discard(snapshot);
-            return isUploaded;
+            return use(snapshot);
         }
         catch (Exception error) when (error is IOException or LogCorruptionException)
         {

@@ -20,6 +20,8 @@ internal sealed class FolderKeeper
     private readonly IClock _clock;
     private readonly Pruner _pruner;
     private long _listAtMicros = long.MinValue;
+    private FolderListing? _listing;
+    private ulong _comparedGap;
 
     public FolderKeeper(
         StoredMessages stored, LogView view, LogUploader log, TopicArchive archive, IBaseSource source,
@@ -51,8 +53,11 @@ internal sealed class FolderKeeper
     {
         if (!_log.IsCompared || !_archive.IsLoaded)
             return false;
-        if (_clock.MonotonicMicros >= _listAtMicros)
+        ulong gap = _log.BaseNeededFrom;
+        if (_listing is null && (_clock.MonotonicMicros >= _listAtMicros || gap > _comparedGap))
             List();
+        if (_listing is { } listing && !TryTake(listing, gap))
+            return false;
         bool hasMore = Messages.Work(_pruner.IsExpired);
         if (Bases.Work(_view.Extent!.Limit.TimeMicros) && _options.KeepMicros is not null)
             _listAtMicros = long.MinValue;
@@ -62,13 +67,29 @@ internal sealed class FolderKeeper
     private void List()
     {
         var listing = new FolderListing(_folder);
-        _stored.Take(listing);
-        Messages.Recheck();
         if (Bases.Status.Newest is not null && listing.Bases.Count == 0)
             _log.ListAgain();
         Bases.Take(listing);
+        _listing = listing;
+    }
+
+    // After a gap, messages are neither served nor uploaded before they are compared. A base ends that for later
+    // starts, too, since it is written only afterwards.
+    private bool TryTake(FolderListing listing, ulong gap)
+    {
+        if (gap > _comparedGap && gap > listing.Bases.LastOrDefault().Index && listing.Extents.Count > 0)
+        {
+            _stored.Withhold();
+            if (!Bases.TryCompare(listing.Extents, _view.Extent!.Limit.TimeMicros))
+                return false;
+        }
+        _comparedGap = gap;
+        _stored.Take(listing);
+        Messages.Recheck();
         // A clock that jumps ahead must not empty the bucket, so both this machine and the cluster must agree.
         _pruner.Plan(listing, Math.Min(_clock.UnixMicros, _view.Extent!.Limit.TimeMicros));
         _listAtMicros = _clock.MonotonicMicros + _options.BaseMicros;
+        _listing = null;
+        return true;
     }
 }

@@ -35,6 +35,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     private long _completeAtMicros = clock.MonotonicMicros;
     private volatile bool _isListed;
     private volatile bool _isCompared;
+    private volatile ChorusException? _otherHistory;
 
     /// <summary>The first record that the Logger must keep: the bucket has all before it that it ever will.</summary>
     public LogIndex FirstNeeded => new(BucketMutants.LogCutBeforeUpload ? ulong.MaxValue : Next);
@@ -43,7 +44,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     public ulong Uploaded => Next - 1;
 
     /// <summary>Whether the bucket is known to hold no other history. Nothing may be written to it before.</summary>
-    public bool IsCompared => _isCompared;
+    public bool IsCompared => _isCompared && _otherHistory is null;
 
     /// <summary>Whether the bucket's log ends after the Logger's, so that the two cannot be compared yet.</summary>
     public bool IsBucketAhead => _isListed && !_isCompared && view.Extent!.Limit.Index.Value < _bucketEnd.Index;
@@ -68,11 +69,18 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     /// <summary>Makes the next round list the bucket again, because objects have vanished from it.</summary>
     public void ListAgain() => _isListed = false;
 
+    /// <summary>Ends the uploads, because the bucket's messages show another history. Any thread.</summary>
+    /// <returns>The error that <see cref="Work"/> throws from now on.</returns>
+    public ChorusException StopAtOtherHistory(ulong index) =>
+        _otherHistory = BucketErrors.OtherHistory(folder.Location, index);
+
     /// <summary>Uploads one object, if one is due.</summary>
     /// <param name="isLast">Whether the Logger stops, so that nothing waits for its time.</param>
     /// <returns>Whether another round should follow at once.</returns>
     public bool Work(bool isLast = false)
     {
+        if (_otherHistory is { } error)
+            throw error;
         long now = clock.MonotonicMicros;
         LogExtent extent = view.Extent!;
         ulong limit = extent.Limit.Index.Value;

@@ -83,7 +83,10 @@ internal sealed class BucketRun : IClock
         Watch.PutsBreak = "an idle cluster causes no uploads";
         RestartAndSettle();
         Watch.CheckRestores(_random);
-        SetBack();
+        if (_random.Chance(0.5))
+            SetBack();
+        else
+            SetBackBeyondEnd();
     }
 
     /// <summary>Lets others run while a call to the bucket is under way.</summary>
@@ -173,5 +176,29 @@ internal sealed class BucketRun : IClock
         RestartAndSettle();
         if (_loggers.Any(logger => logger.Uploader!.LagMicros == 0))
             throw new Violation("a bucket with another history is not up to date", "a Logger reports no lag");
+    }
+
+    // The same, but the new records begin after the end of the bucket's log, so that no chain can be compared.
+    private void SetBackBeyondEnd()
+    {
+        int lost = 2 + _random.Next(30);
+        Cluster = new ModelCluster(Cluster.Records.SkipLast(lost));
+        for (int written = lost + _random.Next(30); written >= 0; written--)
+            Cluster.Write(_random, UnixMicros);
+        foreach (UploadingLogger logger in _loggers)
+        {
+            if (_random.Chance(0.5))
+                logger.LoseDisk();
+            logger.BeginRecord(after: Cluster.Last.Index.Value);
+        }
+        Watch.PutsBreak = null;
+        // A restart must not make a Logger forget the difference.
+        for (int starts = 0; starts < 2; starts++)
+        {
+            RestartAndSettle();
+            foreach (UploadingLogger logger in _loggers)
+                Watch.CheckOldMessages(logger.Stored!);
+            Cluster.Write(_random, UnixMicros);
+        }
     }
 }

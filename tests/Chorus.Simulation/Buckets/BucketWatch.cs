@@ -110,6 +110,26 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
         }
     }
 
+    /// <summary>Checks that a Logger serves nothing from the bucket that the cluster's messages contradict.</summary>
+    public void CheckOldMessages(StoredMessages stored)
+    {
+        if (!stored.IsListed)
+        {
+            Count("old messages withheld");
+            return;
+        }
+        foreach (Partition partition in run.Cluster.Partitions)
+        {
+            ulong first = partition.Extents.FirstOrDefault()?.Key.First ?? partition.End;
+            var place = new ExtentKey(partition.Topic.Files, partition.Number, first);
+            foreach (ExtentObject served in stored.From(place, int.MaxValue).Select(one => one.Object))
+            {
+                if (!served.Begins(run.Cluster.ReadExtent(served.Extent)))
+                    throw new Violation("old reads never mix two histories", $"{served.Key} is served");
+            }
+        }
+    }
+
     /// <summary>Checks that the last committed state can be restored.</summary>
     public void CheckEnd() =>
         Restore(new RestorePlanner(Folder.Location, new FolderListing(Folder)).ToEnd, history.Last.Index.Value);

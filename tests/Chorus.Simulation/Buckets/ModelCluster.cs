@@ -38,6 +38,8 @@ internal sealed class ModelCluster
     /// <summary>The digest after each record.</summary>
     public List<ulong> Digests { get; } = [];
 
+    public IEnumerable<Partition> Partitions => _store.Topics.Topics.SelectMany(topic => topic.Partitions);
+
     public RecordHeader Last => HeaderAt((ulong)Records.Count);
 
     public RecordHeader HeaderAt(ulong index) => index == 0 ? default : RecordCodec.Header(Records[(int)index - 1]);

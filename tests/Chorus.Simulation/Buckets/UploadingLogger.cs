@@ -33,6 +33,9 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
     /// <summary>That of the running process; null while there is none.</summary>
     public LogUploader? Uploader => _life?.Uploader;
 
+    /// <summary>What the running process serves from the bucket.</summary>
+    public StoredMessages? Stored => _life?.Stored;
+
     /// <summary>Starts the process, unless one runs.</summary>
     public void Start()
     {
@@ -50,7 +53,7 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
         var stored = new StoredMessages(bucket, ModelCluster.Id) { CallsMax = 1 };
         var uploader = new LogUploader(stored.Folder, _segments, view, run.Options, run);
         var keeper = new FolderKeeper(stored, view, uploader, archive, this, run.Options, run);
-        _life = new Life(view, archive, worker, uploader, keeper);
+        _life = new Life(view, archive, worker, uploader, keeper, stored);
         Storage = new MemoryStorage();
     }
 
@@ -140,5 +143,6 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
     }
 
     private sealed record Life(
-        LogView View, TopicArchive Archive, ArchiveWorker Worker, LogUploader Uploader, FolderKeeper Keeper);
+        LogView View, TopicArchive Archive, ArchiveWorker Worker, LogUploader Uploader, FolderKeeper Keeper,
+        StoredMessages Stored);
 }

@@ -22,7 +22,7 @@ public sealed class BucketRunTests
             new HashSet<string>
             {
                 "put log", "put topics", "put bases", "delete log", "delete topics", "delete bases", "log cut",
-                "messages removed", "restore", "other history",
+                "messages removed", "restore", "other history", "old messages withheld",
             },
             happened);
     }
