@@ -36,6 +36,7 @@ internal static class KvstoreProcess
                         status.Limits["-valuemax"] = (ulong)options.Limits.ValueBytesMax;
                         status.KafkaAddress = options.Kafka?.Advertised.ToString() ?? "";
                         status.ServesHistory = options.ServesHistory;
+                        options.Kafka?.Limits.AddTo(status);
                     },
                 },
                 Beside = replica => FrontDoors.Open(options, replica, CountKeys),

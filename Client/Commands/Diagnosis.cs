@@ -25,6 +25,11 @@ internal static class Diagnosis
         .. Voters(status),
         .. Memory(status),
         .. Limits(status),
+        .. from node in status.Answered
+           from limit in node.Status!.ReachedLimits
+           select new Finding(
+               node.Status!.Id, KeyText.Printable($"within the last hour, {limit.Key}"),
+               KeyText.Printable(limit.Value)),
         .. TopicSpace(status),
         .. History(status),
         .. status.Answered.SelectMany(node => OfNode(node.Status!)),

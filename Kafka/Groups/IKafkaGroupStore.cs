@@ -17,11 +17,28 @@ internal interface IKafkaGroupStore
 
     /// <summary>Waits.</summary>
     Task DelayAsync(long ms, CancellationToken cancellation);
+
+    /// <summary>The first message that a consumer can read, also from a Logger; null if that is unknown.</summary>
+    ValueTask<long?> FindFirstAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
+        new((long)topic.Partitions[partition].First);
+
+    /// <summary>Logs what an operator should know, and for which Kafka's responses have no room.</summary>
+    void Warn(string message)
+    {
+    }
+
+    /// <summary>Reports that a topic has no room for the offsets of another group.</summary>
+    void NoteFullTopic(string consequence)
+    {
+    }
 }
 
-/// <summary>Requests whose response is a <see cref="KafkaGroupReply"/>.</summary>
+/// <summary>The requests that the rules of Kafka's groups send.</summary>
 internal static class KafkaGroupRequests
 {
+    /// <summary>How many topics of one request are read or written at a time.</summary>
+    public const int TopicsAtOnce = 32;
+
     /// <summary>Sends a command.</summary>
     public static async ValueTask<KafkaGroupReply> ChangeAsync(
         this IKafkaGroupStore store, byte[] command, CancellationToken cancellation) =>
@@ -36,6 +53,42 @@ internal static class KafkaGroupRequests
         KafkaGroupReply reply = ReplyOf(result);
         return (reply, unchecked(result.Index + (ulong)reply.VersionOffset));
     }
+
+    /// <summary>Finds a topic, with the consumer of a group unless that name is empty; null if there is none.</summary>
+    public static async ValueTask<(TopicInfo? Topic, KafkaGroupError Error)> FindTopicAsync(
+        this IKafkaGroupStore store, string topic, string group, ReadMode reads, CancellationToken cancellation)
+    {
+        if (TopicRules.CheckName("topic", topic) is not null)
+            return (null, KafkaGroupError.None);
+        byte[] query = TopicCommand.Query(topic, new TopicQuery { Consumers = group.Length > 0, Consumer = group });
+        ClientResult result = await store.ReadAsync(query, reads, cancellation).ConfigureAwait(false);
+        return result.IsOk
+            ? (TopicList.Parser.ParseFrom(result.Payload.Span).Topics.FirstOrDefault(), KafkaGroupError.None)
+            : (null, KafkaGroupError.CoordinatorNotAvailable);
+    }
+
+    /// <summary>The same for several topics, in their order; null if the store fails.</summary>
+    public static async Task<TopicInfo?[]?> FindTopicsAsync(
+        this IKafkaGroupStore store, IEnumerable<string> topics, string group, ReadMode reads,
+        CancellationToken cancellation)
+    {
+        List<TopicInfo?> found = [];
+        foreach (string[] some in topics.Chunk(TopicsAtOnce))
+        {
+            (TopicInfo? Topic, KafkaGroupError Error)[] results = await Task
+                .WhenAll(some.Select(topic => store.FindTopicAsync(topic, group, reads, cancellation).AsTask()))
+                .ConfigureAwait(false);
+            if (results.Any(result => result.Error != KafkaGroupError.None))
+                return null;
+            found.AddRange(results.Select(result => result.Topic));
+        }
+        return [.. found];
+    }
+
+    /// <summary>Logs that a group was refused because Chorus' own members have its consumer.</summary>
+    public static void WarnOfOwnMembers(this IKafkaGroupStore store, string group, string topic) => store.Warn(
+        $"consumer {group} of topic {topic} has members that use Chorus' own client, and Kafka's cannot share it; "
+        + "stop those first, or choose another group.id");
 
     /// <summary>Reads a response. Every request may be repeated, so an unknown outcome is a retriable error.</summary>
     public static KafkaGroupReply ReplyOf(in ClientResult result) => result.IsAnswer

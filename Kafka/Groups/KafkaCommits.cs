@@ -1,4 +1,3 @@
-using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Error = Chorus.Common.Protocol.KafkaGroupError;
 using Kind = Chorus.Common.Protocol.KafkaCommit.Types.Kind;
@@ -23,7 +22,14 @@ internal sealed class KafkaPartition(string topic, KafkaOffset offset)
 /// </summary>
 internal sealed class KafkaCommits(IKafkaGroupStore store)
 {
-    private const int TopicsAtOnce = 32;
+    /// <summary>The offset that tools commit to send a group to the beginning of a partition.</summary>
+    public const long Earliest = -2;
+
+    // New groups may take the room that was made for another one.
+    private const int RoomAttemptsMax = 4;
+
+    private readonly IdleGroups _idleGroups = new(store);
+    private readonly SubscribedTopics _subscribed = new(store);
 
     /// <summary>A group's consumer in a topic. A replica of 0.3.0 sends all of them.</summary>
     public static ConsumerInfo? ConsumerOf(TopicInfo? topic, string group) =>
@@ -35,24 +41,45 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
         var offset = new KafkaOffset { Partition = position.Partition, Offset = (long)position.Offset };
         if (position.Kafka is not { } stored)
             return offset;
-        (offset.Offset, offset.Metadata) = (stored.Uncommitted ? -1 : offset.Offset, stored.Metadata);
+        if (stored.Uncommitted)
+            offset.Offset = -1;
+        offset.Metadata = stored.Metadata;
         if (stored.HasLeaderEpoch)
             offset.LeaderEpoch = stored.LeaderEpoch;
         return offset;
     }
 
-    /// <summary>Commits, and sets the error of each partition. Offsets that have not changed write nothing.</summary>
-    public async Task CommitAsync(
-        string group, KafkaCaller caller, IReadOnlyList<KafkaPartition> partitions, CancellationToken cancellation)
+    /// <summary>Gives an error to the partitions that have none yet.</summary>
+    public static void Fail(IEnumerable<KafkaPartition> partitions, Error error)
     {
-        byte[] check = KafkaGroupCommand.Heartbeat(group, KafkaHeartbeat.Types.Kind.Commit, caller);
-        (KafkaGroupReply reply, ulong fence) = await store.AskAsync(check, cancellation).ConfigureAwait(false);
+        foreach (KafkaPartition one in partitions.Where(one => one.Error == Error.None))
+            one.Error = error;
+    }
+
+    /// <summary>
+    /// Commits, and sets the error of each partition. Of several offsets for one partition the last one counts.
+    /// Offsets that have not changed write nothing.
+    /// </summary>
+    public async Task CommitAsync(
+        KafkaSession session, IReadOnlyList<KafkaPartition> partitions, CancellationToken cancellation)
+    {
+        byte[] check = KafkaGroupCommand.Heartbeat(session.Group, KafkaHeartbeat.Types.Kind.Commit, session.Caller);
+        (KafkaGroupReply reply, ulong version) = await store.AskAsync(check, cancellation).ConfigureAwait(false);
         if (reply.Error == Error.None)
         {
-            var commit = new KafkaCommit { Kind = Kind.Store, Group = group, Caller = caller, Fence = fence };
-            ulong groupFence = KafkaGroupMutants.FencesNotRaised ? 0 : reply.Groups[0].Fence;
-            if (await StoreAsync(commit, groupFence, partitions, cancellation).ConfigureAwait(false)
-                || KafkaGroupMutants.RemoteCommitsCheckedOnce)
+            ulong fence = session.FenceAt(version);
+            var commit = new KafkaCommit
+            {
+                Kind = Kind.Store,
+                Group = session.Group,
+                Caller = session.Caller,
+                Fence = fence,
+            };
+            ulong groupFence = KafkaGroupMutants.FencesNotRaised ? 0 : Math.Min(reply.Groups[0].Fence, fence);
+            bool isChecked =
+                await ForEachTopicAsync(partitions, one => StoreAsync(commit, groupFence, session, one, cancellation))
+                    .ConfigureAwait(false);
+            if (isChecked || KafkaGroupMutants.RemoteCommitsCheckedOnce)
                 return;
             (reply, _) = await store.AskAsync(check, cancellation).ConfigureAwait(false);
         }
@@ -65,8 +92,12 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
     /// <param name="partitions">With the offset -1.</param>
     /// <param name="cancellation">The client has gone.</param>
     public Task ForgetAsync(
-        string group, ulong fence, IReadOnlyList<KafkaPartition> partitions, CancellationToken cancellation) =>
-        StoreAsync(new KafkaCommit { Kind = Kind.Forget, Group = group, Fence = fence }, 0, partitions, cancellation);
+        string group, ulong fence, IReadOnlyList<KafkaPartition> partitions, CancellationToken cancellation)
+    {
+        var commit = new KafkaCommit { Kind = Kind.Forget, Group = group, Fence = fence };
+        return ForEachTopicAsync(
+            partitions, topic => StoreAsync(commit, groupFence: 0, session: null, topic, cancellation));
+    }
 
     /// <summary>Sets the offset of each partition that has one, or its error.</summary>
     public Task FetchAsync(string group, IReadOnlyList<KafkaPartition> partitions, CancellationToken cancellation) =>
@@ -82,85 +113,89 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
             return true;
         });
 
-    /// <summary>
-    /// Deletes the offsets of dead groups. A topic cannot tell an idle group from a dead one, so once a day it is told
-    /// of those that are in use.
-    /// </summary>
-    /// <param name="topics">With their consumers.</param>
-    /// <param name="cancellation">Ends it.</param>
-    public async Task SweepAsync(IEnumerable<TopicInfo> topics, CancellationToken cancellation)
-    {
-        foreach ((TopicInfo topic, ConsumerInfo consumer) in
-            topics.SelectMany(topic => topic.Consumers, (topic, consumer) => (topic, consumer)))
-        {
-            if (consumer.Kafka is not { Expires: true } || IsFresh(consumer))
-                continue;
-            (KafkaGroupReply reply, _) =
-                await store.AskAsync(KafkaGroupCommand.Query(consumer.Name), cancellation).ConfigureAwait(false);
-            bool isInUse = reply.Groups.Count > 0;
-            if (reply.Error != Error.None
-                || !(isInUse || KafkaGroupRules.IsUnused(topic.Settings, consumer, store.NowMicros)))
-                continue;
-            var commit = new KafkaCommit { Kind = isInUse ? Kind.Keep : Kind.Expire, Group = consumer.Name };
-            await store.ChangeAsync(KafkaGroupCommand.Commit(topic.Name, commit), cancellation).ConfigureAwait(false);
-        }
-    }
-
-    /// <summary>Gives an error to the partitions that have none yet.</summary>
-    public static void Fail(IEnumerable<KafkaPartition> partitions, Error error)
-    {
-        foreach (KafkaPartition one in partitions.Where(one => one.Error == Error.None))
-            one.Error = error;
-    }
-
     // True if all were.
     private static async Task<bool> ForEachTopicAsync(
         IEnumerable<KafkaPartition> partitions, Func<IGrouping<string, KafkaPartition>, Task<bool>> work)
     {
         bool all = true;
+        IEnumerable<KafkaPartition> open = partitions.Where(one => one.Error == Error.None);
         foreach (IGrouping<string, KafkaPartition>[] topics in
-            partitions.Where(one => one.Error == Error.None).GroupBy(one => one.Topic).Chunk(TopicsAtOnce))
+            open.GroupBy(one => one.Topic).Chunk(KafkaGroupRequests.TopicsAtOnce))
             all &= (await Task.WhenAll(topics.Select(work)).ConfigureAwait(false)).All(result => result);
         return all;
     }
 
-    private bool IsFresh(ConsumerInfo consumer) =>
-        store.NowMicros - consumer.Kafka?.UsedMicros < KafkaGroupRules.DayMicros;
+    private static IEnumerable<KafkaOffset> LatestOffsets(IEnumerable<KafkaPartition> partitions) => partitions
+        .Where(one => one.Error == Error.None).Select(one => one.Offset).Reverse().DistinctBy(one => one.Partition);
 
-    // False if a write was applied without a check of the caller. An offset is written once more after the group's
-    // fence has risen, or a delayed commit of its former owner could replace it.
-    private Task<bool> StoreAsync(
-        KafkaCommit template, ulong groupFence, IEnumerable<KafkaPartition> partitions,
-        CancellationToken cancellation) => ForEachTopicAsync(partitions, async ofTopic =>
+    private static bool SetsBack(KafkaCommit commit, ConsumerInfo? consumer) => consumer is not null
+        && commit.Offsets.Any(offset => offset.Offset < OffsetOf(consumer.Positions[(int)offset.Partition]).Offset);
+
+    // An offset is written once more after the group's fence has risen, or a delayed commit of its former owner could
+    // replace it.
+    private bool IsStored(KafkaCommit commit, ConsumerInfo? consumer, ulong groupFence) =>
+        consumer is not null && _idleGroups.IsFresh(consumer) && !KafkaGroupMutants.UnchangedCommitsWritten
+        && commit.Offsets.All(offset => consumer.Positions[(int)offset.Partition] is var position
+            && position.Kafka?.Fence >= groupFence && OffsetOf(position).Equals(offset));
+
+    // False if a write was applied without a check of the caller.
+    private async Task<bool> StoreAsync(
+        KafkaCommit template, ulong groupFence, KafkaSession? session, IGrouping<string, KafkaPartition> partitions,
+        CancellationToken cancellation)
     {
         (TopicInfo? topic, Error error) =
-            await FindAsync(ofTopic.Key, template.Group, cancellation).ConfigureAwait(false);
-        Fail(ofTopic, error);
+            await FindAsync(partitions.Key, template.Group, cancellation).ConfigureAwait(false);
+        if (session?.Topics?.IsReplacedBy(topic) == true)
+            error = await _subscribed.RestartAsync(session, cancellation).ConfigureAwait(false);
+        Fail(partitions, error);
         int count = topic?.Partitions.Count ?? 0;
-        Fail(ofTopic.Where(one => one.Offset.Partition >= count), Error.UnknownTopicOrPartition);
-        var commit = new KafkaCommit(template);
-        commit.Offsets.Add(ofTopic.Where(one => one.Error == Error.None).Select(one => one.Offset).Reverse()
-            .DistinctBy(offset => offset.Partition));
-        if (commit.Offsets.Count == 0 || (ConsumerOf(topic, commit.Group) is { } consumer && IsFresh(consumer)
-            && !KafkaGroupMutants.UnchangedCommitsWritten
-            && commit.Offsets.All(offset => consumer.Positions[(int)offset.Partition] is var position
-                && position.Kafka?.Fence >= groupFence && OffsetOf(position).Equals(offset))))
+        Fail(partitions.Where(one => one.Offset.Partition >= count), Error.UnknownTopicOrPartition);
+        if (topic is null)
             return true;
+        foreach (KafkaPartition one in partitions.Where(one => one is { Error: Error.None, Offset.Offset: Earliest }))
+        {
+            long? first =
+                await store.FindFirstAsync(topic, (int)one.Offset.Partition, cancellation).ConfigureAwait(false);
+            if (first is null)
+                one.Error = Error.CoordinatorNotAvailable;
+            else
+                one.Offset.Offset = first.Value;
+        }
+        var commit = new KafkaCommit(template) { Offsets = { LatestOffsets(partitions) } };
+        ConsumerInfo? consumer = ConsumerOf(topic, commit.Group);
+        if (commit.Offsets.Count == 0 || IsStored(commit, consumer, groupFence))
+            return true;
+        if (session is { IsAbandoned: true } && SetsBack(commit, consumer))
+        {
+            Fail(partitions, Error.CoordinatorNotAvailable);
+            return true;
+        }
         KafkaGroupReply reply =
-            await store.ChangeAsync(KafkaGroupCommand.Commit(ofTopic.Key, commit), cancellation).ConfigureAwait(false);
-        Fail(ofTopic, reply.Error);
+            await WriteAsync(topic.Name, commit, isNew: consumer is null, cancellation).ConfigureAwait(false);
+        Fail(partitions, reply.Error);
         return reply.Checked || reply.Error != Error.None;
-    });
-
-    private async ValueTask<(TopicInfo?, Error)> FindAsync(string topic, string group, CancellationToken cancellation)
-    {
-        if (TopicRules.CheckName("topic", topic) is not null)
-            return (null, Error.None);
-        ClientResult result = await store.ReadAsync(
-            TopicCommand.Query(topic, new TopicQuery { Consumers = true, Consumer = group }),
-            KafkaGroupMutants.StaleOffsetsRead ? ReadMode.Stale : ReadMode.Index, cancellation).ConfigureAwait(false);
-        return result.IsOk
-            ? (TopicList.Parser.ParseFrom(result.Payload.Span).Topics.FirstOrDefault(), Error.None)
-            : (null, Error.CoordinatorNotAvailable);
     }
+
+    private async Task<KafkaGroupReply> WriteAsync(
+        string topic, KafkaCommit commit, bool isNew, CancellationToken cancellation)
+    {
+        byte[] command = KafkaGroupCommand.Commit(topic, commit);
+        KafkaGroupReply reply = await store.ChangeAsync(command, cancellation).ConfigureAwait(false);
+        for (int attempt = 0; isNew && attempt < RoomAttemptsMax; attempt++)
+        {
+            if (reply.Error != Error.InvalidCommitOffsetSize
+                || !await _idleGroups.TryMakeRoomAsync(topic, commit, cancellation).ConfigureAwait(false))
+                break;
+            reply = await store.ChangeAsync(command, cancellation).ConfigureAwait(false);
+        }
+        if (reply.Error == Error.InvalidCommitOffsetSize)
+            store.NoteFullTopic($"group {commit.Group} could not store its offsets in topic {topic}");
+        if (reply.Error == Error.InconsistentGroupProtocol)
+            store.WarnOfOwnMembers(commit.Group, topic);
+        return reply;
+    }
+
+    private ValueTask<(TopicInfo?, Error)> FindAsync(string topic, string group, CancellationToken cancellation) =>
+        store.FindTopicAsync(
+            topic, group, KafkaGroupMutants.StaleOffsetsRead ? ReadMode.Stale : ReadMode.Index, cancellation);
 }

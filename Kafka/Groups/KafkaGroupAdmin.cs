@@ -9,143 +9,92 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 namespace Chorus.Kafka.Groups;
 
 /// <summary>
-/// Answers FindCoordinator, DescribeGroups, ListGroups and DeleteGroups. A group exists while it has had members in
-/// the last day, or some topic has a consumer of its name.
+/// Answers DescribeGroups, ListGroups and DeleteGroups. A group exists while it has had members in the last day,
+/// or some topic has a consumer of its name.
 /// </summary>
 internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore brokers, TopicRequests topics)
 {
-    private const int GroupKeys = 0, TransactionKeys = 1;
-    private const int NotAsked = int.MinValue;
+    private const string GroupType = "classic";
 
     // Kafka ends a session on time, and the leader up to this much later. Scripts wait for a session and then delete.
     private const long ExpiryDelayMs = 500;
 
-    // Bits of Kafka's AclOperation.
-    private const int Read = 1 << 3, Delete = 1 << 6, Describe = 1 << 8;
-
-    // Any broker serves any group.
-    public async Task FindCoordinatorAsync(KafkaRequest request)
+    public async Task<DescribeGroupsResponse> DescribeAsync(DescribeGroupsRequest request, KafkaCall call)
     {
-        (KafkaReader body, KafkaWriter response, int version) = (request.Body, request.Response, request.Version);
-        string? only = version < 4 ? body.Group() : null;
-        int type = version >= 1 ? body.Int8() : GroupKeys;
-        string[] keys = only is null ? body.Array(body.Group) : [only];
-        KafkaBroker leader = (await brokers.DescribeAsync(request.Closed).ConfigureAwait(false)).Leader;
-        response.Throttle(version >= 1);
-        if (version >= 4)
-        {
-            response.Structs(keys, key =>
-            {
-                (KafkaError error, string? message) = RefusalOf(request, type, key);
-                WriteBroker(response.Group(key), error == KafkaError.None ? leader : null);
-                response.Error(error).String(message);
-            });
-            return;
-        }
-        (KafkaError refusal, string? why) = RefusalOf(request, type, keys[0]);
-        response.Error(refusal);
-        if (version >= 1)
-            response.String(why);
-        WriteBroker(response, refusal == KafkaError.None ? leader : null);
-    }
-
-    public async Task DescribeAsync(KafkaRequest request)
-    {
-        (KafkaReader body, KafkaWriter response, int version) = (request.Body, request.Response, request.Version);
-        string[] names = [.. body.Array(body.Group).Distinct()];
-        bool showsRights = version >= 3 && body.Boolean();
         Task<HashSet<string>?>? consumers = null;
-        response.Throttle(version >= 1).Length(names.Length);
-        foreach (string name in names)
+        List<DescribeGroupsResponse.Group> groups = [];
+        foreach (string id in request.Groups.Distinct())
         {
-            KafkaGroupReply reply = await FindAsync(request, Rights.Read, name).ConfigureAwait(false);
-            KafkaGroupInfo group = reply.Groups.FirstOrDefault() ?? new();
-            string state = reply.Error == Error.None ? StateOf(group) : "";
-            if (reply is { Error: Error.None, Groups.Count: 0 })
+            string name = KafkaGroupNames.NameOf(id);
+            KafkaGroupReply reply = await FindAsync(call, Rights.Read, name).ConfigureAwait(false);
+            bool exists = reply.Groups.Count > 0;
+            if (reply.Error == Error.None && !exists)
             {
-                HashSet<string>? known = await (consumers ??= ConsumersAsync(request)).ConfigureAwait(false);
+                HashSet<string>? known = await (consumers ??= ConsumersAsync(call)).ConfigureAwait(false);
                 reply.Error = known is null ? Error.CoordinatorNotAvailable : Error.None;
-                state = known?.Contains(name) == true ? state : "Dead";
+                exists = known?.Contains(name) == true;
             }
-            bool isStable = group.Phase == KafkaPhase.Stable;
-            response.Error(ErrorOf(request, reply.Error)).Group(name).String(state).String(group.ProtocolType)
-                .String(isStable ? group.Protocol : "");
-            response.Structs(group.Members, member =>
+            if (reply.Error != Error.None)
             {
-                response.String(member.Id);
-                if (version >= 4)
-                    response.String(KafkaMemberRequests.InstanceOf(member));
-                response.String(member.ClientId).String(member.ClientHost)
-                    .Bytes(isStable ? KafkaMemberRequests.MetadataOf(group, member) : default)
-                    .Bytes(isStable ? member.Assignment.Span : default);
-            });
-            if (version >= 3)
-            {
-                response.Int32(!showsRights || reply.Error != Error.None ? NotAsked
-                    : Describe | (request.Has(Rights.Write, name) ? Read | Delete : 0));
+                groups.Add(DescribeGroupsResponse.Group.Refusal(ErrorOf(call, reply.Error), id));
+                continue;
             }
-            response.Tags();
+            AclOperations rights = request.IncludeAuthorizedOperations ? RightsOf(call, name) : AclOperations.NotAsked;
+            DescribeGroupsResponse.Group group = Describe(id, reply.Groups.FirstOrDefault() ?? new(), rights);
+            groups.Add(exists ? group : group with { GroupState = "Dead" });
         }
+        return new([.. groups]);
     }
 
-    public async Task ListAsync(KafkaRequest request)
+    public async Task<ListGroupsResponse> ListAsync(ListGroupsRequest request, KafkaCall call)
     {
-        (KafkaReader body, KafkaWriter response, int version) = (request.Body, request.Response, request.Version);
-        string[] states = version >= 4 ? body.Array(body.String) : [];
-        string[] types = version >= 5 ? body.Array(body.String) : [];
-        static bool Passes(string[] filter, string value) =>
-            filter.Length == 0 || filter.Contains(value, StringComparer.OrdinalIgnoreCase);
-        KafkaCluster cluster = await brokers.DescribeAsync(request.Closed).ConfigureAwait(false);
+        KafkaCluster cluster = await brokers.DescribeAsync(call.Closed).ConfigureAwait(false);
         // Tools add up the lists of all brokers, so only the one that is named as coordinator has any.
-        KafkaGroupInfo[]? groups = cluster.Own.Id == cluster.Leader.Id && Passes(types, "classic")
-            ? await GroupsAsync(request).ConfigureAwait(false)
-            : [];
-        response.Throttle(version >= 1)
-            .Error(ErrorOf(request, groups is null ? Error.CoordinatorNotAvailable : Error.None));
+        if (cluster.Own.Id != cluster.Leader.Id || !Passes(request.TypesFilter, GroupType))
+            return new(KafkaError.None, []);
+        if (await GroupsAsync(call).ConfigureAwait(false) is not { } groups)
+            return new(ErrorOf(call, Error.CoordinatorNotAvailable), []);
         HashSet<KafkaPhase> phases =
-            [.. Enum.GetValues<KafkaPhase>().Where(phase => Passes(states, StateOf(new() { Phase = phase })))];
-        response.Structs(
-            [
-                .. (groups ?? []).Where(group => phases.Contains(group.Phase) && request.Has(Rights.Read, group.Name)
-                    && request.Has(Rights.Read, KafkaGroupNames.IdOf(group.Name))),
-            ],
-            group =>
-            {
-                response.Group(group.Name).String(group.ProtocolType);
-                if (version >= 4)
-                    response.String(StateOf(group));
-                if (version >= 5)
-                    response.String("classic");
-            });
+            [.. Enum.GetValues<KafkaPhase>().Where(phase => Passes(request.StatesFilter, StateOf(phase)))];
+        IEnumerable<ListGroupsResponse.Group> listed =
+            from found in groups
+            let id = KafkaGroupNames.IdOf(found.Name)
+            where phases.Contains(found.Phase) && call.Has(Rights.Read, found.Name) && call.Has(Rights.Read, id)
+            select new ListGroupsResponse.Group(id, found.ProtocolType, StateOf(found.Phase), GroupType);
+        return new(KafkaError.None, [.. listed]);
     }
 
-    public async Task DeleteAsync(KafkaRequest request)
+    public async Task<DeleteGroupsResponse> DeleteAsync(DeleteGroupsRequest request, KafkaCall call)
     {
-        string[] names = [.. request.Body.Array(request.Body.Group).Distinct()];
         bool hasWaited = false;
-        request.Response.Throttle().Length(names.Length);
-        foreach (string name in names)
+        List<DeleteGroupsResponse.Result> results = [];
+        foreach (string id in request.GroupsNames.Distinct())
         {
+            string name = KafkaGroupNames.NameOf(id);
             Error error;
             try
             {
-                error = await DeleteAsync(request, name).ConfigureAwait(false);
+                error = await DeleteOneAsync(call, name).ConfigureAwait(false);
                 if (error == Error.NonEmptyGroup && !hasWaited)
                 {
                     hasWaited = true;
-                    await store.DelayAsync(ExpiryDelayMs, request.Closed).ConfigureAwait(false);
-                    error = await DeleteAsync(request, name).ConfigureAwait(false);
+                    await store.DelayAsync(ExpiryDelayMs, call.Closed).ConfigureAwait(false);
+                    error = await DeleteOneAsync(call, name).ConfigureAwait(false);
                 }
             }
             catch (ChorusClientException)
             {
                 error = Error.CoordinatorNotAvailable;
             }
-            request.Response.Group(name).Error(ErrorOf(request, error)).Tags();
+            results.Add(new(id, ErrorOf(call, error)));
         }
+        return new([.. results]);
     }
 
-    private static string StateOf(KafkaGroupInfo group) => group.Phase switch
+    private static bool Passes(string[] filter, string value) =>
+        filter.Length == 0 || filter.Contains(value, StringComparer.OrdinalIgnoreCase);
+
+    private static string StateOf(KafkaPhase phase) => phase switch
     {
         KafkaPhase.Joining => "PreparingRebalance",
         KafkaPhase.Syncing => "CompletingRebalance",
@@ -153,39 +102,42 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
         _ => "Empty",
     };
 
-    private static KafkaWriter WriteBroker(KafkaWriter response, KafkaBroker? broker) =>
-        response.Int32(broker?.Id ?? -1).String(broker?.Address.Host ?? "").Int32(broker?.Address.Port ?? -1);
+    private static AclOperations RightsOf(KafkaCall call, string group) => call.Has(Rights.Write, group)
+        ? AclOperations.Describe | AclOperations.Read | AclOperations.Delete
+        : AclOperations.Describe;
 
-    // librdkafka ends a transactional producer at error 53, whereas it waits at errors 35 and 42.
-    private static (KafkaError, string?) RefusalOf(KafkaRequest request, int type, string key) =>
-        type == TransactionKeys
-            ? (KafkaError.TransactionalIdAuthorizationFailed,
-                "Chorus has no Kafka transactions; remove transactional.id")
-        : type != GroupKeys ? (KafkaError.InvalidRequest, "Chorus has only consumer groups")
-        : (request.Refuse(Rights.Read, key) ?? request.Refuse(Rights.Read, KafkaGroupNames.IdOf(key))) is { } denial
-            ? (KafkaError.GroupAuthorizationFailed, denial)
-        : KafkaGroupRules.IsName(key) ? (KafkaError.None, null)
-        : (KafkaError.InvalidGroupId,
-            $"the id of a group must have 1 to {TopicLimits.NameLengthMax} characters, where all but ASCII's letters, "
-                + "digits and ._-:/{} count as 7");
+    private static DescribeGroupsResponse.Group Describe(string id, KafkaGroupInfo group, AclOperations rights)
+    {
+        bool isStable = group.Phase == KafkaPhase.Stable;
+        IEnumerable<DescribeGroupsResponse.Member> members = group.Members.Select(
+            member => new DescribeGroupsResponse.Member(
+                member.Id,
+                KafkaMemberRequests.InstanceOf(member),
+                member.ClientId,
+                member.ClientHost,
+                isStable ? KafkaMemberRequests.MetadataOf(group, member) : default,
+                isStable ? member.Assignment.Memory : default));
+        string protocol = isStable ? group.Protocol : "";
+        return new(KafkaError.None, id, StateOf(group.Phase), group.ProtocolType, protocol, [.. members], rights);
+    }
 
-    private async Task<KafkaGroupReply> FindAsync(KafkaRequest request, Rights needed, string name) =>
-        Check(request, needed, name) is not Error.None and var refusal
+    private async Task<KafkaGroupReply> FindAsync(KafkaCall call, Rights needed, string name) =>
+        Check(call, needed, name) is not Error.None and var refusal
             ? new() { Error = refusal }
-            : (await store.AskAsync(KafkaGroupCommand.Query(name, withMembers: true), request.Closed)
+            : (await store.AskAsync(KafkaGroupCommand.Query(name, withMembers: true), call.Closed)
                 .ConfigureAwait(false)).Reply;
 
     // Null if the store fails.
-    private async Task<HashSet<string>?> ConsumersAsync(KafkaRequest request) =>
-        (await TryListAsync(request, topics, "").ConfigureAwait(false))?.SelectMany(topic => topic.Consumers)
+    private async Task<HashSet<string>?> ConsumersAsync(KafkaCall call) =>
+        (await TryListAsync(call, topics, "").ConfigureAwait(false))?.SelectMany(topic => topic.Consumers)
             .Select(consumer => consumer.Name).ToHashSet();
 
-    private async Task<KafkaGroupInfo[]?> GroupsAsync(KafkaRequest request)
+    private async Task<KafkaGroupInfo[]?> GroupsAsync(KafkaCall call)
     {
-        if (await ConsumersAsync(request).ConfigureAwait(false) is not { } consumers)
+        if (await ConsumersAsync(call).ConfigureAwait(false) is not { } consumers)
             return null;
         ClientResult[] results =
-            await topics.ReadAllAsync(KafkaGroupCommand.Query(""), request.Closed).ConfigureAwait(false);
+            await topics.ReadAllAsync(KafkaGroupCommand.Query(""), call.Closed).ConfigureAwait(false);
         return !results.All(result => result.IsOk) ? null :
         [
             .. results.SelectMany(result => KafkaGroupRequests.ReplyOf(result).Groups)
@@ -195,12 +147,12 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
     }
 
     // The offsets go first, so that a deletion which is interrupted can be repeated.
-    private async Task<Error> DeleteAsync(KafkaRequest request, string name)
+    private async Task<Error> DeleteOneAsync(KafkaCall call, string name)
     {
-        KafkaGroupReply found = await FindAsync(request, Rights.Write, name).ConfigureAwait(false);
+        KafkaGroupReply found = await FindAsync(call, Rights.Write, name).ConfigureAwait(false);
         if (found.Error != Error.None || found.Groups is [{ Members.Count: > 0 }])
             return found.Error == Error.None ? Error.NonEmptyGroup : found.Error;
-        if (await TryListAsync(request, topics, name).ConfigureAwait(false) is not { } all)
+        if (await TryListAsync(call, topics, name).ConfigureAwait(false) is not { } all)
             return Error.CoordinatorNotAvailable;
         TopicInfo[] consumed = [.. all.Where(topic => KafkaCommits.ConsumerOf(topic, name) is not null)];
         if (consumed.Any(topic => KafkaCommits.ConsumerOf(topic, name)!.Members.Count > 0))
@@ -208,13 +160,13 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
         foreach (TopicInfo topic in consumed)
         {
             var step = new TopicStep { Kind = Kind.DeleteConsumer, Topic = topic.Name, Consumer = name };
-            TopicReply reply = await topics.TryAsync(step, request.Closed).ConfigureAwait(false);
+            TopicReply reply = await topics.TryAsync(step, call.Closed).ConfigureAwait(false);
             if (reply.Failure == TopicReply.Types.Failure.Fenced)
                 return Error.NonEmptyGroup;
         }
         if (found.Groups.Count == 0)
             return consumed.Length > 0 ? Error.None : Error.GroupIdNotFound;
         byte[] delete = KafkaGroupCommand.Write(name, new KafkaGroupStep { Kind = KafkaGroupStep.Types.Kind.Delete });
-        return (await store.ChangeAsync(delete, request.Closed).ConfigureAwait(false)).Error;
+        return (await store.ChangeAsync(delete, call.Closed).ConfigureAwait(false)).Error;
     }
 }

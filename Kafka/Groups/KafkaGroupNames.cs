@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 using Chorus.Common.Protocol;
-using Chorus.Kafka.Wire;
 
 namespace Chorus.Kafka.Groups;
 
@@ -11,13 +10,7 @@ namespace Chorus.Kafka.Groups;
 /// </summary>
 internal static partial class KafkaGroupNames
 {
-    /// <summary>Reads the id of a group, and returns its name. That is invalid if it is empty or too long.</summary>
-    public static string Group(this KafkaReader body) => NameOf(body.String());
-
-    /// <summary>Writes the id of the group that has a name.</summary>
-    public static KafkaWriter Group(this KafkaWriter response, string name) => response.String(IdOf(name));
-
-    /// <summary>The name for an id. Different ids have different names.</summary>
+    /// <summary>The name for an id. Different ids have different names. It is invalid if it is too long.</summary>
     public static string NameOf(string id) =>
         id.Length > TopicLimits.NameLengthMax ? id : Special().Replace(id, match => $"_x{(int)match.Value[0]:X4}_");
 

@@ -23,46 +23,55 @@ internal sealed class KafkaGroups : IKafkaGroupStore
     public static void AddTo(KafkaPort port, RoutedClient client, int firstDelayMs)
     {
         var store = new KafkaGroups(port, client);
-        (TopicRequests topics, KafkaCommits commits) = (new TopicRequests(client), new KafkaCommits(store));
-        var members = new KafkaMemberRequests(new KafkaMembership(store, (uint)firstDelayMs));
-        var offsets = new KafkaOffsetRequests(store, commits, topics);
+        var topics = new TopicRequests(client);
+        GroupConnection ConnectionOf(KafkaCall call) =>
+            call.Connection.State(() => new GroupConnection(store, (uint)firstDelayMs, call.Closed, port.Stop));
+        var members = new KafkaMemberRequests(ConnectionOf);
+        var offsets = new KafkaOffsetRequests(store, topics, ConnectionOf);
         var admin = new KafkaGroupAdmin(store, port.Store, topics);
-        port.Add(KafkaApi.FindCoordinator, admin.FindCoordinatorAsync);
-        port.Add(KafkaApi.JoinGroup, members.JoinAsync);
-        port.Add(KafkaApi.SyncGroup, members.SyncAsync);
+        port.Add(KafkaApi.FindCoordinator, FindCoordinatorRequest.Read, KafkaCoordinators.FindAsync);
+        port.Add(KafkaApi.JoinGroup, JoinGroupRequest.Read, members.JoinAsync);
+        port.Add(KafkaApi.SyncGroup, SyncGroupRequest.Read, members.SyncAsync);
         port.Add(KafkaApi.Heartbeat, HeartbeatRequest.Read, members.HeartbeatAsync);
-        port.Add(KafkaApi.LeaveGroup, members.LeaveAsync);
-        port.Add(KafkaApi.OffsetCommit, offsets.CommitAsync);
-        port.Add(KafkaApi.OffsetFetch, offsets.FetchAsync);
-        port.Add(KafkaApi.OffsetDelete, offsets.DeleteAsync);
-        port.Add(KafkaApi.DescribeGroups, admin.DescribeAsync);
-        port.Add(KafkaApi.ListGroups, admin.ListAsync);
-        port.Add(KafkaApi.DeleteGroups, admin.DeleteAsync);
-        _ = SweepAsync(port, commits, topics);
+        port.Add(KafkaApi.LeaveGroup, LeaveGroupRequest.Read, members.LeaveAsync);
+        port.AddPipelined<OffsetCommitRequest, OffsetCommitResponse>(
+            KafkaApi.OffsetCommit, OffsetCommitRequest.Read,
+            (request, call) => new(offsets.CommitAsync(request, call)));
+        port.Add(KafkaApi.OffsetFetch, OffsetFetchRequest.Read, offsets.FetchAsync);
+        port.Add(KafkaApi.OffsetDelete, OffsetDeleteRequest.Read, offsets.DeleteAsync);
+        port.Add(KafkaApi.DescribeGroups, DescribeGroupsRequest.Read, admin.DescribeAsync);
+        port.Add(KafkaApi.ListGroups, ListGroupsRequest.Read, admin.ListAsync);
+        port.Add(KafkaApi.DeleteGroups, DeleteGroupsRequest.Read, admin.DeleteAsync);
+        _ = SweepAsync(port, new IdleGroups(store), topics);
     }
 
     /// <summary>Whether the caller may use a group, and the group may have that name.</summary>
     /// <remarks>The id counts as well, or the prefix "app_" would cover "app@x", whose name is "app_x0040_x".</remarks>
-    public static Error Check(KafkaCall request, Rights needed, string group) =>
-        !request.Allows(needed, group) || !request.Allows(needed, KafkaGroupNames.IdOf(group))
-            ? Error.GroupAuthorizationFailed
-        : KafkaGroupRules.IsName(group) ? Error.None
-        : Error.InvalidGroupId;
+    public static Error Check(KafkaCall call, Rights needed, string group)
+    {
+        if (!call.Allows(needed, group) || !call.Allows(needed, KafkaGroupNames.IdOf(group)))
+            return Error.GroupAuthorizationFailed;
+        return KafkaGroupRules.IsName(group) ? Error.None : Error.InvalidGroupId;
+    }
 
     /// <summary>The error for a response.</summary>
-    public static KafkaError ErrorOf(KafkaCall request, Error error) =>
-        error == Error.CoordinatorNotAvailable ? request.Unreachable((KafkaError)error) : (KafkaError)error;
+    public static KafkaError ErrorOf(KafkaCall call, Error error)
+    {
+        if (error == Error.GroupMaxSizeReached)
+            call.Connection.Port.NoteLimit(KafkaLimit.Groups, $"a {call.Api.Name} was refused");
+        return error == Error.CoordinatorNotAvailable ? call.Unreachable((KafkaError)error) : (KafkaError)error;
+    }
 
     /// <summary>Lists all topics with one consumer, or without a name with all; null if the store fails.</summary>
-    public static async Task<TopicInfo[]?> TryListAsync(KafkaCall request, TopicRequests topics, string consumer)
+    public static async Task<TopicInfo[]?> TryListAsync(KafkaCall call, TopicRequests topics, string consumer)
     {
         try
         {
             var query = new TopicQuery { Prefix = true, Consumers = true, Consumer = consumer };
             return
             [
-                .. (await topics.ListAsync("", query, request.Closed).ConfigureAwait(false))
-                    .Where(topic => request.Has(Rights.Read, topic.Name)),
+                .. (await topics.ListAsync("", query, call.Closed).ConfigureAwait(false))
+                    .Where(topic => call.Has(Rights.Read, topic.Name)),
             ];
         }
         catch (ChorusClientException)
@@ -89,15 +98,34 @@ internal sealed class KafkaGroups : IKafkaGroupStore
     public Task DelayAsync(long ms, CancellationToken cancellation) =>
         Task.Delay(TimeSpan.FromMilliseconds(ms), cancellation);
 
+    /// <inheritdoc/>
+    public async ValueTask<long?> FindFirstAsync(TopicInfo topic, int partition, CancellationToken cancellation)
+    {
+        try
+        {
+            return (long)await _port.Store.FirstOffsetAsync(topic, partition, cancellation).ConfigureAwait(false);
+        }
+        catch (Exception error) when (KafkaCall.IsStoreFailure(error))
+        {
+            return null;
+        }
+    }
+
+    /// <inheritdoc/>
+    public void Warn(string message) => _port.Refusals.Warn(message);
+
+    /// <inheritdoc/>
+    public void NoteFullTopic(string consequence) => _port.NoteLimit(KafkaLimit.Offsets, consequence);
+
     // The first sweep waits, too: after a long outage the members must have time to return.
-    private static async Task SweepAsync(KafkaPort port, KafkaCommits commits, TopicRequests topics)
+    private static async Task SweepAsync(KafkaPort port, IdleGroups groups, TopicRequests topics)
     {
         while (true)
         {
             try
             {
                 await Task.Delay(SweepInterval, port.Stop).ConfigureAwait(false);
-                await commits.SweepAsync(await topics.ListAsync("", port.Stop).ConfigureAwait(false), port.Stop)
+                await groups.SweepAsync(await topics.ListAsync("", port.Stop).ConfigureAwait(false), port.Stop)
                     .ConfigureAwait(false);
             }
             catch (Exception) when (port.Stop.IsCancellationRequested)

@@ -46,9 +46,14 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
         KafkaBroker leader = status.Leader == status.Id ? _own
             : peers.Values.FirstOrDefault(peer => peer.Id == status.Leader)?.Broker ?? brokers[0];
         Guid store = ShardSummaries.StoreOf(status);
+        IEnumerable<int> offline = peers.Values.Where(peer => peer.IsVoter && !peer.IsUp)
+            .Select(peer => peer.OfflineId(brokers));
         return new KafkaCluster(
             store == Guid.Empty ? new Guid(status.ClusterId.Span) : store, brokers,
-            brokers.FirstOrDefault(broker => broker.Id == leader.Id) ?? _own, _own);
+            brokers.FirstOrDefault(broker => broker.Id == leader.Id) ?? _own, _own)
+        {
+            OfflineIds = [.. offline.Distinct().Order()],
+        };
     }
 
     private Dictionary<string, Peer> Refresh(Status status)
@@ -59,11 +64,7 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
                 .Where(member => member.Id != status.Id && member.Kind != Member.Types.Kind.Observer
                     && HostEndpoint.TryParse(member.ClientAddress, out _, out _))
                 .DistinctBy(member => member.ClientAddress)
-                .ToDictionary(
-                    member => member.ClientAddress,
-                    member => _peers.GetValueOrDefault(member.ClientAddress) is { } known && known.Id == member.Id
-                        ? known
-                        : new Peer(member.Id));
+                .ToDictionary(member => member.ClientAddress, PeerOf);
             foreach ((string address, Peer peer) in _peers)
             {
                 if (!peer.Asking.IsCompleted || Environment.TickCount64 < peer.NextMs)
@@ -75,6 +76,15 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
         }
     }
 
+    private Peer PeerOf(Member member)
+    {
+        Peer peer = _peers.GetValueOrDefault(member.ClientAddress) is { } known && known.Id == member.Id
+            ? known
+            : new Peer(member.Id, HostEndpoint.Parse(member.ClientAddress, "a member"));
+        peer.IsVoter = member.Kind == Member.Types.Kind.Voter;
+        return peer;
+    }
+
     private async Task AskAsync(string address, Peer peer)
     {
         using var timeout = new CancellationTokenSource(StatusTimeout);
@@ -83,22 +93,36 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
         // come through a tunnel or a published port, in turn, reach no other address.
         peer.Broker = HostEndpoint.TryParse(status?.KafkaAddress, out HostEndpoint door, out _)
             && door.IsLoopback == _own.Address.IsLoopback
-            && (!door.IsLoopback || HostEndpoint.Parse(address, "a member").IsLoopback)
+            && (!door.IsLoopback || peer.ClientAddress.IsLoopback)
                 ? new KafkaBroker(door)
                 : null;
+        peer.LastBroker = peer.Broker ?? peer.LastBroker;
+        peer.IsUp = status is not null;
         peer.NextMs = Environment.TickCount64 + RefreshMs;
     }
 
-    private sealed class Peer(string id)
+    private sealed class Peer(string id, HostEndpoint clientAddress)
     {
         public string Id => id;
 
+        public HostEndpoint ClientAddress => clientAddress;
+
+        public bool IsVoter { get; set; }
+
+        public bool IsUp { get; set; }
+
         public KafkaBroker? Broker { get; set; }
+
+        public KafkaBroker? LastBroker { get; set; }
 
         public Task Asking { get; set; } = Task.CompletedTask;
 
         public Task Waited { get; set; } = Task.CompletedTask;
 
         public long NextMs { get; set; }
+
+        // It keeps its id while it is down, unless that is unknown here or belongs to a load balancer.
+        public int OfflineId(KafkaBroker[] alive) =>
+            (LastBroker is { } last && !alive.Contains(last) ? last : new KafkaBroker(clientAddress)).Id;
     }
 }

@@ -19,7 +19,10 @@ internal static class KafkaDoor
         var requests = new TopicRequests(store.Routed);
         var brokers = new KafkaBrokers(options.Advertised, replica.View, store.Client);
         var port = new KafkaPort(
-            new KafkaClusterStore(requests, brokers, options.Partitions, history), replica.Tokens, replica.Loggers);
+            new KafkaClusterStore(requests, brokers, options.Partitions, history), replica.Tokens, replica.Loggers)
+        {
+            Limits = options.Limits,
+        };
         var topics = new KafkaTopics(port.Store);
         KafkaReads.AddTo(port, topics);
         var appends = new AppendStore(requests.Client, port.Budget, TimeProvider.System);
@@ -30,9 +33,9 @@ internal static class KafkaDoor
         var creation = new KafkaTopicCreation(settings, topics, Math.Max(options.Partitions, 1));
         port.Add(KafkaApi.CreateTopics, CreateTopicsRequest.Read, creation.CreateAsync);
         var admin = new KafkaTopicAdmin(requests, topics);
-        port.Add(KafkaApi.DeleteTopics, admin.DeleteAsync);
-        port.Add(KafkaApi.CreatePartitions, admin.GrowAsync);
-        port.Add(KafkaApi.DeleteRecords, admin.TrimAsync);
+        port.Add(KafkaApi.DeleteTopics, DeleteTopicsRequest.Read, admin.DeleteAsync);
+        port.Add(KafkaApi.CreatePartitions, CreatePartitionsRequest.Read, admin.GrowAsync);
+        port.Add(KafkaApi.DeleteRecords, DeleteRecordsRequest.Read, admin.TrimAsync);
         var configs = new KafkaConfigAdmin(settings, topics, options.Partitions);
         port.Add(KafkaApi.DescribeConfigs, DescribeConfigsRequest.Read, configs.DescribeAsync);
         port.Add(KafkaApi.AlterConfigs, AlterConfigsRequest.Read, configs.ReplaceAsync);
@@ -49,4 +52,8 @@ internal static class KafkaDoor
 /// <param name="Advertised">Where clients are told to connect.</param>
 /// <param name="Partitions">Of a topic that is created at its first use; 0: none is.</param>
 /// <param name="GroupDelayMs">How long the first members of a group wait for more.</param>
-internal sealed record KafkaOptions(HostEndpoint Endpoint, HostEndpoint Advertised, int Partitions, int GroupDelayMs);
+internal sealed record KafkaOptions(HostEndpoint Endpoint, HostEndpoint Advertised, int Partitions, int GroupDelayMs)
+{
+    /// <summary>Where the port notes the limits that it reaches, for the replica's status.</summary>
+    public KafkaLimits Limits { get; } = new();
+}

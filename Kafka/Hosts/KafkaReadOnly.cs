@@ -1,3 +1,4 @@
+using Chorus.Kafka.Groups;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Wire;
 
@@ -15,26 +16,22 @@ internal static class KafkaReadOnly
 
     public static void AddTo(KafkaPort port)
     {
-        void Refuse(KafkaApi api, string reason, Action<KafkaRequest> answer) => port.Add(api, request =>
-        {
-            answer(request);
-            request.Connection.LogRefusal($"Kafka {api.Name}", reason);
-            return Task.CompletedTask;
-        });
-
         port.Add(KafkaApi.Produce, ProduceRequest.Read, RefuseProduce);
         port.Add(KafkaApi.InitProducerId, InitProducerIdRequest.Read, (_, call) =>
             Refused(call, NoWrites, new InitProducerIdResponse(KafkaError.ClusterAuthorizationFailed)));
-        Refuse(KafkaApi.JoinGroup with { Newest = 6 }, NoGroups, request => request.Response
-            .Throttle(request.Version >= 2).Error(GroupError).Int32(-1).String("").String("").String("").Length(0));
-        Refuse(KafkaApi.SyncGroup with { Newest = 4 }, NoGroups, request => BeginRefusal(request).Bytes([]));
+        port.Add(KafkaApi.JoinGroup, JoinGroupRequest.Read, (_, call) =>
+            Refused(call, NoGroups, JoinGroupResponse.Refusal(GroupError)));
+        port.Add(KafkaApi.SyncGroup, SyncGroupRequest.Read, (_, call) =>
+            Refused(call, NoGroups, new SyncGroupResponse(GroupError)));
         port.Add(KafkaApi.Heartbeat, HeartbeatRequest.Read, (_, call) =>
             Refused(call, NoGroups, new HeartbeatResponse(GroupError)));
-        Refuse(KafkaApi.LeaveGroup with { Newest = 2 }, NoGroups, request => BeginRefusal(request));
-        Refuse(KafkaApi.OffsetCommit, NoGroups, Commit);
+        port.Add(KafkaApi.LeaveGroup, LeaveGroupRequest.Read, (_, call) =>
+            Refused(call, NoGroups, new LeaveGroupResponse(GroupError, [])));
+        port.Add(KafkaApi.OffsetCommit, OffsetCommitRequest.Read, RefuseCommit);
         // librdkafka needs a group's name even to assign partitions, and reports an error if these two fail.
-        port.Add(KafkaApi.FindCoordinator with { Newest = 3 }, FindCoordinatorAsync);
-        port.Add(KafkaApi.OffsetFetch with { Newest = 7 }, FetchOffsetsAsync);
+        port.Add(KafkaApi.FindCoordinator, FindCoordinatorRequest.Read, FindCoordinatorAsync);
+        port.Add(KafkaApi.OffsetFetch, OffsetFetchRequest.Read, (request, _) =>
+            new OffsetFetchResponse(Array.ConvertAll(request.Groups, WithoutOffsets)));
     }
 
     private static TResponse Refused<TResponse>(KafkaCall call, string reason, TResponse response)
@@ -42,9 +39,6 @@ internal static class KafkaReadOnly
         call.Connection.LogRefusal($"Kafka {call.Api.Name}", reason);
         return response;
     }
-
-    private static KafkaWriter BeginRefusal(KafkaRequest request) =>
-        request.Response.Throttle(request.Version >= 1).Error(GroupError);
 
     private static ProduceResponse RefuseProduce(ProduceRequest request, KafkaCall call)
     {
@@ -58,63 +52,28 @@ internal static class KafkaReadOnly
         return Refused(call, NoWrites, new ProduceResponse(topics));
     }
 
-    private static void Commit(KafkaRequest request)
+    private static OffsetCommitResponse RefuseCommit(OffsetCommitRequest request, KafkaCall call)
     {
-        (KafkaReader body, int version) = (request.Body, request.Version);
-        // The group, its generation, the member, its static name, and the retention.
-        _ = (body.String(), body.Int32(), body.String());
-        _ = (version >= 7 ? body.NullableString() : null, version <= 4 ? body.Int64() : 0);
-        request.Response.Throttle(version >= 3);
-        ForEachPartition(
-            request, () => _ = (body.Int64(), version >= 6 ? body.Int32() : 0, body.NullableString()),
-            () => request.Response.Error(GroupError));
+        OffsetCommitResponse.Topic[] topics = Array.ConvertAll(request.Topics, topic => new OffsetCommitResponse.Topic(
+            topic.Name,
+            Array.ConvertAll(topic.Partitions, partition =>
+                new OffsetCommitResponse.Partition(partition.PartitionIndex, GroupError))));
+        return Refused(call, NoGroups, new OffsetCommitResponse(topics));
     }
 
-    // Repeats the request's topics and partitions in the response.
-    private static void ForEachPartition(KafkaRequest request, Action skipRest, Action writeRest)
+    private static async Task<FindCoordinatorResponse> FindCoordinatorAsync(
+        FindCoordinatorRequest request, KafkaCall call)
     {
-        (KafkaReader body, KafkaWriter response) = (request.Body, request.Response);
-        (string Name, int[] Partitions)[] topics = body.Structs(() => (body.String(), body.Structs(() =>
-        {
-            int partition = body.Int32();
-            skipRest();
-            return partition;
-        })));
-        response.Structs(topics, topic => response.String(topic.Name).Structs(topic.Partitions, partition =>
-        {
-            response.Int32(partition);
-            writeRest();
-        }));
+        KafkaCluster cluster = await call.Connection.Port.Store.DescribeAsync(call.Closed).ConfigureAwait(false);
+        KafkaOutcome outcome = request.KeyType == CoordinatorType.Group
+            ? default
+            : KafkaCoordinators.RefuseTransactions(request, call, NoWrites);
+        return KafkaCoordinators.Answer(request, cluster.Own, _ => outcome);
     }
 
-    private static async Task FindCoordinatorAsync(KafkaRequest request)
-    {
-        _ = request.Body.String();
-        bool isForGroup = request.Version == 0 || request.Body.Int8() == 0;
-        KafkaBroker own = (await request.Connection.Port.Store.DescribeAsync(request.Closed).ConfigureAwait(false)).Own;
-        KafkaWriter response = request.Response.Throttle(request.Version >= 1)
-            .Error(isForGroup ? KafkaError.None : KafkaError.TransactionalIdAuthorizationFailed);
-        if (request.Version >= 1)
-            response.String(isForGroup ? null : NoWrites);
-        response.Int32(own.Id).String(own.Address.Host).Int32(own.Address.Port);
-    }
-
-    // Nothing was ever committed here.
-    private static Task FetchOffsetsAsync(KafkaRequest request)
-    {
-        (KafkaReader body, KafkaWriter response, int version) = (request.Body, request.Response, request.Version);
-        _ = body.String();
-        (string Name, int[] Partitions)[] topics = body.Structs(() => (body.String(), body.Array(body.Int32)));
-        response.Throttle(version >= 3)
-            .Structs(topics, topic => response.String(topic.Name).Structs(topic.Partitions, partition =>
-            {
-                response.Int32(partition).Int64(-1);
-                if (version >= 5)
-                    response.Int32(-1);
-                response.String("").Error(KafkaError.None);
-            }));
-        if (version >= 2)
-            response.Error(KafkaError.None);
-        return Task.CompletedTask;
-    }
+    private static OffsetFetchResponse.Group WithoutOffsets(OffsetFetchRequest.Group group) => new(
+        group.GroupId,
+        Array.ConvertAll(group.Topics ?? [], topic => new OffsetFetchResponse.Topic(
+            topic.Name,
+            Array.ConvertAll(topic.PartitionIndexes, index => new OffsetFetchResponse.Partition(index)))));
 }

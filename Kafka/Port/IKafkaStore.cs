@@ -45,6 +45,12 @@ internal sealed record KafkaListing(IReadOnlyList<TopicInfo> Topics, string[]? U
 internal sealed record KafkaCluster(
     Guid ClusterId, IReadOnlyList<KafkaBroker> Brokers, KafkaBroker Leader, KafkaBroker Own)
 {
+    /// <summary>The ids of the voters that are down. Kafka counts such brokers among a partition's replicas.</summary>
+    public int[] OfflineIds { get; init; } = [];
+
+    /// <summary>The replication factor that clients are told.</summary>
+    public int ReplicaCount => Brokers.Count + OfflineIds.Length;
+
     /// <summary>The id in Kafka's form.</summary>
     public string Id => Base64Url.EncodeToString(ClusterId.ToByteArray(bigEndian: true));
 }

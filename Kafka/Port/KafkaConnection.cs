@@ -24,8 +24,8 @@ internal sealed class KafkaConnection : IDisposable
     // Needs no room in the budget, so that heartbeats always pass. Also the limit before authentication.
     private const int SmallBytes = 16 << 10;
 
-    // Memory follows what arrives, not what was announced.
-    private const int FirstPartBytes = 1 << 20;
+    // Clients send up to about 1 MiB by default. Each part of this size has its own timeout.
+    private const int PartBytes = 2 << 20;
 
     // At either limit of unanswered requests, reading stops.
     private const int PendingMax = 256;
@@ -73,8 +73,12 @@ internal sealed class KafkaConnection : IDisposable
 
     /// <summary>What a handler keeps for this connection. Only for handlers, which begin one at a time.</summary>
     public T State<T>()
-        where T : class, new() =>
-        (T)(_states.TryGetValue(typeof(T), out object? state) ? state : _states[typeof(T)] = new T());
+        where T : class, new() => State(() => new T());
+
+    /// <summary>The same for a state that needs arguments.</summary>
+    public T State<T>(Func<T> create)
+        where T : class =>
+        (T)(_states.TryGetValue(typeof(T), out object? state) ? state : _states[typeof(T)] = create());
 
     /// <summary>Lets the client send all requests, until its token is revoked.</summary>
     public void Admit(TrustedToken token)
@@ -131,17 +135,20 @@ internal sealed class KafkaConnection : IDisposable
             : $"a request must have 1 to {sizeMax} bytes");
     }
 
+    // A frame takes all its memory at once, since frames that each held a part could all wait for more.
     private async ValueTask<PooledBuffer> ReadFrameAsync(int size)
     {
+        // Requests leave room to decompress, and large ones also leave room for the others.
+        long spareBytes = Port.Budget.BytesMax / (size > PartBytes ? 2 : 4);
+        if (size > SmallBytes)
+            await Port.WaitForRoomAsync(size + spareBytes).ConfigureAwait(false);
         var frame = new PooledBuffer(Port.Budget);
         try
         {
+            frame.GetMemory(size);
             while (frame.Length < size)
             {
-                int part = Math.Min(size - frame.Length, Math.Max(FirstPartBytes, 3 * frame.Length));
-                // Requests leave a quarter free, or they could all wait for room to decompress.
-                if (size > SmallBytes)
-                    await Port.WaitForRoomAsync(part + (Port.Budget.BytesMax / 4)).ConfigureAwait(false);
+                int part = Math.Min(size - frame.Length, PartBytes);
                 using var timeout = CancellationTokenSource.CreateLinkedTokenSource(Closed);
                 ValueTask read = _client.Stream.ReadExactlyAsync(frame.GetMemory(part)[..part], timeout.Token);
                 if (!read.IsCompleted)
@@ -218,6 +225,8 @@ internal sealed class KafkaConnection : IDisposable
     private async Task SendAsync(ReadOnlyMemory<byte> frame)
     {
         Task write = _client.Stream.WriteAsync(frame, _client.Stop).AsTask();
+        LinkedListNode<ResponseRoom.Unsent>? unsent =
+            write.IsCompleted ? null : Port.Responses.Add(drop: _client.Socket.Dispose);
         try
         {
             await SendProgress.AwaitAsync(write, _client.Socket, Patience).ConfigureAwait(false);
@@ -228,6 +237,11 @@ internal sealed class KafkaConnection : IDisposable
             _client.Socket.Dispose();
             await write.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
+        }
+        finally
+        {
+            if (unsent is not null)
+                Port.Responses.Remove(unsent);
         }
     }
 
@@ -242,7 +256,7 @@ internal sealed class KafkaConnection : IDisposable
         if (error is InvalidDataException or TimeoutException)
             LogRefusal("a Kafka request", $"{error.Message}; the connection was closed");
         else if (error is not (OperationCanceledException or IOException or SocketException or ObjectDisposedException)
-            && !KafkaRequest.IsStoreFailure(error))
+            && !KafkaCall.IsStoreFailure(error))
             Port.LogFailure(error);
     }
 }

@@ -9,11 +9,11 @@ internal sealed class KafkaLogin(KafkaConnection connection)
     private const string Mechanism = "PLAIN";
     private const string Unknown = "the token is unknown or revoked";
 
-    // The version of the handshake after which the token is due; null if none is.
-    private short? _handshake;
+    // The handshake after which the token is due; null if none is.
+    private SaslHandshakeRequest? _handshake;
 
-    /// <summary>Whether the next frame holds the token without a header, as after a handshake of version 0.</summary>
-    public bool ExpectsBareToken => _handshake == 0;
+    /// <summary>Whether the next frame holds the token without a header.</summary>
+    public bool ExpectsBareToken => _handshake is { IsFollowedByBareToken: true };
 
     private TrustedTokens? Tokens => connection.Caller is null ? connection.Port.Tokens : null;
 
@@ -21,40 +21,34 @@ internal sealed class KafkaLogin(KafkaConnection connection)
     public static bool IsOpen(KafkaApi api) =>
         api == KafkaApi.ApiVersions || api == KafkaApi.SaslHandshake || api == KafkaApi.SaslAuthenticate;
 
-    public Task HandshakeAsync(KafkaRequest request)
+    public SaslHandshakeResponse Handshake(SaslHandshakeRequest request, KafkaCall call)
     {
-        string mechanism = request.Body.String();
-        KafkaError error = Tokens is null || _handshake is not null ? KafkaError.IllegalSaslState
-            : mechanism == Mechanism ? KafkaError.None : KafkaError.UnsupportedSaslMechanism;
-        if (error == KafkaError.None)
-            _handshake = request.Version;
-        else
-        {
-            request.HangsUp = true;
-            connection.LogRefusal("Kafka authentication", connection.Port.Tokens is null
-                ? "this server has no -auth, so its clients must not use SASL"
-                : "the only SASL mechanism is PLAIN, once for a connection");
-        }
         string[] mechanisms = Tokens is null ? [] : [Mechanism];
-        request.Response.Error(error).Array(mechanisms, name => request.Response.String(name));
-        return Task.CompletedTask;
+        bool isExpected = Tokens is not null && _handshake is null;
+        if (isExpected && request.Mechanism == Mechanism)
+        {
+            _handshake = request;
+            return new(KafkaError.None, mechanisms);
+        }
+        call.HangsUp = true;
+        connection.LogRefusal("Kafka authentication", connection.Port.Tokens is null
+            ? "this server has no -auth, so its clients must not use SASL"
+            : "the only SASL mechanism is PLAIN, once for a connection");
+        return new(isExpected ? KafkaError.UnsupportedSaslMechanism : KafkaError.IllegalSaslState, mechanisms);
     }
 
-    public Task AuthenticateAsync(KafkaRequest request)
+    public SaslAuthenticateResponse Authenticate(SaslAuthenticateRequest request, KafkaCall call)
     {
-        ReadOnlyMemory<byte> message = request.Body.Bytes();
-        (KafkaError error, string? reason) =
-            _handshake is null ? (KafkaError.IllegalSaslState, "SaslAuthenticate must follow a SaslHandshake")
-            : TryAdmit(message.Span) ? (KafkaError.None, null)
-            : (KafkaError.SaslAuthenticationFailed, $"{Unknown}; send a token of Chorus as the password");
-        if (error == KafkaError.SaslAuthenticationFailed)
-            connection.LogRefusal("Kafka authentication", Unknown);
-        request.HangsUp = error != KafkaError.None;
-        request.Response.Error(error).String(reason).Bytes([]);
-        // The session has no time limit.
-        if (request.Version >= 1)
-            request.Response.Int64(0);
-        return Task.CompletedTask;
+        if (_handshake is null)
+        {
+            call.HangsUp = true;
+            return new(KafkaError.IllegalSaslState, "SaslAuthenticate must follow a SaslHandshake");
+        }
+        if (TryAdmit(request.AuthBytes.Span))
+            return new(KafkaError.None);
+        call.HangsUp = true;
+        connection.LogRefusal("Kafka authentication", Unknown);
+        return new(KafkaError.SaslAuthenticationFailed, $"{Unknown}; send a token of Chorus as the password");
     }
 
     /// <summary>Takes a frame without a header.</summary>

@@ -17,6 +17,9 @@ internal sealed class KafkaPort : IDisposable
 
     private static readonly TimeSpan RoomPause = TimeSpan.FromMilliseconds(5);
 
+    // Shorter waits only slow producers down to the speed of the log.
+    private static readonly TimeSpan LongWait = TimeSpan.FromSeconds(1);
+
     private readonly SortedDictionary<short, KafkaHandler> _handlers = [];
     private readonly CancellationTokenSource _stop = new();
     private readonly ILogger _logger;
@@ -30,10 +33,12 @@ internal sealed class KafkaPort : IDisposable
     {
         (Store, Tokens, _logger, Stop) = (store, tokens, loggers.CreateLogger("kafka"), _stop.Token);
         Refusals = tokens?.Log ?? new AccessLog(_logger, new SystemClock());
-        Add(KafkaApi.ApiVersions, ListVersionsAsync);
-        Add(KafkaApi.SaslHandshake, request => request.Connection.Login.HandshakeAsync(request));
-        Add(KafkaApi.SaslAuthenticate, request => request.Connection.Login.AuthenticateAsync(request));
-        Add(KafkaApi.ConsumerGroupHeartbeat, RefuseNewGroupsAsync);
+        Add(KafkaApi.ApiVersions, ApiVersionsRequest.Read, ListVersions);
+        Add(KafkaApi.SaslHandshake, SaslHandshakeRequest.Read,
+            (request, call) => call.Connection.Login.Handshake(request, call));
+        Add(KafkaApi.SaslAuthenticate, SaslAuthenticateRequest.Read,
+            (request, call) => call.Connection.Login.Authenticate(request, call));
+        Add(KafkaApi.ConsumerGroupHeartbeat, ConsumerGroupHeartbeatRequest.Read, RefuseNewGroups);
     }
 
     public IKafkaStore Store { get; }
@@ -43,8 +48,13 @@ internal sealed class KafkaPort : IDisposable
     /// <summary>Gets refused and malformed requests.</summary>
     public AccessLog Refusals { get; }
 
-    /// <summary>Requests, decompressed batches and responses count against it.</summary>
+    /// <summary>Requests and decompressed batches count against it.</summary>
     public MemoryBudget Budget { get; init; } = MemoryBudget.Process;
+
+    public ResponseRoom Responses { get; init; } = ResponseRoom.Process;
+
+    /// <summary>Gets the limits that are reached.</summary>
+    public KafkaLimits Limits { private get; init; } = new();
 
     /// <summary>Cancelled when the port is closed.</summary>
     public CancellationToken Stop { get; }
@@ -53,16 +63,12 @@ internal sealed class KafkaPort : IDisposable
     /// Serves a request. Its handler runs after all earlier requests of its connection are answered, and before any
     /// later one begins. If it throws a failure of the store, the connection is closed, and the client tries again.
     /// </summary>
-    public void Add(KafkaApi api, Func<KafkaRequest, Task> answer) => _handlers.Add(api.Key, new(api, answer, null));
-
-    /// <summary>
-    /// Serves a request. Its handler runs after all earlier requests of its connection are answered, and before any
-    /// later one begins. If it throws a failure of the store, the connection is closed, and the client tries again.
-    /// </summary>
     public void Add<TRequest, TResponse>(
         KafkaApi api, RequestReader<TRequest> read, Func<TRequest, KafkaCall, Task<TResponse>> handle)
-        where TResponse : IKafkaResponse =>
-        Add(api, request => WriteAsync(request, handle(read(request.Body, request.Version), request)));
+        where TResponse : IKafkaResponse => _handlers.Add(api.Key, new(
+            api,
+            Answer: request => WriteAsync(request, handle(read(request.Body, request.Version), request)),
+            Begin: null));
 
     /// <summary>The same for a handler that does not wait.</summary>
     public void Add<TRequest, TResponse>(
@@ -70,11 +76,14 @@ internal sealed class KafkaPort : IDisposable
         where TResponse : IKafkaResponse =>
         Add(api, read, (TRequest request, KafkaCall call) => Task.FromResult(handle(request, call)));
 
-    /// <summary>Serves a request of which a connection may have several under way.</summary>
-    /// <param name="api">The request.</param>
-    /// <param name="begin">Runs for one request after the other; returns the task that writes the response.</param>
-    public void AddPipelined(KafkaApi api, Func<KafkaRequest, ValueTask<Task>> begin) =>
-        _handlers.Add(api.Key, new(api, null, begin));
+    /// <summary>The same for Fetch, whose handler writes the response piece by piece.</summary>
+    public void AddFetch(Func<FetchRequest, FetchResponseWriter, KafkaCall, Task> handle) => _handlers.Add(
+        KafkaApi.Fetch.Key,
+        new(
+            KafkaApi.Fetch,
+            Answer: request => handle(
+                FetchRequest.Read(request.Body, request.Version), new(request.Response, request.Version), request),
+            Begin: null));
 
     /// <summary>Serves a request of which a connection may have several under way. Responses stay in order.</summary>
     /// <param name="api">The kind of request.</param>
@@ -82,8 +91,11 @@ internal sealed class KafkaPort : IDisposable
     /// <param name="begin">Runs for one request after the other; returns the task that makes the response.</param>
     public void AddPipelined<TRequest, TResponse>(
         KafkaApi api, RequestReader<TRequest> read, Func<TRequest, KafkaCall, ValueTask<Task<TResponse>>> begin)
-        where TResponse : IKafkaResponse => AddPipelined(api, async request =>
-            WriteAsync(request, await begin(read(request.Body, request.Version), request).ConfigureAwait(false)));
+        where TResponse : IKafkaResponse => _handlers.Add(api.Key, new(
+            api,
+            Answer: null,
+            Begin: async request =>
+                WriteAsync(request, await begin(read(request.Body, request.Version), request).ConfigureAwait(false))));
 
     public KafkaHandler? Find(short key) => _handlers.GetValueOrDefault(key);
 
@@ -100,13 +112,39 @@ internal sealed class KafkaPort : IDisposable
     /// <exception cref="TimeoutException">It had none for <see cref="KafkaConnection.Patience"/>.</exception>
     public async ValueTask WaitForRoomAsync(long bytes)
     {
-        long endMs = Environment.TickCount64 + (long)KafkaConnection.Patience.TotalMilliseconds;
-        while (Budget.UsedBytes + bytes > Budget.BytesMax)
+        bool isNoted = false;
+        for (long startMs = Environment.TickCount64; Budget.UsedBytes + bytes > Budget.BytesMax;)
         {
-            if (Environment.TickCount64 > endMs)
+            var waited = TimeSpan.FromMilliseconds(Environment.TickCount64 - startMs);
+            if (waited > KafkaConnection.Patience)
                 throw new TimeoutException($"the {Budget.BytesMax} bytes that this server has for buffers are in use");
+            if (waited > LongWait && !isNoted)
+            {
+                isNoted = true;
+                NoteLimit(KafkaLimit.Requests, $"its {Budget.BytesMax} bytes are in use");
+            }
             await Task.Delay(RoomPause, Stop).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Waits until a response may have messages, and returns how many bytes of them.</summary>
+    public async ValueTask<long> WaitForResponseRoomAsync(CancellationToken cancellation)
+    {
+        long bytes;
+        while ((bytes = Responses.ResponseBytesMax) == 0)
+        {
+            if (Responses.TryDropStalled())
+                NoteLimit(KafkaLimit.Responses, "the connection of the slowest one was closed");
+            await Task.Delay(RoomPause, cancellation).ConfigureAwait(false);
+        }
+        return bytes;
+    }
+
+    /// <summary>Shows in the log, the metrics and the status that a limit was reached.</summary>
+    public void NoteLimit(KafkaLimit limit, string consequence)
+    {
+        Limits.Note(limit);
+        Refusals.Warn($"{limit.Problem}: {consequence}. {limit.Cure}");
     }
 
     /// <summary>Logs a defect of a handler.</summary>
@@ -123,26 +161,17 @@ internal sealed class KafkaPort : IDisposable
         (await response.ConfigureAwait(false)).Write(request.Response, request.Version);
 
     // As a Kafka with that protocol turned off. If the request were not listed, librdkafka would retry in silence.
-    private static Task RefuseNewGroupsAsync(KafkaRequest request)
+    private static ConsumerGroupHeartbeatResponse RefuseNewGroups(ConsumerGroupHeartbeatRequest request, KafkaCall call)
     {
         const string Reason = "Chorus has only the classic protocol of groups; set group.protocol=classic";
-        request.Connection.LogRefusal($"Kafka {request.Api.Name}", Reason);
-        // No member, epoch, interval or assignment.
-        request.Response.Throttle().Error(KafkaError.UnsupportedVersion).String(Reason)
-            .String(null).Int32(0).Int32(0).Int8(-1);
-        return Task.CompletedTask;
+        call.Connection.LogRefusal($"Kafka {call.Api.Name}", Reason);
+        return new(KafkaError.UnsupportedVersion, Reason);
     }
 
-    private Task ListVersionsAsync(KafkaRequest request)
-    {
-        // A newer client learns from an error in the oldest form which version to ask with.
-        bool isKnown = request.Version >= 0 && request.Version <= request.Api.Newest;
-        KafkaWriter response = request.Response;
-        response.Error(isKnown ? KafkaError.None : KafkaError.UnsupportedVersion)
-            .Structs(_handlers.Values, one => response.Int16(one.Api.Key).Int16(one.Api.Oldest).Int16(one.Api.Newest))
-            .Throttle(isKnown && request.Version >= 1);
-        return Task.CompletedTask;
-    }
+    // A newer client learns from the error which version to ask with.
+    private ApiVersionsResponse ListVersions(ApiVersionsRequest request, KafkaCall call) => new(
+        request.IsSupported ? KafkaError.None : KafkaError.UnsupportedVersion,
+        [.. _handlers.Values.Select(one => new ApiVersionsResponse.Api(one.Api.Key, one.Api.Oldest, one.Api.Newest))]);
 }
 
 /// <summary>What serves a kind of request; it has one of the two functions.</summary>

@@ -4,8 +4,8 @@ using Chorus.Kafka.Wire;
 namespace Chorus.Kafka.Port;
 
 /// <summary>
-/// One request and its response. The handler reads <see cref="Body"/> and writes <see cref="Response"/>, both without
-/// the header and without the tagged fields at the end.
+/// The frames of one request and its response. The port reads <see cref="Body"/> and writes <see cref="Response"/>
+/// through the records of their kind; a handler sees only the <see cref="KafkaCall"/>.
 /// </summary>
 internal sealed class KafkaRequest : KafkaCall, IDisposable
 {
@@ -21,13 +21,13 @@ internal sealed class KafkaRequest : KafkaCall, IDisposable
         (short key, Version, int correlation) = (header.Int16(), header.Int16(), header.Int32());
         ClientId = header.NullableString() ?? "";
         Handler = connection.Port.Find(key) ?? throw new InvalidDataException($"request type {key} is not supported");
-        bool isKnown = Version >= Api.Oldest && Version <= Api.Newest;
-        if (!isKnown && Api != KafkaApi.ApiVersions)
+        if (!Api.Has(Version) && Api != KafkaApi.ApiVersions)
             throw new InvalidDataException($"{Api.Name} is supported only in versions {Api.Oldest} to {Api.Newest}");
-        bool isFlexible = isKnown && Version >= Api.FlexibleFrom;
+        bool isFlexible = Api.IsFlexible(Version);
         Body = new KafkaReader(header.Rest, isFlexible);
         Body.Tags();
-        Response = new KafkaWriter(new PooledBuffer(connection.Port.Budget), isFlexible).Int32(0).Int32(correlation);
+        Response = new KafkaWriter(new PooledBuffer(connection.Port.Responses.Budget), isFlexible);
+        Response.Int32(0).Int32(correlation);
         // A client reads this response before it knows which versions the server has.
         if (Api != KafkaApi.ApiVersions)
             Response.Tags();

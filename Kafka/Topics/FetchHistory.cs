@@ -11,17 +11,12 @@ internal sealed class FetchHistory
 {
     private static readonly TimeSpan AheadTime = TimeSpan.FromSeconds(1);
 
-    private readonly Dictionary<string, ulong> _firstFiles = [];
     private readonly ConcurrentDictionary<(string, uint), Ahead> _ahead = [];
 
     /// <summary>The topics of the last fetch, and when they were looked up.</summary>
     public Dictionary<(string, Guid), (FoundTopic Found, long AtMs)> Topics { get; } = [];
 
     public uint Turn { get; set; }
-
-    /// <summary>Whether the name has meant another topic, to which an offset beyond the end then belongs.</summary>
-    public bool IsReplaced(TopicInfo topic) =>
-        !_firstFiles.TryAdd(topic.Name, topic.Files) && _firstFiles[topic.Name] != topic.Files;
 
     /// <summary>Reads a page while the client works on the one before. It is kept for a second.</summary>
     public async Task ReadAheadAsync(SharedFetches fetches, string topic, TopicFetch fetch, MemoryBudget budget)

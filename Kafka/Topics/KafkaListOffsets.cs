@@ -7,47 +7,47 @@ using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
 namespace Chorus.Kafka.Topics;
 
-/// <summary>Answers ListOffsets: the ends of partitions, and the offsets of times.</summary>
+/// <summary>Answers ListOffsets and OffsetForLeaderEpoch: the ends of partitions and epochs, and times.</summary>
 internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
 {
-    private const long Latest = -1, Earliest = -2, HighestTime = -3;
-
     private static readonly Place Nowhere = new(-1, -1);
 
-    public async Task AnswerAsync(KafkaRequest request)
+    public async Task<ListOffsetsResponse> AnswerAsync(ListOffsetsRequest request, KafkaCall call)
     {
-        (KafkaReader body, KafkaWriter response, int version) = (request.Body, request.Response, request.Version);
-        // The replica and the isolation level.
-        _ = (body.Int32(), version >= 2 ? body.Int8() : 0);
-        (string Name, (int Partition, int Epoch, long TimeMs)[] Partitions)[] asked = body.Structs(
-            () => (body.String(), body.Structs(() => (body.Int32(), version >= 4 ? body.Int32() : -1, body.Int64()))));
-        FoundTopic[] found = await KafkaTopics.ForEachOnceAsync(
-            asked.Select(one => one.Name), name => topics.FindAsync(request, name)).ConfigureAwait(false);
+        FoundTopic[] found = await FindTopicsAsync(call, request.Topics.Select(one => one.Name)).ConfigureAwait(false);
         HashSet<(string, int)> seen = [];
-        response.Throttle(version >= 2).Length(asked.Length);
-        foreach (var (topic, (name, partitions)) in found.Zip(asked))
+        List<ListOffsetsResponse.Topic> responses = [];
+        foreach ((FoundTopic topic, ListOffsetsRequest.Topic asked) in found.Zip(request.Topics))
         {
-            response.String(name).Length(partitions.Length);
-            foreach ((int partition, _, long timeMs) in partitions)
+            List<ListOffsetsResponse.Partition> partitions = [];
+            foreach (ListOffsetsRequest.Partition partition in asked.Partitions)
             {
-                KafkaError error = seen.Add((name, partition)) ? topic.ErrorOf(partition) : KafkaError.InvalidRequest;
-                Place place = Nowhere;
-                try
-                {
-                    if (error == KafkaError.None)
-                        place = await FindAsync(request, topic.Info!, partition, timeMs).ConfigureAwait(false);
-                }
-                catch (Exception failure) when (KafkaRequest.IsStoreFailure(failure))
-                {
-                    error = request.Unreachable();
-                }
-                response.Int32(partition).Error(error).Int64(place.TimeMs).Int64(place.Offset);
-                if (version >= 4)
-                    response.Int32(-1);
-                response.Tags();
+                partitions.Add(seen.Add((asked.Name, partition.PartitionIndex))
+                    ? await AnswerAsync(call, topic, partition).ConfigureAwait(false)
+                    : new(partition.PartitionIndex, KafkaError.InvalidRequest));
             }
-            response.Tags();
+            responses.Add(new(asked.Name, [.. partitions]));
         }
+        return new([.. responses]);
+    }
+
+    public async Task<OffsetForLeaderEpochResponse> EndEpochsAsync(OffsetForLeaderEpochRequest request, KafkaCall call)
+    {
+        FoundTopic[] found = await FindTopicsAsync(call, request.Topics.Select(one => one.Topic)).ConfigureAwait(false);
+        HashSet<(string, int)> seen = [];
+        List<OffsetForLeaderEpochResponse.TopicData> responses = [];
+        foreach ((FoundTopic topic, OffsetForLeaderEpochRequest.TopicData asked) in found.Zip(request.Topics))
+        {
+            List<OffsetForLeaderEpochResponse.PartitionData> partitions = [];
+            foreach (OffsetForLeaderEpochRequest.PartitionData partition in asked.Partitions)
+            {
+                partitions.Add(seen.Add((asked.Topic, partition.Partition))
+                    ? await EndEpochAsync(call, topic, partition).ConfigureAwait(false)
+                    : new(KafkaError.InvalidRequest, partition.Partition));
+            }
+            responses.Add(new(asked.Topic, [.. partitions]));
+        }
+        return new([.. responses]);
     }
 
     // Of the messages in a range: the first that reaches the time, or without one the first with the highest time.
@@ -69,27 +69,83 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
         return best;
     }
 
-    private async ValueTask<Place> FindAsync(KafkaRequest request, TopicInfo topic, int partition, long timeMs)
+    private Task<FoundTopic[]> FindTopicsAsync(KafkaCall call, IEnumerable<string> names) =>
+        KafkaTopics.ForEachOnceAsync(names, name => topics.FindAsync(call, name));
+
+    private async ValueTask<ListOffsetsResponse.Partition> AnswerAsync(
+        KafkaCall call, FoundTopic found, ListOffsetsRequest.Partition asked)
+    {
+        int partition = asked.PartitionIndex;
+        if (found.ErrorOf(partition) is not KafkaError.None and var error)
+            return new(partition, error);
+        // Later versions give these a meaning for tiered storage.
+        if (asked.Timestamp < ListOffsetsRequest.HighestTime)
+            return new(partition, KafkaError.UnsupportedVersion);
+        try
+        {
+            Place place = await FindAsync(call, found.Info!, partition, asked.Timestamp).ConfigureAwait(false);
+            int epoch = place == Nowhere ? KafkaEpochs.None : topics.EpochOf(found.Info!);
+            return new(partition, KafkaError.None, place.TimeMs, place.Offset, epoch);
+        }
+        catch (Exception failure) when (KafkaCall.IsStoreFailure(failure))
+        {
+            return new(partition, call.Unreachable());
+        }
+    }
+
+    // A consumer whose position is beyond the end of its epoch goes back there.
+    private async ValueTask<OffsetForLeaderEpochResponse.PartitionData> EndEpochAsync(
+        KafkaCall call, FoundTopic found, OffsetForLeaderEpochRequest.PartitionData asked)
+    {
+        int partition = asked.Partition;
+        if (found.ErrorOf(partition) is not KafkaError.None and var error)
+            return new(error, partition);
+        TopicInfo topic = found.Info!;
+        int epoch = topics.EpochOf(topic);
+        PartitionInfo range = topic.Partitions[partition];
+        if (!KafkaEpochs.IsEarlier(asked.LeaderEpoch, topic))
+            return new(KafkaError.None, partition, epoch, (long)range.End);
+        try
+        {
+            long sinceMicros = KafkaEpochs.IsOfEarlierTopic(asked.LeaderEpoch, topic) ? 0 : (long)topic.Id;
+            var fetch = new TopicFetch
+            {
+                Partition = (uint)partition,
+                Offset = range.First,
+                NotBeforeMicros = sinceMicros,
+            };
+            Place first = await FindFirstAsync(call, topic, fetch).ConfigureAwait(false);
+            return new(KafkaError.None, partition, epoch, first == Nowhere ? (long)range.End : first.Offset);
+        }
+        catch (Exception failure) when (KafkaCall.IsStoreFailure(failure))
+        {
+            return new(call.Unreachable(), partition);
+        }
+    }
+
+    private async ValueTask<Place> FindAsync(KafkaCall call, TopicInfo topic, int partition, long timeMs)
     {
         PartitionInfo range = topic.Partitions[partition];
-        if (timeMs is Latest or Earliest)
-            return new Place((long)(timeMs == Latest ? range.End : range.First), -1);
+        if (timeMs == ListOffsetsRequest.Latest)
+            return new Place((long)range.End, -1);
+        if (timeMs == ListOffsetsRequest.Earliest)
+            return new((long)await store.FirstOffsetAsync(topic, partition, call.Closed).ConfigureAwait(false), -1);
         var search = new TimeSearch { Partition = (uint)partition, Offset = range.First };
-        if (timeMs != HighestTime)
+        if (timeMs != ListOffsetsRequest.HighestTime)
             search.TimeMs = timeMs;
         // An extent may owe its highest time to a message that is trimmed; then the search goes on behind it.
         while (search.Offset < range.End)
         {
-            OffsetRange? extent = await store.SearchAsync(topic.Name, search, request.Closed).ConfigureAwait(false);
+            OffsetRange? extent = await store.SearchAsync(topic.Name, search, call.Closed).ConfigureAwait(false);
             if (extent is null)
-                return await FindByLogTimeAsync(request, topic, search).ConfigureAwait(false);
+                return await FindByLogTimeAsync(call, topic, search).ConfigureAwait(false);
             if (extent.From == extent.Until)
                 break;
             Place best = Nowhere;
             for (ulong next = extent.From; next < extent.Until && (best == Nowhere || !search.HasTimeMs);)
             {
                 var fetch = new TopicFetch { Partition = search.Partition, Offset = next };
-                FetchedPage page = await FetchAsync(request, topic, fetch).ConfigureAwait(false);
+                FetchedPage page = await FetchAsync(call, topic, fetch).ConfigureAwait(false);
                 best = Scan(page, next, search, best);
                 next = page.State == PageState.Trimmed ? page.First
                     : page.HasMessages ? page.Next : throw TopicProblems.Unavailable("this replica is behind");
@@ -101,18 +157,24 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
         return Nowhere;
     }
 
-    private async ValueTask<Place> FindByLogTimeAsync(KafkaRequest request, TopicInfo topic, TimeSearch search)
+    private ValueTask<Place> FindByLogTimeAsync(KafkaCall call, TopicInfo topic, TimeSearch search)
     {
         var fetch = new TopicFetch
         {
             Partition = search.Partition,
             Offset = search.HasTimeMs ? search.Offset : topic.Partitions[(int)search.Partition].End - 1,
             NotBeforeMicros = Math.Clamp(search.TimeMs, 0, long.MaxValue / 1_000) * 1_000,
-            BytesMax = 1,
         };
+        return FindFirstAsync(call, topic, fetch);
+    }
+
+    // The first message that a fetch would get.
+    private async ValueTask<Place> FindFirstAsync(KafkaCall call, TopicInfo topic, TopicFetch fetch)
+    {
+        fetch.BytesMax = 1;
         while (true)
         {
-            FetchedPage page = await FetchAsync(request, topic, fetch).ConfigureAwait(false);
+            FetchedPage page = await FetchAsync(call, topic, fetch).ConfigureAwait(false);
             ulong next = page.State == PageState.Trimmed ? page.First : page.Next;
             if (page.HasMessages || next <= fetch.Offset)
                 return Scan(page, fetch.Offset, new TimeSearch { TimeMs = long.MinValue }, Nowhere);
@@ -120,11 +182,11 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
         }
     }
 
-    private async ValueTask<FetchedPage> FetchAsync(KafkaRequest request, TopicInfo topic, TopicFetch fetch)
+    private async ValueTask<FetchedPage> FetchAsync(KafkaCall call, TopicInfo topic, TopicFetch fetch)
     {
         fetch.TopicId = topic.Id;
-        await request.Connection.Port.WaitForRoomAsync(TopicLimits.DefaultPageBytes).ConfigureAwait(false);
-        FetchedPage page = await store.FetchAsync(topic.Name, fetch, request.Closed).ConfigureAwait(false);
+        await call.Connection.Port.WaitForRoomAsync(TopicLimits.DefaultPageBytes).ConfigureAwait(false);
+        FetchedPage page = await store.FetchAsync(topic.Name, fetch, call.Closed).ConfigureAwait(false);
         return page.State == PageState.Ok || (page.State == PageState.Trimmed && page.First > fetch.Offset)
             ? page
             : throw TopicProblems.Unavailable("the topic has changed, or its messages are being repaired");

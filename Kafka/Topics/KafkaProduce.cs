@@ -20,6 +20,7 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
             topics.Add(pending);
             foreach (ProduceRequest.Partition partition in topic.PartitionData)
             {
+                // Requests leave a part of the budget to batches, which need no more memory to be stored and freed.
                 await call.Connection.Port.WaitForRoomAsync(1).ConfigureAwait(false);
                 Task<Appended> result = outcome.Error == KafkaError.None
                     ? AppendAsync(call, new Lane(topic.Name, partition.Index), partition.Records)
@@ -82,7 +83,9 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
         if (error is KafkaError.NotLeaderOrFollower or KafkaError.RequestTimedOut)
             call.Unreachable();
         // Clients handle these by themselves, and few show the cause.
-        if (error is KafkaError.NotEnoughReplicas or KafkaError.KafkaStorageError or KafkaError.UnknownProducerId)
+        if (error is KafkaError.NotEnoughReplicas or KafkaError.UnknownProducerId)
+            call.Connection.Port.NoteLimit(KafkaLimit.Producers, message ?? "");
+        if (error == KafkaError.KafkaStorageError)
             call.Connection.LogRefusal("Kafka Produce", message ?? "");
         // Without responses, only the end of its connection tells a client that something is wrong.
         call.HangsUp |= error != KafkaError.None && !call.HasResponse;

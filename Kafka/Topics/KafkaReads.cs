@@ -10,10 +10,14 @@ internal static class KafkaReads
     public static void AddTo(KafkaPort port, KafkaTopics topics)
     {
         var metadata = new KafkaMetadata(port.Store, topics);
-        port.Add(KafkaApi.Metadata, metadata.AnswerAsync);
-        port.Add(KafkaApi.DescribeCluster, metadata.DescribeClusterAsync);
-        port.Add(KafkaApi.ListOffsets, new KafkaListOffsets(port.Store, topics).AnswerAsync);
+        port.Add(KafkaApi.Metadata, MetadataRequest.Read, metadata.AnswerAsync);
+        port.Add(KafkaApi.DescribeCluster, DescribeClusterRequest.Read, metadata.DescribeClusterAsync);
+        var offsets = new KafkaListOffsets(port.Store, topics);
+        port.Add(KafkaApi.ListOffsets, ListOffsetsRequest.Read, offsets.AnswerAsync);
+        if (topics.HasEpochs)
+            port.Add(KafkaApi.OffsetForLeaderEpoch, OffsetForLeaderEpochRequest.Read, offsets.EndEpochsAsync);
         var fetches = new SharedFetches(port.Store, port.Stop);
-        port.Add(KafkaApi.Fetch, request => new KafkaFetch(request, topics, fetches).AnswerAsync());
+        port.AddFetch((request, response, call) =>
+            new KafkaFetch(request, response, call, topics, fetches).AnswerAsync());
     }
 }

@@ -16,6 +16,9 @@ internal sealed class KafkaTopics(IKafkaStore store)
 
     private readonly ConcurrentDictionary<Guid, string> _names = [];
 
+    /// <summary>Whether partitions have leader epochs. A source that may lag cannot say where one has ended.</summary>
+    public bool HasEpochs => !store.MayLag;
+
     /// <summary>Maps the entries of a request in order, a limited number of them at a time.</summary>
     public static async Task<TResult[]> ForEachAsync<T, TResult>(IEnumerable<T> entries, Func<T, Task<TResult>> map)
     {
@@ -47,6 +50,9 @@ internal sealed class KafkaTopics(IKafkaStore store)
         return uuid;
     }
 
+    /// <summary>The leader epoch of a topic's partitions.</summary>
+    public int EpochOf(TopicInfo topic) => HasEpochs ? KafkaEpochs.Of(topic) : KafkaEpochs.None;
+
     /// <summary>Learns the names for UUIDs that a client has from another broker.</summary>
     /// <returns>False if the store, or a part of it, did not answer.</returns>
     public async ValueTask<bool> TryResolveAsync(KafkaCall call, IEnumerable<Guid> uuids)
@@ -60,7 +66,7 @@ internal sealed class KafkaTopics(IKafkaStore store)
                 UuidOf(topic);
             return listing.Unreachable is null;
         }
-        catch (Exception error) when (KafkaRequest.IsStoreFailure(error))
+        catch (Exception error) when (KafkaCall.IsStoreFailure(error))
         {
             return false;
         }
@@ -89,7 +95,7 @@ internal sealed class KafkaTopics(IKafkaStore store)
                     ? new(KafkaError.None, info)
                     : new(KafkaError.UnknownTopicOrPartition);
         }
-        catch (Exception error) when (KafkaRequest.IsStoreFailure(error))
+        catch (Exception error) when (KafkaCall.IsStoreFailure(error))
         {
             return new(call.Unreachable());
         }

@@ -27,11 +27,13 @@ internal sealed class SettingsWriter(ICommandClient client, AppendStore producer
 {
     /// <summary>The replication factor that clients are told.</summary>
     public static async Task<int> CountReplicasAsync(KafkaCall call) =>
-        (await call.Connection.Port.Store.DescribeAsync(call.Closed).ConfigureAwait(false)).Brokers.Count;
+        (await call.Connection.Port.Store.DescribeAsync(call.Closed).ConfigureAwait(false)).ReplicaCount;
 
     /// <summary>Sends a SET or a CREATE_WITH_PARTITIONER, to which it adds the settings.</summary>
     public async Task<WrittenSettings> WriteAsync(KafkaCall call, TopicStep step, SettingsChange change)
     {
+        // A client that has given up may have sent other settings since.
+        call.Closed.ThrowIfCancellationRequested();
         if (change.Full is not null)
         {
             Kind kind = step.Kind == Kind.Set ? Kind.Configure : Kind.CreateConfigured;

@@ -15,8 +15,8 @@ internal sealed record KafkaApi(short Key, string Name, short Oldest, short Newe
     public static readonly KafkaApi Fetch = new(1, nameof(Fetch), 4, 13, 12);
     public static readonly KafkaApi ListOffsets = new(2, nameof(ListOffsets), 1, 7, 6);
     public static readonly KafkaApi Metadata = new(3, nameof(Metadata), 0, 12, 9);
-    public static readonly KafkaApi OffsetCommit = new(8, nameof(OffsetCommit), 2, 8, 8);
-    public static readonly KafkaApi OffsetFetch = new(9, nameof(OffsetFetch), 1, 8, 6);
+    public static readonly KafkaApi OffsetCommit = new(8, nameof(OffsetCommit), 0, 8, 8);
+    public static readonly KafkaApi OffsetFetch = new(9, nameof(OffsetFetch), 0, 8, 6);
     public static readonly KafkaApi FindCoordinator = new(10, nameof(FindCoordinator), 0, 4, 3);
     public static readonly KafkaApi JoinGroup = new(11, nameof(JoinGroup), 0, 9, 6);
     public static readonly KafkaApi Heartbeat = new(12, nameof(Heartbeat), 0, 4, 4);
@@ -27,9 +27,10 @@ internal sealed record KafkaApi(short Key, string Name, short Oldest, short Newe
     public static readonly KafkaApi SaslHandshake = new(17, nameof(SaslHandshake), 0, 1, Never);
     public static readonly KafkaApi ApiVersions = new(18, nameof(ApiVersions), 0, 4, 3);
     public static readonly KafkaApi CreateTopics = new(19, nameof(CreateTopics), 0, 7, 5);
-    public static readonly KafkaApi DeleteTopics = new(20, nameof(DeleteTopics), 1, 6, 4);
+    public static readonly KafkaApi DeleteTopics = new(20, nameof(DeleteTopics), 0, 6, 4);
     public static readonly KafkaApi DeleteRecords = new(21, nameof(DeleteRecords), 0, 2, 2);
     public static readonly KafkaApi InitProducerId = new(22, nameof(InitProducerId), 0, 4, 2);
+    public static readonly KafkaApi OffsetForLeaderEpoch = new(23, nameof(OffsetForLeaderEpoch), 2, 4, 4);
     public static readonly KafkaApi DescribeConfigs = new(32, nameof(DescribeConfigs), 0, 4, 4);
     public static readonly KafkaApi AlterConfigs = new(33, nameof(AlterConfigs), 0, 2, 2);
     public static readonly KafkaApi SaslAuthenticate = new(36, nameof(SaslAuthenticate), 0, 2, 2);
@@ -39,4 +40,10 @@ internal sealed record KafkaApi(short Key, string Name, short Oldest, short Newe
     public static readonly KafkaApi OffsetDelete = new(47, nameof(OffsetDelete), 0, 0, Never);
     public static readonly KafkaApi DescribeCluster = new(60, nameof(DescribeCluster), 0, 1, 0);
     public static readonly KafkaApi ConsumerGroupHeartbeat = new(68, nameof(ConsumerGroupHeartbeat), 0, 1, 0);
+
+    /// <summary>Whether a version is served.</summary>
+    public bool Has(short version) => version >= Oldest && version <= Newest;
+
+    /// <summary>Whether a version has compact lengths and tagged fields. One that is not served has none.</summary>
+    public bool IsFlexible(short version) => Has(version) && version >= FlexibleFrom;
 }

@@ -47,8 +47,8 @@ internal sealed class KafkaWriter(PooledBuffer output, bool isFlexible)
 
     public KafkaWriter Error(KafkaError error) => Int16((short)error);
 
-    /// <summary>The field <c>throttle_time_ms</c>, if the version has it. Chorus throttles by not reading.</summary>
-    public KafkaWriter Throttle(bool isPresent = true) => isPresent ? Int32(0) : this;
+    /// <summary>The field ThrottleTimeMs. Chorus throttles by not reading.</summary>
+    public KafkaWriter Throttle() => Int32(0);
 
     /// <summary>A string, which may be null only where the protocol allows that.</summary>
     public KafkaWriter String(string? value)

@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using Chorus.Common.Log;
 
 namespace Chorus.Kafka.Wire;
@@ -27,8 +26,9 @@ internal static class RecordBatch
     /// <summary>The format since Kafka 0.11.</summary>
     public const byte Magic = 2;
 
-    /// <summary>The number of its records.</summary>
-    public static int CountOf(ReadOnlySpan<byte> batch) => BinaryPrimitives.ReadInt32BigEndian(batch[CountAt..]);
+    /// <summary>The attribute which says that all records have the batch's highest time, and that it is the log's.
+    /// </summary>
+    public const short LogAppendTime = 0x08;
 
     /// <summary>The checksum that a whole batch should have.</summary>
     public static uint ChecksumOf(ReadOnlySpan<byte> batch) => Crc32C.Compute(batch[AttributesAt..]);

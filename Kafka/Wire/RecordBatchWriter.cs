@@ -4,45 +4,61 @@ using static System.Buffers.Binary.BinaryPrimitives;
 
 namespace Chorus.Kafka.Wire;
 
-/// <summary>Encodes stored messages as one uncompressed <see cref="RecordBatch"/>, without allocating.</summary>
+/// <summary>What the header of a record batch says about its topic.</summary>
+/// <param name="LeaderEpoch">Consumers keep it with their position; -1: none.</param>
+/// <param name="UsesLogTime">Whether messages without a time of their own are labelled LogAppendTime.</param>
+internal readonly record struct BatchLabels(int LeaderEpoch, bool UsesLogTime);
+
+/// <summary>Encodes stored messages as an uncompressed <see cref="RecordBatch"/>, without allocating.</summary>
 internal struct RecordBatchWriter
 {
     private int _count;
     private long _baseOffset;
     private long _baseTimeMs;
     private long _highestTimeMs;
+    private bool _hasOwnTimes;
 
     /// <summary>Writes the messages of a page. It ends only with a stored batch, so that none is read twice.</summary>
-    /// <param name="output">Gets the record batch.</param>
+    /// <param name="output">Gets the record batches.</param>
     /// <param name="page">The page.</param>
     /// <param name="from">Messages before this offset are left out.</param>
-    /// <param name="bytesMax">The limit of the record batch.</param>
-    /// <param name="firstBytesMax">Its limit while it has only the first stored batch.</param>
-    /// <returns>The bytes written; 0 if nothing fits.</returns>
-    public static int Write(PooledBuffer output, FetchedPage page, ulong from, int bytesMax, int firstBytesMax)
+    /// <param name="bytesMax">The limit of all that is written.</param>
+    /// <param name="firstBytesMax">That limit while there is only the first stored batch.</param>
+    /// <param name="labels">With the log's time, each stored batch becomes a record batch of its own.</param>
+    /// <returns>The number of messages; 0 if nothing fits.</returns>
+    public static int Write(
+        PooledBuffer output, FetchedPage page, ulong from, int bytesMax, int firstBytesMax, BatchLabels labels)
     {
         int start = output.Length;
+        int batchStart = start;
+        int count = 0;
         output.GetSpan(RecordBatch.HeaderBytes + page.Bytes + (page.Bytes / 16));
-        output.Advance(RecordBatch.HeaderBytes);
         RecordBatchWriter writer = default;
         foreach ((ulong first, long timeMicros, ReadOnlyMemory<byte> batch) in page.Batches)
         {
-            (RecordBatchWriter before, int length, ulong offset) = (writer, output.Length, first);
+            RecordBatchWriter before = writer;
+            int lengthBefore = output.Length;
+            ulong offset = first;
             for (var messages = new WireReader(batch.Span); messages.Read(); offset++)
             {
                 if (offset >= from)
                     writer.Add(output, messages.Bytes, (long)offset, timeMicros / 1_000);
             }
-            if (output.Length - start <= (before._count == 0 ? firstBytesMax : bytesMax))
+            if (output.Length - start > (count == 0 ? firstBytesMax : bytesMax))
+            {
+                writer = before;
+                output.Length = lengthBefore;
+                break;
+            }
+            count += writer._count - before._count;
+            if (!labels.UsesLogTime)
                 continue;
-            (writer, output.Length) = (before, length);
-            break;
+            writer.WriteHeader(output.Written.Span[batchStart..], labels);
+            writer = default;
+            batchStart = output.Length;
         }
-        if (writer._count == 0)
-            output.Length = start;
-        else
-            writer.WriteHeader(output.Written.Span[start..]);
-        return output.Length - start;
+        writer.WriteHeader(output.Written.Span[batchStart..], labels);
+        return count;
     }
 
     private static ulong ZigZag(long value) => (ulong)((value << 1) ^ (value >> 63));
@@ -95,9 +111,13 @@ internal struct RecordBatchWriter
                     break;
             }
         }
+        _hasOwnTimes |= timeMs != 0;
         timeMs = timeMs == 0 ? logTimeMs : timeMs;
         if (_count++ == 0)
+        {
+            output.Append(RecordBatch.HeaderBytes);
             (_baseOffset, _baseTimeMs, _highestTimeMs) = (offset, timeMs, timeMs);
+        }
         _highestTimeMs = Math.Max(_highestTimeMs, timeMs);
         int length = 1 + LengthOf(timeMs - _baseTimeMs) + LengthOf(offset - _baseOffset) + key.EncodedBytes
             + value.EncodedBytes + LengthOf(headers) + headerBytes;
@@ -120,14 +140,18 @@ internal struct RecordBatchWriter
         }
     }
 
-    private readonly void WriteHeader(Span<byte> batch)
+    private readonly void WriteHeader(Span<byte> batch, BatchLabels labels)
     {
-        // -1 stands for no leader epoch and no producer.
+        if (_count == 0)
+            return;
+        // -1 stands for no producer.
         batch[..RecordBatch.HeaderBytes].Fill(0xFF);
         WriteInt64BigEndian(batch[RecordBatch.BaseOffsetAt..], _baseOffset);
         WriteInt32BigEndian(batch[RecordBatch.LengthAt..], batch.Length - RecordBatch.LeaderEpochAt);
+        WriteInt32BigEndian(batch[RecordBatch.LeaderEpochAt..], labels.LeaderEpoch);
         batch[RecordBatch.MagicAt] = RecordBatch.Magic;
-        WriteInt16BigEndian(batch[RecordBatch.AttributesAt..], 0);
+        short attributes = labels.UsesLogTime && !_hasOwnTimes ? RecordBatch.LogAppendTime : default;
+        WriteInt16BigEndian(batch[RecordBatch.AttributesAt..], attributes);
         WriteInt32BigEndian(batch[RecordBatch.LastOffsetDeltaAt..], _count - 1);
         WriteInt64BigEndian(batch[RecordBatch.BaseTimeAt..], _baseTimeMs);
         WriteInt64BigEndian(batch[RecordBatch.HighestTimeAt..], _highestTimeMs);

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
@@ -14,12 +13,14 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
     // A fetch must be answered well within the timeout of a client.
     private const uint FetchWaitMs = 1_000;
 
-    private static readonly TimeSpan WaitTime = TimeSpan.FromSeconds(10);
+    // How long a server may be cut off or behind before its readers are told.
+    private const long WaitMs = 10_000;
+
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
     private readonly Dictionary<(string, TopicFetch), Task<FetchedPage>> _fetches = [];
     private readonly Dictionary<(string, TopicFetch), Task<bool>> _waits = [];
-    private readonly Dictionary<(string, TopicFetch), Task<FetchedPage?>> _nexts = [];
+    private readonly Dictionary<(string, TopicFetch), Wait> _nexts = [];
 
     /// <summary>Fetches a page without waiting. The fetch must not be changed afterwards.</summary>
     public Task<FetchedPage> FetchAsync(string topic, TopicFetch fetch) =>
@@ -31,11 +32,32 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
     /// </summary>
     /// <exception cref="ProblemException">The server was cut off or failed during all that time.</exception>
     public Task<bool> WaitAsync(string topic, TopicFetch fetch) =>
-        Share(_waits, (topic, fetch), async () => await PollAsync(topic, fetch).ConfigureAwait(false) is not null);
+        Share(_waits, (topic, fetch), async () =>
+        {
+            // A little longer than the limit of trouble, so that a server which is cut off all the time says so.
+            long untilMs = Environment.TickCount64 + WaitMs + FetchWaitMs;
+            return await PollAsync(topic, fetch, () => untilMs).ConfigureAwait(false) is not null;
+        });
 
-    /// <summary>The same with a page of the next batch, or null, for a reader that takes it at once.</summary>
-    public Task<FetchedPage?> NextAsync(string topic, TopicFetch fetch) =>
-        Share(_nexts, (topic, fetch), () => PollAsync(topic, fetch));
+    /// <summary>
+    /// The same with a page of the next batch, for a reader that takes it at once. The result is null only after the
+    /// reader's own wait has ended, so a reader of many partitions need not ask again for each.
+    /// </summary>
+    public Task<FetchedPage?> NextAsync(string topic, TopicFetch fetch, int waitMs)
+    {
+        long untilMs = Environment.TickCount64 + waitMs + FetchWaitMs;
+        lock (_nexts)
+        {
+            if (_nexts.TryGetValue((topic, fetch), out Wait? running))
+            {
+                running.UntilMs = Math.Max(running.UntilMs, untilMs);
+                return running.Page!;
+            }
+            var wait = new Wait { UntilMs = untilMs };
+            _nexts[(topic, fetch)] = wait;
+            return wait.Page = Task.Run(() => RunAsync(topic, fetch, wait));
+        }
+    }
 
     private static Task<T> Share<T>(
         Dictionary<(string, TopicFetch), Task<T>> running, (string, TopicFetch) key, Func<Task<T>> start)
@@ -61,12 +83,25 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
         }
     }
 
-    private async Task<FetchedPage?> PollAsync(string topic, TopicFetch place)
+    private async Task<FetchedPage?> RunAsync(string topic, TopicFetch fetch, Wait wait)
+    {
+        try
+        {
+            return await PollAsync(topic, fetch, () => wait.UntilMs).ConfigureAwait(false);
+        }
+        finally
+        {
+            lock (_nexts)
+                _nexts.Remove((topic, fetch));
+        }
+    }
+
+    private async Task<FetchedPage?> PollAsync(string topic, TopicFetch place, Func<long> untilMs)
     {
         var fetch = new TopicFetch(place) { BytesMax = 1, WaitMs = FetchWaitMs };
         string trouble = "this server is cut off from the cluster, or catching up";
-        bool wasCurrent = false;
-        for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < WaitTime;)
+        long currentAtMs = Environment.TickCount64;
+        do
         {
             var pause = Task.Delay(Pause, stop);
             try
@@ -74,14 +109,25 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
                 FetchedPage page = await pages.FetchAsync(topic, fetch, stop).ConfigureAwait(false);
                 if (page.State != PageState.Ok || page.HasMessages)
                     return page;
-                wasCurrent |= !page.IsLagging;
+                if (!page.IsLagging)
+                    currentAtMs = Environment.TickCount64;
             }
             catch (Exception error) when (Problem.Of(error) is { } problem)
             {
                 trouble = problem.Detail;
             }
             await pause.ConfigureAwait(false);
+            if (Environment.TickCount64 - currentAtMs >= WaitMs)
+                throw TopicProblems.Unavailable(trouble);
         }
-        return wasCurrent ? null : throw TopicProblems.Unavailable(trouble);
+        while (Environment.TickCount64 < untilMs());
+        return null;
+    }
+
+    private sealed class Wait
+    {
+        public long UntilMs { get; set; }
+
+        public Task<FetchedPage?>? Page { get; set; }
     }
 }

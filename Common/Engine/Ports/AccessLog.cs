@@ -47,6 +47,13 @@ internal sealed partial class AccessLog(ILogger logger, IClock clock)
         }
     }
 
+    /// <summary>Logs a problem that concerns no single caller: at once, and then once a minute.</summary>
+    public void Warn(string problem)
+    {
+        if (Count(problem) is var times and > 0)
+            LogProblem(logger, times == 1 ? problem : $"{problem} ({times} times since it was last logged)");
+    }
+
     private static string NameOf(string? caller) => caller ?? "an anonymous caller";
 
     // 0 during the pause. While the table is full, all further causes count as one.
@@ -76,6 +83,9 @@ internal sealed partial class AccessLog(ILogger logger, IClock clock)
     [LoggerMessage(4300, LogLevel.Information, "join by {Caller} from {Address}: the {Kind} {Member} at {PeerAddress}")]
     private static partial void LogJoin(
         ILogger logger, string caller, string address, string kind, string member, string peerAddress);
+
+    [LoggerMessage(4301, LogLevel.Warning, "{Problem}")]
+    private static partial void LogProblem(ILogger logger, string problem);
 
     [LoggerMessage(4001, LogLevel.Warning, "refused {Operation} by {Caller} from {Address}: {Reason}")]
     private static partial void LogRefusal(

@@ -53,6 +53,8 @@ public static class MetricCatalogue
         new("chorus_buffer_bytes", MetricKind.Gauge, "", "Memory used by request bodies, responses and watch events."),
         new("chorus_buffer_budget_bytes", MetricKind.Gauge, "", "Limit of chorus_buffer_bytes."),
         new("chorus_buffer_refusals_total", MetricKind.Counter, "", "Buffers that were refused at that limit."),
+        new("chorus_kafka_limits_reached_total", MetricKind.Counter, "",
+            "How often Kafka's clients have reached a limit that they share. The log and Client doctor name it."),
         new("chorus_tls_certificate_start_time_seconds", MetricKind.Gauge, "",
             "When the whole chain of -tls-cert became or becomes valid, in seconds since 1970."),
         new("chorus_tls_certificate_renewal_time_seconds", MetricKind.Gauge, "",

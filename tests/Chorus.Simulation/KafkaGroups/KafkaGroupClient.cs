@@ -187,7 +187,7 @@ internal sealed class KafkaGroupClient(
     private async Task<Error> BeatAsync()
     {
         long sentMicros = Store.World.Events.Now;
-        Error error = await _door.Members.HeartbeatAsync(group.Name, _caller, default);
+        (Error error, _) = await _door.Members.HeartbeatAsync(group.Name, _caller, default);
         if (error is Error.None or Error.RebalanceInProgress)
             group.Heard(_caller.Id, sentMicros);
         return error;
@@ -226,7 +226,7 @@ internal sealed class KafkaGroupClient(
         KafkaPartition[] owned = [.. _owned.Select(number => workload.PartitionOf(number, _offsets[number]))];
         KafkaCaller caller = _caller.Clone();
         bool hasRight = group.HasBeenAssigned(caller);
-        await _door.Commits.CommitAsync(group.Name, caller, owned, default);
+        await _door.Commits.CommitAsync(new KafkaSession(group.Name, caller), owned, default);
         if (hasRight && owned.Any(one => one.Error == Error.RebalanceInProgress))
             throw new Violation("members commit during a rebalance", $"{caller} of {group.Name} is refused");
         foreach (KafkaPartition one in owned.Where(one => one.Error == Error.None))

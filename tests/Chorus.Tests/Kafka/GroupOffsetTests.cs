@@ -173,7 +173,8 @@ public sealed class GroupOffsetTests
     {
         var one = new KafkaPartition(
             "t", new() { Partition = partition, Offset = offset, Metadata = ByteString.CopyFromUtf8(metadata) });
-        Assert.True(_world.Commits.CommitAsync("g", _world.Caller(member), [one], default).IsCompletedSuccessfully);
+        var session = new KafkaSession("g", _world.Caller(member));
+        Assert.True(_world.Commits.CommitAsync(session, [one], default).IsCompletedSuccessfully);
         return one.Error;
     }
 
@@ -191,7 +192,7 @@ public sealed class GroupOffsetTests
             _world.NowMicros += KafkaGroupRules.DayMicros / 4;
             _world.Pass(100, _world.Group?.Members.Select(member => member.Id).ToArray() ?? []);
             TopicInfo topic = _world.Store.Topics.Find("t")!.Describe(withConsumers: true);
-            Assert.True(_world.Commits.SweepAsync([topic], default).IsCompletedSuccessfully);
+            Assert.True(new IdleGroups(_world).SweepAsync([topic], default).IsCompletedSuccessfully);
         }
     }
 }

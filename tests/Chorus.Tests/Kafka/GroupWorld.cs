@@ -34,6 +34,11 @@ internal sealed class GroupWorld : IKafkaGroupStore
 
     public long NowMicros { get; set; } = 1_750_000_000_000_000;
 
+    /// <summary>The door's next write waits for it.</summary>
+    public Task<bool> NextWriteSucceeds { get; set; } = Task.FromResult(true);
+
+    public List<string> Warnings { get; } = [];
+
     public KafkaGroupInfo? Group =>
         KafkaGroupRequests.ReplyOf(Read(KafkaGroupCommand.Query("g", withMembers: true))).Groups.FirstOrDefault();
 
@@ -73,7 +78,7 @@ internal sealed class GroupWorld : IKafkaGroupStore
         default);
 
     public KafkaGroupError Heartbeat(string id, string instance = "") =>
-        Done(Membership.HeartbeatAsync("g", Caller(id, instance), default));
+        Done(Membership.HeartbeatAsync("g", Caller(id, instance), default)).Error;
 
     public KafkaCaller Caller(string id, string instance = "") =>
         new() { Id = id, Instance = instance, Generation = id.Length == 0 ? -1 : Group?.Generation ?? 1 };
@@ -138,8 +143,16 @@ internal sealed class GroupWorld : IKafkaGroupStore
         return new ClientResult(code, response.WrittenMemory, Index, message, "");
     }
 
-    ValueTask<ClientResult> IKafkaGroupStore.WriteAsync(byte[] command, CancellationToken cancellation) =>
-        new(Write(command));
+    async ValueTask<ClientResult> IKafkaGroupStore.WriteAsync(byte[] command, CancellationToken cancellation)
+    {
+        Task<bool> succeeds = NextWriteSucceeds;
+        NextWriteSucceeds = Task.FromResult(true);
+        return await succeeds ? Write(command) : new ClientResult(Code.OutcomeUnknown, default, 0, "no answer", "");
+    }
+
+    void IKafkaGroupStore.Warn(string message) => Warnings.Add(message);
+
+    void IKafkaGroupStore.NoteFullTopic(string consequence) => Warnings.Add(consequence);
 
     ValueTask<ClientResult> IKafkaGroupStore.ReadAsync(byte[] query, ReadMode reads, CancellationToken cancellation) =>
         new(Read(query));

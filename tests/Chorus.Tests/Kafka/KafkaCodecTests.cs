@@ -138,7 +138,7 @@ public sealed class KafkaCodecTests
     {
         var page = new TopicPage { Batches = { new TopicBatch { Offset = 5, Messages = messages.ToByteString() } } };
         using var output = new PooledBuffer(_budget);
-        RecordBatchWriter.Write(output, new FetchedPage(page.ToByteArray()), 5, 1, int.MaxValue);
+        RecordBatchWriter.Write(output, new FetchedPage(page.ToByteArray()), 5, 1, int.MaxValue, new(-1, false));
         byte[] plain = output.Written[RecordBatch.HeaderBytes..].ToArray();
         using var zstd = new ZstdSharp.Compressor();
         byte[] records = codec switch

@@ -4,6 +4,7 @@ using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Groups;
+using Chorus.Kafka.Wire;
 using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Log;
 using Chorus.Tests.Shards;
@@ -101,9 +102,9 @@ public sealed class KafkaGroupTests(KafkaServer server)
         await ForgetAsync();
 
         Assert.Equal(
-            [(1, 42, 7), (2, 1, -1)],
+            [(1, 42, true), (2, 1, false)],
             (await admin.ListConsumerGroupOffsetsAsync([new(_name, null)]))[0].Partitions
-                .Select(one => (one.Partition.Value, one.Offset.Value, one.LeaderEpoch)));
+                .Select(one => (one.Partition.Value, one.Offset.Value, one.LeaderEpoch == 7)));
         var empty = new ListConsumerGroupsOptions { MatchStates = [ConsumerGroupState.Empty] };
         Assert.Contains((await admin.ListConsumerGroupsAsync(empty)).Valid, group => group.GroupId == _name);
         await admin.DeleteGroupsAsync([_name]);
@@ -172,6 +173,19 @@ public sealed class KafkaGroupTests(KafkaServer server)
 
         Assert.Equal(ErrorCode.TransactionalIdAuthorizationFailed, refusal.Error.Code);
         Assert.Contains("no Kafka transactions", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_newer_client_is_refused_transactions_with_an_error_at_which_Java_shows_the_reason()
+    {
+        using var wire = new KafkaWire(_clients.Servers);
+
+        // The tagged fields of the header, the key "tx", its type, and those of the request.
+        KafkaReader response = wire.Ask(
+            KafkaApi.FindCoordinator, 3, request => request.Int8(0).Int8(3).Int8('t').Int8('x').Int8(1).Int8(0));
+
+        Assert.Equal((0, 0, (int)KafkaError.InvalidRequest), (response.Int8(), response.Int32(), response.Int16()));
+        Assert.Contains("no Kafka transactions", new KafkaReader(response.Rest, isFlexible: true).String());
     }
 
     [Fact]

@@ -1,11 +1,14 @@
+using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Topics;
 using Chorus.Kafka.Wire;
 using Chorus.Tests.Log;
+using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Kafka;
@@ -34,10 +37,53 @@ public sealed class KafkaPortTests
     }
 
     [Fact]
+    public async Task A_voter_that_is_down_stays_a_replica_but_is_not_in_sync()
+    {
+        using var server = new RunningServer("-kafka", $"{_endpoint}");
+        await server.AwaitAsync("readyz");
+        using TemporaryDirectory second = new(), third = new();
+        var join = HostEndpoint.Parse(server.JoinAddress, "a");
+        using var stays = new RunningReplica("b", second.Path, change: options => options with { JoinEndpoint = join });
+        using var stops = new RunningReplica("c", third.Path, change: options => options with { JoinEndpoint = join });
+        await stops.UntilVotersAsync(3);
+        using var admin = new KafkaClients($"{_endpoint}").Admin();
+        await admin.CreateTopicsAsync([new() { Name = "t", NumPartitions = 1 }]);
+        int OutOfSync() => admin.GetMetadata("t", Waiting.Patience).Topics[0].Partitions is [var partition]
+            ? partition.Replicas.Except(partition.InSyncReplicas).Count()
+            : -1;
+        Waiting.Poll(() => OutOfSync() == 0, "all replicas are in sync");
+
+        stops.Stop();
+
+        Waiting.Poll(() => OutOfSync() == 1, "one replica is out of sync");
+    }
+
+    [Fact]
+    public async Task A_limit_that_is_reached_shows_in_the_metrics_and_in_doctor()
+    {
+        using var server = new RunningServer("-kafka", $"{_endpoint}");
+        await server.AwaitAsync("readyz");
+        using var wire = new KafkaWire($"{_endpoint}");
+        byte[] subscription = new byte[KafkaGroupRules.GroupBytesMax];
+
+        KafkaReader joined = wire.Ask(KafkaApi.JoinGroup, 0, request => request
+            .String("g").Int32(10_000).String("").String("consumer").Length(1).String("range").Bytes(subscription));
+
+        Assert.Equal(KafkaError.GroupMaxSizeReached, (KafkaError)joined.Int16());
+        await using var probe = new ClusterProbe(() => [server.ClientAddress]);
+        Assert.Contains(Diagnosis.Of(await probe.AskAsync()), finding => finding.Cure == KafkaLimit.Groups.Cure);
+        Waiting.Poll(
+            () => server.Http.GetStringAsync("metrics").Result.Split('\n')
+                .Any(line => line.StartsWith("chorus_kafka_limits_reached_total", StringComparison.Ordinal)
+                    && line.EndsWith(" 1", StringComparison.Ordinal)),
+            "the metric counts it");
+    }
+
+    [Fact]
     public void While_the_budget_is_used_up_large_requests_wait_and_small_ones_pass()
     {
         var budget = new MemoryBudget(1 << 20);
-        using var port = new KafkaPort(new EmptyStore(), null, NullLoggerFactory.Instance) { Budget = budget };
+        using var port = new KafkaPort(new OneTopic(), null, NullLoggerFactory.Instance) { Budget = budget };
         KafkaReads.AddTo(port, new KafkaTopics(port.Store));
         port.Listen(_endpoint, null);
         using KafkaWire large = new($"{_endpoint}"), small = new($"{_endpoint}");
@@ -53,18 +99,79 @@ public sealed class KafkaPortTests
         Waiting.Until(() => budget.UsedBytes == 0, "all memory is given back");
     }
 
-    private sealed class EmptyStore : IKafkaStore
+    [Fact]
+    public void Consumers_that_do_not_read_hold_up_neither_requests_nor_another_consumer()
     {
+        var budget = new MemoryBudget(1 << 20);
+        var responses = new ResponseRoom(8 << 20);
+        var limits = new KafkaLimits();
+        using var port = new KafkaPort(new OneTopic(), null, NullLoggerFactory.Instance)
+        {
+            Budget = budget,
+            Responses = responses,
+            Limits = limits,
+        };
+        KafkaReads.AddTo(port, new KafkaTopics(port.Store));
+        port.Listen(_endpoint, null);
+        using KafkaWire stalled = new($"{_endpoint}"), other = new($"{_endpoint}");
+        // More than the buffers of a socket hold.
+        for (int i = 0; i < 10; i++)
+            stalled.SendFetch(OneTopic.Name, 0);
+        Waiting.Until(() => stalled.HasResponse && responses.ResponseBytesMax == 0, "the responses use all room");
+
+        Assert.Equal(0, other.Ask(KafkaApi.ApiVersions, 0, request => request.Bytes(new byte[20_000])).Int16());
+        var status = new Status();
+        Waiting.Until(
+            () =>
+            {
+                other.SendFetch(OneTopic.Name, 0);
+                Assert.Equal(KafkaError.None, other.ReceiveFetch());
+                limits.AddTo(status);
+                return status.ReachedLimits.ContainsKey(KafkaLimit.Responses.Problem);
+            },
+            "the stalled consumer is dropped");
+
+        Assert.NotEqual(0ul, status.Counters["chorus_kafka_limits_reached_total"]);
+        Waiting.Until(() => responses.Budget.UsedBytes == 0, "all memory is given back");
+    }
+
+    [Fact]
+    public void Large_requests_that_together_exceed_the_budget_are_all_read()
+    {
+        var budget = new MemoryBudget(32 << 20);
+        using var port = new KafkaPort(new OneTopic(), null, NullLoggerFactory.Instance) { Budget = budget };
+        port.Listen(_endpoint, null);
+        byte[] body = new byte[7 << 20];
+
+        Parallel.For(0, 12, _ =>
+        {
+            using var wire = new KafkaWire($"{_endpoint}");
+            Assert.Equal(0, wire.Ask(KafkaApi.ApiVersions, 0, request => request.Bytes(body)).Int16());
+        });
+    }
+
+    // Its one message is larger than the buffers of a socket.
+    private sealed class OneTopic : IKafkaStore
+    {
+        public const string Name = "large";
+
         public bool MayLag => false;
 
-        public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) => default;
+        public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) => new(topic == Name
+            ? new TopicInfo { Name = Name, Id = 1, Settings = new(), Partitions = { new PartitionInfo { End = 1 } } }
+            : null);
 
         public ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation) =>
             throw new NotSupportedException();
 
         public ValueTask<KafkaListing> ListAsync(CancellationToken cancellation) => throw new NotSupportedException();
 
-        public ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation) =>
-            throw new NotSupportedException();
+        public ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
+        {
+            var messages = new TopicMessages();
+            messages.Messages.Add(new TopicMessage { Value = ByteString.CopyFrom(new byte[8 << 20]) });
+            var page = new TopicPage { End = 1, Batches = { new TopicBatch { Messages = messages.ToByteString() } } };
+            return new(new FetchedPage(page.ToByteArray()));
+        }
     }
 }

@@ -75,6 +75,7 @@ public sealed class KafkaSettingsTests(KafkaServer server) : IDisposable
 
         Message read = server.Clients.Read(_topic, 1)[0].Message;
         Assert.Equal(("k", "v"), (read.Key, read.Value));
+        Assert.Equal(TimestampType.LogAppendTime, read.Timestamp.Type);
         Assert.True(read.Timestamp.UtcDateTime > DateTime.UtcNow.AddHours(-1));
     }
 

@@ -38,6 +38,21 @@ internal sealed class KafkaWire : IDisposable
         return (KafkaError)response.Int16();
     }
 
+    /// <summary>Asks for up to 4 MiB of each of a topic's first partitions.</summary>
+    public void SendFetch(string topic, long offset, int partitions = 1, int waitMs = 0) => Send(
+        KafkaApi.Fetch, 4,
+        request => request.Int32(-1).Int32(waitMs).Int32(1).Int32(50 << 20).Int8(0).Length(1).String(topic)
+            .Array([.. Enumerable.Range(0, partitions)], index => request.Int32(index).Int64(offset).Int32(4 << 20)));
+
+    /// <summary>The error of the first partition in the response to a fetch.</summary>
+    public KafkaError ReceiveFetch()
+    {
+        KafkaReader response = Receive();
+        // The throttle time, the number of topics, a name, the number of partitions and an index.
+        _ = (response.Int32(), response.Int32(), response.String(), response.Int32(), response.Int32());
+        return (KafkaError)response.Int16();
+    }
+
     /// <summary>Sends a token as the oldest clients do, in a frame without a header.</summary>
     public void LogIn(string token)
     {

@@ -1,0 +1,162 @@
+using Chorus.Common.Protocol;
+using Error = Chorus.Common.Protocol.KafkaGroupError;
+using Kind = Chorus.Common.Protocol.KafkaGroupStep.Types.Kind;
+
+namespace Chorus.Kafka.Groups;
+
+/// <summary>
+/// The joins, heartbeats and commits of one connection. Several commits may be under way; any other call must follow
+/// the end of all earlier ones.
+/// </summary>
+/// <param name="store">The groups.</param>
+/// <param name="firstDelayMs">How long the first members of a group wait for more.</param>
+/// <param name="closed">The client has closed the connection.</param>
+/// <param name="stop">The server stops.</param>
+internal sealed class GroupConnection(
+    IKafkaGroupStore store, uint firstDelayMs, CancellationToken closed, CancellationToken stop)
+{
+    // A few clients use one connection for several groups.
+    private const int SessionsMax = 64;
+
+    private readonly KafkaMembership _membership = new(store, firstDelayMs);
+    private readonly KafkaCommits _commits = new(store);
+    private readonly SubscribedTopics _topics = new(store);
+    private readonly Dictionary<string, KafkaSession> _sessions = [];
+    private readonly Lock _lock = new();
+    private readonly Queue<WaitingCommit> _waiting = [];
+    private bool _isCommitting;
+    private Task _watching = Task.CompletedTask;
+
+    /// <summary>
+    /// Whether a commit has failed that may still be applied, or that a later connection has overtaken. No further one
+    /// is stored, and the connection must be closed.
+    /// </summary>
+    public bool IsBroken { get; private set; }
+
+    /// <summary>See <see cref="KafkaMembership.JoinAsync"/>.</summary>
+    public async Task<KafkaGroupReply> JoinAsync(string group, KafkaGroupStep step)
+    {
+        Error error = await PrepareJoinAsync(group, step).ConfigureAwait(false);
+        if (error != Error.None)
+            return new KafkaGroupReply { Error = error };
+        _sessions.Remove(group);
+        KafkaGroupReply reply = await _membership.JoinAsync(group, step, closed).ConfigureAwait(false);
+        if (reply.Error is Error.None or Error.MemberIdRequired)
+        {
+            var caller = new KafkaCaller
+            {
+                Id = step.Member.Id,
+                Instance = step.Member.Instance,
+                Generation = reply.Groups.FirstOrDefault()?.Generation ?? -1,
+            };
+            SessionOf(group, caller).Topics = JoinedTopics.Of(step.Member);
+        }
+        return reply;
+    }
+
+    /// <summary>See <see cref="KafkaMembership.SyncAsync"/>.</summary>
+    public Task<KafkaGroupReply> SyncAsync(string group, KafkaCaller caller, IEnumerable<KafkaMember> assignments) =>
+        _membership.SyncAsync(group, caller, assignments, closed);
+
+    /// <summary>Keeps a member's session, and says whether its generation goes on.</summary>
+    public async Task<Error> HeartbeatAsync(string group, KafkaCaller caller)
+    {
+        (Error error, ulong version) = await _membership.HeartbeatAsync(group, caller, closed).ConfigureAwait(false);
+        if (error != Error.None)
+            return error;
+        KafkaSession session = SessionOf(group, caller);
+        session.FenceAt(version);
+        // The topics may be in a cluster that is down, and the member must not lose its session for that.
+        if (_watching.IsCompleted)
+            _watching = _topics.WatchAsync(session, stop);
+        return Error.None;
+    }
+
+    /// <summary>Removes members. A client may close its connection without waiting for the response.</summary>
+    public ValueTask<KafkaGroupReply> LeaveAsync(string group, IEnumerable<KafkaMember> members) =>
+        _membership.LeaveAsync(group, members, stop);
+
+    /// <summary>Commits, and sets the error of each partition. Commits that wait are stored together.</summary>
+    public Task CommitAsync(string group, KafkaCaller caller, IReadOnlyList<KafkaPartition> partitions)
+    {
+        var commit = new WaitingCommit(SessionOf(group, caller), partitions, new TaskCompletionSource());
+        bool isFirst;
+        lock (_lock)
+        {
+            _waiting.Enqueue(commit);
+            isFirst = !_isCommitting;
+            _isCommitting = true;
+        }
+        if (isFirst)
+            _ = CommitWaitingAsync();
+        return commit.Done.Task;
+    }
+
+    private KafkaSession SessionOf(string group, KafkaCaller caller)
+    {
+        if (_sessions.TryGetValue(group, out KafkaSession? session) && session.Caller.Equals(caller))
+            return session;
+        if (_sessions.Count >= SessionsMax)
+            _sessions.Clear();
+        return _sessions[group] = new KafkaSession(group, caller, closed);
+    }
+
+    // A cooperative member keeps its positions when it joins again, so they must still belong to its topics.
+    private async Task<Error> PrepareJoinAsync(string group, KafkaGroupStep step)
+    {
+        if (step.Kind == Kind.Invite)
+            return Error.None;
+        KafkaSession? before = step.Kind == Kind.Join ? _sessions.GetValueOrDefault(group) : null;
+        if (step.Kind == Kind.Join && before?.Caller.Id != step.Member.Id)
+            before = new KafkaSession(group, new KafkaCaller { Id = step.Member.Id });
+        return await _topics.NoteAsync(group, step, before, closed).ConfigureAwait(false);
+    }
+
+    private async Task CommitWaitingAsync()
+    {
+        while (TakeWaiting() is { Count: > 0 } commits)
+        {
+            try
+            {
+                await StoreAsync(commits[0].Session, [.. commits.SelectMany(commit => commit.Partitions)])
+                    .ConfigureAwait(false);
+                commits.ForEach(commit => commit.Done.SetResult());
+            }
+            catch (Exception error)
+            {
+                IsBroken = true;
+                commits.ForEach(commit => commit.Done.SetException(error));
+            }
+        }
+    }
+
+    // The oldest commit, and those of the same caller that follow it.
+    private List<WaitingCommit> TakeWaiting()
+    {
+        lock (_lock)
+        {
+            List<WaitingCommit> commits = [];
+            _waiting.TryPeek(out WaitingCommit? oldest);
+            while (_waiting.TryPeek(out WaitingCommit? next) && next.Session == oldest!.Session)
+                commits.Add(_waiting.Dequeue());
+            _isCommitting = commits.Count > 0;
+            return commits;
+        }
+    }
+
+    private async Task StoreAsync(KafkaSession session, KafkaPartition[] partitions)
+    {
+        if (IsBroken || !await _topics.TryLoadAsync(session, stop).ConfigureAwait(false))
+        {
+            KafkaCommits.Fail(partitions, Error.CoordinatorNotAvailable);
+            return;
+        }
+        // A client may close its connection without waiting for its last commit.
+        await _commits.CommitAsync(session, partitions, stop).ConfigureAwait(false);
+        IsBroken = !KafkaGroupMutants.ConnectionsOutliveFailures
+            && partitions.Any(one => one.Error is Error.CoordinatorNotAvailable or Error.CoordinatorLoadInProgress);
+    }
+
+    private sealed record WaitingCommit(
+        KafkaSession Session, IReadOnlyList<KafkaPartition> Partitions, TaskCompletionSource Done);
+}

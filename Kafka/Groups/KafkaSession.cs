@@ -1,0 +1,32 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Kafka.Groups;
+
+/// <summary>What one connection knows of one caller of a group, in one generation.</summary>
+/// <param name="group">A valid name.</param>
+/// <param name="caller">A member, or a client that commits without being one.</param>
+/// <param name="closed">Cancelled when the client has closed the connection.</param>
+internal sealed class KafkaSession(string group, KafkaCaller caller, CancellationToken closed = default)
+{
+    private ulong? _fence;
+
+    public string Group => group;
+
+    public KafkaCaller Caller => caller;
+
+    public bool IsMember => caller.Id.Length > 0;
+
+    /// <summary>Whether the client has gone, and may have sent later commits elsewhere.</summary>
+    public bool IsAbandoned => closed.IsCancellationRequested && !KafkaGroupMutants.AbandonedCommitsStored;
+
+    /// <summary>Null until it has been read.</summary>
+    public JoinedTopics? Topics { get; set; }
+
+    /// <summary>
+    /// Returns the fence of a commit. A member keeps that of its first check on this connection, so the commits of its
+    /// next connection have a higher one, however late those of this one are checked.
+    /// </summary>
+    /// <param name="version">The version of the state that has just accepted the caller.</param>
+    public ulong FenceAt(ulong version) =>
+        IsMember && !KafkaGroupMutants.FencesFollowChecks ? _fence ??= version : version;
+}

@@ -1,0 +1,202 @@
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Groups;
+using Google.Protobuf;
+using static Chorus.Tests.Kafka.GroupWorld;
+using Error = Chorus.Common.Protocol.KafkaGroupError;
+using JoinKind = Chorus.Common.Protocol.KafkaGroupStep.Types.Kind;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>What a connection does for member "a" of group "g", which subscribes to topics "t" and "u".</summary>
+public sealed class GroupConnectionTests : IDisposable
+{
+    private const string Subscription = "\0\0\0\0\0\u0002\0\u0001t\0\u0001u";
+
+    private readonly GroupWorld _world = new();
+    private readonly CancellationTokenSource _closed = new();
+    private readonly GroupConnection _connection;
+
+    public GroupConnectionTests()
+    {
+        _connection = new GroupConnection(_world, 0, _closed.Token, default);
+        Create("t");
+    }
+
+    public void Dispose() => _closed.Dispose();
+
+    [Fact]
+    public void A_late_commit_of_an_earlier_connection_does_not_set_the_offset_back()
+    {
+        Form();
+        Assert.Equal(Error.None, Commit(_connection, 1));
+        Assert.Equal(Error.None, Commit(Connect(), 9));
+
+        Assert.Equal(Error.CoordinatorLoadInProgress, Commit(_connection, 5));
+
+        Assert.Equal((9, true), (OffsetOf("g"), _connection.IsBroken));
+    }
+
+    [Fact]
+    public void After_its_client_has_gone_a_commit_still_advances_but_does_not_go_back()
+    {
+        Form();
+        Commit(Connect(), 5);
+        _closed.Cancel();
+
+        Assert.Equal(Error.None, Commit(_connection, 7));
+        Assert.Equal(Error.CoordinatorNotAvailable, Commit(_connection, 2));
+
+        Assert.Equal(7, OffsetOf("g"));
+    }
+
+    [Fact]
+    public void A_member_may_go_back_on_its_connection_and_on_a_new_one()
+    {
+        Form();
+        Assert.Equal([Error.None, Error.None], new[] { Commit(_connection, 5), Commit(_connection, 3) });
+        Assert.Equal((Error.None, 1), (Commit(Connect(), 1), OffsetOf("g")));
+    }
+
+    [Fact]
+    public async Task Commits_that_wait_share_one_record()
+    {
+        Form();
+        ulong before = _world.Index;
+        var gate = new TaskCompletionSource<bool>();
+        _world.NextWriteSucceeds = gate.Task;
+        KafkaPartition[] commits = [.. Enumerable.Range(1, 100).Select(offset => PartitionAt(offset))];
+        Task[] pending = [.. commits.Select(one => _connection.CommitAsync("g", _world.Caller("a"), [one]))];
+
+        gate.SetResult(true);
+        await Task.WhenAll(pending);
+
+        Assert.All(commits, one => Assert.Equal(Error.None, one.Error));
+        Assert.Equal((100, before + 2), (OffsetOf("g"), _world.Index));
+    }
+
+    [Fact]
+    public void No_commit_follows_one_whose_outcome_is_unknown()
+    {
+        Form();
+        _world.NextWriteSucceeds = Task.FromResult(false);
+
+        Assert.Equal(Error.CoordinatorNotAvailable, Commit(_connection, 1));
+        Assert.Equal(Error.CoordinatorNotAvailable, Commit(_connection, 2));
+
+        Assert.Equal((-1, true), (OffsetOf("g"), _connection.IsBroken));
+    }
+
+    [Theory]
+    [InlineData("commit", false)]
+    [InlineData("commit", true)]
+    [InlineData("heartbeat", false)]
+    [InlineData("heartbeat", true)]
+    [InlineData("join", false)]
+    [InlineData("join", true)]
+    public void A_member_of_a_topic_that_was_created_again_is_removed_and_its_group_begins_at_the_first_message(
+        string request, bool reconnects)
+    {
+        Form();
+        Commit(_connection, 7);
+        KafkaCaller caller = _world.Caller("a");
+        Native(new() { Kind = Kind.Delete, Topic = "t" });
+        Create("t");
+        GroupConnection connection = reconnects ? Connect() : _connection;
+
+        if (request == "heartbeat")
+            Done(connection.HeartbeatAsync("g", caller));
+        Error error = request switch
+        {
+            "commit" => Commit(connection, 7),
+            "heartbeat" => Done(connection.HeartbeatAsync("g", caller)),
+            _ => Done(connection.JoinAsync("g", Step(JoinKind.Join, "a", metadata: Subscription))).Error,
+        };
+
+        Assert.Equal((Error.UnknownMemberId, 0), (error, OffsetOf("g")));
+        Assert.Empty(_world.Group!.Members);
+    }
+
+    [Fact]
+    public void A_member_stays_when_its_topics_grow_or_appear()
+    {
+        Form();
+        Native(new() { Kind = Kind.Grow, Topic = "t", Settings = new() { Partitions = 3 } });
+        Create("u");
+
+        Done(_connection.HeartbeatAsync("g", _world.Caller("a")));
+
+        Assert.Equal(Error.None, Commit(_connection, 7));
+        KafkaGroupStep join = Step(JoinKind.Join, "a", metadata: Subscription);
+        Assert.Equal(Error.None, Done(_connection.JoinAsync("g", join)).Error);
+    }
+
+    [Fact]
+    public void A_group_cannot_join_beside_members_of_Chorus_own_client()
+    {
+        Native(new() { Kind = Kind.Join, Topic = "t", Consumer = "g", Member = "m", LeaseMs = 10_000 });
+
+        KafkaGroupReply reply = Done(_connection.JoinAsync("g", Step(JoinKind.Add, "a", metadata: Subscription)));
+
+        Assert.Equal(Error.InconsistentGroupProtocol, reply.Error);
+        Assert.Contains("consumer g of topic t", Assert.Single(_world.Warnings), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void The_offset_minus_2_means_the_first_message()
+    {
+        Native(new() { Kind = Kind.Trim, Topic = "t", Partition = 0, Offset = 3 });
+
+        Assert.Equal((Error.None, 3), (Commit(_connection, -2, member: ""), OffsetOf("g")));
+    }
+
+    [Fact]
+    public void In_a_full_topic_a_new_group_displaces_the_oldest_that_has_no_members()
+    {
+        Form();
+        Commit(_connection, 1);
+        for (int i = 1; i <= TopicLimits.ConsumersMax; i++)
+        {
+            _world.NowMicros++;
+            Assert.Equal(Error.None, Commit(_connection, 2, member: "", group: $"run{i}"));
+        }
+
+        Assert.Equal([1, -1, 2, 2], new[] { "g", "run1", "run2", $"run{TopicLimits.ConsumersMax}" }.Select(OffsetOf));
+        Assert.Contains("idle group run1 ", Assert.Single(_world.Warnings), StringComparison.Ordinal);
+    }
+
+    private static KafkaPartition PartitionAt(long offset) => new("t", new() { Offset = offset });
+
+    private GroupConnection Connect() => new(_world, 0, default, default);
+
+    private void Create(string topic)
+    {
+        _world.NowMicros++;
+        Native(new() { Kind = Kind.Create, Topic = topic, Settings = new() { Partitions = 2 } });
+        var messages = new TopicMessages { Messages = { Enumerable.Repeat(new TopicMessage(), 10) } };
+        Native(new() { Kind = Kind.Publish, Topic = topic, Partition = 0, Messages = messages.ToByteString() });
+    }
+
+    private void Native(TopicStep step) => Assert.True(_world.Write(TopicCommand.Write(step)).IsOk);
+
+    private void Form()
+    {
+        KafkaGroupReply joined = Done(_connection.JoinAsync("g", Step(JoinKind.Add, "a", metadata: Subscription)));
+        Assert.Equal("range", joined.Groups[0].Protocol);
+        Assert.Equal(Error.None, Done(_world.Sync("a")).Error);
+    }
+
+    private Error Commit(GroupConnection connection, long offset, string member = "a", string group = "g")
+    {
+        KafkaPartition partition = PartitionAt(offset);
+        Assert.True(connection.CommitAsync(group, _world.Caller(member), [partition]).IsCompletedSuccessfully);
+        return partition.Error;
+    }
+
+    private long OffsetOf(string group)
+    {
+        KafkaPartition partition = PartitionAt(-1);
+        Assert.True(_world.Commits.FetchAsync(group, [partition], default).IsCompletedSuccessfully);
+        return partition.Offset.Offset;
+    }
+}
