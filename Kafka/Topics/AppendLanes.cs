@@ -12,6 +12,9 @@ internal readonly record struct Lane(string Topic, int Partition);
 internal readonly record struct Appended(KafkaOutcome Outcome, long Offset = -1)
 {
     public bool IsStored => Outcome.Error == KafkaError.None;
+
+    /// <summary>Whether it has failed because the table of producers is full.</summary>
+    public bool IsCrowdedOut { get; init; }
 }
 
 /// <summary>A checked batch of a Produce.</summary>
@@ -29,15 +32,16 @@ internal sealed class AppendLanes
     // Less than a client has in flight, so that it has the next command's batches ready when one ends.
     private const int SharedBytesMax = 5 << 19;
 
-    // Not "out of order": librdkafka would begin a new epoch, and repeat in it batches that may be stored already.
-    private static readonly Appended Behind =
-        new(new(KafkaError.NotEnoughReplicas, "an earlier batch has failed, and must be sent again first"));
-
     private static readonly Appended Unconfirmed = new(new(
         KafkaError.NotEnoughReplicas, "the producer's earlier batches are not here; it goes on when it retries"));
 
     private readonly Dictionary<Lane, Queue<Waiting>> _lanes = [];
     private readonly ProducerOrder _order = new();
+
+    // Not "out of order": librdkafka would begin a new epoch, and repeat in it batches that may be stored already.
+    private static Appended Behind => new(new(
+        KafkaClientMutants.FollowersOutOfOrder ? KafkaError.OutOfOrderSequenceNumber : KafkaError.NotEnoughReplicas,
+        "an earlier batch has failed, and must be sent again first"));
 
     /// <summary>Queues a batch, and disposes of its messages when they are no longer needed.</summary>
     public Task<Appended> AppendAsync(AppendStore store, Lane lane, ProducedBatch batch)
@@ -97,36 +101,34 @@ internal sealed class AppendLanes
             return;
         if (!_order.IsNext(lane, accepted[0].Header))
         {
-            End(lane, accepted[0], await CheckAndSendAsync(store, lane, accepted[0].Batch).ConfigureAwait(false));
+            // Several come here only if the order has forgotten their producer meanwhile.
+            foreach (Waiting waiting in accepted)
+                End(lane, waiting, await CheckAndSendAsync(store, lane, waiting.Batch).ConfigureAwait(false));
             return;
         }
         Appended[] results = await store
             .AppendAsync(Kind.Append, lane, [.. accepted.Select(one => one.Batch)], keepsMessages: false)
             .ConfigureAwait(false);
+        // Such a batch is out of order only if the store has lost others. The retry will find out why.
         foreach ((Waiting waiting, Appended result) in accepted.Zip(results))
-        {
-            // It follows a stored batch, so the store has lost that one. The retry will find out why.
-            bool isInDoubt = IsOutOfOrder(result) && waiting.Header.Sequence > 0;
-            End(lane, waiting, isInDoubt ? Unconfirmed : result);
-        }
+            End(lane, waiting, IsOutOfOrder(result) ? Unconfirmed : result);
     }
 
     // For a batch that follows none that this connection has stored.
     private async Task<Appended> CheckAndSendAsync(AppendStore store, Lane lane, ProducedBatch batch)
     {
-        (KafkaBatchResult? check, KafkaOutcome failure) =
-            await store.CheckAsync(lane, batch.Header).ConfigureAwait(false);
+        (KafkaBatchResult? check, KafkaOutcome failure) = await store.CheckAsync(lane, batch).ConfigureAwait(false);
         if (check is null)
             return new Appended(failure);
         bool isLost = check.Verdict == Verdict.HistoryLost;
         if (!isLost && check.Verdict != Verdict.Appended)
             return AppendStore.ResultOf(check);
         // Java's producer may still have an earlier batch under way to another broker, but retries only its oldest.
-        if (isLost && !_order.IsRetry(lane, batch.Header))
+        if (isLost && !_order.IsRetry(lane, batch.Header) && !KafkaClientMutants.FirstAttemptsResume)
             return Unconfirmed;
         Appended[] results = await store.AppendAsync(Kind.Append, lane, [batch], isLost).ConfigureAwait(false);
         // Tried second, because it needs command version 5.
-        if (isLost && IsOutOfOrder(results[0]))
+        if (isLost && IsOutOfOrder(results[0]) && !KafkaClientMutants.ProducersNeverResume)
             results = await store.AppendAsync(Kind.Resume, lane, [batch], keepsMessages: false).ConfigureAwait(false);
         return results[0];
     }

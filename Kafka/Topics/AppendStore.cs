@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
 using Chorus.Kafka.Wire;
@@ -20,20 +21,25 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
 
     private readonly ConcurrentDictionary<string, (ProduceRules Rules, long Timestamp)> _rules = [];
 
+    // Clients report the batch as failed, and go on in a new epoch. UNKNOWN_PRODUCER_ID would stop librdkafka for good
+    // if it has retried the batch, and Java's producer would repeat the batch unnoticed.
+    private static KafkaError CannotGoOn =>
+        KafkaClientMutants.RefusalsStopProducers ? KafkaError.UnknownProducerId : KafkaError.InvalidProducerEpoch;
+
     /// <summary>What a producer is told of a verdict.</summary>
     public static Appended ResultOf(KafkaBatchResult result) => result.Verdict switch
     {
         Verdict.Appended or Verdict.Repeated => new(default, (long)result.Offset),
         Verdict.StaleEpoch => new(new(KafkaError.InvalidProducerEpoch, "the producer has a newer epoch")),
         Verdict.OutOfOrder => new(new(KafkaError.OutOfOrderSequenceNumber, "an earlier batch is not stored")),
-        Verdict.Forgotten => new(new(
-            KafkaError.UnknownProducerId,
-            "the producer was forgotten to make room for others, so this batch may be a repeat; start fewer "
-                + "short-lived idempotent producers")),
+        Verdict.Forgotten => CrowdedOut(
+            CannotGoOn,
+            "the producer was forgotten to make room for others, and this batch is old enough to be a repeat; start "
+                + "fewer short-lived idempotent producers"),
         Verdict.Full => new(new(
             KafkaError.KafkaStorageError,
             "the topic is full of messages that are not consumed yet; run its consumers, or raise its size")),
-        _ => new(new(KafkaError.NotEnoughReplicas, "too many idempotent producers have begun within ten minutes")),
+        _ => CrowdedOut(KafkaError.NotEnoughReplicas, "too many idempotent producers have begun within ten minutes"),
     };
 
     /// <summary>What the settings of a topic demand of its batches; or null, and why they are not known.</summary>
@@ -56,12 +62,17 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     public void ForgetRules(string topic) => _rules.TryRemove(topic, out _);
 
     /// <summary>How a batch fits the earlier ones of its producer; or null, and why that is not known.</summary>
-    public async Task<(KafkaBatchResult? Result, KafkaOutcome Failure)> CheckAsync(Lane lane, KafkaBatch batch)
+    public async Task<(KafkaBatchResult? Result, KafkaOutcome Failure)> CheckAsync(Lane lane, ProducedBatch batch)
     {
-        var query = new TopicQuery { Check = new BatchCheck { Partition = (uint)lane.Partition, Batch = batch } };
+        var query = new TopicQuery { Check = new() { Partition = (uint)lane.Partition, Batch = batch.Header } };
         (TopicInfo? info, KafkaOutcome failure) = await FindAsync(lane.Topic, query).ConfigureAwait(false);
+        if (info is null)
+            return (null, failure);
         // A replica of 0.4.0 ignores the question, and a missing partition has no answer. Then the command decides.
-        return info is null ? (null, failure) : (info.Checked ?? new KafkaBatchResult(), default);
+        KafkaBatchResult result = info.Checked ?? new KafkaBatchResult();
+        if (result.Verdict == Verdict.Forgotten && !MayBeLateRetry(batch))
+            result.Verdict = Verdict.HistoryLost;
+        return (result, default);
     }
 
     /// <summary>Sends batches in one command.</summary>
@@ -93,7 +104,10 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
         return Array.ConvertAll(batches, _ => failure);
     }
 
-    // Only error 7 leaves open whether the batch is stored. Clients retry after all but errors 3 and 59.
+    private static Appended CrowdedOut(KafkaError error, string message) =>
+        new(new(error, message)) { IsCrowdedOut = true };
+
+    // Only error 7 leaves open whether the batch is stored. Clients retry after all but error 47.
     private static KafkaOutcome FailureOf(Kind kind, in ClientResult result) => result.Code switch
     {
         // An APPEND has no other condition.
@@ -101,13 +115,24 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
             new(KafkaError.UnknownTopicOrPartition, TopicReply.Parser.ParseFrom(result.Payload.Span).Message),
         Code.NotLeader => new(KafkaError.NotLeaderOrFollower, result.Message),
         Code.DiskFull => new(KafkaError.KafkaStorageError, result.Message),
-        Code.Refused or Code.BadRequest when kind == Kind.Resume => new(
-            KafkaError.UnknownProducerId, $"the producer cannot go on where it was: {result.Message}. {result.Cure}"),
+        Code.Refused or Code.BadRequest when kind == Kind.Resume =>
+            new(CannotGoOn, $"the producer cannot go on where it was: {result.Message}. {result.Cure}"),
         // The batch is valid, so the last two come from a leader that is not upgraded yet.
         Code.Overloaded or Code.Refused or Code.BadRequest or Code.TooLarge =>
             new(KafkaError.NotEnoughReplicas, result.Message),
         _ => new(KafkaError.RequestTimedOut, result.Message),
     };
+
+    private bool MayBeLateRetry(ProducedBatch batch)
+    {
+        if (KafkaClientMutants.YoungBatchesRefused || KafkaClientMutants.LateRetriesResume)
+            return KafkaClientMutants.YoungBatchesRefused;
+        long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        long newestMs = 0;
+        for (var messages = new WireReader(batch.Messages.Written.Span); messages.Read();)
+            newestMs = Math.Max(newestMs, MessageBatch.TimeMsOf(messages.Bytes, recordMicros: 0));
+        return KafkaProducers.MayBeLateRetry(batch.Header.Producer, Math.Min(newestMs, nowMs) * 1_000, nowMs * 1_000);
+    }
 
     private async Task<(TopicInfo? Info, KafkaOutcome Failure)> FindAsync(string topic, TopicQuery query)
     {

@@ -83,15 +83,15 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
         if (error is KafkaError.NotLeaderOrFollower or KafkaError.RequestTimedOut)
             call.Unreachable();
         // Clients handle these by themselves, and few show the cause.
-        if (error is KafkaError.NotEnoughReplicas or KafkaError.UnknownProducerId)
+        bool isUnexplained =
+            error is KafkaError.NotEnoughReplicas or KafkaError.KafkaStorageError or KafkaError.InvalidProducerEpoch;
+        if (result.IsCrowdedOut)
             call.Connection.Port.NoteLimit(KafkaLimit.Producers, message ?? "");
-        if (error == KafkaError.KafkaStorageError)
+        else if (isUnexplained)
             call.Connection.LogRefusal("Kafka Produce", message ?? "");
         // Without responses, only the end of its connection tells a client that something is wrong.
         call.HangsUp |= error != KafkaError.None && !call.HasResponse;
-        // Java's producer begins a new epoch after that error only if it is given some first offset.
-        long firstOffset = error == KafkaError.UnknownProducerId ? 0 : -1;
-        return new(index, error, result.Offset, LogStartOffset: firstOffset, ErrorMessage: message);
+        return new(index, error, result.Offset, LogStartOffset: -1, ErrorMessage: message);
     }
 
     private Task<Appended> AppendAsync(KafkaCall call, Lane lane, ReadOnlyMemory<byte> records)

@@ -28,21 +28,29 @@ internal sealed class ProducerOrder
         && ((second.Sequence - first.Sequence) & SequenceMask) is > 0 and < SequenceMask / 2;
 
     /// <summary>Whether no earlier batch can be missing, so that the store need not be asked first.</summary>
-    public bool IsNext(Lane lane, KafkaBatch batch) => batch.Producer == 0 || batch.Sequence == 0
-        || (Find(lane, batch).Stored is { } stored && AreAdjacent(stored, batch));
+    public bool IsNext(Lane lane, KafkaBatch batch)
+    {
+        if (batch.Producer == 0 || KafkaClientMutants.BatchesUnchecked)
+            return true;
+        if (batch.Sequence == 0)
+            return !IsRetry(lane, batch) || KafkaClientMutants.FirstBatchesUnchecked;
+        return Find(lane, batch).Stored is { } stored && AreAdjacent(stored, batch);
+    }
 
     /// <summary>Whether an earlier batch has failed, and is still to be sent again.</summary>
     public bool IsBehindFailure(Lane lane, KafkaBatch batch) =>
         Find(lane, batch).Failed is { } failed && Precedes(failed, batch);
 
-    /// <summary>Whether it is the oldest batch that has failed. Its client then has no earlier one left.</summary>
+    /// <summary>Whether the client has gone back to a batch after a failure. It has no earlier one left then.</summary>
     public bool IsRetry(Lane lane, KafkaBatch batch) =>
-        Find(lane, batch).Failed is { } failed && ShareEpoch(failed, batch) && failed.Sequence == batch.Sequence;
+        Find(lane, batch).Failed is { } failed && ShareEpoch(failed, batch) && !Precedes(failed, batch);
 
     /// <summary>Notes what has become of a batch.</summary>
     public void Note(Lane lane, KafkaBatch batch, bool isStored)
     {
-        if (batch.Producer == 0 || (!isStored && IsBehindFailure(lane, batch)))
+        if (batch.Producer == 0)
+            return;
+        if (KafkaClientMutants.FailuresAwaitedForEver && !isStored && IsBehindFailure(lane, batch))
             return;
         lock (_progress)
         {
@@ -60,6 +68,6 @@ internal sealed class ProducerOrder
             return _progress.GetValueOrDefault((lane, batch.Producer));
     }
 
-    // Either the last batch that was stored, or the oldest that has failed since.
+    // The last batch, which was either stored or not. An older failure may have been mended over another connection.
     private readonly record struct Progress(KafkaBatch? Stored, KafkaBatch? Failed);
 }

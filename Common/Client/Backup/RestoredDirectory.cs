@@ -41,8 +41,7 @@ public static class RestoredDirectory
         // The programs around a restored cluster are those of the original.
         byte foundingVersion = ClusterIds.FoundingVersionOf(state.ClusterId);
         Guid clusterId = ClusterIds.Draw(foundingVersion);
-        if (Math.Max(foundingVersion, state.Store.Topics.EnabledVersion) < CommandVersions.Settings)
-            state.Store.Topics.KafkaProducers.ForgetAll();
+        state.Store.Topics.KafkaProducers.AdaptToVersion(Math.Max(foundingVersion, state.Store.Topics.EnabledVersion));
         RecordHeader last = SnapshotHeader.Mark(state.Last);
         last = last with { Index = FirstIndex(last.Index, new SystemClock().UnixMicros) };
         using (NodeDirectory directory = NodeDirectory.Open(unfinished, founder.Id.Value))

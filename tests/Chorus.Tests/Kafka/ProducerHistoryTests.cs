@@ -23,6 +23,7 @@ public sealed class ProducerHistoryTests : ICommandClient
     private AppendLanes _connection = new();
     private ulong _index;
     private long _timeMicros = 1_750_000_000_000_000;
+    private long _messageMs;
     private int _writesToLose;
     private bool _refusesVersion5;
 
@@ -42,7 +43,7 @@ public sealed class ProducerHistoryTests : ICommandClient
         Write(new TopicStep { Kind = Kind.Delete, Topic = "scratch" });
         _writesToLose = 1;
 
-        Assert.Equal([KafkaError.RequestTimedOut, Retriable, Retriable], await SendAsync(0, 1, 1));
+        Assert.Equal([KafkaError.RequestTimedOut, Retriable, Retriable], await SendAsync(0, 1, 2));
         Assert.Equal([Ok, Ok], await SendAsync(0, 1));
         Assert.Equal(2ul, End);
     }
@@ -61,13 +62,13 @@ public sealed class ProducerHistoryTests : ICommandClient
         _connection = new AppendLanes();
         Assert.Equal([Retriable, Retriable], await SendAsync(Later(5), Later(6)));
         Assert.Equal([Ok, Ok, Ok], await SendAsync(Later(5), Later(6), Later(5)));
-        Assert.Equal([KafkaError.OutOfOrderSequenceNumber], await SendAsync(Later(9)));
+        Assert.Equal([Retriable], await SendAsync(Later(9)));
         Assert.Equal(3ul, End);
     }
 
     [Theory]
     [InlineData(false, Ok)]
-    [InlineData(true, KafkaError.UnknownProducerId)]
+    [InlineData(true, KafkaError.InvalidProducerEpoch)]
     internal async Task After_an_empty_restart_the_producer_goes_on_with_version_5(bool isRefused, KafkaError error)
     {
         _store = new KvStateMachine();
@@ -81,10 +82,47 @@ public sealed class ProducerHistoryTests : ICommandClient
     {
         _refusesVersion5 = true;
         Assert.Equal([Ok], await SendAsync(0));
-        Write(new TopicStep { Kind = Kind.Delete, Topic = "t" });
-        Write(new TopicStep { Kind = Kind.Create, Topic = "t" });
+        CreateAgain();
         _connection = new AppendLanes();
         Assert.Equal([Retriable, Ok, Ok], await SendAsync(1, 1, 2));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public async Task The_repeat_of_a_deleted_batch_succeeds_behind_its_successor(uint repeated)
+    {
+        Assert.Equal([Ok, Ok], await SendAsync(0, 1));
+        CreateAgain();
+        Assert.Equal([Ok], await SendAsync(2));
+
+        _connection = new AppendLanes();
+        Assert.Equal(Ok, (await SendAsync(repeated, repeated))[^1]);
+        Assert.Equal(1ul, End);
+    }
+
+    [Fact]
+    public async Task A_late_copy_of_an_old_batch_in_a_new_topic_does_not_stop_its_producer()
+    {
+        Assert.Equal([Ok, Ok, Ok], await SendAsync(0, 1, 2));
+        CreateAgain();
+        Write(Append("t", 0, _producer, sequence: 0));
+
+        Assert.Equal([Retriable, Ok, Ok], await SendAsync(3, 3, 4));
+    }
+
+    [Fact]
+    public async Task A_connection_does_not_wait_for_a_retry_that_went_to_another_one()
+    {
+        AppendLanes first = _connection;
+        _writesToLose = 1;
+        Assert.Equal([KafkaError.RequestTimedOut], await SendAsync(0));
+        _connection = new AppendLanes();
+        Assert.Equal([Ok], await SendAsync(0));
+        CreateAgain();
+
+        _connection = first;
+        Assert.Equal([Retriable, Ok], await SendAsync(1, 1));
     }
 
     [Fact]
@@ -92,22 +130,31 @@ public sealed class ProducerHistoryTests : ICommandClient
         Assert.Equal([KafkaError.OutOfOrderSequenceNumber, Retriable, Ok], await SendAsync(1, 2, 0));
 
     [Fact]
-    public async Task A_displaced_producer_goes_on_in_its_connection_and_gets_an_error_in_another()
+    public async Task A_displaced_producer_goes_on_in_its_connection_and_its_late_retry_fails_in_another()
     {
+        _messageMs = _timeMicros / 1_000;
         Assert.Equal([Ok, Ok], await SendAsync(0, 1));
-        _timeMicros += 660_000_000;
-        Write(new TopicStep { Kind = Kind.Create, Topic = "crowd" });
-        Write(new TopicStep { Kind = Kind.Create, Topic = "room" });
-        for (int i = 1; i <= KafkaProducers.CountMax; i++)
-            Write(Append(i == 1 ? "room" : "crowd", 0, _producer + (ulong)i));
-        Write(new TopicStep { Kind = Kind.Delete, Topic = "room" });
+        Displace();
         AppendLanes first = _connection;
 
         _connection = new AppendLanes();
-        Assert.Equal([KafkaError.UnknownProducerId, KafkaError.UnknownProducerId], await SendAsync(1, 1));
+        Assert.Equal([KafkaError.InvalidProducerEpoch, KafkaError.InvalidProducerEpoch], await SendAsync(1, 1));
         _connection = first;
         Assert.Equal([Ok], await SendAsync(2));
         Assert.Equal(3ul, End);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_displaced_producer_goes_on_with_a_young_batch_or_one_with_times_of_its_own(bool isYoung)
+    {
+        Assert.Equal([Ok], await SendAsync(0));
+        Displace();
+        _messageMs = isYoung ? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() : 1_000;
+
+        _connection = new AppendLanes();
+        Assert.Equal([Retriable, Ok], await SendAsync(1, 1));
     }
 
     public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation = default)
@@ -136,6 +183,22 @@ public sealed class ProducerHistoryTests : ICommandClient
         Batches = { new KafkaBatch { Producer = producer, Sequence = sequence, Count = 1 } },
     };
 
+    private void CreateAgain()
+    {
+        Write(new TopicStep { Kind = Kind.Delete, Topic = "t" });
+        Write(new TopicStep { Kind = Kind.Create, Topic = "t" });
+    }
+
+    private void Displace()
+    {
+        _timeMicros += 660_000_000;
+        Write(new TopicStep { Kind = Kind.Create, Topic = "crowd" });
+        Write(new TopicStep { Kind = Kind.Create, Topic = "room" });
+        for (int i = 1; i <= KafkaProducers.CountMax; i++)
+            Write(Append(i == 1 ? "room" : "crowd", 0, _producer + (ulong)i));
+        Write(new TopicStep { Kind = Kind.Delete, Topic = "room" });
+    }
+
     private ulong NewProducer() => Write(new TopicStep { Kind = Kind.NewProducer, Topic = "ids" }).Producer;
 
     private TopicResult Write(TopicStep step)
@@ -152,7 +215,7 @@ public sealed class ProducerHistoryTests : ICommandClient
         {
             TopicStep step = Append("t", 0, _producer, sequence);
             var messages = new PooledBuffer(_budget);
-            messages.Write(step.Messages.Span);
+            new TopicMessages { Messages = { new TopicMessage { TimeMs = _messageMs } } }.WriteTo(messages);
             var store = new AppendStore(this, _budget, TimeProvider.System);
             Appended result = await _connection.AppendAsync(store, new("t", 0), new(step.Batches[0], messages, 0));
             errors.Add(result.Outcome.Error);

@@ -24,6 +24,7 @@ internal sealed class KafkaProducers(TopicDigest digest)
     // What a client may have in flight.
     private const int BatchesMax = 5;
     private const uint SequenceMask = int.MaxValue;
+    private const ulong NoOffset = ulong.MaxValue;
     private const long KeptMicros = 7 * 86_400_000_000;
 
     // A retry may come for this long, so a full table refuses new producers rather than drop such an entry.
@@ -39,6 +40,13 @@ internal sealed class KafkaProducers(TopicDigest digest)
     /// <summary>All entries of a snapshot; none before the first command for a producer.</summary>
     public IEnumerable<TopicEntry> All =>
         _times is null ? [] : TopicMutants.KafkaProducersOutsideSnapshot ? [_times] : [_times, .. _byUse];
+
+    /// <summary>
+    /// Whether a batch may have been stored before its producer was displaced, by the time of its newest message. A
+    /// time from before the producer began was set by its application, and tells nothing.
+    /// </summary>
+    public static bool MayBeLateRetry(ulong id, long messageMicros, long nowMicros) =>
+        messageMicros >= IssuedMicros(id) - ClockMicros && messageMicros <= nowMicros - RetryMicros + ClockMicros;
 
     /// <summary>An id that no producer has had.</summary>
     public ulong NewId(LogIndex index, long timeMicros)
@@ -85,6 +93,8 @@ internal sealed class KafkaProducers(TopicDigest digest)
         KafkaProducerInfo? known = Find(partition, batch)?.Value.State;
         if (RepeatOf(known, batch) is { } repeat)
             return repeat;
+        if (PrecedesEntry(known, batch))
+            return new KafkaBatchResult { Verdict = Verdict.Repeated, Offset = NoOffset };
         bool isUnplaced = known is null && batch.Sequence > 0;
         Verdict verdict = isUnplaced ? Verdict.OutOfOrder : Judge(partition.Topic, known, batch);
         if (isUnplaced && MayBeDisplaced(partition.Topic, batch.Producer))
@@ -103,9 +113,13 @@ internal sealed class KafkaProducers(TopicDigest digest)
         digest.Change(_times);
     }
 
-    /// <summary>Forgets every producer, so that each may go on at any sequence without command version 5.</summary>
-    public void ForgetAll()
+    /// <summary>A restored cluster without RESUME forgets all producers, so that each may go on anywhere.</summary>
+    /// <param name="version">The highest command version that the cluster may use.</param>
+    public void AdaptToVersion(byte version)
     {
+        bool canResume = version >= CommandVersions.Settings && !KafkaClientMutants.RestoresForgetProducers;
+        if (canResume || KafkaClientMutants.RestoresKeepProducers)
+            return;
         foreach (Entry entry in _byUse.ToArray())
             Drop(entry);
     }
@@ -139,6 +153,14 @@ internal sealed class KafkaProducers(TopicDigest digest)
         return same is null ? null : new KafkaBatchResult { Verdict = Verdict.Repeated, Offset = same.Offset };
     }
 
+    // An entry that still has its first batch may have begun after this one, which then went to a deleted topic.
+    private static bool PrecedesEntry(KafkaProducerInfo? known, KafkaBatch batch) =>
+        known is { Batches.Count: < BatchesMax } && known.Epoch == batch.Epoch
+        && Precedes(batch.Sequence, known.Batches[0].Sequence) && !KafkaClientMutants.DeletedBatchesOutOfOrder;
+
+    private static bool Precedes(uint first, uint second) =>
+        ((second - first) & SequenceMask) is > 0 and < SequenceMask / 2;
+
     private static long IssuedMicros(ulong id) => (long)(id >> IndexBits);
 
     private LinkedListNode<Entry>? Find(Partition partition, KafkaBatch batch) => batch.Producer == 0
@@ -150,9 +172,11 @@ internal sealed class KafkaProducers(TopicDigest digest)
         // A topic's files are named by the time of its creation.
         if (known is null)
             return IssuedMicros(batch.Producer) < (long)topic.Files || MayBeForgotten(topic, batch.Producer);
-        bool isAhead = batch.Epoch > known.Epoch
-            || ((batch.Sequence - known.Batches[^1].Sequence) & SequenceMask) is > 0 and < SequenceMask / 2;
-        return isAhead && known.TimeMicros < topic.RestoredMicros;
+        if (KafkaClientMutants.OnlyRestoresLeaveGaps && known.TimeMicros >= topic.RestoredMicros)
+            return false;
+        // The entry is from a backup, or from a late copy of a batch that a deleted topic has had.
+        bool isAhead = batch.Epoch > known.Epoch || Precedes(known.Batches[^1].Sequence, batch.Sequence);
+        return isAhead && MayBeForgotten(topic, batch.Producer);
     }
 
     // Only a full table displaces entries, and the oldest first. Those that go for their age are past every retry.
