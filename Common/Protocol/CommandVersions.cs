@@ -69,7 +69,7 @@ internal static class CommandVersions
         Kind.NewRules => Retention,
         Kind.Append or Kind.NewProducer or Kind.Grow or Kind.CreateWithPartitioner =>
             TopicMutants.KafkaStepsInOldVersion ? Topics : Kafka,
-        Kind.Configure or Kind.CreateConfigured or Kind.Resume => Settings,
+        Kind.Configure or Kind.CreateConfigured or Kind.Resume => TopicMutants.SettingsInOldVersion ? Kafka : Settings,
         _ => null,
     };
 

@@ -55,6 +55,8 @@ internal sealed class SimulatedRun
     /// <summary>Runs a seed.</summary>
     public static SimulationResult Run(ulong seed, SimulationOptions options)
     {
+        if (Plan.KindOf(seed) == RunKind.KafkaClients)
+            return KafkaClients.KafkaClientRun.Run(seed, options);
         if (Plan.KindOf(seed) is not (RunKind.Cluster or RunKind.Topics))
             return Shards.ShardedRun.Run(seed, options);
         SimulatedRun simulation = new(seed, options);

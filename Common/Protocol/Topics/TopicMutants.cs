@@ -83,6 +83,14 @@ internal static class TopicMutants
         KafkaStepsInOldVersion = false,
         // A CREATE takes the partitioner from a field that replicas of 0.3.0 ignore.
         NewFieldInOldStep = false,
+        // The steps for Kafka's settings have the version that replicas of 0.4.0 know.
+        SettingsInOldVersion = false,
+        // A SET takes the limit of partitions from a field that replicas of 0.4.0 ignore.
+        PartitionLimitInOldStep = false,
+        // An upgraded cluster uses version 5 without the operator's switch.
+        VersionsSlipIn = false,
+        // The limits of all partitions count as one, so that a busy partition displaces a quiet one.
+        PartitionsShareLimits = false,
         // The files of a partition that a topic has yet to get count as trimmed.
         ComingPartitionsTrimmed = false,
         // The sequences of producers still count when a topic has got more partitions.

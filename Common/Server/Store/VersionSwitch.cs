@@ -36,7 +36,7 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
         // A member that is down may come back with the older program, and could then never catch up.
         if (operation == KvCommand.Types.Operation.EnableVersion)
             return replica.Survey.Check(version, out message, out cure, needsAllAnswers: true);
-        if (version <= _foundingVersion)
+        if (version <= _foundingVersion || TopicMutants.VersionsSlipIn)
             return Code.Ok;
         if (!isCurrent)
         {

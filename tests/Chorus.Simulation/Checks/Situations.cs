@@ -70,6 +70,10 @@ internal enum Situation : byte
     AllCopiesDamaged,
     TopicGrownWithConsumers,
     RepeatedAcrossGrowth,
+    TrimmedByPartitionSize,
+    RefusedBeforeSwitch,
+    SwitchedByOperator,
+    SwitchedByFirstUse,
 
     // In sharded runs with topics.
     TopicRefusedInMovingSlot,
@@ -87,6 +91,27 @@ internal enum Situation : byte
     CommitRefusedByApply,
     CommitRefusedByFence,
     StaleCommitStoredElsewhere,
+
+    // In runs with Kafka's clients.
+    ProducerResumed,
+    VersionSwitchedOn,
+    RestoreBeforeSwitch,
+    LateRetryRefused,
+    LargeBatchRefused,
+
+    // There, too: the cells of the table in docs/design/client-state.md. Each is a Holding over a Change.
+    SequenceOverRecreation,
+    SequenceOverGrowth,
+    SequenceOverRestore,
+    SequenceOverEmptyRestart,
+    SequenceOverEviction,
+    SequenceOverPause,
+    BatchOverRecreation,
+    BatchOverGrowth,
+    BatchOverRestore,
+    BatchOverEmptyRestart,
+    BatchOverEviction,
+    BatchOverPause,
 }
 
 /// <summary>Counts how often situations occurred.</summary>
@@ -104,7 +129,8 @@ internal sealed class Situations
         < Situation.BatchAcknowledged => RunKind.Sharded,
         < Situation.TopicRefusedInMovingSlot => RunKind.Topics,
         < Situation.MemberLeft => RunKind.ShardedTopics,
-        _ => RunKind.KafkaGroups,
+        < Situation.ProducerResumed => RunKind.KafkaGroups,
+        _ => RunKind.KafkaClients,
     });
 
     /// <summary>It occurs.</summary>

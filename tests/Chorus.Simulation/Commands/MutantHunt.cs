@@ -52,6 +52,12 @@ internal static class MutantSwitch
 {
     private const string OfShardedTopics = nameof(TopicMutants.SlotsWithTopicsMove);
 
+    private static readonly Type[] Types =
+    [
+        typeof(Mutants), typeof(ShardMutants), typeof(TopicMutants), typeof(KafkaGroupMutants),
+        typeof(KafkaClientMutants),
+    ];
+
     /// <summary>The names of all mutants.</summary>
     public static IEnumerable<string> AllNames => Enum.GetValues<RunKind>().SelectMany(NamesOf);
 
@@ -62,13 +68,13 @@ internal static class MutantSwitch
         RunKind.Sharded => NamesIn(typeof(ShardMutants)),
         RunKind.Topics => [.. NamesIn(typeof(TopicMutants)).Where(name => name != OfShardedTopics)],
         RunKind.KafkaGroups => NamesIn(typeof(KafkaGroupMutants)),
+        RunKind.KafkaClients => NamesIn(typeof(KafkaClientMutants)),
         _ => [OfShardedTopics],
     };
 
     /// <summary>Turns one on or off.</summary>
     public static void Set(string name, bool isOn) =>
-        new[] { typeof(Mutants), typeof(ShardMutants), typeof(TopicMutants), typeof(KafkaGroupMutants) }
-            .Select(type => type.GetField(name)).OfType<FieldInfo>().Single().SetValue(null, isOn);
+        Types.Select(type => type.GetField(name)).OfType<FieldInfo>().Single().SetValue(null, isOn);
 
     private static string[] NamesIn(Type type) =>
     [

@@ -60,6 +60,9 @@ internal sealed class Plan
     /// <summary>Higher seeds run Kafka's consumer groups in a sharded store.</summary>
     public const ulong LastSeedWithoutKafkaGroups = 4_000_000;
 
+    /// <summary>Higher seeds run Kafka's clients while their topic and their cluster are replaced.</summary>
+    public const ulong LastSeedWithoutKafkaClients = 5_000_000;
+
     public Plan(SeededRandom random, ulong seed)
     {
         Topics = seed > LastSeedWithoutTopics ? new TopicPlan(random) : null;
@@ -187,6 +190,10 @@ internal sealed class Plan
     /// <summary>The least log between two restart snapshots; 0: there are none.</summary>
     public long RestartBytes { get; private set; }
 
+    /// <summary>Whether a run of a single cluster with topics uses the commands of versions 4 and 5.</summary>
+    public static bool HasKafka(ulong seed) =>
+        KindOf(seed) == RunKind.Topics && (seed % 4 == 3 || seed > LastTopicSeedWithoutKafka);
+
     /// <summary>What a seed runs.</summary>
     public static RunKind KindOf(ulong seed) => seed switch
     {
@@ -194,7 +201,8 @@ internal sealed class Plan
         <= LastSeedWithoutTopics => RunKind.Sharded,
         <= LastUnshardedTopicSeed => RunKind.Topics,
         <= LastSeedWithoutKafkaGroups => RunKind.ShardedTopics,
-        _ => RunKind.KafkaGroups,
+        <= LastSeedWithoutKafkaClients => RunKind.KafkaGroups,
+        _ => RunKind.KafkaClients,
     };
 
     private static Workload WorkloadOf(SeededRandom random) => new()
@@ -335,6 +343,7 @@ internal enum RunKind
     Topics,
     ShardedTopics,
     KafkaGroups,
+    KafkaClients,
 }
 
 /// <summary>When replicas take snapshots, and how little of their log they keep.</summary>

@@ -1,4 +1,5 @@
 using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Clients;
 using Chorus.Simulation.Network;
@@ -21,8 +22,11 @@ internal sealed class SimulationContext
         Invariants = new Invariants(new LeasePromises(Plan.PromiseMicros));
         History = new History(Events, Invariants.Committed);
         Applied = new AppliedLog(History);
+        // The others were founded by an older release.
+        if (Plan.HasKafka(seed) && seed / 4 % 2 == 1)
+            ClusterId = ClusterIds.WithVersion(ClusterId, CommandVersions.Newest);
         if (Plan.KindOf(seed) == RunKind.Topics)
-            Topics = new TopicLedger(Applied, Invariants.Situations);
+            Topics = new TopicLedger(Applied, Invariants.Situations, ClusterIds.FoundingVersionOf(ClusterId));
     }
 
     /// <summary>A further cluster in the same world, with checks of its own.</summary>

@@ -65,7 +65,7 @@ internal sealed class Ledger
     {
         lost.Context.Applied.Observer = null;
         Follow(restored);
-        foreach (ModelSlot slot in Slots.Where(slot => slot.Servers[^1] == lost))
+        foreach (ModelSlot slot in Slots.Where(slot => slot.Servers.LastOrDefault() == lost))
             slot.Servers[^1] = restored;
     }
 

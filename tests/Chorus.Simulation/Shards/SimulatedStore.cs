@@ -29,10 +29,15 @@ internal sealed class SimulatedStore
     private readonly List<SimulatedGroup> _groups;
     private volatile bool _hasLeftThread;
 
-    public SimulatedStore(ulong seed, TextWriter? live = null)
+    /// <param name="seed">Decides everything.</param>
+    /// <param name="live">Where everything is printed as it happens; null for silence.</param>
+    /// <param name="only">Makes one cluster, which stays alone, in place of the three.</param>
+    public SimulatedStore(ulong seed, TextWriter? live = null, Func<SimulationContext, SimulatedGroup>? only = null)
     {
         World = new SimulationContext(seed, live);
-        _groups = [.. "abc".Select(name => new SimulatedGroup(World, $"{name}", World.Random.Pick([1, 3, 3])))];
+        _groups = only is not null
+            ? [only(World)]
+            : [.. "abc".Select(name => new SimulatedGroup(World, $"{name}", World.Random.Pick([1, 3, 3])))];
         Ledger = new Ledger(this, World.Random);
         Moves = new ShardMoverOptions
         {
@@ -114,15 +119,18 @@ internal sealed class SimulatedStore
         .Any(node => node.IsRunning && node.ClientAddress == address);
 
     /// <summary>Replaces a group that is switched off by a cluster that is restored from it.</summary>
-    public SimulatedGroup Restore(SimulatedGroup lost)
+    public SimulatedGroup Restore(SimulatedGroup lost) => Replace(lost, lost.Restore(World));
+
+    /// <summary>Starts a cluster in place of a group that is switched off, and returns it.</summary>
+    public SimulatedGroup Replace(SimulatedGroup lost, SimulatedGroup successor)
     {
-        SimulatedGroup restored = _groups[_groups.IndexOf(lost)] = lost.Restore(World);
+        _groups[_groups.IndexOf(lost)] = successor;
         Lost = lost;
-        Ledger.Replace(lost, restored);
-        restored.SwitchOn();
-        if (restored == Home)
+        Ledger.Replace(lost, successor);
+        successor.SwitchOn();
+        if (successor == Home)
             HomeReplaced?.Invoke();
-        return restored;
+        return successor;
     }
 
     /// <summary>Ends a continuation that the runtime has moved to another thread, and fails the run.</summary>

@@ -4,6 +4,7 @@ using Chorus.Common.Storage;
 using Chorus.Kafka.Topics;
 using Chorus.Kafka.Wire;
 using Chorus.Simulation.Checks;
+using Chorus.Simulation.World;
 using Google.Protobuf;
 
 namespace Chorus.Simulation.Topics;
@@ -18,6 +19,7 @@ internal sealed class KafkaPipeline(TopicCaller caller) : ICommandClient
     private readonly MemoryBudget _budget = new(long.MaxValue);
     private readonly List<(TopicMessage Message, Task<Appended> Result)> _sent = [];
     private readonly List<(ModelTopic Topic, long Number, long Offset)> _acknowledged = [];
+    private AppendStore? _store;
     private long _number;
 
     /// <summary>Goes on for as long as the workload runs.</summary>
@@ -25,14 +27,14 @@ internal sealed class KafkaPipeline(TopicCaller caller) : ICommandClient
     {
         if (!caller.IsRunning)
             return;
+        _store ??= new AppendStore(this, _budget, new SimulatedTime(() => caller.NowMicros));
         for (int i = caller.Random.Pick([1, 3]); i > 0 && _sent.Count < 5; i--)
         {
             TopicMessage message = TopicLedger.MessageOf(caller.Name, ++_number, 20);
             var messages = new PooledBuffer(_budget);
             new TopicMessages { Messages = { message } }.WriteTo(messages);
-            var store = new AppendStore(this, _budget, TimeProvider.System);
             var batch = new ProducedBatch(new() { Count = 1 }, messages, WireBytes: 0);
-            _sent.Add((message, _lanes.AppendAsync(store, new Lane(TopicOperator.Events, 0), batch)));
+            _sent.Add((message, _lanes.AppendAsync(_store, new Lane(TopicOperator.Events, 0), batch)));
         }
         caller.After(100_000, Think);
     }
@@ -45,21 +47,31 @@ internal sealed class KafkaPipeline(TopicCaller caller) : ICommandClient
         return new(done.Task);
     }
 
-    // Without idempotence the door asks only for the topic's settings, and this topic declares none.
     public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation)
     {
-        var list = new TopicList { Topics = { new TopicInfo { Settings = new TopicSettings() } } };
-        return new(new ClientResult(Code.Ok, list.ToByteArray(), 0, "", ""));
+        var done = new TaskCompletionSource<ClientResult>();
+        caller.Request(query.ToArray(), isWrite: false, result =>
+        {
+            Complete(done, result);
+            // A batch ends here only if its topic was not found.
+            _sent.RemoveAll(one => one.Result.IsCompleted);
+        });
+        return new(done.Task);
+    }
+
+    // Without a context the door goes on within this call, so the run stays repeatable.
+    private static void Complete(TaskCompletionSource<ClientResult> done, ClientResult result)
+    {
+        SynchronizationContext? context = SynchronizationContext.Current;
+        SynchronizationContext.SetSynchronizationContext(null);
+        done.SetResult(result);
+        SynchronizationContext.SetSynchronizationContext(context);
     }
 
     private void Take(TopicReply? reply, TaskCompletionSource<ClientResult> done)
     {
         Code code = reply is null ? Code.OutcomeUnknown : reply.Results.Count > 0 ? Code.Ok : Code.ConditionFailed;
-        // Without a context the door goes on within this call, so the run stays repeatable.
-        SynchronizationContext? context = SynchronizationContext.Current;
-        SynchronizationContext.SetSynchronizationContext(null);
-        done.SetResult(new ClientResult(code, reply?.ToByteArray(), 0, "", ""));
-        SynchronizationContext.SetSynchronizationContext(context);
+        Complete(done, new ClientResult(code, reply?.ToByteArray(), 0, "", ""));
         foreach ((TopicMessage message, Task<Appended> result) in _sent.Where(one => one.Result.IsCompleted))
         {
             if (result.Result.Outcome.Error == KafkaError.None)

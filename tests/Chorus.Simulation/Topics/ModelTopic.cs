@@ -5,6 +5,8 @@ namespace Chorus.Simulation.Topics;
 /// <summary>A topic as its commands define it, with every message that it has ever had.</summary>
 internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
 {
+    private ulong _largestLimit = settings.Bytes;
+
     public string Name => name;
 
     public ulong Id { get; private set; } = id;
@@ -25,14 +27,41 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
     public bool IsDeleted { get; set; }
 
     /// <summary>Whether it keeps much more than its size limit allows.</summary>
-    public bool IsTooLarge => settings is { UntilConsumed: false, Bytes: > 0 } && Batches.Count > 0
-        && Batches.Where(batch => batch.End > Partitions[batch.Partition].First).Sum(batch => batch.Bytes)
-            > (settings.Bytes * 1.125) + Batches.Max(batch => batch.Bytes);
+    public bool IsTooLarge
+    {
+        get
+        {
+            if (settings is not { UntilConsumed: false, Bytes: > 0 } || Batches.Count == 0)
+                return false;
+            long[] kept = [.. Partitions.Select(partition => BytesFrom(partition, partition.First))];
+            int batchBytes = Batches.Max(batch => batch.Bytes);
+            // A limit for each partition removes only whole files, which an earlier limit may have made large.
+            return settings.HasPartitionBytes
+                ? kept.Max() > settings.PartitionBytes + (_largestLimit * 0.125) + batchBytes
+                : kept.Sum() > (settings.Bytes * 1.125) + batchBytes;
+        }
+    }
+
+    /// <summary>The length of the batches of a partition that have messages from an offset on.</summary>
+    public long BytesFrom(ModelPartition partition, ulong offset) =>
+        Batches.Where(batch => Partitions[batch.Partition] == partition && batch.End > offset).Sum(one => one.Bytes);
+
+    /// <summary>Takes the settings that are present. Either size limit replaces the other.</summary>
+    public void Configure(TopicSettings some)
+    {
+        if (some.HasBytes)
+            settings.ClearPartitionBytes();
+        settings.MergeFrom(some);
+        if (settings.HasPartitionBytes)
+            settings.Bytes = settings.PartitionBytes * settings.Partitions;
+        _largestLimit = Math.Max(_largestLimit, settings.Bytes);
+    }
 
     /// <summary>Takes more partitions, and the id that comes with them.</summary>
     public void Grow(ulong next, uint partitions)
     {
         (Id, settings.Partitions) = (next, partitions);
+        Configure(new TopicSettings());
         Partitions = [.. Enumerable.Range(0, (int)partitions).Select(i => Partitions.ElementAtOrDefault(i) ?? new())];
         foreach (string consumer in Partitions[0].Positions.Keys)
             Array.ForEach(Partitions, partition => partition.Positions.TryAdd(consumer, new ModelPosition(0)));

@@ -8,11 +8,13 @@ using Google.Protobuf;
 namespace Chorus.Simulation.Topics;
 
 /// <summary>
-/// Stands for a replica of 0.3.0 during an upgrade: it ignores the fields of steps that came later, and stops at the
-/// first command of a newer version. Until then it must have the state of the others. It runs today's code; the tests
-/// of stored formats compare that with the release.
+/// Stands for a replica of an older release during an upgrade: it ignores the fields of steps that came later, and
+/// stops at the first command of a newer version. Until then it must have the state of the others. It runs today's
+/// code; the tests of stored formats compare that with the release.
 /// </summary>
-internal sealed class OldReplica
+/// <param name="version">The highest command version of the release.</param>
+/// <param name="lastKind">The last kind of step that it knows.</param>
+internal sealed class OldReplica(byte version, TopicStep.Types.Kind lastKind)
 {
     private KvStateMachine? _store = new();
 
@@ -20,13 +22,13 @@ internal sealed class OldReplica
     public void Apply(ulong index, long timeMicros, AppliedLog.Applied applied)
     {
         var command = new StoreCommand(applied.Command);
-        if (command.Version > CommandVersions.Topics)
+        if (command.Version > version)
         {
             _store = null;
             return;
         }
         TopicSteps? steps = command.ReadTopicSteps();
-        if (steps?.Steps.FirstOrDefault(step => step.Kind >= TopicStep.Types.Kind.NewRules) is { } unknown)
+        if (steps?.Steps.FirstOrDefault(step => step.Kind > lastKind) is { } unknown)
             throw new Violation("a new step has a new version", $"{unknown.Kind} at {index} has {command.Version}");
         if (_store is null)
             return;
@@ -36,10 +38,14 @@ internal sealed class OldReplica
             throw new Violation("an older replica has the same state", $"it makes something else of {index}: {steps}");
     }
 
-    private static byte[] WithoutNewFields(byte[] bytes, TopicSteps steps)
+    private byte[] WithoutNewFields(byte[] bytes, TopicSteps steps)
     {
         foreach (TopicStep step in steps.Steps)
         {
+            step.Settings?.ClearPartitionBytes();
+            step.Settings?.Declared.Clear();
+            if (version >= CommandVersions.Kafka)
+                continue;
             step.Batches.Clear();
             step.KnowsPartitioner = false;
             step.Settings?.Partitioner = default;

@@ -101,8 +101,11 @@ internal sealed class TopicCaller : IEndpoint
             // A small size needs the new rules of retention, which are not adopted while a member is silent.
             bool awaitsMember = response.Code == Code.Refused
                 && response.Message.Contains("does not answer", StringComparison.Ordinal);
-            if (!awaitsMember && response.Code is not (Code.Ok or Code.ConditionFailed or Code.NotLeader
-                or Code.Overloaded or Code.DiskFull or Code.OutcomeUnknown or Code.Internal))
+            bool awaitsSwitch = response.Code == Code.Refused
+                && response.Message.Contains("not switched on", StringComparison.Ordinal);
+            _cluster.Context.Invariants.Situations.NoteIf(awaitsSwitch, Situation.RefusedBeforeSwitch);
+            if (!awaitsMember && !awaitsSwitch && response.Code is not (Code.Ok or Code.ConditionFailed
+                or Code.NotLeader or Code.Overloaded or Code.DiskFull or Code.OutcomeUnknown or Code.Internal))
                 throw new Violation("clients understood", $"{Name}: {response.Code} {response.Message}");
             End(response.Id, response);
         }

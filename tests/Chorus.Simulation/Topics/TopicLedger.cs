@@ -22,11 +22,12 @@ internal sealed class TopicLedger
     private readonly Dictionary<(string Stream, long Number), ulong> _offsets = [];
     private readonly Dictionary<ByteString, ByteString> _keys = [];
     private readonly KafkaProducerLedger _kafka = new();
-    private readonly OldReplica _old = new();
+    private readonly VersionLedger _versions;
 
-    public TopicLedger(AppliedLog log, Situations seen)
+    public TopicLedger(AppliedLog log, Situations seen, byte foundingVersion)
     {
         (_log, _seen) = (log, seen);
+        _versions = new VersionLedger(foundingVersion, seen);
         log.Store.Topics.Sink = Files;
         log.Observer = Applied;
     }
@@ -128,7 +129,7 @@ internal sealed class TopicLedger
     private void Applied(ulong index, long timeMicros, AppliedLog.Applied applied)
     {
         Files.EndCommand(index);
-        _old.Apply(index, timeMicros, applied);
+        _versions.Apply(index, timeMicros, applied);
         if (new StoreCommand(applied.Command).ReadTopicSteps()
             is not { Steps: [{ Kind: not Kind.NewRules }, ..] } steps)
             return;
@@ -171,8 +172,8 @@ internal sealed class TopicLedger
             case Kind.Commit:
                 Commit(topic.Partitions[step.Partition].Positions[step.Consumer], step);
                 break;
-            case Kind.Set:
-                topic.Settings.MergeFrom(step.Settings);
+            case Kind.Set or Kind.Configure or Kind.CreateConfigured:
+                topic.Configure(SettingsOf(step));
                 break;
             case Kind.Trim when step.Member != TopicOperator.Signature:
                 _seen.Note(Situation.TrimmedByLeader);
@@ -194,11 +195,20 @@ internal sealed class TopicLedger
         }
     }
 
+    private static TopicSettings SettingsOf(TopicStep step)
+    {
+        TopicSettings settings = step.Settings.Clone();
+        if (step.Kind is not (Kind.Configure or Kind.CreateConfigured))
+            settings.ClearPartitionBytes();
+        return settings;
+    }
+
     private ModelTopic Create(TopicStep step, ulong id)
     {
         _seen.NoteIf(_byId.Values.Any(former => former.Name == step.Topic), Situation.TopicCreatedAgain);
-        TopicSettings settings = step.Settings?.Clone()
-            ?? new() { Partitions = 1, AgeMs = TopicLimits.DefaultAgeMs, Bytes = TopicLimits.DefaultBytes };
+        TopicSettings settings = step.Settings is not null
+            ? SettingsOf(step)
+            : new() { Partitions = 1, AgeMs = TopicLimits.DefaultAgeMs, Bytes = TopicLimits.DefaultBytes };
         ModelTopic topic = _byName[step.Topic] = new ModelTopic(step.Topic, id, settings);
         return _byId.TryAdd(id, topic) ? topic : throw new Violation("an id names one topic", $"{id} is used again");
     }
@@ -301,7 +311,9 @@ internal sealed class TopicLedger
                 : null;
         }
         long newestMicros = partition.Messages[(int)first - 1].TimeMicros;
-        if (topic.MayDrop(newestMicros, limits.Bytes))
+        if (limits.HasPartitionBytes && topic.BytesFrom(partition, first) >= (long)limits.PartitionBytes)
+            return Situation.TrimmedByPartitionSize;
+        if (!limits.HasPartitionBytes && topic.MayDrop(newestMicros, limits.Bytes))
         {
             topic.DroppedMicros = Math.Max(topic.DroppedMicros, newestMicros);
             return Situation.TrimmedBySize;

@@ -5,7 +5,7 @@ namespace Chorus.Simulation.Topics;
 
 /// <summary>Creates the topics, and now and then trims, resizes or deletes one.</summary>
 /// <param name="caller">Its connection.</param>
-/// <param name="hasKafka">Whether it may use the steps of version 4.</param>
+/// <param name="hasKafka">Whether it may use the steps of versions 4 and 5.</param>
 /// <param name="ignored">Named in every CREATE, which must ignore it as a replica of 0.3.0 does.</param>
 internal sealed class TopicOperator(TopicCaller caller, bool hasKafka, Partitioner ignored)
 {
@@ -35,6 +35,8 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka, Partition
         TopicStep step = Missing() is { } name ? Create(name)
             : hasKafka && caller.Random.Chance(0.2) ? new() { Kind = Kind.Delete, Topic = Events }
             : Change();
+        if (hasKafka && step.Settings is not null && caller.Random.Chance(0.6))
+            LimitPartitions(step);
         caller.Write(TopicCommand.Write(step), _ => caller.After(Missing() is null ? _thinkMicros : 1_000, Think));
     }
 
@@ -49,6 +51,24 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka, Partition
         var settings = new TopicSettings { Partitions = (uint)(count + 1 + caller.Random.Next(2)) };
         caller.Write(
             TopicCommand.Write(new TopicStep { Kind = Kind.Grow, Topic = topic.Name, Settings = settings }), _ => { });
+    }
+
+    /// <summary>Switches the newest command version on, at some time.</summary>
+    public void Switch() => caller.After(1_500_000, () =>
+    {
+        if (caller.IsRunning)
+            caller.Write(CommandVersions.Enable(CommandVersions.Newest), _ => Switch());
+    });
+
+    // An older kind of step must ignore that limit, as a replica of 0.4.0 does.
+    private void LimitPartitions(TopicStep step)
+    {
+        step.Settings.PartitionBytes = Math.Max(1_000, step.Settings.Bytes / 4);
+        if (caller.Random.Chance(0.3))
+            return;
+        step.Kind = step.Kind == Kind.Set ? Kind.Configure : Kind.CreateConfigured;
+        step.Settings.ClearBytes();
+        step.Settings.Partitioner = Partitioner.Slot;
     }
 
     private string? Missing() => Array.Find(_names, name => caller.Ledger.Find(name) is null);

@@ -41,7 +41,7 @@ internal sealed class TopicWorkload
         Array.ForEach(_readers, reader => reader.Think());
         // Their first command ends the rules of version 3, which the other seeds go on trying.
         ulong seed = cluster.Context.Seed;
-        bool hasKafka = seed % 4 == 3 || seed > Plan.LastTopicSeedWithoutKafka;
+        bool hasKafka = Plan.HasKafka(seed);
         _kafka = [.. Enumerable.Range(0, hasKafka ? 3 : 0).Select(i => new KafkaProducer(new(cluster, $"k{i}")))];
         Array.ForEach(_kafka, producer => producer.Think());
         var admin = new TopicOperator(
@@ -55,6 +55,7 @@ internal sealed class TopicWorkload
         if (!hasKafka)
             return;
         admin.Grow();
+        admin.Switch();
         _readers[1].CheckEnds();
         new KafkaPipeline(new(cluster, "pipe")).Think();
         new SpreadingProducer(new(cluster, "spread"), cluster.Context.Random.Pick(topics)).Think();

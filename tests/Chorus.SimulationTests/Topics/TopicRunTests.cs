@@ -15,7 +15,8 @@ public sealed class TopicRunTests(ITestOutputHelper output)
 {
     private const int HuntedSeeds = 300;
 
-    private static readonly RunKind[] Kinds = [RunKind.Topics, RunKind.ShardedTopics, RunKind.KafkaGroups];
+    private static readonly RunKind[] Kinds =
+        [RunKind.Topics, RunKind.ShardedTopics, RunKind.KafkaGroups, RunKind.KafkaClients];
 
     public static TheoryData<string> Mutants => [.. Kinds.SelectMany(MutantSwitch.NamesOf)];
 
@@ -27,6 +28,14 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     public void Kafka_groups_under_faults_keep_every_promise() =>
         Assert.NotEqual(0, Sweep(RunKind.KafkaGroups, 5)[Situation.SessionEnded]);
 
+    [Fact]
+    public void Kafka_clients_go_on_in_every_cell_of_the_table()
+    {
+        Situations seen = Sweep(RunKind.KafkaClients, 16);
+
+        Assert.All(Situations.Of(RunKind.KafkaClients), situation => Assert.NotEqual(0, seen[situation]));
+    }
+
     [Theory]
     // Log time stood still under a leader that had caught up with records from a clock that was ahead.
     [InlineData(1_714)]
@@ -36,15 +45,18 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [InlineData(160_076)]
     public void A_seed_that_has_failed_stays_clean(int number) => Assert.Null(Run(RunKind.Topics, number).Failure);
 
-    [Fact]
-    public void A_seed_means_the_same_run() =>
-        Assert.Equal(Run(RunKind.Topics, 1).TraceHash, Run(RunKind.Topics, 1).TraceHash);
+    [Theory]
+    [InlineData(RunKind.Topics)]
+    [InlineData(RunKind.KafkaClients)]
+    internal void A_seed_means_the_same_run(RunKind kind) =>
+        Assert.Equal(Run(kind, 1).TraceHash, Run(kind, 1).TraceHash);
 
     [Theory]
     [Trait("Run", "long")]
     [InlineData(nameof(RunKind.Topics), 200)]
     [InlineData(nameof(RunKind.ShardedTopics), 40)]
     [InlineData(nameof(RunKind.KafkaGroups), 60)]
+    [InlineData(nameof(RunKind.KafkaClients), 200)]
     public void A_long_sweep_meets_every_situation(string name, int seeds)
     {
         RunKind kind = Enum.Parse<RunKind>(name);
@@ -93,7 +105,8 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         {
             RunKind.Topics => Plan.LastSeedWithoutTopics,
             RunKind.ShardedTopics => Plan.LastUnshardedTopicSeed,
-            _ => Plan.LastSeedWithoutKafkaGroups,
+            RunKind.KafkaGroups => Plan.LastSeedWithoutKafkaGroups,
+            _ => Plan.LastSeedWithoutKafkaClients,
         },
         new SimulationOptions());
 }

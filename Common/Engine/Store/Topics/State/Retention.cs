@@ -49,7 +49,7 @@ internal static class Retention
     /// <param name="timeMicros">Its time. What it has published stays, even if that alone exceeds the limit.</param>
     public static void TrimToSize(TopicState state, Topic topic, LogIndex index, long timeMicros)
     {
-        if (topic.Settings is { HasPartitionBytes: true, UntilConsumed: false })
+        if (topic.Settings is { HasPartitionBytes: true, UntilConsumed: false } && !TopicMutants.PartitionsShareLimits)
         {
             foreach (Partition partition in topic.Partitions)
                 TrimToOwnSize(state, partition, index);

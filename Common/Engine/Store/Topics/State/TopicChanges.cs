@@ -29,10 +29,10 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             case Kind.Append or Kind.Resume:
                 Append(topic.Partitions[result.Partition = step.Partition], step, result);
                 break;
-            case Kind.Set:
+            case Kind.Set when !TopicMutants.PartitionLimitInOldStep:
                 Configure(topic, TopicState.Merge(topic.Settings, step.Settings));
                 break;
-            case Kind.Configure or Kind.CreateConfigured:
+            case Kind.Set or Kind.Configure or Kind.CreateConfigured:
                 Configure(topic, TopicState.MergeAll(topic.Settings, step.Settings));
                 break;
             case Kind.Delete:

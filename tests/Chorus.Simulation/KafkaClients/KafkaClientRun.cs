@@ -1,0 +1,103 @@
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.Nodes;
+using Chorus.Simulation.Shards;
+using Chorus.Simulation.World;
+
+namespace Chorus.Simulation.KafkaClients;
+
+/// <summary>
+/// One run of the table in docs/design/client-state.md: Kafka's clients keep running while their topic and their
+/// cluster change. Then the changes end, and every client must finish its work.
+/// </summary>
+internal sealed class KafkaClientRun
+{
+    private const long DurationMicros = 5_000_000;
+
+    private readonly KafkaWorld _world;
+    private readonly SeededRandom _random;
+    private readonly Producer[] _producers;
+    private int _strikes;
+
+    private KafkaClientRun(ulong seed, SimulationOptions options)
+    {
+        _world = new KafkaWorld(seed, options.Live);
+        _random = _world.Store.World.Random.Fork();
+        _producers =
+        [
+            new RdKafkaProducer(_world, "rd1"), new JavaProducer(_world, "java1"),
+            new RdKafkaProducer(_world, "rd2"), new JavaProducer(_world, "java2"),
+        ];
+    }
+
+    private SimulatedStore Store => _world.Store;
+
+    /// <summary>Runs a seed.</summary>
+    public static SimulationResult Run(ulong seed, SimulationOptions options)
+    {
+        SimulationResult? result = null;
+        SimulatedStore.OnOwnThread(() =>
+        {
+            KafkaClientRun run = new(seed, options);
+            string? failure = null;
+            try
+            {
+                run.RunAll();
+            }
+            catch (Exception error)
+            {
+                failure = error is Violation ? error.Message : $"a client, a door or the simulator: {error}";
+            }
+            result = run.Result(seed, failure);
+        });
+        return result!;
+    }
+
+    private void RunAll()
+    {
+        Task changes = new ClusterChanges(_world).RunAsync();
+        Store.Watch(changes);
+        foreach ((int number, Producer producer) in _producers.Index())
+            _world.Events.After(number < 2 ? 0 : _random.Between(0, DurationMicros / 2), producer.Start);
+        Strike(_random.Pick([50_000.0, 200_000, 1_000_000]));
+        Store.RunFor(DurationMicros);
+        _world.Trace.Add("", "faults end");
+        _world.IsRunning = false;
+        Store.Await("the last change ends", () => changes.IsCompleted);
+        foreach (Producer producer in _producers)
+            Store.Await($"all batches end of {producer}", () => producer.IsIdle);
+        Store.Await("all replicas converge", () => _world.Cluster.HasConverged);
+    }
+
+    // The everyday faults, beside the changes.
+    private void Strike(double meanMicros) => _world.Events.After(1 + _random.Exponential(meanMicros), () =>
+    {
+        if (!_world.IsRunning)
+            return;
+        _strikes++;
+        SimulatedNode node = _random.Pick(_world.Cluster.Nodes);
+        long micros = _random.Exponential(150_000);
+        if (_random.Chance(0.6))
+            _random.Pick(_producers).Connections.Break();
+        else if (_random.Chance(0.7))
+            node.HangDisk(micros);
+        else
+        {
+            node.Kill();
+            _world.Events.After(micros, node.Start);
+        }
+        Strike(meanMicros);
+    });
+
+    private SimulationResult Result(ulong seed, string? failure)
+    {
+        var summary = new RunSummary
+        {
+            SimulatedSeconds = _world.Events.Now / 1e6,
+            Events = _world.Events.Executed,
+            Writes = _world.Messages.Delivered,
+            Strikes = _strikes,
+        };
+        return new SimulationResult(
+            seed, failure, _world.Trace.Hash, summary, failure is null ? [] : [.. _world.Trace.Tail()], _world.Seen);
+    }
+}

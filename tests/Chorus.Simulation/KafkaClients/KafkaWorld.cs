@@ -1,0 +1,89 @@
+using Chorus.Common.Protocol;
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.Nodes;
+using Chorus.Simulation.Shards;
+using Chorus.Simulation.World;
+
+namespace Chorus.Simulation.KafkaClients;
+
+/// <summary>What the actors of a <see cref="KafkaClientRun"/> share: the cluster, its doors, and their time.</summary>
+internal sealed class KafkaWorld
+{
+    /// <summary>The topic of all clients.</summary>
+    public const string Topic = "events";
+
+    private readonly Dictionary<SimulatedNode, Door> _doors = [];
+    private readonly long _startMicros;
+    private long _skippedMicros;
+
+    public KafkaWorld(ulong seed, TextWriter? live)
+    {
+        // Every second cluster was founded by an older release, and needs the operator's switch.
+        byte version = seed % 2 == 0 ? CommandVersions.AlwaysEnabled : CommandVersions.Newest;
+        Store = new SimulatedStore(seed, live, world => new(world, "a", voters: 3, foundingVersion: version));
+        _startMicros = Cluster.Nodes[0].Clock.UnixMicros;
+        Messages = new MessageLedger(this);
+    }
+
+    public SimulatedStore Store { get; }
+
+    public MessageLedger Messages { get; }
+
+    /// <summary>Called shortly before a change, so that clients can have requests under way.</summary>
+    public Action? Changing { get; set; }
+
+    /// <summary>Called when something has changed under the clients. The node is the one that is paused.</summary>
+    public Action<Change, SimulatedNode?>? Changed { get; set; }
+
+    /// <summary>Whether clients begin new work, and things go wrong.</summary>
+    public bool IsRunning { get; set; } = true;
+
+    /// <summary>Whether the topic has ever been deleted.</summary>
+    public bool HasRecreated { get; set; }
+
+    /// <summary>Whether clients can reach the doors.</summary>
+    public bool IsReachable { get; set; } = true;
+
+    /// <summary>The cluster that runs now.</summary>
+    public SimulatedGroup Cluster => Store.Home;
+
+    public EventQueue Events => Store.World.Events;
+
+    public Trace Trace => Store.World.Trace;
+
+    public Situations Seen => Store.Situations;
+
+    /// <summary>The wall clock of clients and doors, in microseconds since 1970.</summary>
+    public long WallMicros => _startMicros + _skippedMicros + Events.Now;
+
+    public byte FoundingVersion => ClusterIds.FoundingVersionOf(Cluster.Context.ClusterId);
+
+    /// <summary>Whether the cluster may use command version 5.</summary>
+    public bool HasVersion5 => Math.Max(FoundingVersion, Cluster.State.Topics.EnabledVersion) >= 5;
+
+    /// <summary>Time passes while the cluster is switched off.</summary>
+    public void Skip(long micros)
+    {
+        _skippedMicros += micros;
+        foreach (SimulatedNode node in Cluster.Nodes)
+            node.Clock.JumpWall(micros);
+    }
+
+    /// <summary>Starts another cluster in place of the one that is switched off.</summary>
+    public void Replace(SimulatedGroup successor)
+    {
+        foreach (SimulatedNode node in successor.Nodes)
+            node.Clock.JumpWall(_skippedMicros);
+        Store.Replace(Cluster, successor);
+    }
+
+    /// <summary>The door of a node's present process; null if it has none.</summary>
+    public Door? DoorOf(SimulatedNode node)
+    {
+        if (node.Process is not { IsUp: true })
+            return null;
+        if (_doors.GetValueOrDefault(node) is not { IsUp: true })
+            _doors[node] = new Door(this, node);
+        return _doors[node];
+    }
+}
