@@ -12,7 +12,10 @@ internal sealed class LoggerReads(TopicSources sources)
     /// <summary>Fetches from the Logger at an address; null if it does not respond.</summary>
     public Func<string, TopicFetch, CancellationToken, ValueTask<FetchedPage?>> Ask { get; init; } = sources.FetchAsync;
 
-    /// <summary>Whether readers wait for a Logger to join if the cluster has none, as after a restore.</summary>
+    /// <summary>
+    /// Whether readers wait for a Logger to join if the cluster has none, as after a restore. They also do if the
+    /// replicas run with <c>-history</c>.
+    /// </summary>
     public bool AwaitsLogger { get; init; }
 
     /// <summary>Fetches a trimmed offset.</summary>
@@ -88,7 +91,8 @@ internal sealed class LoggerReads(TopicSources sources)
     private string? ObstacleOf(string[]? loggers) => loggers switch
     {
         null => "no replica has said which Loggers the cluster has",
-        [] when AwaitsLogger => "the cluster has no Logger; start one, or run the replicas without -history",
+        [] when AwaitsLogger || sources.ExpectsLogger =>
+            "the cluster has no Logger; start one, or run the replicas without -history",
         _ => null,
     };
 }

@@ -16,6 +16,9 @@ internal sealed class TopicSources(ICommandClient client, string topic)
     private (string[] Followers, string[] Loggers, long AtMs) _known = ([], [], long.MinValue / 2);
     private int _failures;
 
+    /// <summary>Whether the replica that last named the members runs with <c>-history</c>.</summary>
+    public bool ExpectsLogger { get; private set; }
+
     /// <summary>Asks the server that answers the client's reads; usually the leader.</summary>
     public ValueTask<ClientResult> FetchAsync(TopicFetch fetch, CancellationToken cancellation) =>
         client.ReadAsync(TopicCommand.Fetch(topic, fetch), cancellation);
@@ -75,6 +78,7 @@ internal sealed class TopicSources(ICommandClient client, string topic)
             return false;
         }
         _failures = 0;
+        ExpectsLogger = status.ServesHistory;
         Member[] others = [.. status.Members.Select(one => one.Member).Where(member => member.Id != status.Leader)];
         _known.Followers =
         [

@@ -129,7 +129,7 @@ internal sealed class ShardRebind(ShardCalls calls)
         {
             throw new ShardException(
                 $"data would be lost in {string.Join("; ", plan.Losses)}",
-                "Restore newer backups, or all groups from their bucket with the same earlier -to; or pass -accept-loss");
+                "Restore newer backups, or all groups from a bucket with the same earlier -to; or pass -accept-loss");
         }
     }
 

@@ -1,4 +1,3 @@
-using System.Text.Json;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Fixtures;
@@ -7,15 +6,16 @@ namespace Chorus.SystemTest;
 
 /// <summary>
 /// A Logger and its bucket are killed and frozen under load, and then all data directories are deleted. The restored
-/// cluster must have the old digest, and its Logger all messages, also for readers that meet a frozen bucket.
+/// cluster must have the old digest, and all messages, also for readers that meet a frozen bucket or no Logger.
 /// </summary>
 internal sealed class BucketScenario(Run run, World world)
 {
     public const string Topic = "history";
 
-    private const string Address = $"s3://{SeaweedServer.BucketName}/system";
+    private const string LiveTopic = "live";
     private const int KeepBytes = 1 << 20;
     private const int MessageBytes = 8_000;
+    private const int OutageMs = 7_000;
     private const int MessagesMin = 8 * KeepBytes / MessageBytes;
 
     private readonly Server _logger = new(run, world.Programs, "logger", "Logger", Node.HeapBytes);
@@ -27,7 +27,9 @@ internal sealed class BucketScenario(Run run, World world)
 
     private string LoggerFolder => Path.Combine(run.Folder, "logger");
 
-    private string[] Endpoint => ["-bucket-endpoint", _bucket.Endpoint];
+    private BucketPrefix Prefix => new(run, world.Programs, _bucket, "system");
+
+    private HistoryReaders Readers => new(run, Kv, _published);
 
     public async Task PlayAsync()
     {
@@ -47,9 +49,15 @@ internal sealed class BucketScenario(Run run, World world)
         await TrimAsync();
         _published.RemoveRange(kept, _published.Count - kept);
         await RestoreAsync(restored);
+        await ReadWithoutLoggerAsync("readers meet a restored cluster that has no Logger yet");
         await PublishAsync("new", () => _published.Count < kept + 700);
         await TrimAsync();
+        await _logger.KillAsync();
+        await ReadWithoutLoggerAsync("readers meet a dead Logger");
         await ReadThroughOutagesAsync();
+        await run.AllAsync([_logger.KillAsync(), .. Kv.Nodes.Select(node => node.Server.KillAsync())]);
+        using var sharded = new ShardedBucketScenario(run, world.Programs, new(run, world.Programs, bucket, "shards"));
+        await sharded.PlayAsync();
     }
 
     private Task StartBucketAsync()
@@ -61,8 +69,8 @@ internal sealed class BucketScenario(Run run, World world)
     private void StartLogger() => _logger.Start(
     [
         "-id", "log", "-logfolder", LoggerFolder, "-join", Kv.Nodes[0].Join, "-raft", _ports[0], "-hrecov", _ports[1],
-        "-feed", _ports[2], "-http", _ports[3], "-kafka", _ports[4], "-keep", $"{KeepBytes}", "-bucket", Address,
-        .. Endpoint, "-bucket-every", "200ms", "-bucket-base", "3s", "-bucket-cache", "16M",
+        "-feed", _ports[2], "-http", _ports[3], "-kafka", _ports[4], "-keep", $"{KeepBytes}", .. Prefix.LoggerFlags,
+        "-bucket-cache", "16M",
     ]);
 
     private async Task BreakUnderLoadAsync()
@@ -151,37 +159,34 @@ internal sealed class BucketScenario(Run run, World world)
             () => Directory.GetFiles(Path.Combine(LoggerFolder, "log", "topics"), "*.messages").Length == 1);
     }
 
-    private async Task UploadedAsync()
-    {
-        ulong end = (await Kv.LeaderStatusAsync()).CommitIndex;
-        await run.UntilClearAsync($"the bucket has index {end}", async () =>
-        {
-            Output output = await world.Programs.TryAsync("Logger", ["verify", Address, .. Endpoint, "-o", "json"]);
-            bool isThere = output.ExitCode == 0 && JsonDocument.Parse(output.Text).RootElement.EnumerateArray()
-                .SelectMany(cluster => cluster.GetProperty("restorable").EnumerateArray())
-                .Any(range => range.GetProperty("last_index").GetUInt64() >= end);
-            return isThere ? null : output.Text + output.Errors + _logger.Tail();
-        });
-    }
+    private Task UploadedAsync() => Prefix.UploadedAsync(Kv, _logger);
 
     private async Task RestoreAsync(Status state)
     {
         run.Say("all data directories are deleted");
         await Task.WhenAll([_logger.KillAsync(), .. Kv.Nodes.Select(node => node.WipeAsync())]);
         Directory.Delete(LoggerFolder, recursive: true);
-        await world.Programs.RunAsync("Logger", ["verify", Address, .. Endpoint, "-deep"]);
+        await world.Programs.RunAsync("Logger", ["verify", .. Prefix.Arguments, "-deep"]);
         string text = await world.Programs.RunAsync(
             "Client",
-            ["restore", Address, .. Endpoint, "-to", $"{state.AppliedIndex}", "-inherit", .. Kv.Nodes[0].Identity]);
+            ["restore", .. Prefix.Arguments, "-to", $"{state.AppliedIndex}", "-inherit", .. Kv.Nodes[0].Identity]);
         Run.Expect(text.Contains($"digest {state.Digest}"), $"the digest was {state.Digest}, but now: {text}");
         await Kv.StartAsync();
+    }
+
+    private async Task ReadWithoutLoggerAsync(string what)
+    {
+        run.Say(what);
+        Task reading = Readers.ReadAtReplicasAsync();
+        await run.PauseAsync(OutageMs);
         StartLogger();
+        await reading;
     }
 
     // The Logger starts without its bucket, and later loses it again while its cache is empty.
     private async Task ReadThroughOutagesAsync()
     {
-        var readers = new HistoryReaders(run, Kv.Options, _ports[3], _ports[4], _published);
+        await Kv.ClientAsync("topic", "create", LiveTopic, "-size", "1M");
         foreach (bool isListed in (bool[])[false, true])
         {
             run.Say(isListed ? "readers meet a frozen bucket" : "readers meet a Logger that cannot list its bucket");
@@ -197,11 +202,21 @@ internal sealed class BucketScenario(Run run, World world)
                     async () => (await HistoryReaders.PageAsync(_ports[3], _published.Count - 1)).Count == 1);
                 Server.Freeze(_bucket.Id);
             }
-            Task reading = readers.ReadAllAsync();
-            await run.PauseAsync(7_000);
+            Task reading = run.AllAsync(Readers.ReadAtReplicasAsync(), Readers.ReadAtLoggerAsync(_ports[3], _ports[4]));
+            await run.AllAsync(run.PauseAsync(OutageMs), ReadLiveAsync(offset: isListed ? 1 : 0));
             Server.Thaw(_bucket.Id);
             await reading;
         }
         run.Say($"every reader got {_published.Count * (long)MessageBytes / KeepBytes} times the Logger's -keep");
+    }
+
+    // Readers that wait for the bucket hold up neither the Logger's archive nor other topics.
+    private async Task ReadLiveAsync(long offset)
+    {
+        await Kv.ClientAsync("publish", LiveTopic, "news");
+        await Readers.ReadBesideHistoryAsync(LiveTopic, offset);
+        await run.UntilAsync(
+            "the Logger serves a new message",
+            async () => (await HistoryReaders.PageAsync(_ports[3], offset, LiveTopic)).Count == 1);
     }
 }

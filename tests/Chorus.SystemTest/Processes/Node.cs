@@ -16,7 +16,7 @@ internal sealed class Node
             programs.NewAddress(), programs.NewAddress(), programs.NewAddress(), programs.NewAddress(),
             programs.NewAddress(), programs.NewAddress());
         Cs733 = run.Soak is null ? "" : programs.NewAddress();
-        Kafka = run.HasKafka ? programs.NewAddress() : "";
+        Kafka = run.HasKafka || run.HasBucket ? programs.NewAddress() : "";
         Identity =
         [
             "-id", name, "-data", Data, "-port", Port, "-raft", programs.NewAddress(), "-hrecov", Transfer,
@@ -31,6 +31,7 @@ internal sealed class Node
         ];
         string[] doors = program != "Kvstore" ? []
             : run.HasKafka ? ["-kafka", Kafka]
+            : run.HasBucket ? ["-kafka", Kafka, "-kafka-group-delay", "0", "-history"]
             : run.Soak is null ? ["-memcached", Memcached]
             : ["-memcached", Memcached, "-cs733", Cs733];
         string[] access = run.HasPlainPorts ? [] : PortAccess.Flags;

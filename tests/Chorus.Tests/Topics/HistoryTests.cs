@@ -78,15 +78,13 @@ public sealed class HistoryTests : IDisposable
         consumer.Assign([new TopicPartitionOffset(First, 1), new TopicPartitionOffset(Name, 1, 0)]);
         using IConsumer<string?, string?> fromStart = Clients.Consumer(("auto.offset.reset", "latest"));
         fromStart.Assign(new TopicPartitionOffset(First, Offset.Beginning));
-        var hasty = new ReadOptions { Partition = 0, OnGap = _ => { }, Patience = TimeSpan.Zero };
-        Task<TopicException> native = Assert.ThrowsAsync<TopicException>(
-            async () => await Topic.ReadAsync<string>(TopicPosition.At(0), hasty).FirstAsync());
+        Task library = AssertLibraryWaitsAsync();
         await AssertUnavailableAsync("from=0", "does not respond");
         await AssertUnavailableAsync("from=start", "does not respond");
         await PublishAsync(1, "n");
         Assert.Equal("n", ValuesOf(consumer, 1));
         Assert.Equal("c", await ReadAsync("from=2&partition=0"));
-        Assert.Equal(TopicError.Unavailable, (await native).Error);
+        await library;
 
         StartLogger();
 
@@ -104,6 +102,7 @@ public sealed class HistoryTests : IDisposable
         await Topic.TrimAsync(TopicPosition.At(2));
         await AssertUnavailableAsync("from=0", "has no Logger");
         Assert.Contains(await FindingsAsync(), finding => finding.Message.Contains("has no Logger"));
+        await AssertLibraryWaitsAsync();
 
         _logger = new RunningLogger(new LoggerHostOptions { Clusters = [_log0], KeepBytes = 2 << 20 });
         Waiting.Poll(
@@ -180,6 +179,14 @@ public sealed class HistoryTests : IDisposable
         (HttpStatusCode code, string text) = (await _server.AskAsync($"topic/{Name}/messages?{query}"))!.Value;
         Assert.Equal(HttpStatusCode.ServiceUnavailable, code);
         Assert.Contains(cause, text);
+    }
+
+    private async Task AssertLibraryWaitsAsync()
+    {
+        var hasty = new ReadOptions { Partition = 0, OnGap = _ => { }, Patience = TimeSpan.Zero };
+        TopicException error = await Assert.ThrowsAsync<TopicException>(
+            async () => await Topic.ReadAsync<string>(TopicPosition.At(0), hasty).FirstAsync());
+        Assert.Equal(TopicError.Unavailable, error.Error);
     }
 
     private async Task<Finding[]> FindingsAsync()
