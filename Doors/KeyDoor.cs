@@ -19,7 +19,9 @@ public sealed class KeyDoor : IDisposable
     /// <param name="stop">Stops the replica. The connection to it then breaks, which is not logged.</param>
     public KeyDoor(ReplicaHostOptions replica, ILoggerFactory loggers, CancellationToken stop = default)
     {
-        string own = replica.AdvertisedClientEndpoint.ToString();
+        // A port on loopback does not answer at the host of -advertise.
+        string own = (replica.ClientEndpoint.IsLoopback ? replica.ClientEndpoint : replica.AdvertisedClientEndpoint)
+            .ToString();
         var options = new ChorusClientOptions
         {
             Servers = [own],

@@ -37,6 +37,17 @@ public sealed class KafkaPortTests
     }
 
     [Fact]
+    public async Task The_port_reaches_a_replica_that_listens_on_loopback_and_advertises_another_host()
+    {
+        // Nothing listens at that address.
+        using var server = new RunningServer("-kafka", $"{_endpoint}", "-advertise", "127.0.0.2");
+        await server.AwaitAsync("readyz");
+        using var wire = new KafkaWire($"{_endpoint}");
+
+        Assert.Equal(KafkaError.UnknownTopicOrPartition, wire.AskForEnd("t"));
+    }
+
+    [Fact]
     public async Task A_voter_that_is_down_stays_a_replica_but_is_not_in_sync()
     {
         using var server = new RunningServer("-kafka", $"{_endpoint}");
