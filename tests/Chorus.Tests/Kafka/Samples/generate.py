@@ -1,9 +1,10 @@
 """Writes a sample request and response for each version in KafkaApi.cs, encoded from Kafka's message definitions.
 
-usage: python3 generate.py KAFKA_CHECKOUT
+usage: python3 generate.py KAFKA_CHECKOUT [REQUEST...]
 
-The checkout must be from before Kafka 4 removed the oldest versions (KIP-896). Each line of a sample
-file has the fields of one message, and its body in hex. KafkaSampleTests reads them.
+The samples come from Kafka's commit 1eb7644349c, since Kafka 4 has removed the oldest versions. For a newer version,
+name its request and use a newer checkout; the samples of versions that this lacks are kept. Each line of a sample file
+has the fields of one message, and its body in hex. KafkaSampleTests reads them.
 """
 
 import json
@@ -189,23 +190,28 @@ def read_definition(checkout: Path, name: str) -> Field:
     return definition
 
 
-def lines_of(request: Field, response: Field, version: int) -> list[str]:
+def lines_of(request: Field, response: Field, version: int, stored: list[str]) -> list[str]:
     if not covers(request["validVersions"], version):
-        sys.exit(f"this checkout has no version {version} of {request['name']}")
+        kept = [line for line in stored if json.loads(line)["version"] == version]
+        return kept or sys.exit(f"this checkout has no version {version} of {request['name']}")
     samples = [Sample(message, version, has_nulls) for message in (request, response) for has_nulls in (False, True)]
     return list(dict.fromkeys(sample.line() for sample in samples))
 
 
 def main() -> None:
-    if len(sys.argv) != 2:
+    if len(sys.argv) < 2:
         sys.exit(__doc__)
     checkout = Path(sys.argv[1])
     for name, oldest, newest in re.findall(r"nameof\((\w+)\),\s+(\d+), (\d+),", APIS.read_text()):
+        if sys.argv[2:] and name not in sys.argv[2:]:
+            continue
+        file = HERE / f"{name}.jsonl"
+        stored = file.read_text().splitlines() if file.exists() else []
         request = read_definition(checkout, f"{name}Request")
         response = read_definition(checkout, f"{name}Response")
         versions = range(int(oldest), int(newest) + 1)
-        lines = [line for version in versions for line in lines_of(request, response, version)]
-        (HERE / f"{name}.jsonl").write_text("\n".join(lines) + "\n")
+        lines = [line for version in versions for line in lines_of(request, response, version, stored)]
+        file.write_text("\n".join(lines) + "\n")
 
 
 if __name__ == "__main__":
