@@ -14,7 +14,7 @@ internal sealed class Faults(Run run, World world)
 
     public Dictionary<string, Func<Task>> All => new()
     {
-        ["kill-leaders"] = () => OnBothAsync((cluster, _) => KillLeaderAsync(cluster)),
+        ["kill-leaders"] = () => OnBothAsync((cluster, _) => cluster.FailOverAsync()),
         ["kill-all"] = KillAllAsync,
         ["freeze"] = () => OnBothAsync(async (_, pick) => await FreezeAsync(await pick())),
         ["partition"] = () => OnBothAsync((cluster, _) => PartitionAsync(cluster)),
@@ -46,14 +46,6 @@ internal sealed class Faults(Run run, World world)
             var random = new Random(_random.Next());
             return fault(cluster, () => random.Next(2) == 0 ? cluster.LeaderAsync() : cluster.FollowerAsync(random));
         }));
-
-    private static async Task KillLeaderAsync(Cluster cluster)
-    {
-        Node leader = await cluster.LeaderAsync();
-        await leader.Server.KillAsync();
-        await cluster.LeaderAsync();
-        leader.Start();
-    }
 
     private async Task KillAllAsync()
     {

@@ -4,6 +4,10 @@ using Chorus.SystemTest;
 
 if (args is ["consume", var servers, var topic])
     return await JobHandler.RunAsync(servers, topic);
+if (args is ["hold", _])
+    return await StarvedHolder.RunAsync(servers: args[1]);
+if (args is ["block", _])
+    return await BlockingHandler.RunAsync(servers: args[1]);
 
 // scripts/system-test checks the arguments: ROOT FOLDER SEED SECONDS FAULTS PYTHON KIND [SETTING=VALUE...].
 var run = new Run(
@@ -16,6 +20,7 @@ var run = new Run(
     HasTopics = args[6] == "topics",
     HasBucket = args[6] == "bucket",
     IsIsolationOnly = args[6] == "isolation",
+    IsStarvationOnly = args[6] == "starvation",
     Soak = args[6] == "soak" ? new Soak(args[7..]) : null,
 };
 using var termination = PosixSignalRegistration.Create(PosixSignal.SIGTERM, signal =>

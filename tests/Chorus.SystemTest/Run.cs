@@ -56,6 +56,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether <see cref="IsolationScenario"/> runs alone.</summary>
     public bool IsIsolationOnly { get; init; }
 
+    /// <summary>Whether <see cref="StarvationScenario"/> runs alone.</summary>
+    public bool IsStarvationOnly { get; init; }
+
     /// <summary>Null unless <see cref="SoakScenario"/> runs.</summary>
     public Soak? Soak { get; init; }
 
@@ -89,6 +92,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
 
     /// <summary>The load of a slow handler, in its own process. No check depends on its length.</summary>
     public static Task WorkAsync(int milliseconds) => Task.Delay(milliseconds);
+
+    /// <summary>The same for work that keeps its thread.</summary>
+    public static void Block(int milliseconds) => Thread.Sleep(milliseconds);
 
     public Task UntilAsync(string what, Func<bool> holds) => UntilAsync(what, () => Task.FromResult(holds()));
 

@@ -6,7 +6,8 @@ namespace Chorus.SystemTest;
 
 /// <summary>
 /// The course of a run: start, a late Logger, rounds of faults under load, then backup and restore. Unless faults are
-/// named, the order pipeline meets a fault of message files first, and a store of two groups runs beside it all.
+/// named, the order pipeline meets a fault of message files first, <see cref="StarvationScenario"/> follows, and a store
+/// of two groups runs beside it all.
 /// </summary>
 internal sealed class Scenario(Run run, World world)
 {
@@ -34,6 +35,7 @@ internal sealed class Scenario(Run run, World world)
                 : run.IsSharded ? new ShardedScenario(run, world).PlayAsync
                 : run.HasTopics ? new TopicScenario(run, world).PlayAsync
                 : run.IsIsolationOnly ? new IsolationScenario(run, world.Programs).PlayAsync
+                : run.IsStarvationOnly ? new StarvationScenario(run, world.Programs, world.Kv).PlayAloneAsync
                 : new Scenario(run, world).PlayAsync);
             run.End();
         }
@@ -54,6 +56,8 @@ internal sealed class Scenario(Run run, World world)
         await using (StartCallers())
         {
             await (_pipeline is null ? StartLoggerAsync() : PlayOrdersAsync(_pipeline));
+            if (_pipeline is not null)
+                await new StarvationScenario(run, world.Programs, world.Kv).PlayAsync();
             var faults = new Faults(run, world);
             foreach (string fault in faults.Schedule())
             {

@@ -116,17 +116,9 @@ internal sealed class KafkaScenario(Run run, World world)
     private async Task KillLeaderAsync(Cluster cluster)
     {
         int before = _groups.Sum(group => group.Assignments);
-        await FailOverAsync(cluster);
+        await cluster.FailOverAsync();
         await ProgressAsync();
         Run.Expect(_groups.Sum(group => group.Assignments) == before, "a fail-over has started a rebalance");
-    }
-
-    private static async Task FailOverAsync(Cluster cluster)
-    {
-        Node leader = await cluster.LeaderAsync();
-        await leader.Server.KillAsync();
-        await cluster.LeaderAsync();
-        leader.Start();
     }
 
     // Its clients still reach it, and must find out that it cannot serve them.
@@ -137,13 +129,7 @@ internal sealed class KafkaScenario(Run run, World world)
         await cluster.ClientAsync("chaos", "heal");
     }
 
-    private async Task FreezeAsync(Cluster cluster)
-    {
-        Node leader = await cluster.LeaderAsync();
-        leader.Server.Freeze();
-        await run.PauseAsync(_random.Next(1500, 4000));
-        leader.Server.Thaw();
-    }
+    private Task FreezeAsync(Cluster cluster) => cluster.FreezeLeaderAsync(_random.Next(1500, 4000));
 
     private static async Task KillAllAsync(Cluster cluster)
     {
@@ -161,6 +147,6 @@ internal sealed class KafkaScenario(Run run, World world)
     {
         await RestartConsumersAsync(crashes: false);
         await run.PauseAsync(_random.Next(500));
-        await FailOverAsync(cluster);
+        await cluster.FailOverAsync();
     }
 }

@@ -108,6 +108,23 @@ internal sealed class Cluster : IDisposable
         _run.Say($"all replicas of {Name} have {states[0]} at index {all[0]!.AppliedIndex}");
     }
 
+    /// <summary>Kills the leader, and starts it again when another one is elected.</summary>
+    public async Task FailOverAsync()
+    {
+        Node leader = await LeaderAsync();
+        await leader.Server.KillAsync();
+        await LeaderAsync();
+        leader.Start();
+    }
+
+    public async Task FreezeLeaderAsync(int milliseconds)
+    {
+        Node leader = await LeaderAsync();
+        leader.Server.Freeze();
+        await _run.PauseAsync(milliseconds);
+        leader.Server.Thaw();
+    }
+
     /// <summary>Starts a node that has never been a member.</summary>
     public Node Add()
     {
