@@ -18,7 +18,7 @@ internal sealed class LockCommand(CommandContext context)
     {
         Description = "a program and its arguments, after --",
         Arity = ArgumentArity.OneOrMore,
-        TrailingFlags = ["-servers", "-lease", "-wait"],
+        RareFlags = ["-servers", "-lease", "-wait", "-keyring", "-zmq"],
     };
 
     private readonly FlagOption<double> _lease = Flag.Seconds(

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.CommandLine.Help;
 using Chorus.Raft;
 
 namespace Chorus.Common.Hosting;
@@ -48,9 +49,8 @@ internal sealed class CommandWords
                 isBeforeArguments = false;
                 arguments++;
                 if (arguments == command.Arguments.Count && command.Arguments[^1] is ProgramArgument program
-                    && !HasOnlyOurFlags(program, args[at..]))
+                    && !TakesFlagsBehind(program, FlagsOf(root, command), args[(at + 1)..]))
                 {
-                    RefuseSharedFlags([.. command.Options, .. root.Options.Where(flag => flag.Recursive)], args[at..]);
                     _others.Add(EndOfFlags);
                     break;
                 }
@@ -65,6 +65,9 @@ internal sealed class CommandWords
 
     /// <summary>What is wrong with a flag's value; null: nothing.</summary>
     public ChorusException? Error { get; private set; }
+
+    /// <summary>What the user should know about how the words were read; null: nothing.</summary>
+    public string? Note { get; private set; }
 
     /// <summary>Reads what the process was given.</summary>
     public static CommandWords Read(RootCommand root, string[] args) => new(root, args);
@@ -83,23 +86,45 @@ internal sealed class CommandWords
     /// <summary>Whether a word is a flag, known or not: a hyphen before a digit is a sign.</summary>
     public static bool IsFlag(string word) => word is ['-', not (>= '0' and <= '9'), ..];
 
-    // Where the servers are named behind the program, the flags around them are meant for us as well.
-    private bool HasOnlyOurFlags(ProgramArgument program, string[] line)
+    private static Option[] FlagsOf(RootCommand root, Command command) =>
+        [.. command.Options, .. root.Options.Where(flag => flag.Recursive)];
+
+    // Whether the flags behind a program's name, up to --, are ours. In 0.4.0 they always were, and any other flag there
+    // was an error. So a line that has only ours keeps its meaning, unless they look like those of the program.
+    private bool TakesFlagsBehind(ProgramArgument program, Option[] ours, string[] line)
     {
-        string[] flags = [.. line.Where(IsFlag).Select(NameOf)];
-        return !flags.Contains(EndOfFlags) && (flags.Contains("-servers") || flags.All(program.TrailingFlags.Contains));
+        string[] words = [.. line.TakeWhile(word => word != EndOfFlags)];
+        bool hasEnd = words.Length < line.Length;
+        string[] names = [.. words.Where(IsFlag).Select(NameOf)];
+        string[] shared = [.. names.Where(name => _flags.TryGetValue(name, out Option? flag) && ours.Contains(flag))];
+        if (shared.Length < names.Length)
+            return RefuseIfAny(shared);
+        if (shared.Where(name => _flags[name] is HelpOption).ToArray() is [_, ..] help)
+            return RefuseIfAny(help);
+
+        string[] common = [.. shared.Where(name => !program.RareFlags.Contains(_flags[name].Name))];
+        bool isMarked = hasEnd || shared.Any(name => _flags[name].Name == "-servers");
+        // As in "kubectl get pods -o json": they follow an argument of the program, and are spelled as most programs do.
+        string[] foreign = [.. common.Where(name => name is [_, _] or [_, '-', ..])];
+        if (!isMarked && foreign is not [] && !IsFlag(words[0]))
+            return RefuseIfAny(foreign);
+        if (common is not [] || hasEnd)
+        {
+            Note = $"note: the program does not get {string.Join(" and ", hasEnd ? [.. common, EndOfFlags] : common)}. "
+                + "Write -- before its name to give it all that follows";
+        }
+        return true;
     }
 
-    // Up to 0.4.0 these were ours, so giving them to the program would change a command line without a word.
-    private void RefuseSharedFlags(Option[] ours, string[] line)
+    private bool RefuseIfAny(string[] names)
     {
-        string? shared = line.Where(IsFlag).Select(NameOf).FirstOrDefault(
-            name => name == EndOfFlags || ours.Any(flag => flag.Name == name || flag.Aliases.Contains(name)));
-        if (shared is null)
-            return;
-        Error ??= ChorusException.Usage(
-            $"it is not clear whether '{shared}' is meant for the program that is to be run",
-            "Write -- before the program's name: all that follows is then the program's");
+        if (names is [var name, ..])
+        {
+            Error ??= ChorusException.Usage(
+                $"it is not clear whether '{name}' is meant for the program that is to be run",
+                "Write -- before the program's name: all that follows is then the program's");
+        }
+        return false;
     }
 
     private void AddFlags(Command command)

@@ -48,14 +48,46 @@ public sealed class LockCommandTests : IDisposable
         File.SetUnixFileMode(script, UnixFileMode.UserRead | UnixFileMode.UserExecute);
 
         Assert.Equal(0, Lock("--", "true"));
-        Assert.Equal(2, Lock("./true", "pods", "-o", "json"));
-        Assert.Equal(2, Lock("./true", "--help"));
-        Assert.Equal(2, Lock("./true", "checkout", "--", "file"));
-        Assert.Equal("", Read("arguments"));
         Assert.Equal(5, Lock("./true", "-l", "--all"));
         Assert.Equal("-l --all", Read("arguments"));
-        Assert.Equal(5, Lock("./true", "prod", "-wait", "0"));
-        Assert.Equal("prod", Read("arguments"));
+    }
+
+    [LinuxFact]
+    [System.Runtime.Versioning.SupportedOSPlatform("linux")]
+    public void Flags_behind_the_program_keep_their_meaning_unless_they_look_like_its_own()
+    {
+        string script = Path.Combine(_servers.Program.Folder, "x");
+        File.WriteAllText(script, "echo \"$@\" > arguments");
+        File.SetUnixFileMode(script, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+
+        // Version 0.4.0 ran these in the same way.
+        Runs("x prod -wait 0 --lease 5", "prod", isNoted: false);
+        Runs("x -timeout 30", "", isNoted: true);
+        Runs("x -o json --timeout 30 prod", "prod", isNoted: true);
+        Runs("x prod -timeout=30", "prod", isNoted: true);
+        Runs("x -- -l", "-l", isNoted: true);
+        Runs("x prod --timeout 30 -- -o json", "prod -o json", isNoted: true);
+        Runs($"x prod -o json --servers {_servers.Home.ClientAddress}", "prod", isNoted: true);
+        // It refused this one.
+        Runs("x log --oneline -- file", "log --oneline -- file", isNoted: false);
+        foreach (string line in (string[])["x pods -o json", "x up --timeout 300", "x -l -timeout 30", "x --help"])
+        {
+            Assert.Equal(2, Run(line));
+            Assert.Contains("Write -- before", _servers.Program.Error, StringComparison.Ordinal);
+        }
+
+        int Run(string line) => _servers.Program.Run(
+        [
+            "lock", "job", .. line.Contains("--servers") ? [] : (string[])["-servers", _servers.Home.ClientAddress],
+            .. $"./{line}".Split(' '),
+        ]);
+
+        void Runs(string line, string arguments, bool isNoted)
+        {
+            Assert.True(Run(line) == 0, $"{line}: {_servers.Program.Error}");
+            Assert.Equal(arguments, Read("arguments"));
+            Assert.Equal(isNoted, _servers.Program.Error.StartsWith("note: ", StringComparison.Ordinal));
+        }
     }
 
     // In a session of its own, where a signal for the group reaches nothing else.
