@@ -140,8 +140,8 @@ public sealed class DistributedLock
     /// <summary>Whether a name can be the tag that keeps the queue in one slot.</summary>
     internal static bool IsName(string name) => name[0] != '}' && !name.Contains("{}", StringComparison.Ordinal);
 
-    /// <summary>Extends the lease of a key, which keeps its version.</summary>
-    internal byte[] Renewal(ReadOnlyMemory<byte> key, ulong version) =>
+    /// <summary>Extends the lease of a key, which keeps its version. Without one, any version will do.</summary>
+    internal byte[] Renewal(ReadOnlyMemory<byte> key, ulong? version) =>
         KeyEdit.Encode([new KeyEdit(key, KvEdit.Touch) { Version = version, Lifetime = Lease }]);
 
     /// <summary>Sends an edit whose failure does no harm, because its key expires. It delays the caller little.

@@ -16,6 +16,7 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
     private readonly uint _mark = (uint)RandomNumberGenerator.GetInt32(1, int.MaxValue);
     private readonly byte[] _ticket = ValueCodec.Key($"{QueueOf(owner.Name)}{Guid.NewGuid():N}");
     private LockChanges? _changes;
+    private ITimer? _renewal;
     private bool _mayHaveTicket;
     private bool _mayHaveKey;
 
@@ -47,11 +48,6 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
                 return held;
             if (place < 0 && await EnqueueAsync(cancellation).ConfigureAwait(false))
                 continue;
-            if (place >= 0 && queue[place].LeftMs < owner.Lease.TotalMilliseconds * 7 / 8)
-            {
-                await owner.Requests.WriteAsync("lock_wait", owner.Renewal(_ticket, queue[place].Version), cancellation)
-                    .ConfigureAwait(false);
-            }
             // Each waiter watches only the one before it, so a release wakes one process.
             await _changes!.WaitAsync(
                 ahead == 0 ? owner.Key : queue[ahead - 1].Key.Memory, onlyRemoval: true, cancellation)
@@ -62,6 +58,7 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         _changes?.Dispose();
+        _renewal?.Dispose();
         // A write and not a read, so that it comes after a creation that is still under way.
         var check = new KeyEdit(owner.Key, KvEdit.Check) { Presence = KvPresence.Absent };
         if (_mayHaveKey && await owner.CleanUpAsync(check).ConfigureAwait(false) is { } key && IsOwn(key))
@@ -86,8 +83,28 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
             owner.Logger.LockAwaited(owner.Name);
         _mayHaveTicket = true;
         _changes ??= new LockChanges(owner);
+        _renewal ??= owner.Leases.CreateTimer(
+            _ => _ = RenewTicketAsync(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        ScheduleRenewal();
         return (await owner.Requests.WriteAsync("lock_wait", Creation(_ticket), cancellation).ConfigureAwait(false))
             .IsOk;
+    }
+
+    private void ScheduleRenewal() => _renewal!.Change(owner.Lease / 4, Timeout.InfiniteTimeSpan);
+
+    // On the scheduler of leases, so that a waiter keeps its place when the application has used up the thread pool.
+    private async Task RenewTicketAsync()
+    {
+        // A request to a replica that has failed may take longer than the lease, so the next one does not wait for it.
+        ScheduleRenewal();
+        try
+        {
+            await owner.Client.WriteAsync(owner.Renewal(_ticket, version: null)).ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // The waiter meets the same failure at its next look at the queue.
+        }
     }
 
     private async Task<HeldLock?> TakeAsync(CancellationToken cancellation)

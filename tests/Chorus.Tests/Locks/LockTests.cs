@@ -67,6 +67,24 @@ public sealed class LockTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_waiter_keeps_its_place_while_its_own_code_cannot_run()
+    {
+        await using HeldLock held = await Job.AcquireAsync();
+        using var givingUp = new CancellationTokenSource();
+        Task waiter = new KeyValueStore(new StallsAfterFirstWrite(_cluster.Client)).Lock("job")
+            .AcquireAsync(givingUp.Token);
+        await UntilWaitingAsync(1);
+
+        for (int seconds = 0; seconds < 40; seconds++)
+            _cluster.Advance(TimeSpan.FromSeconds(1));
+
+        Assert.Single(await _store.ListKeysAsync("job/").ToListAsync());
+        await givingUp.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => waiter);
+        Assert.Empty(await _store.ListKeysAsync("job/").ToListAsync());
+    }
+
+    [Fact]
     public async Task A_frozen_holder_is_told_and_fenced_and_cannot_release_the_lock_of_the_next()
     {
         HeldLock frozen = await Job.AcquireAsync();
@@ -205,6 +223,26 @@ public sealed class LockTests : IAsyncLifetime
 
     private Task UntilWaitingAsync(int count) => Waiting.UntilAsync(
         async () => await _store.ListKeysAsync("job/").CountAsync() == count, $"{count} waiters");
+
+    // As without a thread of the pool, a waiter does not get to look at the queue again.
+    private sealed class StallsAfterFirstWrite(ICommandClient client) : ICommandClient, ILeaseHost
+    {
+        private volatile bool _hasWritten;
+
+        public LeaseScheduler Leases => LeaseScheduler.Of(client);
+
+        public ValueTask<ClientResult> WriteAsync(
+            ReadOnlyMemory<byte> command, CancellationToken cancellation = default)
+        {
+            _hasWritten = true;
+            return client.WriteAsync(command, cancellation);
+        }
+
+        public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation = default) =>
+            _hasWritten
+                ? new(new TaskCompletionSource<ClientResult>().Task.WaitAsync(cancellation))
+                : client.ReadAsync(query, cancellation);
+    }
 
     private sealed class LosesFirstResponse(ICommandClient client) : ICommandClient, ILeaseHost
     {
