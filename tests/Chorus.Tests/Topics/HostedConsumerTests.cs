@@ -4,9 +4,11 @@ using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Testing;
+using Chorus.Tests.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Tests.Topics;
@@ -473,16 +475,56 @@ public sealed class HostedConsumerTests : IAsyncLifetime
     }
 
     [Fact]
-    public void Two_handlers_cannot_share_a_consumer_of_one_cluster()
+    public async Task Two_handlers_that_share_a_consumer_of_one_cluster_are_warned_of()
     {
-        IServiceCollection services = new ServiceCollection()
-            .AddChorusConsumer<Order, Handler>("orders", "c").AddChorusConsumer<Order, Handler>("orders", "c")
-            .AddChorusConsumer<Order, Idle<Order>>("orders", "c", new() { ClientKey = "other" });
+        var log = new Heard();
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddSingleton<ILoggerFactory>(new OneLogger(log)).AddChorusClient(_cluster.Client)
+            .AddChorusConsumer<Order, Idle<Order>>("orders", "c").AddChorusConsumer<int, Idle<int>>("orders", "c")
+            .AddChorusConsumer<int, Idle<int>>("orders", "d").AddChorusConsumer<int, Idle<int>>("orders", "d");
+        _hosts.Add(builder.Build());
 
-        var error =
-            Assert.Throws<ArgumentException>(() => services.AddChorusConsumer<Order, Idle<Order>>("orders", "c"));
+        await _hosts[0].StartAsync();
 
-        Assert.Contains("a consumer name of its own", error.Message);
+        string[] warnings;
+        lock (log.Lines)
+            warnings = [.. log.Warnings.Where(line => line.Contains("a consumer name of its own"))];
+        Assert.Equal(2, warnings.Length);
+        Assert.All(warnings, line => Assert.StartsWith("consumer c of topic orders", line));
+    }
+
+    [Fact]
+    public async Task An_idle_consumer_starts_no_trace()
+    {
+        await PublishAsync(1);
+        ConcurrentQueue<string> spans = [];
+        using var listener = new ActivityListener
+        {
+            ShouldListenTo = source => source.Name == KeyValueStore.ActivitySourceName,
+            // Other tests run at the same time, so this consumer gets a context by which its spans are known.
+            Sample = (ref span) =>
+            {
+                if (span.Parent.TraceState == "idle=1")
+                    spans.Enqueue(span.Name);
+                return ActivitySamplingResult.None;
+            },
+        };
+        using (new Activity("host") { TraceStateString = "idle=1" }.Start())
+            await StartAsync((_, _, _) => Task.CompletedTask);
+        await CommittedAsync();
+        ActivitySource.AddActivityListener(listener);
+
+        HashSet<long> leaseEnds = [];
+        await Waiting.UntilAsync(
+            async () =>
+            {
+                TopicInfo topic = (await Orders.Requests.FindAsync("orders", true, default))!;
+                leaseEnds.Add(topic.Consumers[0].Members[0].ExpiresMicros);
+                return leaseEnds.Count > 3;
+            },
+            "the member has renewed its lease three times");
+
+        Assert.Empty(spans);
     }
 
     [Theory]

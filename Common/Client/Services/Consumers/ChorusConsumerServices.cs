@@ -24,9 +24,7 @@ public static class ChorusConsumerServices
     /// <param name="topic">The topic.</param>
     /// <param name="consumer">The name of the consumer. Processes that use the same one share the partitions.</param>
     /// <param name="options">Null: the defaults.</param>
-    /// <exception cref="ArgumentException">
-    /// A name or an option is not valid, or the consumer has another handler already.
-    /// </exception>
+    /// <exception cref="ArgumentException">A name or an option is not valid.</exception>
     public static IServiceCollection AddChorusConsumer<
         T, [DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] THandler>(
         this IServiceCollection services, string topic, string consumer, HostedConsumerOptions? options = null)
@@ -37,25 +35,10 @@ public static class ChorusConsumerServices
         (options ??= new HostedConsumerOptions()).Validate();
         options = options with { DeadLetterTopic = DeadLetters.NameOf(topic, consumer, options.DeadLetterTopic) };
         var registration = new ConsumerRegistration(topic, consumer, options, typeof(T), typeof(THandler));
-        CheckNameIsFree(services, registration);
         services.TryAddScoped<THandler>();
-        services.AddSingleton(registration);
         services.AddSingleton(provider => new ConsumerHealth(
             registration, provider.GetService<ILoggerFactory>()?.CreateLogger(LogCategory) ?? NullLogger.Instance));
         return services.AddSingleton<IHostedService>(provider => new HostedConsumer(
             provider, registration, context => new Delivery<T, THandler>(context, provider)));
-    }
-
-    private static void CheckNameIsFree(IServiceCollection services, ConsumerRegistration added)
-    {
-        ConsumerRegistration? other = services.Where(service => !service.IsKeyedService)
-            .Select(service => service.ImplementationInstance).OfType<ConsumerRegistration>()
-            .FirstOrDefault(added.ConflictsWith);
-        if (other is null)
-            return;
-        throw new ArgumentException(
-            $"consumer {added.Name} of topic {added.Topic} has the handler {other.HandlerType.Name} already, so "
-                + $"{added.HandlerType.Name} would get only a part of the messages. Give each handler a consumer name "
-                + "of its own");
     }
 }

@@ -61,6 +61,10 @@ internal sealed partial class ConsumerHealth(ConsumerRegistration registration, 
     /// <summary>The member has other partitions than before.</summary>
     public void Assigned(string partitions) => LogAssigned(logger, _name, partitions);
 
+    /// <summary>This host has another kind of handler for the same consumer, which is most likely a mistake.</summary>
+    public void SharesMessages(ConsumerRegistration rival) =>
+        LogShared(logger, _name, registration.HandlerType.Name, rival.HandlerType.Name);
+
     /// <summary>The consumer cannot go on.</summary>
     public void Failed(Exception error)
     {
@@ -97,4 +101,9 @@ internal sealed partial class ConsumerHealth(ConsumerRegistration registration, 
 
     [LoggerMessage(3216, LogLevel.Critical, "{Name} cannot go on, and stops the host: {Why}")]
     private static partial void LogFailure(ILogger logger, Exception error, string name, string why);
+
+    [LoggerMessage(3217, LogLevel.Warning,
+        "{Name} has two handlers, so {Handler} does not get the messages that {Other} gets. If both need all, give "
+            + "each handler a consumer name of its own")]
+    private static partial void LogShared(ILogger logger, string name, string handler, string other);
 }

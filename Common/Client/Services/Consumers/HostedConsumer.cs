@@ -30,6 +30,10 @@ internal sealed class HostedConsumer(
             _abort.Token);
         IDelivery delivery = makeDelivery(context);
         await delivery.CheckHandlerAsync().ConfigureAwait(false);
+        ConsumerRegistration? rival = services.GetServices<ConsumerHealth>().Select(health => health.Registration)
+            .FirstOrDefault(registration.ConflictsWith);
+        if (rival is not null)
+            Health.SharesMessages(rival);
         var workers = new PartitionWorkers(context, delivery);
         Health.Set(workers, "it has not joined yet");
         // The host stops its services one after the other, and all must finish within one timeout.
