@@ -44,7 +44,7 @@ public sealed class KeyChangeLog
     private static readonly ConcurrentDictionary<Reading, Reading> Readings = new();
     private static readonly Meter Meter = new(MeterName);
 
-    private readonly string[] _clusters;
+    private readonly ServerList[] _clusters;
     private readonly ILoggerFactory _loggers;
 
     static KeyChangeLog() => Meter.CreateObservableGauge(
@@ -64,8 +64,16 @@ public sealed class KeyChangeLog
     /// <summary>The changes of several clusters.</summary>
     /// <param name="clusters">For each cluster, client addresses of some members, separated by commas.</param>
     /// <param name="loggers">The logger factory; null disables logging.</param>
-    public KeyChangeLog(IEnumerable<string> clusters, ILoggerFactory? loggers = null) =>
-        (_clusters, _loggers) = ([.. clusters], loggers ?? NullLoggerFactory.Instance);
+    public KeyChangeLog(IEnumerable<string> clusters, ILoggerFactory? loggers = null)
+        : this([.. clusters.Select(servers => new ServerList(servers))], loggers)
+    {
+    }
+
+    internal KeyChangeLog(ServerList[] clusters, ILoggerFactory? loggers)
+    {
+        _clusters = clusters;
+        _loggers = loggers ?? NullLoggerFactory.Instance;
+    }
 
     /// <summary>The CURVE keys to connect with; null uses the keyring of the process, if any.</summary>
     public Keyring? Keys { get; init; }
@@ -219,11 +227,11 @@ public sealed class KeyChangeLog
     }
 
     // The servers know where each member publishes its log, and to which cluster it belongs.
-    private async Task<Cluster> FindAsync(string servers, CancellationToken cancellation)
+    private async Task<Cluster> FindAsync(ServerList list, CancellationToken cancellation)
     {
         var options = new ChorusClientOptions
         {
-            Servers = [servers],
+            Servers = [list.Listed],
             Keys = Keys,
             Timeout = TimeSpan.FromSeconds(SilentSecondsMax),
             ThrowsWhenCancelled = true,
@@ -232,6 +240,7 @@ public sealed class KeyChangeLog
         long start = Stopwatch.GetTimestamp();
         for (bool isReported = false; ; await Task.Delay(AskAgainMs, cancellation).ConfigureAwait(false))
         {
+            string servers = await list.FindAsync(Keys, cancellation).ConfigureAwait(false);
             ClientResult[] answers = await Task.WhenAll(servers.Split(',').Select(
                 server => client.AskStatusAsync(server, cancellation).AsTask())).ConfigureAwait(false);
             Status[] found =
@@ -250,11 +259,14 @@ public sealed class KeyChangeLog
                     && (storeId == Guid.Empty || ShardSummaries.StoreOf(status) != storeId)))
                     throw new ArgumentException(
                         $"{servers} belong to different clusters: list servers of one cluster only");
+                list.Learn(found[0]);
                 if (!found.Any(status => status.IsSharded))
                     return new Cluster(id, servers, SourcesOf(found));
                 try
                 {
-                    IShardNetwork groups = client.Routed.Groups;
+                    await using ChorusClient? wider =
+                        servers == list.Listed ? null : new ChorusClient(options with { Servers = [servers] });
+                    IShardNetwork groups = (wider ?? client).Routed.Groups;
                     if (await ShardedStore.FindAsync(groups, cancellation).ConfigureAwait(false) is { } store)
                         return new Cluster(store.Id, servers, ShardedStore.SourcesOf(store.Layout.Home), store);
                 }

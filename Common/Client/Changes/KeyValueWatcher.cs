@@ -25,15 +25,21 @@ public sealed class KeyValueWatcher(ChorusClientOptions client, ILoggerFactory? 
     /// <summary>Converts values other than strings and bytes. Default: JSON.</summary>
     public IStateSerializer Serializer { get; init; } = JsonStateSerializer.Default;
 
+    /// <summary>Remembers the members from one watch to the next.</summary>
+    internal ServerList Servers { get; init; } = new(string.Join(',', client.Servers));
+
     /// <inheritdoc/>
     public async IAsyncEnumerable<KeyValueChange<T>> WatchAsync<T>(
         string prefix, WatchOptions? options = null, [EnumeratorCancellation] CancellationToken cancellation = default)
     {
         byte[] wanted = ValueCodec.Prefix(prefix);
         options ??= new WatchOptions();
+        ChorusClientOptions own = client.ListedServersOnly
+            ? client
+            : client with { Servers = [await Servers.FindAsync(client.Keys, cancellation).ConfigureAwait(false)] };
         // A stale listing could lack a write from before the start index, which the watch would never yield.
         await using var store = new KeyValueStore(
-            client with { Reads = ReadMode.Index, CompleteInline = false }, loggers?.CreateLogger<ChorusClient>())
+            own with { Reads = ReadMode.Index, CompleteInline = false }, loggers?.CreateLogger<ChorusClient>())
         {
             Serializer = Serializer,
         };
@@ -82,7 +88,7 @@ public sealed class KeyValueWatcher(ChorusClientOptions client, ILoggerFactory? 
     private async IAsyncEnumerable<Command> ReadCommandsAsync(
         FeedCursor? cursor, ulong start, [EnumeratorCancellation] CancellationToken cancellation)
     {
-        var log = new KeyChangeLog(string.Join(',', client.Servers), loggers) { Keys = client.Keys };
+        var log = new KeyChangeLog([Servers], loggers) { Keys = client.Keys };
         while (true)
         {
             IAsyncEnumerator<KeyChange> changes =

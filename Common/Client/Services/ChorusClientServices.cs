@@ -134,15 +134,12 @@ public static class ChorusClientServices
             new KeyValueWatcher(OptionsOf(provider, key), provider.GetService<ILoggerFactory>())
             {
                 Serializer = SerializerOf(provider, key),
+                Servers = ServerListOf(provider, key),
             });
         Add(provider => new KvClient(Get<ChorusClient>(provider, key)));
-        Add(provider =>
+        Add(provider => new KeyChangeLog([ServerListOf(provider, key)], provider.GetService<ILoggerFactory>())
         {
-            ChorusClientOptions used = OptionsOf(provider, key);
-            return new KeyChangeLog(string.Join(',', used.Servers), provider.GetService<ILoggerFactory>())
-            {
-                Keys = used.Keys,
-            };
+            Keys = OptionsOf(provider, key).Keys,
         });
         return AddStore(services, key);
 
@@ -183,6 +180,15 @@ public static class ChorusClientServices
                 .RegistrationIgnored(string.Join(',', other.Options.Servers), string.Join(',', used.Servers));
         }
         return used;
+    }
+
+    // A program may have registered a client of its own, for another cluster.
+    private static ServerList ServerListOf(IServiceProvider provider, object? key)
+    {
+        ChorusClientOptions used = OptionsOf(provider, key);
+        ChorusClient client = Get<ChorusClient>(provider, key);
+        return new ServerList(
+            string.Join(',', used.Servers), ServersOf(client.Options).SetEquals(ServersOf(used)) ? client : null);
     }
 
     private static HashSet<string> ServersOf(ChorusClientOptions options) =>

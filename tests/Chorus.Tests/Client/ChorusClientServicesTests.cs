@@ -77,7 +77,7 @@ public sealed class ChorusClientServicesTests
     }
 
     [Fact]
-    public async Task A_keyed_client_outlives_its_only_listed_server_and_stays_healthy()
+    public async Task A_keyed_client_and_its_watchers_outlive_their_only_listed_server()
     {
         using var folder = new TemporaryDirectory();
         using var a = new RunningReplica("a", Path.Combine(folder.Path, "a"));
@@ -89,12 +89,41 @@ public sealed class ChorusClientServicesTests
         await using ServiceProvider services =
             new ServiceCollection().AddKeyedChorusClient("orders", options).BuildServiceProvider();
         var store = services.GetRequiredKeyedService<IKeyValueStore>("orders");
-        await store.SetAsync("key", "before");
+        var alone = new KeyValueWatcher(options);
+        await WatchAsync(alone);
 
         a.Dispose();
 
-        Assert.Equal("before", await store.GetAsync<string>("key"));
+        Assert.Equal("after", await store.GetAsync<string>("key"));
         Assert.Equal(HealthStatus.Healthy, (await CheckAsync(services)).Status);
+        await Task.WhenAll(
+            WatchAsync(alone), WatchAsync(services.GetRequiredKeyedService<IKeyValueWatcher>("orders")),
+            services.GetRequiredKeyedService<KeyChangeLog>("orders").ReadAsync().FirstAsync().AsTask());
+
+        async Task WatchAsync(IKeyValueWatcher watcher)
+        {
+            var live = new WatchOptions { SkipExisting = true, Started = _ => store.SetAsync("key", "after").AsTask() };
+            Assert.Equal("after", (await watcher.WatchAsync<string>("key", live).FirstAsync()).Value);
+        }
+    }
+
+    [Fact]
+    public async Task A_learned_address_that_now_belongs_to_another_cluster_is_not_used()
+    {
+        using var server = new RunningServer();
+        await server.AwaitAsync("readyz");
+        await using var client = new ChorusClient(new ChorusClientOptions { Servers = [server.ClientAddress] });
+        Status status = (await client.StatusAsync(server.ClientAddress))!;
+        string dead = $"127.0.0.1:{FreePorts.Take(1)[0]}";
+        var servers = new ServerList(dead);
+
+        servers.Learn(status);
+        await Waiting.UntilAsync(
+            async () => (await servers.FindAsync(null, default)).EndsWith($":{server.Ports[0]}"), "it is found");
+        status.ClusterId = Google.Protobuf.ByteString.CopyFrom(Guid.NewGuid().ToByteArray());
+        servers.Learn(status);
+
+        Assert.Equal(dead, await servers.FindAsync(null, default));
     }
 
     private static Task<HealthCheckResult> CheckAsync(IServiceProvider services)

@@ -1,0 +1,76 @@
+using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// Where a reader of changes begins: at the listed servers of a cluster, or at a member that was learned earlier, so
+/// that it can start while the listed ones are down. Thread-safe.
+/// </summary>
+/// <param name="listed">Client addresses, separated by commas.</param>
+/// <param name="client">A client with these addresses, which learns the members while it runs.</param>
+internal sealed class ServerList(string listed, ChorusClient? client = null)
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
+
+    private volatile Member[] _learned = [];
+
+    /// <summary>The addresses that the program has named.</summary>
+    public string Listed => listed;
+
+    /// <summary>Notes the members that a server names.</summary>
+    public void Learn(Status status)
+    {
+        var clusterId = new Guid(status.ClusterId.Span);
+        List<Member> members = [];
+        foreach (string address in status.Members.Select(one => one.Member.ClientAddress))
+        {
+            if (Endpoint.TryParse(address, out Endpoint endpoint, out _) && endpoint is { IsWildcard: false, Port: > 0 })
+                members.Add(new Member(endpoint.ToString(), clusterId));
+        }
+        _learned = [.. members];
+    }
+
+    /// <summary>The listed addresses, and that of a learned member if none of them responds.</summary>
+    public async Task<string> FindAsync(Keyring? keys, CancellationToken cancellation)
+    {
+        string[] named = [.. listed.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
+            .Select(address => Endpoint.Parse(address).ToString())];
+        Member[] others = [.. MembersOfClient().Union(_learned).Where(member => !named.Contains(member.Address))];
+        if (others is [])
+            return listed;
+
+        await using var probe =
+            new ChorusClient(new ChorusClientOptions { Servers = [listed], Keys = keys, Timeout = Patience });
+        if (await FirstToRespondAsync(probe, [.. named.Select(address => new Member(address, null))], cancellation)
+            .ConfigureAwait(false) is not null)
+            return listed;
+        Member? member = await FirstToRespondAsync(probe, others, cancellation).ConfigureAwait(false);
+        return member is null ? listed : $"{listed},{member.Address}";
+    }
+
+    private static async Task<Member?> FirstToRespondAsync(
+        ChorusClient probe, Member[] members, CancellationToken cancellation)
+    {
+        Task<Member?>[] asked = Array.ConvertAll(members, async member =>
+            member.Matches(await probe.StatusAsync(member.Address, cancellation).ConfigureAwait(false)) ? member : null);
+        await foreach (Task<Member?> response in Task.WhenEach(asked).ConfigureAwait(false))
+        {
+            if (await response.ConfigureAwait(false) is { } member)
+                return member;
+        }
+        cancellation.ThrowIfCancellationRequested();
+        return null;
+    }
+
+    private IEnumerable<Member> MembersOfClient() =>
+        client?.ClusterId is { } clusterId ? client.KnownServers.Select(address => new Member(address, clusterId)) : [];
+
+    /// <param name="Address">Its client port.</param>
+    /// <param name="ClusterId">From this machine, a learned address may lead to another cluster. Null allows any.</param>
+    private sealed record Member(string Address, Guid? ClusterId)
+    {
+        public bool Matches(Status? status) =>
+            status is { ClusterId.Length: 16 } && (ClusterId is null || new Guid(status.ClusterId.Span) == ClusterId);
+    }
+}
