@@ -42,6 +42,13 @@ internal sealed class RunningServer : ServerThread
 
     public string JoinAddress { get; }
 
+    /// <summary>Starts it again after its end, with another client port.</summary>
+    public void StartAt(string clientAddress)
+    {
+        _args[Array.IndexOf(_args, "-port") + 1] = clientAddress;
+        Start();
+    }
+
     /// <summary>What a page answers, or null while nobody listens yet.</summary>
     public async Task<(HttpStatusCode Code, string Text)?> AskAsync(string path)
     {

@@ -11,6 +11,26 @@ public sealed class ShardCommandTests : IDisposable
     public void Dispose() => _store.Dispose();
 
     [Fact]
+    public async Task The_address_of_a_group_that_another_group_has_taken_is_named()
+    {
+        _store.Init();
+        RunningServer other = _store.Join("b");
+        _store.Wait();
+        string key = ShardedTopicTests.TopicIn(0);
+        _store.Home.Stop();
+        other.Stop();
+
+        other.StartAt(_store.Home.ClientAddress);
+        _store.Home.StartAt(other.ClientAddress);
+
+        await Waiting.UntilAsync(
+            () => Task.FromResult(_store.TryRun("get", key, "-timeout", "2") != ExitCodes.Ok
+                && _store.Program.Error.Contains("now belongs to another group")),
+            "the error names the cause");
+        Assert.Contains($":{_store.Home.Ports[0]} now", _store.Program.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_store_grows_and_shrinks_and_wrong_commands_change_nothing()
     {
         string[] keys = [.. Enumerable.Range(10, 20).Select(number => $"key{number}")];

@@ -369,6 +369,40 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
         Assert.Equal($"{large}\ntheirs\n", Store.Run("subscribe", "bills", "-stop-at-end"));
     }
 
+    [Fact]
+    public void In_a_sharded_store_letters_are_replayed_within_their_slot()
+    {
+        using var sharded = new RunningStore();
+        sharded.Init();
+        sharded.Join("b");
+        sharded.Wait();
+        string topic = ShardedTopicTests.TopicIn(1023);
+        string[] replay = ["consumer", "replay", topic, "c"];
+        sharded.Run("topic", "create", topic);
+        sharded.Run(["publish", $"{{{topic}}}.c.dead", "first", .. LetterHeaders(topic, "c")]);
+
+        Assert.Equal(ExitCodes.Failed, sharded.TryRun([.. replay, "-to", ShardedTopicTests.TopicIn(0)]));
+        Assert.Contains("needs the same {tag}", sharded.Program.Error, StringComparison.Ordinal);
+        Assert.Equal($"replayed 1 dead letter to {topic}\n", sharded.Run(replay));
+        Assert.Equal("first\n", sharded.Run("subscribe", topic, "-from", "start", "-stop-at-end"));
+    }
+
+    [Fact]
+    public async Task A_consumer_beyond_the_limit_is_not_announced_as_created()
+    {
+        Store.Run("publish", "popular", "x");
+        Store.Run("subscribe", "popular", "-consumer", "first", "-stop-at-end");
+        Assert.Contains("created consumer first", Program.Error, StringComparison.Ordinal);
+        await using var store = new KeyValueStore(Store.Home.ClientAddress);
+        await Task.WhenAll(Enumerable.Range(1, Common.Protocol.TopicLimits.ConsumersMax - 1)
+            .Select(i => store.Topic("popular").ResetConsumerAsync($"c{i}", TopicPosition.Beginning).AsTask()));
+
+        Refused("a topic can have", "subscribe", "popular", "-consumer", "late", "-stop-at-end");
+
+        Assert.DoesNotContain("created consumer", Program.Error, StringComparison.Ordinal);
+        Store.Run("topic", "delete", "popular");
+    }
+
     private static string[] LetterHeaders(string topic, string consumer) =>
     [
         "-header", "chorus-error=no", "-header", $"chorus-topic={topic}", "-header", $"chorus-consumer={consumer}",
