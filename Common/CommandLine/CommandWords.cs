@@ -89,8 +89,8 @@ internal sealed class CommandWords
     private static Option[] FlagsOf(RootCommand root, Command command) =>
         [.. command.Options, .. root.Options.Where(flag => flag.Recursive)];
 
-    // Whether the flags behind a program's name, up to --, are ours. In 0.4.0 they always were, and any other flag there
-    // was an error. So a line that has only ours keeps its meaning, unless they look like those of the program.
+    // Whether the flags behind a program's name, up to --, are ours. In 0.4.0 they always were, and any other flag
+    // there was an error. So a line that has only ours keeps its meaning, unless they look like those of the program.
     private bool TakesFlagsBehind(ProgramArgument program, Option[] ours, string[] line)
     {
         string[] words = [.. line.TakeWhile(word => word != EndOfFlags)];
@@ -104,7 +104,7 @@ internal sealed class CommandWords
 
         string[] common = [.. shared.Where(name => !program.RareFlags.Contains(_flags[name].Name))];
         bool isMarked = hasEnd || shared.Any(name => _flags[name].Name == "-servers");
-        // As in "kubectl get pods -o json": they follow an argument of the program, and are spelled as most programs do.
+        // As in "kubectl get pods -o json": they follow an argument of the program, in the spelling of most programs.
         string[] foreign = [.. common.Where(name => name is [_, _] or [_, '-', ..])];
         if (!isMarked && foreign is not [] && !IsFlag(words[0]))
             return RefuseIfAny(foreign);

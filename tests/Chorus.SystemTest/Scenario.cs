@@ -6,8 +6,8 @@ namespace Chorus.SystemTest;
 
 /// <summary>
 /// The course of a run: start, a late Logger, rounds of faults under load, then backup and restore. Unless faults are
-/// named, the order pipeline meets a fault of message files first, <see cref="StarvationScenario"/> follows, and a store
-/// of two groups runs beside it all.
+/// named, the order pipeline meets a fault of message files first, <see cref="StarvationScenario"/> follows, and a
+/// store of two groups runs beside it all.
 /// </summary>
 internal sealed class Scenario(Run run, World world)
 {

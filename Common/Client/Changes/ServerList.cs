@@ -25,7 +25,8 @@ internal sealed class ServerList(string listed, ChorusClient? client = null)
         List<Member> members = [];
         foreach (string address in status.Members.Select(one => one.Member.ClientAddress))
         {
-            if (Endpoint.TryParse(address, out Endpoint endpoint, out _) && endpoint is { IsWildcard: false, Port: > 0 })
+            if (Endpoint.TryParse(address, out Endpoint endpoint, out _)
+                && endpoint is { IsWildcard: false, Port: > 0 })
                 members.Add(new Member(endpoint.ToString(), clusterId));
         }
         _learned = [.. members];
@@ -53,7 +54,10 @@ internal sealed class ServerList(string listed, ChorusClient? client = null)
         ChorusClient probe, Member[] members, CancellationToken cancellation)
     {
         Task<Member?>[] asked = Array.ConvertAll(members, async member =>
-            member.Matches(await probe.StatusAsync(member.Address, cancellation).ConfigureAwait(false)) ? member : null);
+        {
+            Status? status = await probe.StatusAsync(member.Address, cancellation).ConfigureAwait(false);
+            return member.Matches(status) ? member : null;
+        });
         await foreach (Task<Member?> response in Task.WhenEach(asked).ConfigureAwait(false))
         {
             if (await response.ConfigureAwait(false) is { } member)
@@ -67,7 +71,7 @@ internal sealed class ServerList(string listed, ChorusClient? client = null)
         client?.ClusterId is { } clusterId ? client.KnownServers.Select(address => new Member(address, clusterId)) : [];
 
     /// <param name="Address">Its client port.</param>
-    /// <param name="ClusterId">From this machine, a learned address may lead to another cluster. Null allows any.</param>
+    /// <param name="ClusterId">Null allows any. From here, a learned address may lead to another cluster.</param>
     private sealed record Member(string Address, Guid? ClusterId)
     {
         public bool Matches(Status? status) =>

@@ -238,7 +238,8 @@ public sealed class LockTests : IAsyncLifetime
             return client.WriteAsync(command, cancellation);
         }
 
-        public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation = default) =>
+        public ValueTask<ClientResult> ReadAsync(
+            ReadOnlyMemory<byte> query, CancellationToken cancellation = default) =>
             _hasWritten
                 ? new(new TaskCompletionSource<ClientResult>().Task.WaitAsync(cancellation))
                 : client.ReadAsync(query, cancellation);
