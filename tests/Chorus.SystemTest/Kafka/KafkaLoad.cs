@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Confluent.Kafka;
+using Confluent.Kafka.Admin;
 
 namespace Chorus.SystemTest;
 
@@ -43,6 +44,42 @@ internal sealed class KafkaLoad(Run run)
         return config;
     }
 
+    public IAdminClient NewAdmin(Cluster cluster) => new AdminClientBuilder(ConfigOf(cluster.KafkaPorts, "admin"))
+        .SetLogHandler((_, line) => Log("admin", line.Message)).Build();
+
+    /// <summary>An idempotent producer that never gives a message up, and creates no topic.</summary>
+    public IProducer<Null, string> NewProducer(Cluster cluster, string name, Action<ProducerConfig>? adjust = null)
+    {
+        var config = new ProducerConfig(ConfigOf(cluster.KafkaPorts, name))
+        {
+            EnableIdempotence = true,
+            MessageTimeoutMs = 0,
+            AllowAutoCreateTopics = false,
+        };
+        adjust?.Invoke(config);
+        return new ProducerBuilder<Null, string>(config).SetLogHandler((_, line) => Log(name, line.Message)).Build();
+    }
+
+    /// <summary>A consumer of the group with that name, which commits only when it is told to.</summary>
+    public IConsumer<Null, string> NewConsumer(Cluster cluster, string name, Action<ConsumerConfig>? adjust = null)
+    {
+        var config = new ConsumerConfig(ConfigOf(cluster.KafkaPorts, name))
+        {
+            GroupId = Store.Prefix + name,
+            AutoOffsetReset = AutoOffsetReset.Earliest,
+            EnableAutoCommit = false,
+        };
+        adjust?.Invoke(config);
+        return new ConsumerBuilder<Null, string>(config).SetLogHandler((_, line) => Log(name, line.Message)).Build();
+    }
+
+    public async Task CreateTopicsAsync(Cluster cluster, int partitions, params string[] topics)
+    {
+        using IAdminClient admin = NewAdmin(cluster);
+        await admin.CreateTopicsAsync(
+            topics.Select(topic => new TopicSpecification { Name = topic, NumPartitions = partitions }));
+    }
+
     public void Log(string name, object line)
     {
         lock (_acknowledged)
@@ -50,18 +87,14 @@ internal sealed class KafkaLoad(Run run)
     }
 
     /// <summary>Publishes until <see cref="End"/>. It never gives a message up, so all must be acknowledged.</summary>
-    public async Task ProduceAsync(string servers, string name, CompressionType compression)
+    public async Task ProduceAsync(Cluster cluster, string name, CompressionType compression)
     {
-        var config = new ProducerConfig(ConfigOf(servers, name))
+        using IProducer<Null, string> producer = NewProducer(cluster, name, config =>
         {
-            EnableIdempotence = true,
-            MessageTimeoutMs = 0,
-            CompressionType = compression,
+            config.CompressionType = compression;
             // After a fault, several batches of a partition are then under way.
-            BatchNumMessages = 8,
-        };
-        using IProducer<Null, string> producer = new ProducerBuilder<Null, string>(config)
-            .SetLogHandler((_, line) => Log(name, line.Message)).Build();
+            config.BatchNumMessages = 8;
+        });
         Random random = run.RandomFor(name);
         Dictionary<TopicPartition, long> last = [];
         for (int number = 0; !_isEnding; number++)

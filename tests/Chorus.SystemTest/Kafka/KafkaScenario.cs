@@ -5,13 +5,12 @@ namespace Chorus.SystemTest;
 
 /// <summary>
 /// Kafka's producers and two groups while replicas and consumers fail. Every acknowledged message must be at the
-/// replicas and the Logger once and in order, and no group may skip one.
+/// replicas and the Logger once and in order, and no group may skip one. <see cref="KafkaChanges"/> and
+/// <see cref="KafkaCrowds"/> add faults with clients of their own. A run without a time or named faults has only the
+/// quick ones.
 /// </summary>
 internal sealed class KafkaScenario(Run run, World world)
 {
-    // Those after them occur only in a run with a time.
-    private const int QuickFaults = 4;
-
     private readonly Cluster[] _clusters = [.. world.Groups.Take(2)];
     private readonly KafkaLoad _load = new(run);
     private readonly Random _random = run.RandomFor("faults");
@@ -22,33 +21,27 @@ internal sealed class KafkaScenario(Run run, World world)
         await run.AllAsync(_clusters.Select(cluster => cluster.StartAsync()));
         if (run.IsSharded)
             await ShardAsync();
-        string history = StartLogger();
+        var logger = new Server(run, world.Programs, "logger", "Logger", Node.HeapBytes);
+        string history = StartLogger(logger);
         // In a sharded store, some clients reach the home and the others do not.
-        string[] ports = [.. _clusters.Select(cluster => string.Join(',', cluster.Nodes.Select(node => node.Kafka)))];
-        using (IAdminClient admin = new AdminClientBuilder(_load.ConfigOf(ports[0], "admin")).Build())
-        {
-            await admin.CreateTopicsAsync(KafkaLoad.Topics.Select(topic => new Confluent.Kafka.Admin.TopicSpecification
-            {
-                Name = topic,
-                NumPartitions = KafkaLoad.PartitionsEach,
-            }));
-        }
+        string[] ports = [.. _clusters.Select(cluster => cluster.KafkaPorts)];
+        await _load.CreateTopicsAsync(world.Kv, KafkaLoad.PartitionsEach, KafkaLoad.Topics);
         Task[] producers =
         [
-            run.Spawn("a producer", () => _load.ProduceAsync(ports[0], "plain", CompressionType.None)),
-            run.Spawn("a producer", () => _load.ProduceAsync(ports[^1], "zstd", CompressionType.Zstd)),
+            run.Spawn("a producer", () => _load.ProduceAsync(_clusters[0], "plain", CompressionType.None)),
+            run.Spawn("a producer", () => _load.ProduceAsync(_clusters[^1], "zstd", CompressionType.Zstd)),
         ];
         _groups = [new(run, _load, ports[0], isCooperative: false), new(run, _load, ports[^1], isCooperative: true)];
         Array.ForEach(_groups, group => group.Start());
-        await ProgressAsync();
+        await using var changes = new KafkaChanges(run, world.Programs, _load, world.Kv);
+        var crowds = new KafkaCrowds(run, _load, world.Kv);
+        await run.AllAsync(ProgressAsync(), changes.StartAsync(), crowds.StartAsync());
         run.Say($"started, {(run.HasPlainPorts ? "without" : "with")} TLS");
-        foreach ((string name, Func<Cluster, Task> play) in Schedule())
+        Fault[] faults = ChooseFaults(changes, crowds);
+        foreach (Fault fault in Schedule([.. faults.Where(fault => !fault.IsAfterLoad)]))
         {
-            Cluster cluster = _clusters[_random.Next(_clusters.Length)];
-            run.Say(run.IsSharded ? $"{name} ({cluster.Name})" : name);
-            await play(cluster);
-            await run.AllAsync(cluster.HealthyAsync(), ProgressAsync());
-            run.Count(name);
+            await PlayAsync(fault);
+            await ProgressAsync();
         }
         _load.End();
         await run.AllAsync(producers);
@@ -59,8 +52,15 @@ internal sealed class KafkaScenario(Run run, World world)
             Task.Run(() => _load.VerifyAsync("a replica", ports[^1])),
             Task.Run(() => _load.VerifyAsync("the Logger", history)),
         ]);
+        await logger.KillAsync();
+        foreach (Fault fault in faults.Where(fault => fault.IsAfterLoad))
+            await PlayAsync(fault);
+        await changes.StopAsync();
         await run.AllAsync(_clusters.Select(cluster => cluster.EqualAsync()));
     }
+
+    private async Task<long> CountRecordsAsync() =>
+        (await Task.WhenAll(_clusters.Select(cluster => cluster.LeaderStatusAsync()))).Sum(one => (long)one.LastIndex);
 
     private async Task ShardAsync()
     {
@@ -74,11 +74,11 @@ internal sealed class KafkaScenario(Run run, World world)
             "all topics are in one group", Run.Failed);
     }
 
-    private string StartLogger()
+    private string StartLogger(Server logger)
     {
         string Ports() => world.Programs.NewAddresses(_clusters.Length);
         string kafka = world.Programs.NewAddress();
-        new Server(run, world.Programs, "logger", "Logger", Node.HeapBytes).Start(
+        logger.Start(
         [
             "-id", "log", "-raft", Ports(), "-hrecov", Ports(), "-feed", Ports(), "-join", world.Kv.Nodes[0].Join,
             "-logfolder", Path.Combine(run.Folder, "logger"), "-chaos", $"-shards={run.IsSharded}", "-kafka", kafka,
@@ -94,18 +94,9 @@ internal sealed class KafkaScenario(Run run, World world)
         await Task.WhenAll(_groups.Select(group => group.ReachAsync(_load.Ends)));
     }
 
-    private IEnumerable<(string Name, Func<Cluster, Task> Play)> Schedule()
+    private IEnumerable<Fault> Schedule(Fault[] faults)
     {
-        (string, Func<Cluster, Task>)[] all =
-        [
-            ("kill the leader", KillLeaderAsync), ("isolate the leader", IsolateAsync),
-            ("replace a replica", cluster => cluster.ReplaceAsync(cluster.Nodes[_random.Next(cluster.Nodes.Length)])),
-            ("restart consumers", _ => RestartConsumersAsync(crashes: false)),
-            ("crash consumers", _ => RestartConsumersAsync(crashes: true)), ("kill all replicas", KillAllAsync),
-            ("freeze the leader", FreezeAsync), ("kill the leader in a rebalance", InterruptRebalanceAsync),
-        ];
-        (string, Func<Cluster, Task>)[] faults = run.Time > TimeSpan.Zero ? all : all[..QuickFaults];
-        for (int i = 0; i < faults.Length || run.Now < run.Time; i++)
+        for (int i = 0; i < faults.Length || (faults is not [] && run.Now < run.Time); i++)
         {
             if (i % faults.Length == 0)
                 _random.Shuffle(faults);
@@ -113,12 +104,69 @@ internal sealed class KafkaScenario(Run run, World world)
         }
     }
 
-    private async Task KillLeaderAsync(Cluster cluster)
+    private Fault[] ChooseFaults(KafkaChanges changes, KafkaCrowds crowds)
+    {
+        Fault[] quick =
+        [
+            new("kill the leader", KillLeaderAsync),
+            new("isolate the leader", IsolateAsync),
+            new("replace a replica", ReplaceAsync),
+            new("restart consumers", _ => RestartConsumersAsync(crashes: false)),
+            new("create a topic again", _ => changes.CreateAgainAsync()),
+            new("leave responses unread", _ => WithoutRebalanceAsync(crowds.LeaveResponsesUnreadAsync)),
+        ];
+        Fault[] all =
+        [
+            .. quick,
+            new("crash consumers", _ => RestartConsumersAsync(crashes: true)),
+            new("kill all replicas", KillAllAsync),
+            new("freeze the leader", FreezeAsync),
+            new("kill the leader in a rebalance", InterruptRebalanceAsync),
+            new("add a partition", _ => changes.AddPartitionAsync()),
+            new("wake an old leader", _ => changes.WakeOldLeaderAsync()),
+            new("lose the majority", _ => changes.LoseMajorityAsync()),
+            new("idle on many partitions", _ => WithoutRebalanceAsync(crowds.IdleOnManyPartitionsAsync)),
+            new("flood with groups", _ => WithoutRebalanceAsync(crowds.FloodWithGroupsAsync)),
+            new("produce at once", _ => WithoutRebalanceAsync(crowds.ProduceAtOnceAsync)),
+            new("commit each message", _ => crowds.CommitEachMessageAsync(CountRecordsAsync), IsAfterLoad: true),
+        ];
+        if (!run.IsSharded)
+        {
+            all =
+            [
+                .. all,
+                new("restore a backup", _ => changes.RestoreAsync(), IsAfterLoad: true),
+                new("evict a producer", _ => changes.EvictAsync(crowds.FillProducerTableAsync), IsAfterLoad: true),
+            ];
+        }
+        if (run.OnlyFaults is [] or ["all"])
+            return run.OnlyFaults is [] && run.Time == TimeSpan.Zero ? quick : all;
+        string[] known = [.. all.Select(fault => fault.Flag)];
+        foreach (string flag in run.OnlyFaults)
+            Run.Expect(known.Contains(flag), $"unknown fault {flag}; known: {string.Join(", ", known)}", Run.Failed);
+        return [.. all.Where(fault => run.OnlyFaults.Contains(fault.Flag))];
+    }
+
+    private async Task PlayAsync(Fault fault)
+    {
+        Cluster cluster = _clusters[_random.Next(_clusters.Length)];
+        run.Say(run.IsSharded ? $"{fault.Name} ({cluster.Name})" : fault.Name);
+        await fault.Play(cluster);
+        await run.AllAsync(_clusters.Select(one => one.HealthyAsync()));
+        run.Count(fault.Name);
+    }
+
+    private Task KillLeaderAsync(Cluster cluster) => WithoutRebalanceAsync(cluster.FailOverAsync);
+
+    private Task ReplaceAsync(Cluster cluster) =>
+        cluster.ReplaceAsync(cluster.Nodes[_random.Next(cluster.Nodes.Length)]);
+
+    private async Task WithoutRebalanceAsync(Func<Task> play)
     {
         int before = _groups.Sum(group => group.Assignments);
-        await cluster.FailOverAsync();
+        await play();
         await ProgressAsync();
-        Run.Expect(_groups.Sum(group => group.Assignments) == before, "a fail-over has started a rebalance");
+        Run.Expect(_groups.Sum(group => group.Assignments) == before, "the fault has started a rebalance");
     }
 
     // Its clients still reach it, and must find out that it cannot serve them.
@@ -148,5 +196,14 @@ internal sealed class KafkaScenario(Run run, World world)
         await RestartConsumersAsync(crashes: false);
         await run.PauseAsync(_random.Next(500));
         await cluster.FailOverAsync();
+    }
+
+    /// <param name="Name">What happens.</param>
+    /// <param name="Play">Gets the cluster that the seed has chosen. Changes and crowds use the home instead.</param>
+    /// <param name="IsAfterLoad">Whether it occurs once, after the load has ended and was verified.</param>
+    private sealed record Fault(string Name, Func<Cluster, Task> Play, bool IsAfterLoad = false)
+    {
+        /// <summary>Its name in <c>--faults</c>.</summary>
+        public string Flag => Name.Replace(' ', '-');
     }
 }

@@ -29,6 +29,9 @@ internal sealed class Cluster : IDisposable
     /// <summary>The client ports of all nodes, also of those that join later.</summary>
     public string Servers { get; }
 
+    /// <summary>The Kafka ports of the members.</summary>
+    public string KafkaPorts => string.Join(',', Nodes.Select(node => node.Kafka));
+
     public ChorusClientOptions Options => new() { Servers = [Servers], Keys = _programs.Keys };
 
     /// <summary>The same with a writer's CURVE key that is limited to the keys of the model.</summary>

@@ -15,6 +15,14 @@ internal sealed class Programs(Run run) : IDisposable
     // Below the ports of the other checks, which run at the same time.
     private int _port = 3_000 + (Environment.ProcessId % 70 * 100);
 
+    /// <summary>The library that moves the clock of a process; null if it is not installed.</summary>
+    public static string? FakeTime => Directory.EnumerateDirectories("/usr/lib")
+        .Select(folder => Path.Combine(folder, "faketime", "libfaketimeMT.so.1")).FirstOrDefault(File.Exists);
+
+    /// <summary>Added to the wall clock of the processes that start from now on. It needs <see cref="FakeTime"/>.
+    /// </summary>
+    public TimeSpan ClockAhead { get; set; }
+
     public string KeyFolder => Path.Combine(run.Folder, "keys");
 
     /// <summary>Null where libzmq is missing: scripts/system-test then creates no keyring.</summary>
@@ -63,6 +71,12 @@ internal sealed class Programs(Run run) : IDisposable
             start.Environment[Keyring.FolderVariable] = KeyFolder;
         if (heapBytes > 0)
             start.Environment["DOTNET_GCHeapHardLimit"] = $"0x{heapBytes:x}";
+        if (ClockAhead > TimeSpan.Zero)
+        {
+            start.Environment["LD_PRELOAD"] = FakeTime;
+            start.Environment["FAKETIME"] = $"+{(long)ClockAhead.TotalSeconds}";
+            start.Environment["FAKETIME_DONT_FAKE_MONOTONIC"] = "1";
+        }
         lock (_started)
         {
             run.Stop.ThrowIfCancellationRequested();
