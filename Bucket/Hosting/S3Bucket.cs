@@ -1,5 +1,6 @@
 using System.Net;
 using System.Runtime.InteropServices;
+using System.Security.Authentication;
 using System.Security.Cryptography;
 using Amazon;
 using Amazon.Runtime;
@@ -180,6 +181,13 @@ internal sealed class S3Bucket : IBucket, IDisposable
     // The server's own message is left out where it may quote the key or the signature.
     private ChorusException Explain(Exception error, string action)
     {
+        if (IsTlsFailure(error))
+        {
+            return BucketErrors.Unreachable(
+                Location, Printable(error.GetBaseException().Message),
+                "Check that -bucket-endpoint speaks TLS under that name, and name a private authority's certificate in "
+                    + "AWS_CA_BUNDLE");
+        }
         if (error is not AmazonServiceException { StatusCode: not 0 } response)
             return BucketErrors.Unreachable(Location, Printable(error.GetBaseException().Message));
         int status = (int)response.StatusCode;
@@ -205,6 +213,9 @@ internal sealed class S3Bucket : IBucket, IDisposable
                 "Check that -bucket-endpoint names an S3 server, and look into its log"),
         };
     }
+
+    private static bool IsTlsFailure(Exception? error) =>
+        error is not null && (error is AuthenticationException || IsTlsFailure(error.InnerException));
 
     private static ChorusException Refused(string message, string cure) =>
         ChorusException.Failed("bucket_refused", message, cure);

@@ -44,9 +44,9 @@ internal static class BucketErrors
     /// <summary>An object is missing, or is not what its name says.</summary>
     public const string DamagedCode = "bucket_damaged";
 
-    public static ChorusException Unreachable(string location, string why) => new(
+    public static ChorusException Unreachable(string location, string why, string? cure = null) => new(
         ExitCodes.Unreachable, UnreachableCode, $"{location} cannot be reached: {why.TrimEnd('.')}",
-        "Check -bucket-endpoint, the network and the server");
+        cure ?? "Check -bucket-endpoint, the network and the server");
 
     public static ChorusException Corrupts(string location, string what) => ChorusException.Failed(
         "bucket_corrupts", $"{location} does not keep what is written to it: {what}", "Use another server");
