@@ -15,11 +15,16 @@ namespace Chorus.Common.Client;
 internal sealed class PartitionReader(
     string topic, TopicSources sources, TopicFetch fetch, DeliveryOptions options, bool beginsAnywhere = false)
 {
+    // A Logger's download usually ends within this time, during which the reader asks more often.
+    private const long DownloadMs = 1_000;
+
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan DownloadPause = TimeSpan.FromMilliseconds(10);
 
     private readonly LoggerReads _loggers = new(sources);
     private bool _beginsAnywhere = beginsAnywhere;
     private bool _hasBacklog;
+    private bool _awaitsDownload;
     private (string Address, ulong Until)? _logger;
     private long? _failingSinceMs;
     private string _cause = "";
@@ -41,6 +46,7 @@ internal sealed class PartitionReader(
     public async Task<List<StoredMessage>> ReadAsync(CancellationToken cancellation)
     {
         Gap = null;
+        _awaitsDownload = false;
         FetchedPage? page = await FetchAsync(cancellation).ConfigureAwait(false);
         if (page is { State: PageState.Trimmed })
             page = await FetchTrimmedAsync(page.First, cancellation).ConfigureAwait(false);
@@ -114,6 +120,7 @@ internal sealed class PartitionReader(
         if (answer.Obstacle is { } obstacle)
         {
             _cause = $"offset {fetch.Offset} of partition {fetch.Partition} is trimmed, and {obstacle}";
+            _awaitsDownload = answer.IsDownloading;
             return null;
         }
         if (!_beginsAnywhere)
@@ -141,6 +148,6 @@ internal sealed class PartitionReader(
             var error = new TopicException(TopicError.Unavailable, $"topic {topic} cannot be read: {_cause}");
             (options.OnUnavailable ?? throw error)(error);
         }
-        return Task.Delay(Pause, cancellation);
+        return Task.Delay(_awaitsDownload && now - _failingSinceMs < DownloadMs ? DownloadPause : Pause, cancellation);
     }
 }
