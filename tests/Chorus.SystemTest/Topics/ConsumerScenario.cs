@@ -57,6 +57,7 @@ internal sealed class ConsumerScenario(Run run, Programs programs, Cluster home,
         await workers.First(worker => worker.IsRunning).StopAsync();
         Run.Expect(await DescribeAsync(topic) is { Members: 0 }, "a consumer that was stopped is still a member");
         await VerifyAsync(store);
+        await ReplayAsync(store);
     }
 
     private static async Task<ConsumerDescription?> DescribeAsync(TopicClient topic) =>
@@ -124,5 +125,29 @@ internal sealed class ConsumerScenario(Run run, Programs programs, Cluster home,
         int? count = await store.GetAsync<int?>(JobHandler.DoneOf(_topic));
         Run.Expect(count == done.Count, $"{done.Count} jobs are done, and their counter is {count}");
         run.Say($"  of {_jobs.Count} jobs, {done.Count} had their effects once, and {dead.Count} are dead letters");
+    }
+
+    // It needs the right to write to both topics, and no other.
+    private async Task ReplayAsync(KeyValueStore store)
+    {
+        string[] replay = ["consumer", "replay", _topic, "workers", "-servers", home.Servers, "-timeout", "30"];
+        if (programs.Keys is not null)
+        {
+            foreach (string key in (string[])["reader", "limited"])
+            {
+                Output refused = await programs.TryAsync("Client", [.. replay, "-as", key]);
+                Run.Expect(
+                    refused.ExitCode != 0 && refused.Errors.Contains($"key of {key}"),
+                    $"a replay as {key} ends with {refused}");
+            }
+            replay = [.. replay, "-as", "replayer"];
+        }
+        List<ReceivedMessage<byte[]>> dead = await ReadAsync<byte[]>(store, $"{{{_topic}}}.workers.dead");
+        await programs.RunAsync("Client", replay);
+        int[] counts =
+            [.. (await ReadAsync<byte[]>(store, _topic)).CountBy(one => one.Headers["n"]).Select(n => n.Value)];
+        Run.Expect(
+            counts.Count(count => count == 2) == dead.Count && counts.Max() == 2,
+            $"a replay of {dead.Count} dead letters has published {counts.Sum() - _jobs.Count} messages");
     }
 }
