@@ -33,6 +33,9 @@ internal sealed class GroupConnection(
     /// </summary>
     public bool IsBroken { get; private set; }
 
+    /// <summary>Whether the client has the rights to commit in a topic.</summary>
+    public Func<string, bool> MayUse { private get; init; } = _ => true;
+
     /// <summary>See <see cref="KafkaMembership.JoinAsync"/>.</summary>
     public async Task<KafkaGroupReply> JoinAsync(string group, KafkaGroupStep step)
     {
@@ -109,7 +112,7 @@ internal sealed class GroupConnection(
         KafkaSession? before = step.Kind == Kind.Join ? _sessions.GetValueOrDefault(group) : null;
         if (step.Kind == Kind.Join && before?.Caller.Id != step.Member.Id)
             before = new KafkaSession(group, new KafkaCaller { Id = step.Member.Id });
-        return await _topics.NoteAsync(group, step, before, closed).ConfigureAwait(false);
+        return await _topics.NoteAsync(group, step, before, MayUse, closed).ConfigureAwait(false);
     }
 
     private async Task CommitWaitingAsync()

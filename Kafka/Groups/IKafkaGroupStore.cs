@@ -67,22 +67,25 @@ internal static class KafkaGroupRequests
             : (null, KafkaGroupError.CoordinatorNotAvailable);
     }
 
-    /// <summary>The same for several topics, in their order; null if the store fails.</summary>
-    public static async Task<TopicInfo?[]?> FindTopicsAsync(
+    /// <summary>The same for several topics: those that exist and could be read, and whether all could.</summary>
+    public static async Task<(Dictionary<string, TopicInfo> Topics, bool IsComplete)> FindTopicsAsync(
         this IKafkaGroupStore store, IEnumerable<string> topics, string group, ReadMode reads,
         CancellationToken cancellation)
     {
-        List<TopicInfo?> found = [];
+        Dictionary<string, TopicInfo> found = [];
+        bool isComplete = true;
         foreach (string[] some in topics.Chunk(TopicsAtOnce))
         {
-            (TopicInfo? Topic, KafkaGroupError Error)[] results = await Task
-                .WhenAll(some.Select(topic => store.FindTopicAsync(topic, group, reads, cancellation).AsTask()))
-                .ConfigureAwait(false);
-            if (results.Any(result => result.Error != KafkaGroupError.None))
-                return null;
-            found.AddRange(results.Select(result => result.Topic));
+            foreach ((TopicInfo? topic, KafkaGroupError error) in await Task
+                .WhenAll(some.Select(name => store.FindTopicAsync(name, group, reads, cancellation).AsTask()))
+                .ConfigureAwait(false))
+            {
+                isComplete &= error == KafkaGroupError.None;
+                if (topic is not null)
+                    found[topic.Name] = topic;
+            }
         }
-        return [.. found];
+        return (found, isComplete);
     }
 
     /// <summary>Logs that a group was refused because Chorus' own members have its consumer.</summary>

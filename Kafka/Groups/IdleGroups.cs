@@ -12,6 +12,9 @@ internal sealed class IdleGroups(IKafkaGroupStore store)
     private const int SingleRunGeneration = 2;
     private const int CandidatesMax = 32;
 
+    // New groups may take the room that was made for another one.
+    private const int RoomAttemptsMax = 4;
+
     /// <summary>Whether the use of a consumer was noted within the last day.</summary>
     public bool IsFresh(ConsumerInfo consumer) =>
         store.NowMicros - consumer.Kafka?.UsedMicros < KafkaGroupRules.DayMicros;
@@ -40,11 +43,25 @@ internal sealed class IdleGroups(IKafkaGroupStore store)
         }
     }
 
-    /// <summary>Deletes the offsets of the group that has been idle for longest; false if no group is idle.</summary>
-    /// <param name="topicName">The topic.</param>
-    /// <param name="refused">The first commit of a group, for which it has no room.</param>
-    /// <param name="cancellation">Ends it.</param>
-    public async Task<bool> TryMakeRoomAsync(string topicName, KafkaCommit refused, CancellationToken cancellation)
+    /// <summary>Writes offsets. If they are a group's first in a full topic, an idle group makes room.</summary>
+    public async Task<KafkaGroupReply> WriteAsync(
+        string topic, KafkaCommit commit, bool isNew, CancellationToken cancellation)
+    {
+        byte[] command = KafkaGroupCommand.Commit(topic, commit);
+        KafkaGroupReply reply = await store.ChangeAsync(command, cancellation).ConfigureAwait(false);
+        for (int attempt = 0; isNew && attempt < RoomAttemptsMax; attempt++)
+        {
+            if (reply.Error != Error.InvalidCommitOffsetSize
+                || !await TryMakeRoomAsync(topic, commit, cancellation).ConfigureAwait(false))
+                break;
+            reply = await store.ChangeAsync(command, cancellation).ConfigureAwait(false);
+        }
+        if (reply.Error == Error.InvalidCommitOffsetSize)
+            store.NoteFullTopic($"group {commit.Group} could not store its offsets in topic {topic}");
+        return reply;
+    }
+
+    private async Task<bool> TryMakeRoomAsync(string topicName, KafkaCommit refused, CancellationToken cancellation)
     {
         byte[] query = TopicCommand.Query(topicName, new TopicQuery { Consumers = true });
         ClientResult result = await store.ReadAsync(query, ReadMode.Index, cancellation).ConfigureAwait(false);

@@ -11,7 +11,8 @@ namespace Chorus.Kafka.Groups;
 /// </summary>
 /// <remarks>
 /// It is stored as the member's last protocol, which replicas of every version keep. The name of that protocol
-/// contains the member's id, so a group never chooses it.
+/// contains the member's id, so a group never chooses it. Its metadata lists the deleted topics that the subscription
+/// lacks, and ends with a mark for each topic of the subscription and of that list.
 /// </remarks>
 internal sealed class JoinedTopics
 {
@@ -20,11 +21,14 @@ internal sealed class JoinedTopics
     private const string ProtocolPrefix = "chorus.topics:";
     private const uint Absent = 0;
 
+    // A subscription by pattern may see topics come and go without end.
+    private const int DeletedMax = 64;
+
     private readonly Dictionary<string, uint> _marks;
 
     private JoinedTopics(Dictionary<string, uint> marks) => _marks = marks;
 
-    /// <summary>The topics that existed.</summary>
+    /// <summary>The topics that have existed.</summary>
     public IEnumerable<string> Names => _marks.Keys;
 
     /// <summary>The topics that a consumer subscribes to, each once.</summary>
@@ -33,17 +37,24 @@ internal sealed class JoinedTopics
             ? []
             : [.. (ConsumerSubscription.TopicsOf(member.Protocols[0].Metadata.Memory) ?? []).Distinct()];
 
-    /// <summary>Adds the note to a member that is about to join.</summary>
+    /// <summary>Adds a note to a member that is about to join, and of which this is the note so far.</summary>
     /// <param name="member">The member.</param>
-    /// <param name="topics">For each topic of its subscription what exists now, or null.</param>
-    public static void AddTo(KafkaMember member, TopicInfo?[] topics)
+    /// <param name="present">The topics that exist now. Others keep their mark, since they may come back.</param>
+    public void AddTo(KafkaMember member, IReadOnlyDictionary<string, TopicInfo> present)
     {
         if (member.Protocols.Count >= KafkaGroupRules.ProtocolsMax)
             return;
-        byte[] note = new byte[OffsetOf(topics.Length)];
-        ConsumerSubscription.Empty.CopyTo(note);
-        for (int i = 0; i < topics.Length; i++)
-            BinaryPrimitives.WriteUInt32BigEndian(note.AsSpan(OffsetOf(i)), MarkOf(topics[i]));
+        string[] subscribed = SubscriptionOf(member);
+        // librdkafka leaves a topic out of its subscription while it does not exist.
+        string[] deleted = [.. Names.Except(subscribed).Where(name => !present.ContainsKey(name)).Take(DeletedMax)];
+        string[] names = [.. subscribed, .. deleted];
+        byte[] marks = new byte[names.Length * sizeof(uint)];
+        foreach ((int index, string name) in names.Index())
+        {
+            uint mark = present.GetValueOrDefault(name) is { } topic ? MarkOf(topic) : _marks.GetValueOrDefault(name);
+            BinaryPrimitives.WriteUInt32BigEndian(marks.AsSpan(index * sizeof(uint)), mark);
+        }
+        byte[] note = [.. ConsumerSubscription.Encode(deleted), .. marks];
         member.Protocols.Add(
             new KafkaProtocol { Name = ProtocolPrefix + member.Id, Metadata = ByteString.CopyFrom(note) });
     }
@@ -53,13 +64,14 @@ internal sealed class JoinedTopics
     {
         if (member?.Protocols.LastOrDefault() is not { } note || note.Name != ProtocolPrefix + member.Id)
             return None;
-        string[] names = SubscriptionOf(member);
-        if (note.Metadata.Length != OffsetOf(names.Length))
+        string[] names = [.. SubscriptionOf(member), .. ConsumerSubscription.TopicsOf(note.Metadata.Memory) ?? []];
+        int marksAt = note.Metadata.Length - (names.Length * sizeof(uint));
+        if (marksAt < 0)
             return None;
         Dictionary<string, uint> marks = [];
         for (int i = 0; i < names.Length; i++)
         {
-            uint mark = BinaryPrimitives.ReadUInt32BigEndian(note.Metadata.Span[OffsetOf(i)..]);
+            uint mark = BinaryPrimitives.ReadUInt32BigEndian(note.Metadata.Span[(marksAt + (i * sizeof(uint)))..]);
             if (mark != Absent)
                 marks[names[i]] = mark;
         }
@@ -71,8 +83,9 @@ internal sealed class JoinedTopics
         topic is not null && _marks.TryGetValue(topic.Name, out uint mark) && mark != MarkOf(topic)
         && !KafkaGroupMutants.MembersOutliveTopics;
 
-    private static int OffsetOf(int topic) => ConsumerSubscription.Empty.Length + (topic * sizeof(uint));
+    /// <summary>Whether the member has joined with exactly this topic.</summary>
+    public bool Has(TopicInfo topic) => _marks.GetValueOrDefault(topic.Name) == MarkOf(topic);
 
     // The low bits of the time of its creation are enough, and a group's size is limited.
-    private static uint MarkOf(TopicInfo? topic) => topic is null ? Absent : Math.Max(unchecked((uint)topic.Files), 1);
+    private static uint MarkOf(TopicInfo topic) => Math.Max(unchecked((uint)topic.Files), 1);
 }

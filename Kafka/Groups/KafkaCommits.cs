@@ -25,9 +25,6 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
     /// <summary>The offset that tools commit to send a group to the beginning of a partition.</summary>
     public const long Earliest = -2;
 
-    // New groups may take the room that was made for another one.
-    private const int RoomAttemptsMax = 4;
-
     private readonly IdleGroups _idleGroups = new(store);
     private readonly SubscribedTopics _subscribed = new(store);
 
@@ -171,28 +168,11 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
             return true;
         }
         KafkaGroupReply reply =
-            await WriteAsync(topic.Name, commit, isNew: consumer is null, cancellation).ConfigureAwait(false);
+            await _idleGroups.WriteAsync(topic.Name, commit, consumer is null, cancellation).ConfigureAwait(false);
+        if (reply.Error == Error.InconsistentGroupProtocol)
+            store.WarnOfOwnMembers(commit.Group, topic.Name);
         Fail(partitions, reply.Error);
         return reply.Checked || reply.Error != Error.None;
-    }
-
-    private async Task<KafkaGroupReply> WriteAsync(
-        string topic, KafkaCommit commit, bool isNew, CancellationToken cancellation)
-    {
-        byte[] command = KafkaGroupCommand.Commit(topic, commit);
-        KafkaGroupReply reply = await store.ChangeAsync(command, cancellation).ConfigureAwait(false);
-        for (int attempt = 0; isNew && attempt < RoomAttemptsMax; attempt++)
-        {
-            if (reply.Error != Error.InvalidCommitOffsetSize
-                || !await _idleGroups.TryMakeRoomAsync(topic, commit, cancellation).ConfigureAwait(false))
-                break;
-            reply = await store.ChangeAsync(command, cancellation).ConfigureAwait(false);
-        }
-        if (reply.Error == Error.InvalidCommitOffsetSize)
-            store.NoteFullTopic($"group {commit.Group} could not store its offsets in topic {topic}");
-        if (reply.Error == Error.InconsistentGroupProtocol)
-            store.WarnOfOwnMembers(commit.Group, topic);
-        return reply;
     }
 
     private ValueTask<(TopicInfo?, Error)> FindAsync(string topic, string group, CancellationToken cancellation) =>

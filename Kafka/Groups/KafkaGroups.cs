@@ -24,8 +24,11 @@ internal sealed class KafkaGroups : IKafkaGroupStore
     {
         var store = new KafkaGroups(port, client);
         var topics = new TopicRequests(client);
-        GroupConnection ConnectionOf(KafkaCall call) =>
-            call.Connection.State(() => new GroupConnection(store, (uint)firstDelayMs, call.Closed, port.Stop));
+        GroupConnection ConnectionOf(KafkaCall call) => call.Connection.State(() =>
+            new GroupConnection(store, (uint)firstDelayMs, call.Closed, port.Stop)
+            {
+                MayUse = topic => call.Has(Rights.Write, topic),
+            });
         var members = new KafkaMemberRequests(ConnectionOf);
         var offsets = new KafkaOffsetRequests(store, topics, ConnectionOf);
         var admin = new KafkaGroupAdmin(store, port.Store, topics);

@@ -14,25 +14,31 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
     /// <param name="group">Its group.</param>
     /// <param name="step">An ADD or a JOIN.</param>
     /// <param name="before">The member so far; null for a new one.</param>
+    /// <param name="mayUse">Whether the caller has the rights for a topic. Others are not noted.</param>
     /// <param name="cancellation">The client has gone.</param>
     public async Task<Error> NoteAsync(
-        string group, KafkaGroupStep step, KafkaSession? before, CancellationToken cancellation)
+        string group, KafkaGroupStep step, KafkaSession? before, Func<string, bool> mayUse,
+        CancellationToken cancellation)
     {
         if (step.ProtocolType != ConsumerSubscription.ProtocolType)
             return Error.None;
-        TopicInfo?[]? topics = await store
-            .FindTopicsAsync(JoinedTopics.SubscriptionOf(step.Member), group, ReadMode.Index, cancellation)
-            .ConfigureAwait(false);
-        if (topics is null || (before is not null && !await TryLoadAsync(before, cancellation).ConfigureAwait(false)))
+        if (before is not null && !await TryLoadAsync(before, cancellation).ConfigureAwait(false))
             return Error.CoordinatorNotAvailable;
-        if (before is not null && topics.Any(before.Topics!.IsReplacedBy))
-            return await RestartAsync(before, cancellation).ConfigureAwait(false);
-        if (topics.FirstOrDefault(topic => KafkaCommits.ConsumerOf(topic, group)?.Members.Count > 0) is { } taken)
+        JoinedTopics joined = before?.Topics ?? JoinedTopics.None;
+        IEnumerable<string> names = JoinedTopics.SubscriptionOf(step.Member).Where(mayUse).Union(joined.Names);
+        // A topic whose cluster is down keeps its mark, and must not keep the member from reading the others.
+        (Dictionary<string, TopicInfo> topics, _) =
+            await store.FindTopicsAsync(names, group, ReadMode.Index, cancellation).ConfigureAwait(false);
+        if (topics.Values.Any(joined.IsReplacedBy))
+            return await RestartAsync(before!, cancellation).ConfigureAwait(false);
+        foreach (string name in JoinedTopics.SubscriptionOf(step.Member))
         {
-            store.WarnOfOwnMembers(group, taken.Name);
+            if (KafkaCommits.ConsumerOf(topics.GetValueOrDefault(name), group) is not { Members.Count: > 0 })
+                continue;
+            store.WarnOfOwnMembers(group, name);
             return Error.InconsistentGroupProtocol;
         }
-        JoinedTopics.AddTo(step.Member, topics);
+        joined.AddTo(step.Member, topics);
         return Error.None;
     }
 
@@ -52,9 +58,9 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
     {
         if (!await TryLoadAsync(session, cancellation).ConfigureAwait(false) || session.Topics is not { } joined)
             return;
-        TopicInfo?[]? topics =
+        (Dictionary<string, TopicInfo> topics, _) =
             await store.FindTopicsAsync(joined.Names, group: "", ReadMode.Stale, cancellation).ConfigureAwait(false);
-        if (topics?.Any(joined.IsReplacedBy) == true)
+        if (topics.Values.Any(joined.IsReplacedBy))
             await RestartAsync(session, cancellation).ConfigureAwait(false);
     }
 
@@ -62,24 +68,21 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
     /// <returns>The error for the member's request.</returns>
     public async Task<Error> RestartAsync(KafkaSession session, CancellationToken cancellation)
     {
-        // While the member is in the group, no generation has given the new topic to others.
         (KafkaGroupReply reply, ulong fence) = await FindGroupAsync(session, cancellation).ConfigureAwait(false);
         if (reply.Error != Error.None)
             return reply.Error;
         if (MemberOf(reply, session) is not { } member)
             return Error.UnknownMemberId;
         var joined = JoinedTopics.Of(member);
-        TopicInfo?[]? topics =
-            await store.FindTopicsAsync(joined.Names, group: "", ReadMode.Index, cancellation).ConfigureAwait(false);
-        if (topics is null)
-            return Error.CoordinatorNotAvailable;
-        TopicInfo[] replaced = [.. topics.Where(joined.IsReplacedBy).OfType<TopicInfo>()];
-        // The member has joined again since this session began.
+        (Dictionary<string, TopicInfo> topics, bool isComplete) = await store
+            .FindTopicsAsync(joined.Names, session.Group, ReadMode.Index, cancellation).ConfigureAwait(false);
+        TopicInfo[] replaced = [.. topics.Values.Where(joined.IsReplacedBy)];
+        // If none is, the member has joined again since this session began.
         if (replaced.Length == 0)
-            return Error.IllegalGeneration;
+            return isComplete ? Error.IllegalGeneration : Error.CoordinatorNotAvailable;
         foreach (TopicInfo topic in replaced)
         {
-            if (!await TryRewindAsync(session.Group, topic, fence, cancellation).ConfigureAwait(false))
+            if (!await TryRewindAsync(reply.Groups[0], topic, fence, cancellation).ConfigureAwait(false))
                 return Error.CoordinatorNotAvailable;
         }
         var leave = new KafkaGroupStep { Kind = KafkaGroupStep.Types.Kind.Leave };
@@ -96,20 +99,27 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
         store.AskAsync(KafkaGroupCommand.Query(session.Group, withMembers: true), cancellation);
 
     // Without offsets, most clients would begin at the end. FORGET stores them without a check of the caller.
-    private async Task<bool> TryRewindAsync(string group, TopicInfo topic, ulong fence, CancellationToken cancellation)
+    private async Task<bool> TryRewindAsync(
+        KafkaGroupInfo group, TopicInfo topic, ulong fence, CancellationToken cancellation)
     {
-        var commit = new KafkaCommit { Kind = KafkaCommit.Types.Kind.Forget, Group = group, Fence = fence };
+        ConsumerInfo? consumer = KafkaCommits.ConsumerOf(topic, group.Name);
+        // A static member may come so late that others have read the new topic, and their offsets must stay.
+        bool isRead = group.Members.Any(member => !member.Assignment.IsEmpty && JoinedTopics.Of(member).Has(topic));
+        var commit = new KafkaCommit { Kind = KafkaCommit.Types.Kind.Forget, Group = group.Name, Fence = fence };
         for (int partition = 0; partition < topic.Partitions.Count; partition++)
         {
+            if (isRead && consumer is not null && KafkaCommits.OffsetOf(consumer.Positions[partition]).Offset >= 0)
+                continue;
             if (await store.FindFirstAsync(topic, partition, cancellation).ConfigureAwait(false) is not { } first)
                 return false;
             commit.Offsets.Add(new KafkaOffset { Partition = (uint)partition, Offset = first });
         }
-        KafkaGroupReply reply =
-            await store.ChangeAsync(KafkaGroupCommand.Commit(topic.Name, commit), cancellation).ConfigureAwait(false);
-        if (reply.Error == Error.CoordinatorNotAvailable)
-            return false;
-        store.Warn($"topic {topic.Name} was created again, so group {group} reads it from its beginning");
-        return true;
+        if (commit.Offsets.Count == 0)
+            return true;
+        KafkaGroupReply reply = await new IdleGroups(store)
+            .WriteAsync(topic.Name, commit, isNew: consumer is null, cancellation).ConfigureAwait(false);
+        if (reply.Error == Error.None)
+            store.Warn($"topic {topic.Name} was created again, so group {group.Name} reads it from its beginning");
+        return reply.Error != Error.CoordinatorNotAvailable;
     }
 }

@@ -9,13 +9,15 @@ namespace Chorus.Kafka.Topics;
 /// </summary>
 internal sealed class FetchPositions
 {
-    // Clients learn a new epoch at once. One that never does must not be refused for ever.
-    private const long FencedMsMax = 10_000;
+    // A client that never learns a new epoch must not be refused for ever. One that polls rarely still needs several
+    // refusals, so they are counted, at most one in each interval.
+    private const int RefusalsMax = 20;
+    private const long RefusalIntervalMs = 500;
 
     private const int EntriesMax = 65_536;
 
     private readonly Dictionary<(string Topic, int Partition), Position> _positions = [];
-    private readonly Dictionary<(string Topic, int Epoch), long> _fencedSinceMs = [];
+    private readonly Dictionary<(string Topic, int Epoch), (int Count, long NextAtMs)> _refusals = [];
     private readonly Dictionary<string, ulong> _firstFiles = [];
 
     /// <summary>Whether the name has meant another topic, to which an offset beyond the end then belongs.</summary>
@@ -27,10 +29,12 @@ internal sealed class FetchPositions
     {
         if (!KafkaEpochs.IsEarlier(epoch, topic))
             return false;
-        if (_fencedSinceMs.Count >= EntriesMax)
-            _fencedSinceMs.Clear();
-        return _fencedSinceMs.TryAdd((topic.Name, epoch), nowMs)
-            || nowMs - _fencedSinceMs[(topic.Name, epoch)] < FencedMsMax;
+        if (_refusals.Count >= EntriesMax)
+            _refusals.Clear();
+        (int count, long nextAtMs) = _refusals.GetValueOrDefault((topic.Name, epoch), (0, nowMs));
+        if (nowMs >= nextAtMs && count <= RefusalsMax)
+            _refusals[(topic.Name, epoch)] = (++count, nowMs + RefusalIntervalMs);
+        return count <= RefusalsMax;
     }
 
     /// <summary>For clients without epochs: refuses once to go on in a topic where an earlier one was left.</summary>

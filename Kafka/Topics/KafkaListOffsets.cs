@@ -102,24 +102,37 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
             return new(error, partition);
         TopicInfo topic = found.Info!;
         int epoch = topics.EpochOf(topic);
-        PartitionInfo range = topic.Partitions[partition];
+        // The end of the partition would make a consumer that is beyond it seek there, whatever its reset policy.
         if (!KafkaEpochs.IsEarlier(asked.LeaderEpoch, topic))
-            return new(KafkaError.None, partition, epoch, (long)range.End);
+            return new(KafkaError.None, partition, epoch, EndOffset: long.MaxValue);
         try
         {
             long sinceMicros = KafkaEpochs.IsOfEarlierTopic(asked.LeaderEpoch, topic) ? 0 : (long)topic.Id;
-            var fetch = new TopicFetch
-            {
-                Partition = (uint)partition,
-                Offset = range.First,
-                NotBeforeMicros = sinceMicros,
-            };
-            Place first = await FindFirstAsync(call, topic, fetch).ConfigureAwait(false);
-            return new(KafkaError.None, partition, epoch, first == Nowhere ? (long)range.End : first.Offset);
+            ulong end = await FindFirstSinceAsync(call, topic, partition, sinceMicros).ConfigureAwait(false);
+            return new(KafkaError.None, partition, epoch, (long)end);
         }
         catch (Exception failure) when (KafkaCall.IsStoreFailure(failure))
         {
             return new(call.Unreachable(), partition);
+        }
+    }
+
+    // The messages that the replicas keep come first, so that a consumer of those does not depend on a Logger.
+    private async ValueTask<ulong> FindFirstSinceAsync(KafkaCall call, TopicInfo topic, int partition, long micros)
+    {
+        PartitionInfo range = topic.Partitions[partition];
+        var probe = new TopicFetch { Partition = (uint)partition, Offset = TopicLimits.RangeOffset };
+        ulong firstKept = (await FetchAsync(call, topic, probe).ConfigureAwait(false)).First;
+        ulong found = await SearchFromAsync(firstKept).ConfigureAwait(false);
+        return found > firstKept || range.First >= firstKept
+            ? found
+            : await SearchFromAsync(range.First).ConfigureAwait(false);
+
+        async ValueTask<ulong> SearchFromAsync(ulong offset)
+        {
+            var fetch = new TopicFetch { Partition = (uint)partition, Offset = offset, NotBeforeMicros = micros };
+            Place first = await FindFirstAsync(call, topic, fetch).ConfigureAwait(false);
+            return first == Nowhere ? range.End : (ulong)first.Offset;
         }
     }
 
@@ -176,6 +189,8 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
         {
             FetchedPage page = await FetchAsync(call, topic, fetch).ConfigureAwait(false);
             ulong next = page.State == PageState.Trimmed ? page.First : page.Next;
+            if (!page.HasMessages && !store.MayLag && page.End < topic.Partitions[(int)fetch.Partition].End)
+                throw TopicProblems.Unavailable("this replica is behind");
             if (page.HasMessages || next <= fetch.Offset)
                 return Scan(page, fetch.Offset, new TimeSearch { TimeMs = long.MinValue }, Nowhere);
             fetch.Offset = next;

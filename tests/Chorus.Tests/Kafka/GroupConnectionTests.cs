@@ -110,11 +110,36 @@ public sealed class GroupConnectionTests : IDisposable
         {
             "commit" => Commit(connection, 7),
             "heartbeat" => Done(connection.HeartbeatAsync("g", caller)),
-            _ => Done(connection.JoinAsync("g", Step(JoinKind.Join, "a", metadata: Subscription))).Error,
+            _ => Join(connection, JoinKind.Join),
         };
 
         Assert.Equal((Error.UnknownMemberId, 0), (error, OffsetOf("g")));
         Assert.Empty(_world.Group!.Members);
+    }
+
+    [Theory]
+    [InlineData(Subscription)]
+    [InlineData("\0\0\0\0\0\u0001\0\u0001u")]
+    public void The_same_holds_if_it_has_joined_again_while_the_topic_was_gone(string subscriptionMeanwhile)
+    {
+        Form();
+        Native(new() { Kind = Kind.Delete, Topic = "t" });
+        Assert.Equal(Error.None, Join(Connect(), JoinKind.Join, subscriptionMeanwhile));
+        Assert.Equal(Error.None, Join(Connect(), JoinKind.Join, subscriptionMeanwhile));
+        Create("t");
+
+        Assert.Equal((Error.UnknownMemberId, 0), (Join(Connect(), JoinKind.Join), OffsetOf("g")));
+    }
+
+    [Fact]
+    public void A_group_gets_no_offsets_in_a_topic_for_which_its_client_has_no_rights()
+    {
+        var connection = new GroupConnection(_world, 0, default, default) { MayUse = topic => topic != "t" };
+        Join(connection, JoinKind.Add);
+        Native(new() { Kind = Kind.Delete, Topic = "t" });
+        Create("t");
+
+        Assert.Equal((Error.None, -1), (Join(connection, JoinKind.Join), OffsetOf("g")));
     }
 
     [Fact]
@@ -127,8 +152,7 @@ public sealed class GroupConnectionTests : IDisposable
         Done(_connection.HeartbeatAsync("g", _world.Caller("a")));
 
         Assert.Equal(Error.None, Commit(_connection, 7));
-        KafkaGroupStep join = Step(JoinKind.Join, "a", metadata: Subscription);
-        Assert.Equal(Error.None, Done(_connection.JoinAsync("g", join)).Error);
+        Assert.Equal(Error.None, Join(_connection, JoinKind.Join));
     }
 
     [Fact]
@@ -166,6 +190,9 @@ public sealed class GroupConnectionTests : IDisposable
     }
 
     private static KafkaPartition PartitionAt(long offset) => new("t", new() { Offset = offset });
+
+    private static Error Join(GroupConnection connection, JoinKind kind, string subscription = Subscription) =>
+        Done(connection.JoinAsync("g", Step(kind, "a", metadata: subscription))).Error;
 
     private GroupConnection Connect() => new(_world, 0, default, default);
 

@@ -1,3 +1,5 @@
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Topics;
 using Chorus.Kafka.Wire;
 using Confluent.Kafka;
 using Message = Confluent.Kafka.Message<string?, string?>;
@@ -49,7 +51,7 @@ public sealed class KafkaPositionTests(KafkaServer server) : IDisposable
 
         Assert.Equal("c", ValuesOf(consumer, 1));
         const int OfAnotherBroker = 7;
-        Assert.Equal([2, 0, 3], new[] { epoch, epoch - 60, OfAnotherBroker }.Select(EndOf));
+        Assert.Equal([2, 0, long.MaxValue], new[] { epoch, epoch - 60, OfAnotherBroker }.Select(EndOf));
     }
 
     [Fact]
@@ -62,6 +64,19 @@ public sealed class KafkaPositionTests(KafkaServer server) : IDisposable
         await PublishAsync("c", "d", "e");
 
         Assert.Equal([KafkaError.OffsetOutOfRange, KafkaError.None, KafkaError.None], new[] { 2, 0, 2 }.Select(Fetch));
+    }
+
+    [Fact]
+    public void An_earlier_epoch_is_refused_however_rarely_its_client_asks_but_not_for_ever()
+    {
+        var topic = new TopicInfo { Name = _topic, Id = 1_800_000_000_000_000 };
+        int earlier = KafkaEpochs.Of(topic) - 1;
+        var positions = new FetchPositions();
+
+        Assert.All(Enumerable.Range(0, 1_000), _ => Assert.True(positions.IsFenced(topic, earlier, nowMs: 0)));
+        Assert.True(positions.IsFenced(topic, earlier, nowMs: 60_000));
+        Assert.False(positions.IsFenced(topic, earlier + 1, nowMs: 60_000));
+        Assert.Contains(Enumerable.Range(61, 30), second => !positions.IsFenced(topic, earlier, second * 1_000));
     }
 
     private static string ValuesOf(IConsumer<string?, string?> consumer, int count) =>
