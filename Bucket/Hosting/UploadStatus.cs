@@ -48,7 +48,7 @@ internal sealed record UploadStatus
         string? trouble = LogTrouble() ?? KeeperTrouble() ?? BaseTrouble();
         long baseAgeMicros = Base.Newest is { Index: > 0 } newest
             ? LogMicros - newest.TimeMicros
-            : NowMicros - Base.DueSinceMicros ?? 0;
+            : (NowMicros - Base.DueSinceMicros) ?? 0;
         following.Counters[LoggerStatus.BucketLagSeconds] = (ulong)(Math.Max(0, LagMicros) / SecondMicros);
         following.Counters[LoggerStatus.BucketImpaired] = trouble is null ? 0ul : 1;
         following.Counters["chorus_bucket_base_age_seconds"] = (ulong)(Math.Max(0, baseAgeMicros) / SecondMicros);
@@ -88,6 +88,11 @@ internal sealed record UploadStatus
         string what = Base.IsNeeded
             ? "its newest records cannot be restored from the bucket before it has a new base"
             : "a new base for its bucket is overdue";
+        if (Base.LostFile is { } file)
+        {
+            return $"{what}, and no node has sent the message file {file}. If it is lost for good, remove its offsets "
+                + "with Client topic trim";
+        }
         return BaseRefusals.Length == 0
             ? what
             : $"{what}, and no replica has sent a snapshot ({BaseRefusals}). Replicas before 0.5.0 take none on "

@@ -28,6 +28,9 @@ internal interface IBaseSource
 /// <param name="DueSinceMicros">The monotonic time since which a new one is due; null while none is.</param>
 internal sealed record BaseStatus(BaseObject? Newest, bool IsNeeded, long? DueSinceMicros)
 {
+    /// <summary>The message file for lack of which the last snapshot has not become a base.</summary>
+    public string? LostFile { get; init; }
+
     /// <summary>Before the first listing.</summary>
     public static readonly BaseStatus Unknown = new(null, false, null);
 }
@@ -42,6 +45,9 @@ internal sealed class BaseUploader(
 {
     private const long PauseMicrosMin = 250_000;
     private const long PauseMicrosMax = 30_000_000;
+
+    // Each attempt costs a replica a snapshot, and a file that stays lost fails them all until it is trimmed.
+    private const long LostPauseMicros = 600_000_000;
     private const int BusyBasesPerPeriod = 24;
 
     private readonly ParallelCalls _calls = new(options.CallsMax);
@@ -50,6 +56,7 @@ internal sealed class BaseUploader(
     private ulong _wantedIndex;
     private SnapshotInfo? _snapshot;
     private volatile BaseStatus _status = BaseStatus.Unknown;
+    private string? _lostFile;
     private long _pauseMicros;
     private long _retryAtMicros = long.MinValue;
 
@@ -147,7 +154,8 @@ internal sealed class BaseUploader(
         return _snapshot is not null;
     }
 
-    private void Show(long? dueSinceMicros) => _status = new BaseStatus(Newest, IsNeeded, dueSinceMicros);
+    private void Show(long? dueSinceMicros) =>
+        _status = new BaseStatus(Newest, IsNeeded, dueSinceMicros) { LostFile = _lostFile };
 
     private void Discard(SnapshotInfo snapshot)
     {
@@ -177,6 +185,7 @@ internal sealed class BaseUploader(
         folder.PutMessage(made.Key, new ExtentList { Extents = { extents } });
         _newest = (made, log.UploadedBytes);
         _isNewestDamaged = false;
+        _lostFile = null;
         _pauseMicros = 0;
         Show(dueSinceMicros: null);
         return true;
@@ -187,8 +196,13 @@ internal sealed class BaseUploader(
         IEnumerable<ExtentObject> missing = needed.Where(extent => stored.FindOwn(extent.Extent) != extent);
         foreach ((ExtentObject extent, bool isStored) in _calls.Run(missing, extent => extent.Bytes, TryUploadCopy))
         {
-            if (!isStored && !TryStore(extent, source.FetchExtent(extent.Content)))
-                return false;
+            if (isStored || TryStore(extent, source.FetchExtent(extent.Content)))
+                continue;
+            // At first the pauses are short: the cluster may just have trimmed the file, or its replicas may be down.
+            if (_lostFile == extent.Extent.FileName && _pauseMicros == PauseMicrosMax)
+                _retryAtMicros = clock.MonotonicMicros + LostPauseMicros;
+            _lostFile = extent.Extent.FileName;
+            return false;
         }
         return true;
     }

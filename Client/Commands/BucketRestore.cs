@@ -74,7 +74,12 @@ internal sealed class BucketRestore : IDisposable
         };
         NodeDirectory directory = _directory = OpenDirectory(data);
         directory.SetCluster(_cluster.Id, _cluster.ReadStateBase(_root));
-        for (int attempt = 1; ; attempt++)
+        if (to is null)
+            WarnOfLaterRecords(plan);
+        HashSet<string> damaged = [];
+        // Whoever allows missing messages expects damage, and has no other way to the state.
+        bool MayGoOnWithout(string key) => damaged.Add(key) && (allowsMissing || damaged.Count < AttemptsMax);
+        while (true)
         {
             _terminal.Error.WriteLine(
                 $"downloading {DownloadProgress.TextOf(plan.Bytes)} from {Location} to "
@@ -86,7 +91,7 @@ internal sealed class BucketRestore : IDisposable
                 Write(download, plan.Base, directory);
                 return directory.Storage.Location;
             }
-            catch (ChorusException error) when (download.DamagedKey is { } key && attempt < AttemptsMax)
+            catch (ChorusException error) when (download.DamagedKey is { } key && MayGoOnWithout(key))
             {
                 _terminal.Error.WriteLine($"warning: {error.Message}");
                 _listing.Exclude(key);
@@ -208,6 +213,19 @@ internal sealed class BucketRestore : IDisposable
             Directory.Delete(messages, recursive: true);
         foreach (string name in directory.Storage.List().Except(NodeFiles))
             directory.Storage.Delete(name);
+    }
+
+    private void WarnOfLaterRecords(RestorePlan plan)
+    {
+        foreach (string key in _listing.WrongLengths)
+        {
+            if (LogObject.Parse(key) is { } records && records.Last > plan.Last)
+            {
+                _terminal.Error.WriteLine(
+                    $"warning: {key} has the wrong length, so the state ends at index {plan.Last} instead of "
+                        + $"{records.Last} or later");
+            }
+        }
     }
 
     private ClusterEntry Choose(Guid? cluster, string? group)

@@ -82,6 +82,17 @@ public sealed class BadServerTests
         Assert.Equal(impaired == 1, following.Notice.Contains("21 s behind"));
     }
 
+    [Fact]
+    public void A_message_file_that_keeps_a_base_from_being_written_is_named()
+    {
+        var following = new Following();
+        var needed = new BaseStatus(null, IsNeeded: true, DueSinceMicros: 0) { LostFile = "lost.messages" };
+
+        new UploadStatus { Options = new(), NowMicros = 61_000_000, Base = needed }.AddTo(following);
+
+        Assert.Contains("message file lost.messages", following.Notice);
+    }
+
     private sealed class ChangingBucket : IBucket
     {
         private byte[] _bytes = [];

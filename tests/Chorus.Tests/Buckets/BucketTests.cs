@@ -124,6 +124,9 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         Verify(ExitCodes.Ok);
         Assert.Contains("is damaged", Verify(ExitCodes.Corruption, "-deep").Output);
 
+        folder.Put(Listing()!.Log[^1].Key, new byte[1]);
+        Assert.Contains("has the wrong length", Restore(ExitCodes.Ok, ["-dry-run"]).Error);
+
         folder.Delete(Listing()!.Log.First(records => records.First > early.AppliedIndex).Key);
         JsonElement verdict = Verify(ExitCodes.Corruption, "-o", "json").Json[0];
         Assert.Equal(early.AppliedIndex, verdict.GetProperty("restorable")[0].GetProperty("last_index").GetUInt64());

@@ -166,6 +166,24 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Assert.Empty(Open("a", logger.Storage).State.Damaged);
     }
 
+    [Fact]
+    public void A_damaged_file_that_awaits_its_upload_stays_and_later_ones_that_are_uploaded_go()
+    {
+        Archive logger = Open("a", keepBytes: 300);
+        logger.State.WaitsForUpload = true;
+        Publish(30);
+        logger.CatchUp();
+        List<ArchivedExtent> extents = logger.State.Partitions.First(one => one.Extents.Count > 2).Extents;
+        (ArchivedExtent first, ArchivedExtent last) = (extents[0], extents[^1]);
+        extents[1..].ForEach(extent => extent.UploadedBytes = extent.Bytes);
+        Assert.Equal(0, logger.State.Trim());
+
+        logger.State.NoteDamaged(first);
+        logger.State.Trim();
+
+        Assert.Equal([first, last], extents);
+    }
+
     [Theory]
     [MemberData(nameof(Damages))]
     public void Damage_that_nobody_reads_is_found_and_remembered_until_a_source_has_the_file(

@@ -281,15 +281,14 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     public long Trim()
     {
         while (Bytes > keepBytes
-            && Partitions.Where(one => one.Extents.Count > (one is { IsDeleted: true, Lag: 0 } ? 0 : 1))
-                .Where(one => !WaitsForUpload || one.Extents[0].UploadedBytes >= one.Extents[0].Bytes)
-                .MinBy(one => one.Extents[0].FirstMicros(storage) ?? 0) is { Extents: [{ } oldest, ..] } partition)
+            && Partitions.Select(NextToRemove).OfType<ArchivedExtent>()
+                .MinBy(extent => extent.FirstMicros(storage) ?? 0) is { } oldest)
         {
             _garbage[oldest.Key] = oldest.Bytes;
             _unsettled.Remove(oldest.Key);
             lock (Lock)
             {
-                partition.Extents.RemoveAt(0);
+                Find(oldest.Key.Files, oldest.Key.Partition)!.Extents.Remove(oldest);
                 _damaged.Remove(oldest);
                 Bytes -= oldest.Bytes;
                 NoteChange();
@@ -340,6 +339,20 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
 
     /// <summary>Closes the files, without a flush.</summary>
     public void Dispose() => Writer.Dispose();
+
+    private ArchivedExtent? NextToRemove(ArchivedPartition partition)
+    {
+        int kept = partition is { IsDeleted: true, Lag: 0 } ? 0 : 1;
+        foreach (ArchivedExtent extent in partition.Extents.SkipLast(kept))
+        {
+            if (!WaitsForUpload || extent.UploadedBytes >= extent.Bytes)
+                return extent;
+            // A damaged file may never be uploaded, and must not keep all later ones on the disk.
+            if (!_damaged.Contains(extent))
+                break;
+        }
+        return null;
+    }
 
     private ArchivedExtent? Find(ExtentKey key) => Find(key.Files, key.Partition)?.Find(key.First);
 
