@@ -11,13 +11,14 @@ internal sealed class CommandGuard : IDisposable
     public const string Shell = "/bin/sh";
 
     // Only built-in commands, so that it needs neither PATH nor another program. $1 is the mark in the command's
-    // environment. A trap interrupts read, which must not pass for the end of the input.
-    private const string Script = """
+    // environment. A trap interrupts read, which must not pass for the end of the input. Bash then keeps
+    // the previous verb.
+    internal const string Script = """
         exec 2>/dev/null
         mark=$1
         trap '' PIPE TSTP
         for signal in 1 2 3 10 12 15; do trap "caught=\"\$caught $signal\"; interrupted=1" $signal; done
-        while interrupted=; read -r verb ids || [ -n "$interrupted" ]; do
+        while interrupted= verb=; read -r verb ids || [ -n "$interrupted" ]; do
           case $verb in
             signals) echo "$caught"; caught= ;;
             watch) found=$ids ;;

@@ -50,6 +50,13 @@ internal sealed class CommandProcesses
             LinuxProcess.Send(id, signal);
     }
 
+    /// <summary>Passes on a signal that went to this process group, to those that have missed it.</summary>
+    public void SendToOtherGroups(int signal)
+    {
+        foreach (int id in Find().Where(IsInOtherGroup))
+            LinuxProcess.Send(id, signal);
+    }
+
     /// <summary>Stops them first, so that none starts another process unseen.</summary>
     public void Kill()
     {

@@ -165,7 +165,9 @@ internal sealed class GuardedCommand(Terminal terminal) : IRunningCommand
                 return;
             if (isEnding && _killsOnSignal)
                 _processes.Kill();
-            else if (isEnding && !wentToGroup)
+            else if (isEnding && wentToGroup)
+                _processes.SendToOtherGroups(signal);
+            else if (isEnding)
                 _processes.Send(signal);
             else if (!_exit!.IsCompleted && (!wentToGroup || CommandProcesses.IsInOtherGroup(_id)))
                 LinuxProcess.Send(_id, signal);

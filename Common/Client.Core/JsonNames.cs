@@ -19,19 +19,19 @@ internal struct JsonNames
     private static readonly ConditionalWeakTable<JsonTypeInfo, Member[]> Members = [];
 
     private List<Rename>? _renames;
-    private bool _ignoresOnlyCase;
+    private Renaming _renaming;
     private bool _isForeign;
 
     /// <summary>The JSON with the names of a type; the same bytes if it has them already.</summary>
     /// <param name="json">The value.</param>
     /// <param name="type">What it will be read as.</param>
-    /// <param name="ignoresOnlyCase">Whether names with other separators stay as they are.</param>
+    /// <param name="renaming">Which names are changed.</param>
     /// <param name="isForeign">Whether it is an object with members of which the type has none.</param>
     /// <exception cref="JsonException">It is not JSON.</exception>
     public static ReadOnlySpan<byte> Adapt(
-        ReadOnlySpan<byte> json, JsonTypeInfo type, bool ignoresOnlyCase, out bool isForeign)
+        ReadOnlySpan<byte> json, JsonTypeInfo type, Renaming renaming, out bool isForeign)
     {
-        var names = new JsonNames { _ignoresOnlyCase = ignoresOnlyCase };
+        var names = new JsonNames { _renaming = renaming };
         var reader = new Utf8JsonReader(json, new JsonReaderOptions
         {
             AllowTrailingCommas = true,
@@ -143,7 +143,7 @@ internal struct JsonNames
         string? discriminator = declared.PolymorphismOptions?.TypeDiscriminatorPropertyName;
         // Such a type keeps foreign members, and writes them back under their own names.
         bool keepsOthers = Array.Exists(members, member => member.IsExtensionData);
-        Likeness needed = keepsOthers || _ignoresOnlyCase ? Likeness.OtherCase : Likeness.OtherSeparators;
+        Likeness needed = NeededLikeness(keepsOthers);
         Span<Likeness> best = stackalloc Likeness[members.Length];
         List<(int Member, Likeness Likeness, Rename Rename)>? similar = null;
         bool isEmpty = true;
@@ -173,6 +173,13 @@ internal struct JsonNames
         }
     }
 
+    private readonly Likeness NeededLikeness(bool keepsOthers)
+    {
+        if (keepsOthers)
+            return _renaming == Renaming.NotBesideExtensionData ? Likeness.Exact : Likeness.OtherCase;
+        return _renaming == Renaming.OnlyCase ? Likeness.OtherCase : Likeness.OtherSeparators;
+    }
+
     // Of several names for one member, the later kind wins.
     private enum Likeness
     {
@@ -197,4 +204,17 @@ internal struct JsonNames
     }
 
     private readonly record struct Rename(int At, int Length, Member To);
+}
+
+/// <summary>Which names <see cref="JsonNames"/> changes.</summary>
+internal enum Renaming
+{
+    /// <summary>All similar ones; in a type with extension data, those in another case.</summary>
+    All,
+
+    /// <summary>Only those in another case.</summary>
+    OnlyCase,
+
+    /// <summary>All similar ones, but none in a type with extension data.</summary>
+    NotBesideExtensionData,
 }

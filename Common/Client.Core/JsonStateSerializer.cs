@@ -65,21 +65,22 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
     {
         if (!AdaptsNames && !isStrict)
             return Read<T>(bytes);
-        if (isStrict)
-            return ReadAdapted<T>(bytes, ignoresOnlyCase: false, isStrict);
-        // A member with a similar name may mean something else, and 0.3.0 has ignored it.
-        foreach (bool ignoresOnlyCase in (ReadOnlySpan<bool>)[false, true])
+        // A member with a similar name may mean something else: 0.3.0 has ignored it, and 0.4.0 has left it to the
+        // extension data of a type that has some.
+        ReadOnlySpan<Renaming> attempts =
+            isStrict ? [Renaming.All] : [Renaming.All, Renaming.OnlyCase, Renaming.NotBesideExtensionData];
+        foreach (Renaming renaming in attempts)
         {
             try
             {
-                return ReadAdapted<T>(bytes, ignoresOnlyCase, isStrict);
+                return ReadAdapted<T>(bytes, renaming, isStrict);
             }
             catch (Exception error) when (error is not OutOfMemoryException)
             {
                 // The next attempt renames fewer members, and the last one reports the error.
             }
         }
-        return Read<T>(bytes);
+        return isStrict ? ReadAdapted<T>(bytes, Renaming.NotBesideExtensionData, isStrict) : Read<T>(bytes);
     }
 
     /// <summary>The same bytes as <see cref="Write"/>, for a value that must arrive whole.</summary>
@@ -97,7 +98,7 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
     /// <summary>How a type is read and written.</summary>
     internal JsonTypeInfo TypeInfoOf<T>() => TypeOf<T>(_options);
 
-    private T ReadAdapted<T>(ReadOnlySpan<byte> bytes, bool ignoresOnlyCase, bool isStrict)
+    private T ReadAdapted<T>(ReadOnlySpan<byte> bytes, Renaming renaming, bool isStrict)
     {
         JsonTypeInfo<T> type = TypeOf<T>(_options);
         // Like System.Text.Json with its options for the web, members accept numbers in quotes.
@@ -108,7 +109,7 @@ public sealed class JsonStateSerializer(JsonSerializerOptions? options = null) :
                 NumberHandling = _options.NumberHandling | JsonNumberHandling.AllowReadingFromString,
             });
         }
-        ReadOnlySpan<byte> adapted = JsonNames.Adapt(bytes, type, ignoresOnlyCase, out bool isForeign);
+        ReadOnlySpan<byte> adapted = JsonNames.Adapt(bytes, type, renaming, out bool isForeign);
         if (isStrict && isForeign)
             throw new JsonException($"the object has none of the members of {typeof(T).Name}");
         return JsonSerializer.Deserialize(adapted, type)

@@ -6,7 +6,7 @@ namespace Chorus.Common.Client;
 /// Up to 128 conditions and writes for <see cref="IKeyValueStore.TryCommitAsync"/>. All conditions are checked before
 /// the first write. Each method adds a step and returns this transaction. Not thread-safe.
 /// </summary>
-/// <remarks>Values are serialized at the commit; in the effects of a handler, when they are added.</remarks>
+/// <remarks>Values are serialized at the commit; in the effects of a handler, when it returns.</remarks>
 public sealed class KeyValueTransaction
 {
     private readonly List<TransactionStep> _steps = [];
@@ -53,8 +53,8 @@ public sealed class KeyValueTransaction
         CheckCount();
         static bool Publishes(TransactionStep step) => step.Kind == TransactionStepKind.Publish;
         return (
-            [.. _steps.Where(step => !Publishes(step)).Select(step => step.ToEdit(serializer))],
-            [.. _steps.Where(Publishes).Select(step => step.ToStep(serializer))]);
+            [.. _steps.Where(step => !Publishes(step)).Select(step => step.ToEdit(step.Encode?.Invoke(serializer)))],
+            [.. _steps.Where(Publishes).Select(step => step.ToStep(step.Encode?.Invoke(serializer)))]);
     }
 
     internal void CheckCount()
@@ -121,12 +121,11 @@ public sealed class TransactionStep
     /// <summary>Serializes the value as its declared type, which <see cref="Value"/> has lost.</summary>
     internal Func<IStateSerializer, byte[]>? Encode { get; init; }
 
-    internal TopicStep ToStep(IStateSerializer serializer) =>
-        (Options ?? PublishOptions.None).ToStep(Key, Encode?.Invoke(serializer));
+    internal TopicStep ToStep(byte[]? value) => (Options ?? PublishOptions.None).ToStep(Key, value);
 
-    internal KeyEdit ToEdit(IStateSerializer serializer) => Kind switch
+    internal KeyEdit ToEdit(byte[]? value) => Kind switch
     {
-        TransactionStepKind.Set => ValueCodec.Put(Key, Encode!(serializer), Expiry),
+        TransactionStepKind.Set => ValueCodec.Put(Key, value!, Expiry),
         TransactionStepKind.Delete => new KeyEdit(ValueCodec.Key(Key), KvEdit.Delete),
         TransactionStepKind.IfAbsent => new KeyEdit(ValueCodec.Key(Key), KvEdit.Check) { Presence = KvPresence.Absent },
         _ => new KeyEdit(ValueCodec.Key(Key), KvEdit.Check) { Version = Version!.Value.Value },

@@ -1,6 +1,3 @@
-using System.Diagnostics;
-using System.Runtime.CompilerServices;
-
 namespace Chorus.Common.Client;
 
 /// <summary>
@@ -10,7 +7,7 @@ namespace Chorus.Common.Client;
 /// <remarks>
 /// Its timers fire on it, and a request to the cluster that starts on it also completes on it, routing included. So an
 /// async method stays on the scheduler while it awaits only such requests and <see cref="DelayAsync"/>, with
-/// <c>ConfigureAwait(false)</c>. After any other await, or a cancellation, <see cref="Enter"/> returns to it.
+/// <c>ConfigureAwait(false)</c>. Any other await, or a cancellation, leaves it.
 /// <para>
 /// Code on the scheduler must not block or call the application. It logs through <see cref="CallApplication"/>, cancels
 /// the application's tokens through <see cref="Cancel"/>, and completes only tasks that run their continuations
@@ -44,26 +41,6 @@ internal abstract class LeaseScheduler : TimeProvider
     /// </summary>
     public abstract void Cancel(CancellationTokenSource source);
 
-    /// <summary>Awaiting the result continues on this scheduler; at once, if the caller is on it.</summary>
-    public Entrance Enter() => new(this);
-
-    /// <summary>Starts an async method on this scheduler. Code that awaits the result does not continue on it.
-    /// </summary>
-    public Task RunAsync(Func<Task> work)
-    {
-        var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        _ = EnterAndRunAsync().ContinueWith(
-            ended.SetFromTask, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously,
-            TaskScheduler.Default);
-        return ended.Task;
-
-        async Task EnterAndRunAsync()
-        {
-            await Enter();
-            await work().ConfigureAwait(false);
-        }
-    }
-
     /// <summary>Runs a queued action or a timer's callback as the current scheduler.</summary>
     protected void Execute(Action action)
     {
@@ -81,18 +58,6 @@ internal abstract class LeaseScheduler : TimeProvider
             SynchronizationContext.SetSynchronizationContext(context);
             _current = outer;
         }
-    }
-
-    /// <summary>The awaitable of <see cref="Enter"/>.</summary>
-    internal readonly struct Entrance(LeaseScheduler scheduler) : INotifyCompletion
-    {
-        public bool IsCompleted => Current == scheduler;
-
-        public Entrance GetAwaiter() => this;
-
-        public void OnCompleted(Action continuation) => scheduler.Post(continuation);
-
-        public void GetResult() => Debug.Assert(IsCompleted, "the continuation runs on its scheduler");
     }
 }
 

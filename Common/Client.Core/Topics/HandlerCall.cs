@@ -1,4 +1,3 @@
-using System.Runtime.ExceptionServices;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
@@ -14,11 +13,9 @@ internal sealed class HandlerCall : IAsyncDisposable
     private readonly Lock _lock = new();
     private readonly List<Task> _startedPublishes = [];
     private readonly List<Func<ValueTask>> _releases = [];
-    private readonly List<KeyEdit> _edits = [];
-    private readonly List<TopicStep> _publishes = [];
+    private readonly List<HandlerEffect> _effects = [];
     private readonly IStateSerializer _serializer;
     private readonly Action<Exception> _reportLate;
-    private ExceptionDispatchInfo? _badEffect;
     private bool _hasReturned;
     private bool _isDisposed;
 
@@ -68,37 +65,25 @@ internal sealed class HandlerCall : IAsyncDisposable
     /// <summary>Makes all that the calling async method does from here on a part of this call.</summary>
     public void Begin() => Running.Value = this;
 
-    /// <summary>
-    /// Adds an effect to the steps of <see cref="Effects"/>, and serializes it. Later, its value may have changed, or
-    /// may need a service that is disposed.
-    /// </summary>
+    /// <summary>Adds an effect to the steps of <see cref="Effects"/>, and serializes it.</summary>
     public void Add(TransactionStep step, List<TransactionStep> steps)
     {
         lock (_lock)
         {
             RequireRunning();
             steps.Add(step);
-            try
-            {
-                if (step.Kind == TransactionStepKind.Publish)
-                    _publishes.Add(step.ToStep(_serializer));
-                else
-                    _edits.Add(WithOwnBytes(step.ToEdit(_serializer)));
-            }
-            catch (Exception error) when (error is not OutOfMemoryException)
-            {
-                // Kept from the handler, which might catch it and return, as if the effect were there.
-                _badEffect ??= ExceptionDispatchInfo.Capture(error);
-            }
+            _effects.Add(new HandlerEffect(step, _serializer));
         }
     }
 
     /// <summary>Waits for the publishes of the handler, and throws if one fails: it may not have noticed.</summary>
+    /// <remarks>It also fixes the values of the effects, so the handler's scope must still be alive.</remarks>
     public Task EndAsync()
     {
         lock (_lock)
         {
             _hasReturned = true;
+            HandlerEffect.Refresh(_effects);
             return Task.WhenAll(_startedPublishes);
         }
     }
@@ -106,9 +91,12 @@ internal sealed class HandlerCall : IAsyncDisposable
     /// <summary>The effects, once the handler has returned. Throws if one could not be serialized.</summary>
     public CommitEffects ToCommit()
     {
-        _badEffect?.Throw();
+        foreach (HandlerEffect effect in _effects)
+            effect.Error?.Throw();
         Effects.CheckCount();
-        return new CommitEffects(_edits.Count == 0 ? null : KeyEdit.ToCommand(_edits), _publishes);
+        List<KeyEdit> edits = [.. _effects.Select(effect => effect.Edit).OfType<KeyEdit>()];
+        List<TopicStep> publishes = [.. _effects.Select(effect => effect.Publish).OfType<TopicStep>()];
+        return new CommitEffects(edits.Count == 0 ? null : KeyEdit.ToCommand(edits), publishes);
     }
 
     /// <summary>Releases the locks that were kept for the commit.</summary>
@@ -119,8 +107,6 @@ internal sealed class HandlerCall : IAsyncDisposable
         foreach (Func<ValueTask> release in _releases)
             await release().ConfigureAwait(false);
     }
-
-    private static KeyEdit WithOwnBytes(KeyEdit edit) => edit with { Value = edit.Value.ToArray() };
 
     private void RequireRunning()
     {

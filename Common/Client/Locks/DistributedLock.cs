@@ -144,6 +144,16 @@ public sealed class DistributedLock
     internal byte[] Renewal(ReadOnlyMemory<byte> key, ulong? version) =>
         KeyEdit.Encode([new KeyEdit(key, KvEdit.Touch) { Version = version, Lifetime = Lease }]);
 
+    /// <summary>Sends a <see cref="Renewal"/> from the scheduler of leases.</summary>
+    /// <remarks>The application's own client may block, which would stop all leases, so it gets the pool.</remarks>
+    internal ValueTask<ClientResult> RenewAsync(ReadOnlyMemory<byte> key, ulong? version)
+    {
+        byte[] renewal = Renewal(key, version);
+        if (Client is RoutedClient or ILeaseHost)
+            return Client.WriteAsync(renewal);
+        return new(Task.Run(() => Client.WriteAsync(renewal).AsTask()));
+    }
+
     /// <summary>Sends an edit whose failure does no harm, because its key expires. It delays the caller little.
     /// </summary>
     internal async Task<KeyEntry?> CleanUpAsync(KeyEdit edit)

@@ -4,7 +4,7 @@ namespace Chorus.Common.Client;
 
 /// <summary>
 /// A lock that is renewed in the background until it is disposed or lost. Neither the renewals nor
-/// <see cref="Lost"/> need the thread pool. Thread-safe.
+/// <see cref="Lost"/> need the thread pool, except renewals through the application's own client. Thread-safe.
 /// </summary>
 public sealed class HeldLock : IAsyncDisposable
 {
@@ -81,7 +81,7 @@ public sealed class HeldLock : IAsyncDisposable
         ClientResult result;
         try
         {
-            result = await _owner.Client.WriteAsync(_owner.Renewal(_owner.Key, Version.Value)).ConfigureAwait(false);
+            result = await _owner.RenewAsync(_owner.Key, Version.Value).ConfigureAwait(false);
         }
         catch (InvalidOperationException)
         {

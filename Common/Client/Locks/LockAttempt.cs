@@ -99,7 +99,7 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
         ScheduleRenewal();
         try
         {
-            await owner.Client.WriteAsync(owner.Renewal(_ticket, version: null)).ConfigureAwait(false);
+            await owner.RenewAsync(_ticket, version: null).ConfigureAwait(false);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {

@@ -26,6 +26,18 @@ public sealed class JsonNamesTests
     public void A_type_that_keeps_foreign_members_gets_its_own_in_another_case() =>
         Assert.Equal(1, JsonStateSerializer.Default.ReadValue<Open>("""{"id":1}"""u8, isStrict: false).Id);
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void It_keeps_a_member_in_another_case_whose_value_does_not_fit(bool isStrict)
+    {
+        Open read = JsonStateSerializer.Default.ReadValue<Open>("""{"id":"abc","Shoe":{"shelf_id":3}}"""u8, isStrict);
+
+        Assert.Equal("abc", read.Others!["id"].GetString());
+        Assert.Equal(3, read.Shoe!.ShelfId);
+        Assert.Throws<JsonException>(() => JsonStateSerializer.Default.ReadValue<Open>("""{"Id":"a"}"""u8, isStrict));
+    }
+
     private static void AssertReadAsOnTheWeb<T>(string json) => Assert.Equal(
         JsonSerializer.Deserialize<T>(json, JsonSerializerOptions.Web),
         JsonStateSerializer.Default.ReadValue<T>(Encoding.UTF8.GetBytes(json), isStrict: false));
@@ -50,7 +62,7 @@ public sealed class JsonNamesTests
 
     private sealed record Cash(Amount Data) : Payment;
 
-    private sealed record Open(int Id)
+    private sealed record Open(int Id, Shoe? Shoe)
     {
         [JsonExtensionData]
         public Dictionary<string, JsonElement>? Others { get; set; }

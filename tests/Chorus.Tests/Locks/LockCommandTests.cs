@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Chorus.Client.Locks;
 using Chorus.Common.Client;
 using Chorus.Tests.Shards;
 
@@ -116,6 +117,52 @@ public sealed class LockCommandTests : IDisposable
             foreach (string name in (string[])["ready", "said", "finish"])
                 File.Delete(Path.Combine(_servers.Program.Folder, name));
         }
+    }
+
+    [LinuxFact]
+    public void A_signal_for_the_group_reaches_a_descendant_that_has_left_it()
+    {
+        File.WriteAllText(Path.Combine(_servers.Program.Folder, "tool"), """
+            trap 'echo signal >> said' TERM
+            echo $$ > ready
+            until [ -e finish ] || [ ! -e ready ]; do sleep 0.05; done
+            """);
+        using Process client = StartInSession("/bin/sh", "-c", "export PATH=/usr/bin:/bin; setsid sh tool; true");
+        Waiting.Poll(() => Read("ready") != "", "the command runs");
+
+        Process.Start("/bin/sh", ["-c", $"kill -TERM -{client.Id}"]).WaitForExit();
+
+        Waiting.Poll(() => Read("said") != "", "the descendant has the signal");
+        File.WriteAllText(Path.Combine(_servers.Program.Folder, "finish"), "");
+        Assert.True(client.WaitForExit(Waiting.Patience));
+        Assert.Equal("signal", Read("said"));
+    }
+
+    [LinuxFact]
+    public void The_guard_replies_once_to_each_question_although_signals_interrupt_it()
+    {
+        // Bash is /bin/sh on some systems, and then runs in POSIX mode.
+        foreach (string[] shell in (string[][])[[CommandGuard.Shell], ["bash", "--posix"]])
+        {
+            using Process guard = Process.Start(
+                new ProcessStartInfo(shell[0], [.. shell[1..], "-c", CommandGuard.Script, "lock-guard", "UNUSED_MARK"])
+                {
+                    RedirectStandardInput = true,
+                    RedirectStandardOutput = true,
+                })!;
+            guard.StandardInput.WriteLine("signals");
+            Assert.Equal("", guard.StandardOutput.ReadLine());
+
+            UntilAsleep(guard);
+            LinuxProcess.Send(guard.Id, LinuxProcess.Terminate);
+            UntilAsleep(guard);
+            guard.StandardInput.WriteLine("signals\nsignals\nleave");
+
+            Assert.Equal(" 15\n\n", guard.StandardOutput.ReadToEnd());
+        }
+
+        void UntilAsleep(Process guard) => Waiting.Poll(
+            () => Read($"/proc/{guard.Id}/stat").Contains(") S ", StringComparison.Ordinal), "the guard reads");
     }
 
     [LinuxFact]

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using System.Text.Json.Serialization;
 using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
@@ -416,7 +417,7 @@ public sealed class HostedConsumerTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Effects_have_the_values_of_the_moment_in_which_they_are_added()
+    public async Task An_object_that_is_reused_for_several_effects_gives_each_the_value_of_its_moment()
     {
         await PublishAsync(1);
 
@@ -431,6 +432,52 @@ public sealed class HostedConsumerTests : IAsyncLifetime
         await CommittedAsync();
         Assert.Equal([1], await _store.GetAsync<byte[]>("first"));
         Assert.Equal([1, 2], (await ReadAsync("done")).Select(one => (int)one.Data!.Value.Span[0]));
+    }
+
+    [Fact]
+    public async Task An_effect_has_the_value_that_its_object_has_when_the_handler_returns()
+    {
+        await PublishAsync(1);
+
+        await StartAsync((_, effects, _) =>
+        {
+            var once = new Bill { Items = [] };
+            var twice = new Bill { Items = [] };
+            var incomplete = new Bill();
+            effects.Set("once", once).Set("twice", twice).Publish("done", twice).Set("incomplete", incomplete);
+            once.Items = twice.Items = incomplete.Items = [5];
+            return Task.CompletedTask;
+        });
+
+        await CommittedAsync();
+        foreach (string key in (string[])["once", "twice", "incomplete"])
+            Assert.Equal("""{"Items":[5]}""", await _store.GetAsync<string>(key));
+        Assert.Equal("""{"Items":[5]}"""u8.ToArray(), Assert.Single(await ReadAsync("done")).Data!.Value.ToArray());
+    }
+
+    [Fact]
+    public async Task An_effect_keeps_the_items_of_a_sequence_that_cannot_be_read_again()
+    {
+        await PublishAsync(1);
+        int runs = 0;
+
+        await StartAsync((_, effects, _) =>
+        {
+            using var queue = new BlockingCollection<int> { 1 };
+            queue.CompleteAdding();
+            using var file = new MemoryStream([0]);
+            int[] one = [1];
+            effects.Set("query", one.Select(_ => ++runs))
+                .Set("drained", new Bill { Items = queue.GetConsumingEnumerable() })
+                .Set("disposed", new Bill { Items = one.Select(_ => (int)file.Length) });
+            return Task.CompletedTask;
+        });
+
+        await CommittedAsync();
+        Assert.Equal(1, runs);
+        Assert.Equal("[1]", await _store.GetAsync<string>("query"));
+        Assert.Equal("""{"Items":[1]}""", await _store.GetAsync<string>("drained"));
+        Assert.Equal("""{"Items":[1]}""", await _store.GetAsync<string>("disposed"));
     }
 
     [Fact]
@@ -548,6 +595,22 @@ public sealed class HostedConsumerTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_member_that_JSON_cannot_be_read_into_ends_the_host_only_if_it_is_what_failed()
+    {
+        foreach (string value in (string[])["""{"Id":0}""", """{"Id":1,"Rule":{}}""", """{"Id":2,"Discount":{}}"""])
+            await Orders.PublishAsync(value);
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddChorusClient(_cluster.Client).AddChorusConsumer<Sale, Idle<Sale>>("orders", "c");
+
+        var failure = await Assert.ThrowsAsync<ChorusClientException>(() => builder.Build().RunAsync());
+
+        Environment.ExitCode = 0;
+        Assert.Contains("$.Discount", failure.Message);
+        Assert.Equal(1, Assert.Single(await ReadAsync(Dead)).Value.Id);
+        Assert.Equal(1, (await Orders.DescribeAsync())!.Consumers[0].Lag);
+    }
+
+    [Fact]
     public async Task A_loop_that_joins_waits_for_the_message_in_hand_of_a_hosted_member()
     {
         await PublishAsync(4, partitions: 2);
@@ -609,6 +672,24 @@ public sealed class HostedConsumerTests : IAsyncLifetime
         _store.Topic(topic).ReadAsync<Order>(TopicPosition.At(0), new() { StopAtEnd = true }).ToListAsync().AsTask();
 
     private sealed record Order(int Id);
+
+    private sealed record Sale(int Id, Discount? Discount, DiscountRule? Rule);
+
+    private abstract record Discount;
+
+    [JsonDerivedType(typeof(HalfPrice), "half")]
+    private abstract record DiscountRule;
+
+    private sealed record HalfPrice : DiscountRule;
+
+    private sealed class Bill
+    {
+        public IEnumerable<int> Items
+        {
+            get => field ?? throw new InvalidOperationException("the bill has no items yet");
+            set;
+        }
+    }
 
     private sealed class Unbound(int orderId)
     {

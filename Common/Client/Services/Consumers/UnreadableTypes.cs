@@ -16,7 +16,7 @@ internal static class UnreadableTypes
             return false;
         try
         {
-            return HasUnreadablePart(json.TypeInfoOf<T>(), []);
+            return UnreadableParts(json.TypeInfoOf<T>(), []).Any(part => IsNamedBy(error, part));
         }
         catch (Exception invalid) when (invalid is InvalidOperationException or NotSupportedException)
         {
@@ -25,14 +25,18 @@ internal static class UnreadableTypes
         }
     }
 
-    private static bool HasUnreadablePart(JsonTypeInfo type, HashSet<Type> seen)
+    // Only the text tells which type has failed. It has quotes around the name, or commas in a trimmed program.
+    private static bool IsNamedBy(Exception error, Type type) =>
+        error.GetBaseException().Message.Split(' ', '\'').Any(word => word.TrimEnd(',', '.') == type.ToString());
+
+    private static IEnumerable<Type> UnreadableParts(JsonTypeInfo type, HashSet<Type> seen)
     {
         if (!seen.Add(type.Type))
-            return false;
+            return [];
         if (type.Kind == JsonTypeInfoKind.Object && type.PolymorphismOptions is null && !CanCreate(type))
-            return true;
-        return PartsOf(type).Any(part =>
-            type.Options.TryGetTypeInfo(part, out JsonTypeInfo? info) && HasUnreadablePart(info, seen));
+            return [type.Type];
+        return PartsOf(type).SelectMany(part =>
+            type.Options.TryGetTypeInfo(part, out JsonTypeInfo? info) ? UnreadableParts(info, seen) : []);
     }
 
     private static bool CanCreate(JsonTypeInfo type)
