@@ -53,15 +53,16 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
             page.Next = Math.Max(first.Object.End, stored.EndBefore(files, partition, fetch.NotBeforeMicros));
             return new OldPage(PageState.Ok);
         }
+        // A search for a time asks for one batch, and then continues elsewhere.
+        bool continues = fetch.BytesMax != 1;
         int filled = 0;
         while (filled < extents.Count && !page.IsFull && extents[filled].Object.Extent.First <= page.Next
-            && Cache.TryFill(extents[filled].Object, page))
+            && Cache.TryFill(extents[filled].Object, page, continues))
             filled++;
         OldPage result = page.Next > fetch.Offset
             ? new OldPage(PageState.Ok)
             : new OldPage(PageState.Unavailable, Download: Cache.Request(first));
-        // A search for a time asks for one batch, and then continues elsewhere.
-        if (fetch.BytesMax != 1)
+        if (continues)
             ReadAhead(extents.Where(extent => extent.Object.End > page.Next && extent.Object.Extent.First < until));
         return result;
     }

@@ -24,7 +24,7 @@ internal sealed class ExtentCache(
     // Readers do not wait for a download that takes longer; they get an error and ask again.
     private const long SlowMicros = 3_000_000;
 
-    // Without this, many readers could evict each other's downloads before any is read.
+    // Without this, many readers could evict each other's downloads before they have read them.
     private const long UnreadMicros = 10_000_000;
 
     private readonly Lock _lock = new();
@@ -38,18 +38,23 @@ internal sealed class ExtentCache(
     public long MissesTotal { get; private set; }
 
     /// <summary>Adds the batches of an extent to a page, if the extent is here.</summary>
-    public bool TryFill(ExtentObject extent, PageBuilder page)
+    /// <param name="extent">The extent.</param>
+    /// <param name="page">The page.</param>
+    /// <param name="continues">Whether the reader will ask for the rest of the extent, which then stays here.</param>
+    public bool TryFill(ExtentObject extent, PageBuilder page, bool continues)
     {
         lock (_lock)
         {
             if (_entries.GetValueOrDefault(extent.Extent) is not { IsReady: true } entry || entry.Extent != extent)
                 return false;
             entry.UsedMicros = clock.MonotonicMicros;
-            entry.WasRead = true;
-            if (_folder!.Value.Reader.TryFill(extent.Extent, extent.Bytes, page))
-                return true;
-            Evict(entry);
-            return false;
+            if (!_folder!.Value.Reader.TryFill(extent.Extent, extent.Bytes, page))
+            {
+                Evict(entry);
+                return false;
+            }
+            entry.WasRead = !continues || page.Next >= extent.End;
+            return true;
         }
     }
 
@@ -201,6 +206,7 @@ internal sealed class ExtentCache(
 
         public bool IsReady { get; set; }
 
+        /// <summary>Whether its last reader has finished with it.</summary>
         public bool WasRead { get; set; }
 
         /// <summary>When its download began or ended, or it was last read.</summary>

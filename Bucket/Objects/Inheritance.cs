@@ -4,8 +4,8 @@ using Chorus.Common.Protocol;
 namespace Chorus.Bucket;
 
 /// <summary>
-/// The old messages that a restored cluster reads from the folder of its parent: those before each partition's first
-/// restored extent. From there on, the two clusters may have different messages at the same offsets.
+/// The old messages that a restored cluster reads from the folder of its parent: those that end within the restored
+/// state. From there on, the two clusters may have different messages at the same offsets.
 /// </summary>
 /// <remarks>
 /// The same list stands in the folder of each. That of the parent keeps its retention from deleting the messages.
@@ -33,9 +33,7 @@ internal sealed class Inheritance
         IEnumerable<ExtentKey> ends =
             from topic in restored.Topics
             from partition in topic.Partitions
-            select partition.Extents is [var first, ..]
-                ? first.Key
-                : new ExtentKey(topic.Files, partition.Number, partition.End);
+            select new ExtentKey(topic.Files, partition.Number, partition.End);
         return new Inheritance(parent, new ExtentList { Extents = { ends.Select(end => end.Describe()) } });
     }
 

@@ -69,7 +69,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     /// <summary>Makes the next round list the bucket again, because objects have vanished from it.</summary>
     public void ListAgain() => _isListed = false;
 
-    /// <summary>Ends the uploads, because the bucket's messages show another history. Any thread.</summary>
+    /// <summary>Ends the uploads, because the bucket holds another history. Any thread.</summary>
     /// <returns>The error that <see cref="Work"/> throws from now on.</returns>
     public ChorusException StopAtOtherHistory(ulong index) =>
         _otherHistory = BucketErrors.OtherHistory(folder.Location, index);
@@ -167,7 +167,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
         if (records == default || records.Read(folder) is not { } bytes || BucketMutants.HistoriesNotCompared)
             return;
         if (RecordCodec.Header(records.From(bytes, index)).Chain != limit.Chain)
-            throw BucketErrors.OtherHistory(folder.Location, index);
+            throw StopAtOtherHistory(index);
     }
 
     private void Compare(LogReader reader, LogExtent extent, ulong index, ulong chain)
@@ -176,7 +176,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
             return;
         RecordHeader own = reader.HeaderAt(extent, new LogIndex(index)) ?? throw Moved();
         if (own.Chain != chain && !BucketMutants.HistoriesNotCompared)
-            throw BucketErrors.OtherHistory(folder.Location, index);
+            throw StopAtOtherHistory(index);
     }
 
     private void SkipListed()

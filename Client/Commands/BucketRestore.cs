@@ -72,6 +72,9 @@ internal sealed class BucketRestore : IDisposable
             { Index: { } index } => planner.ToIndex(index.Value),
             _ => planner.ToTime(to.TimeMicros),
         };
+        // Such an object is left out of the log, which then seems to end earlier.
+        foreach (string key in _listing.WrongLengths.Where(key => to is null && LogObject.Parse(key)?.Last > plan.Last))
+            _terminal.Error.WriteLine($"warning: {Location}{key} has the wrong length, so its newer writes are lost");
         NodeDirectory directory = _directory = OpenDirectory(data);
         directory.SetCluster(_cluster.Id, _cluster.ReadStateBase(_root));
         if (to is null)
@@ -122,7 +125,8 @@ internal sealed class BucketRestore : IDisposable
                     $"{error.Cure}. Then remove the new data directory, and restore again", error);
             }
         }
-        if (_listing.Extents.Any(inheritance.Includes))
+        HashSet<ExtentKey> kept = [.. restored.Extents.Select(extent => extent.Key)];
+        if (_listing.Extents.Any(extent => inheritance.Includes(extent) && !kept.Contains(extent.Extent)))
         {
             _terminal.Error.WriteLine(
                 "note: the bucket has older messages than this state. To read them in the new cluster, restore with "

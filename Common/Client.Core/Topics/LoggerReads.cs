@@ -27,6 +27,7 @@ internal sealed class LoggerReads(TopicSources sources)
     {
         string[]? loggers = await sources.LoggersAsync(cancellation).ConfigureAwait(false);
         var answer = new LoggerAnswer { GoneUntil = trimmedUntil, Obstacle = ObstacleOf(loggers) };
+        bool isUnknown = false;
         foreach (string logger in loggers ?? [])
         {
             FetchedPage? page = await Ask(logger, fetch, cancellation).ConfigureAwait(false);
@@ -39,7 +40,11 @@ internal sealed class LoggerReads(TopicSources sources)
                 answer = answer with { Obstacle = ObstacleOf(logger, page) };
             if (page is { State: PageState.Unavailable, IsLagging: true })
                 answer = answer with { IsDownloading = true };
+            isUnknown |= page is { State: PageState.NoTopic };
         }
+        // A Logger forgets the id of a topic that gets more partitions, but keeps its messages.
+        if (isUnknown && answer.Obstacle is null && !await IsTrimmedAsync(fetch, cancellation).ConfigureAwait(false))
+            return answer with { Obstacle = "the topic may have just changed" };
         return answer;
     }
 
@@ -82,11 +87,19 @@ internal sealed class LoggerReads(TopicSources sources)
 
     private static string ObstacleOf(string logger, FetchedPage? page) => page switch
     {
-        null => $"the Logger at {logger} does not respond; start it, or remove it with Client members remove",
-        { State: PageState.Unavailable, IsLagging: true } => $"the Logger at {logger} waits for its bucket",
+        null => $"the Logger at {logger} does not respond; start it and open that port to this machine, or remove a "
+            + "lost one with Client members remove",
+        { State: PageState.Unavailable, IsLagging: true } =>
+            $"the Logger at {logger} cannot read from its bucket yet; see its log",
         { State: PageState.Unavailable } => $"the copy of the Logger at {logger} is damaged; see its log",
         _ => $"the Logger at {logger} is catching up",
     };
+
+    private async ValueTask<bool> IsTrimmedAsync(TopicFetch fetch, CancellationToken cancellation)
+    {
+        ClientResult result = await sources.FetchAsync(fetch, cancellation).ConfigureAwait(false);
+        return result.IsOk && new FetchedPage(result.Payload).State == PageState.Trimmed;
+    }
 
     private string? ObstacleOf(string[]? loggers) => loggers switch
     {

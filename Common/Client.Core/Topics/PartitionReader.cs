@@ -29,6 +29,9 @@ internal sealed class PartitionReader(
     private long? _failingSinceMs;
     private string _cause = "";
 
+    /// <summary>Whether its position is stored, so that what it skips is never delivered.</summary>
+    public bool IsConsumer { get; init; }
+
     /// <summary>The offset of the next fetch.</summary>
     public ulong Next => fetch.Offset;
 
@@ -117,20 +120,27 @@ internal sealed class PartitionReader(
             _logger = (answer.Logger!, first);
             return page;
         }
-        if (answer.Obstacle is { } obstacle)
+        if (answer.Obstacle is { } obstacle && !MayPassObstacle(answer))
         {
             _cause = $"offset {fetch.Offset} of partition {fetch.Partition} is trimmed, and {obstacle}";
             _awaitsDownload = answer.IsDownloading;
             return null;
         }
-        if (!_beginsAnywhere)
+        if (!_beginsAnywhere || answer.Obstacle is not null)
         {
-            var gap = new TopicGapException(topic, (int)fetch.Partition, (long)fetch.Offset, (long)answer.GoneUntil);
+            string remark = answer.Obstacle is null ? "" : $" by the replicas, and {answer.Obstacle}";
+            var gap = new TopicGapException(
+                topic, (int)fetch.Partition, (long)fetch.Offset, (long)answer.GoneUntil, remark);
             (options.OnGap ?? throw gap)(gap);
             Gap = (fetch.Offset, answer.GoneUntil);
         }
         return SkipTo(answer.GoneUntil);
     }
+
+    // Programs for 0.4.0 that accept gaps may run where they can never reach a Logger.
+    private bool MayPassObstacle(LoggerAnswer answer) =>
+        options.OnGap is not null && !IsConsumer && !sources.ExpectsLogger && !answer.IsDownloading
+        && Environment.TickCount64 - _failingSinceMs >= options.Patience.TotalMilliseconds / 4;
 
     private FetchedPage SkipTo(ulong offset)
     {

@@ -62,7 +62,7 @@ public class TopicException : ChorusClientException
         reply.Message);
 }
 
-/// <summary>Messages that a reader has not seen were trimmed, and no Logger has them.</summary>
+/// <summary>Messages that a reader has not seen were trimmed, and no Logger has delivered them.</summary>
 /// <param name="topic">The topic.</param>
 /// <param name="partition">The partition.</param>
 /// <param name="from">The first offset that is missing.</param>

@@ -32,7 +32,7 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         }
     }
 
-    /// <summary>Makes the reader of a partition.</summary>
+    /// <summary>Makes the reader of a partition; without a position, that of a consumer.</summary>
     public PartitionReader ReaderOf(TopicInfo topic, int partition, ulong offset, TopicPosition? from = null) => new(
         name, _sources,
         new TopicFetch
@@ -44,7 +44,10 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             BytesMax = (uint)Math.Clamp((4 << 20) / topic.Partitions.Count, 64 << 10, TopicLimits.DefaultPageBytes),
             WaitMs = options.StopAtEnd ? 0 : (uint)Math.Min(1_000, requests.Timeout.TotalMilliseconds / 8),
         },
-        options, from?.IsBeginning ?? false);
+        options, from?.IsBeginning ?? false)
+    {
+        IsConsumer = from is null,
+    };
 
     /// <summary>The offset of a position in a partition; 0 for one that the reader finds.</summary>
     public ulong OffsetOf(TopicInfo topic, int partition, TopicPosition from)

@@ -403,7 +403,9 @@ internal sealed class RecordedCluster : IDisposable
         if (_following.Newest is not { } report || ReferenceEquals(report, _sourcesOf))
             return;
         _sourcesOf = report;
-        _topics!.Use(_recorder!.Sources, report.Source);
+        // The cluster may have been set back, and its messages must not continue those of the recorded history.
+        bool mayDiffer = report.State is "diverged" or "ahead of sources";
+        _topics!.Use(mayDiffer ? [] : _recorder!.Sources, report.Source);
     }
 
     private void Wait(ZmqSocket socket, bool isAdded)

@@ -34,6 +34,26 @@ public sealed class BadServerTests
     }
 
     [Fact]
+    public async Task A_failed_handshake_names_the_variable_for_certificates()
+    {
+        using var listener = new TcpListener(IPAddress.Loopback, 0);
+        listener.Start();
+        var address = new BucketAddress("chorus", "") { Endpoint = new Uri($"https://{listener.LocalEndpoint}") };
+        using var bucket = new S3Bucket(address, Key, default);
+        Task<byte[]?> get = Task.Factory.StartNew(() => bucket.Get("key"), TaskCreationOptions.LongRunning);
+        List<Socket> connections = [];
+
+        while (listener.AcceptSocketAsync() is var accepted && await Task.WhenAny(accepted, get) == accepted)
+        {
+            connections.Add(await accepted);
+            connections[^1].Send("HTTP/1.1 400 Bad Request\r\n\r\n"u8);
+        }
+
+        connections.ForEach(connection => connection.Dispose());
+        Assert.Contains("AWS_CA_BUNDLE", (await Assert.ThrowsAsync<ChorusException>(() => get)).Cure);
+    }
+
+    [Fact]
     public void A_server_that_changes_objects_fails_the_probe() => Assert.Equal(
         "s3://bad/ does not keep what is written to it: a test object came back changed",
         Assert.Throws<ChorusException>(() => BucketProbe.Run(new ChangingBucket(), needsDelete: false)).Message);

@@ -90,6 +90,7 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         using var restored = new RunningReplica("b", Folder("b"), endpoints: ports);
         using RunningLogger heir = StartLogger("log1", restored);
         await PublishTrimmedAsync(restored, heir, 200, 280);
+        AssertInherited(until: 200, heir: (await restored.StatusAsync())!);
         Assert.Equal(Enumerable.Range(0, 280), await ReadAsync(restored));
         HostEndpoint http = FreePorts.Endpoints(1)[0];
         using IDisposable? web = LoggerWeb.Start("log1", http, heir.View, NullLoggerFactory.Instance, default);
@@ -197,6 +198,16 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         await new KeyValueStore(replica.Caller).Topic("orders")
             .ReadAsync<string>(TopicPosition.At(0), new ReadOptions { StopAtEnd = true })
             .Select(message => int.Parse(message.Value!)).ToListAsync();
+
+    // The heir may trim restored messages before its Logger has copied them.
+    private void AssertInherited(ulong until, Status heir)
+    {
+        using var root = new S3Bucket(_address, Key, default);
+        Inheritance parent = Inheritance.ParentOf(BucketFolder.Of(root, new Guid(heir.ClusterId.Span)))!;
+        Assert.All(
+            new FolderListing(BucketFolder.Of(root, parent.ClusterId)).Extents,
+            extent => Assert.Equal(extent.End <= until, parent.Includes(extent)));
+    }
 
     private void WaitForTrim(RunningLogger logger, string id) => Waiting.Poll(
         () => logger.View.Statuses is [{ Following: { } status }]

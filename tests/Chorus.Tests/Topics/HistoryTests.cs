@@ -132,6 +132,26 @@ public sealed class HistoryTests : IDisposable
         Assert.Equal("d", await ReadAsync("from=start"));
     }
 
+    [Fact]
+    public async Task Without_the_flag_only_a_plain_reader_that_accepts_gaps_passes_a_silent_logger()
+    {
+        await StartAsync();
+        StartLogger();
+        await PublishAsync(0, "a", "b");
+        await Topic.ResetConsumerAsync("billing", TopicPosition.At(0));
+        await TrimWhenArchivedAsync(1);
+        _logger!.Dispose();
+        var reading = new ReadOptions { OnGap = _ => { }, OnUnavailable = _ => { }, Patience = TimeSpan.Zero };
+        var consuming = new ConsumeOptions { OnGap = _ => { }, Patience = TimeSpan.FromMilliseconds(400) };
+
+        ValueTask<ReceivedMessage<string>> read = Topic.ReadAsync<string>(TopicPosition.At(0), reading).FirstAsync();
+        TopicException error = await Assert.ThrowsAsync<TopicException>(
+            async () => await Topic.ConsumeAsync<string>("billing", consuming).FirstAsync());
+
+        Assert.Contains("does not respond", error.Message);
+        Assert.Equal("b", (await read).Value);
+    }
+
     private static Timestamp TimeOf(long timeMs) => new(timeMs, TimestampType.CreateTime);
 
     private static string ValuesOf(IConsumer<string?, string?> consumer, int count) =>
