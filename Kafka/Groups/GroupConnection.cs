@@ -68,7 +68,7 @@ internal sealed class GroupConnection(
         if (error != Error.None)
             return error;
         KafkaSession session = SessionOf(group, caller);
-        session.FenceAt(version);
+        session.NoteCheck(version);
         // The topics may be in a cluster that is down, and the member must not lose its session for that.
         if (_watching.IsCompleted)
             _watching = _topics.WatchAsync(session, stop);
@@ -156,7 +156,7 @@ internal sealed class GroupConnection(
         }
         // A client may close its connection without waiting for its last commit.
         await _commits.CommitAsync(session, partitions, stop).ConfigureAwait(false);
-        IsBroken = !KafkaGroupMutants.ConnectionsOutliveFailures
+        IsBroken = !KafkaClientMutants.ConnectionsOutliveFailures
             && partitions.Any(one => one.Error is Error.CoordinatorNotAvailable or Error.CoordinatorLoadInProgress);
     }
 

@@ -81,7 +81,7 @@ internal sealed class JoinedTopics
     /// <summary>Whether the name of a topic meant another one at the join.</summary>
     public bool IsReplacedBy(TopicInfo? topic) =>
         topic is not null && _marks.TryGetValue(topic.Name, out uint mark) && mark != MarkOf(topic)
-        && !KafkaGroupMutants.MembersOutliveTopics;
+        && !KafkaClientMutants.MembersOutliveTopics;
 
     /// <summary>Whether the member has joined with exactly this topic.</summary>
     public bool Has(TopicInfo topic) => _marks.GetValueOrDefault(topic.Name) == MarkOf(topic);

@@ -64,7 +64,7 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
         (KafkaGroupReply reply, ulong version) = await store.AskAsync(check, cancellation).ConfigureAwait(false);
         if (reply.Error == Error.None)
         {
-            ulong fence = session.FenceAt(version);
+            ulong fence = session.FenceAt(version, lowest: reply.Groups[0].Fence);
             var commit = new KafkaCommit
             {
                 Kind = Kind.Store,

@@ -17,7 +17,7 @@ internal sealed class KafkaSession(string group, KafkaCaller caller, Cancellatio
     public bool IsMember => caller.Id.Length > 0;
 
     /// <summary>Whether the client has gone, and may have sent later commits elsewhere.</summary>
-    public bool IsAbandoned => closed.IsCancellationRequested && !KafkaGroupMutants.AbandonedCommitsStored;
+    public bool IsAbandoned => closed.IsCancellationRequested && !KafkaClientMutants.AbandonedCommitsStored;
 
     /// <summary>Null until it has been read.</summary>
     public JoinedTopics? Topics { get; set; }
@@ -27,6 +27,20 @@ internal sealed class KafkaSession(string group, KafkaCaller caller, Cancellatio
     /// next connection have a higher one, however late those of this one are checked.
     /// </summary>
     /// <param name="version">The version of the state that has just accepted the caller.</param>
-    public ulong FenceAt(ulong version) =>
-        IsMember && !KafkaGroupMutants.FencesFollowChecks ? _fence ??= version : version;
+    /// <param name="lowest">The fence of the caller's generation.</param>
+    public ulong FenceAt(ulong version, ulong lowest)
+    {
+        if (!IsMember || KafkaClientMutants.FencesFollowChecks)
+            return version;
+        NoteCheck(version);
+        return _fence ?? lowest;
+    }
+
+    /// <summary>The state at a version has accepted the caller.</summary>
+    public void NoteCheck(ulong version)
+    {
+        // If the client has gone, its next connection may have been checked already.
+        if (!IsAbandoned || KafkaClientMutants.AbandonedFencesRise)
+            _fence ??= version;
+    }
 }

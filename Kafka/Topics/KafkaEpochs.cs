@@ -24,8 +24,16 @@ internal static class KafkaEpochs
     /// <summary>Whether a client knows a topic only from before its present epoch.</summary>
     public static bool IsEarlier(int epoch, TopicInfo topic) => epoch >= OwnMin && epoch < Of(topic);
 
-    /// <summary>Whether an epoch is that of an earlier topic of the same name.</summary>
-    public static bool IsOfEarlierTopic(int epoch, TopicInfo topic) => epoch >= OwnMin && epoch < At(topic.Files);
+    /// <summary>The time in the log from which on a client of an earlier epoch has read no message.</summary>
+    public static long EndMicrosOf(int epoch, TopicInfo topic)
+    {
+        if (epoch < At(topic.Files) && !KafkaClientMutants.EpochsOutliveTopics)
+            return 0;
+        // More partitions may have given the topic yet another id since.
+        if (epoch < At((ulong)topic.RestoredMicros) && !KafkaClientMutants.GrowthHidesRestores)
+            return topic.RestoredMicros;
+        return (long)topic.Id;
+    }
 
     private static int At(ulong idMicros)
     {

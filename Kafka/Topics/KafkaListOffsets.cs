@@ -107,7 +107,7 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
             return new(KafkaError.None, partition, epoch, EndOffset: long.MaxValue);
         try
         {
-            long sinceMicros = KafkaEpochs.IsOfEarlierTopic(asked.LeaderEpoch, topic) ? 0 : (long)topic.Id;
+            long sinceMicros = KafkaEpochs.EndMicrosOf(asked.LeaderEpoch, topic);
             ulong end = await FindFirstSinceAsync(call, topic, partition, sinceMicros).ConfigureAwait(false);
             return new(KafkaError.None, partition, epoch, (long)end);
         }

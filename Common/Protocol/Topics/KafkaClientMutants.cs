@@ -24,8 +24,8 @@ internal static class KafkaClientMutants
         ProducersNeverResume = false,
         // A producer may skip sequences after a restore, but not after a late batch in a topic that was created again.
         OnlyRestoresLeaveGaps = false,
-        // The repeat of a batch of a deleted topic is out of order once the next batch is in the new topic.
-        DeletedBatchesOutOfOrder = false,
+        // The repeat of a batch before all that the partition remembers is out of order.
+        OldRepeatsOutOfOrder = false,
         // The repeat of a producer's first batch is not checked.
         FirstBatchesUnchecked = false,
         // A displaced producer's batch fails, although it is too young to be a repeat.
@@ -37,5 +37,21 @@ internal static class KafkaClientMutants
         // A restore keeps the producers although the cluster cannot use RESUME.
         RestoresKeepProducers = false,
         // A restore forgets the producers although it can.
-        RestoresForgetProducers = false;
+        RestoresForgetProducers = false,
+        // Each commit has the fence of its own check, however long its request has waited.
+        FencesFollowChecks = false,
+        // A commit sets an offset back although its client has closed the connection.
+        AbandonedCommitsStored = false,
+        // A connection that its client has closed takes its fence from a late check.
+        AbandonedFencesRise = false,
+        // A connection goes on after a commit whose outcome is unknown.
+        ConnectionsOutliveFailures = false,
+        // A member keeps its positions when its topic is created again.
+        MembersOutliveTopics = false,
+        // A consumer with an earlier leader epoch is served.
+        EarlierEpochsServed = false,
+        // The epoch of a deleted topic ends only where the present one begins.
+        EpochsOutliveTopics = false,
+        // An epoch before a restore ends only where the topic has last got more partitions.
+        GrowthHidesRestores = false;
 }

@@ -57,14 +57,6 @@ internal static class KafkaGroupMutants
         UncommittedAtFirst = false,
         // Offsets are read from whatever a replica has applied.
         StaleOffsetsRead = false,
-        // Each commit has the fence of its own check, however long its request has waited.
-        FencesFollowChecks = false,
-        // A commit sets an offset back although its client has closed the connection.
-        AbandonedCommitsStored = false,
-        // A connection goes on after a commit whose outcome is unknown.
-        ConnectionsOutliveFailures = false,
-        // A member keeps its positions when its topic is created again.
-        MembersOutliveTopics = false,
         // Members outlast a restore or a rebind.
         MembersOutliveRestores = false;
 }

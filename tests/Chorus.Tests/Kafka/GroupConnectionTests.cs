@@ -41,13 +41,26 @@ public sealed class GroupConnectionTests : IDisposable
     public void After_its_client_has_gone_a_commit_still_advances_but_does_not_go_back()
     {
         Form();
-        Commit(Connect(), 5);
+        Commit(_connection, 5);
         _closed.Cancel();
 
         Assert.Equal(Error.None, Commit(_connection, 7));
         Assert.Equal(Error.CoordinatorNotAvailable, Commit(_connection, 2));
 
         Assert.Equal(7, OffsetOf("g"));
+    }
+
+    [Fact]
+    public void A_commit_that_is_first_checked_after_its_client_has_gone_does_not_fence_the_next_connection()
+    {
+        Form();
+        GroupConnection next = Connect();
+        Commit(next, 5);
+        _closed.Cancel();
+
+        Assert.Equal(Error.CoordinatorLoadInProgress, Commit(_connection, 7));
+
+        Assert.Equal((Error.None, 9), (Commit(next, 9), OffsetOf("g")));
     }
 
     [Fact]

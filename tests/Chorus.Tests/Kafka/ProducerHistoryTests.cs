@@ -102,6 +102,15 @@ public sealed class ProducerHistoryTests : ICommandClient
     }
 
     [Fact]
+    public async Task The_repeat_of_a_batch_succeeds_after_more_than_five_others()
+    {
+        await SendAsync(0, 1, 2, 3, 4, 5, 6);
+
+        Assert.Equal([Ok], await SendAsync(1));
+        Assert.Equal(7ul, End);
+    }
+
+    [Fact]
     public async Task A_late_copy_of_an_old_batch_in_a_new_topic_does_not_stop_its_producer()
     {
         Assert.Equal([Ok, Ok, Ok], await SendAsync(0, 1, 2));

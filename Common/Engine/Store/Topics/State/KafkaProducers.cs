@@ -153,10 +153,11 @@ internal sealed class KafkaProducers(TopicDigest digest)
         return same is null ? null : new KafkaBatchResult { Verdict = Verdict.Repeated, Offset = same.Offset };
     }
 
-    // An entry that still has its first batch may have begun after this one, which then went to a deleted topic.
+    // Batches are stored in order, so this one is stored, too. It went to a deleted topic, or Java's producer has sent
+    // more than five others to a new leader while it waited for the old one.
     private static bool PrecedesEntry(KafkaProducerInfo? known, KafkaBatch batch) =>
-        known is { Batches.Count: < BatchesMax } && known.Epoch == batch.Epoch
-        && Precedes(batch.Sequence, known.Batches[0].Sequence) && !KafkaClientMutants.DeletedBatchesOutOfOrder;
+        known?.Epoch == batch.Epoch && Precedes(batch.Sequence, known.Batches[0].Sequence)
+        && !KafkaClientMutants.OldRepeatsOutOfOrder;
 
     private static bool Precedes(uint first, uint second) =>
         ((second - first) & SequenceMask) is > 0 and < SequenceMask / 2;

@@ -202,6 +202,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     {
         bool isNamed = query.Consumer.Length > 0;
         TopicInfo info = topic.Describe(query.Consumers && !isNamed);
+        info.RestoredMicros = topic.RestoredMicros;
         if (topic.Consumers.TryGetValue(query.Consumer, out Consumer? named))
             info.Consumers.Add(named.Info.Clone());
         foreach (ConsumerInfo consumer in info.Consumers)
