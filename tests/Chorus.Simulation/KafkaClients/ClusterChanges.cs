@@ -2,6 +2,7 @@ using System.Buffers;
 using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Kafka.Groups;
 using Chorus.Kafka.Topics;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
@@ -14,10 +15,15 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 namespace Chorus.Simulation.KafkaClients;
 
 /// <summary>Brings about each <see cref="Change"/>, one after the other, while the clients go on.</summary>
-internal sealed class ClusterChanges(KafkaWorld world)
+/// <param name="world">The cluster.</param>
+/// <param name="readers">Now and then they must catch up, before the next change takes their messages away.</param>
+internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger> readers)
 {
     private const int PartitionsMax = 4;
     private const long QuietMicros = 660_000_000;
+
+    // More than the clocks of any two machines differ.
+    private const long ClockMicros = 300_000;
 
     private readonly SeededRandom _random = world.Store.World.Random.Fork();
     private ClientProcess _process = new(world.Store, "op", world.Cluster);
@@ -47,7 +53,19 @@ internal sealed class ClusterChanges(KafkaWorld world)
                 Change.Eviction => EvictAsync(),
                 _ => PauseAsync(),
             });
+            if (change is Change.Recreation or Change.Restore or Change.EmptyRestart && _random.Chance(0.4))
+            {
+                await WaitAsync(300);
+                await CatchUpAsync();
+            }
         }
+    }
+
+    /// <summary>Waits until all readers have got what the topic has now.</summary>
+    public async Task CatchUpAsync()
+    {
+        foreach (ReadLedger reader in readers)
+            await reader.CatchUpAsync(() => world.DelayAsync(20_000));
     }
 
     // Its messages are left out, since the files of a backup are not simulated.
@@ -101,6 +119,11 @@ internal sealed class ClusterChanges(KafkaWorld world)
 
     private async Task RecreateAsync()
     {
+        // An epoch is a second, so two topics that begin within one look the same.
+        ulong id = world.Cluster.State.Topics.Find(KafkaWorld.Topic)?.Id ?? 0;
+        long nextEpochMicros = (((long)id / 1_000_000) + 1) * 1_000_000;
+        if (world.HasEpochs)
+            await world.DelayAsync(Math.Max(0, nextEpochMicros + ClockMicros - world.WallMicros));
         world.HasRecreated = true;
         await DeleteAsync(KafkaWorld.Topic);
         world.Changed?.Invoke(Change.Recreation, null);
@@ -127,10 +150,15 @@ internal sealed class ClusterChanges(KafkaWorld world)
             await (_random.Chance(0.5) ? GrowAsync() : RecreateAsync());
         await SwitchOffAsync();
         world.Messages.Contents = contents;
-        Start(BackupOf(lost, commands, world.WallMicros), world.FoundingVersion);
+        Action<KvStateMachine> backup = BackupOf(lost, commands, world.WallMicros);
+        world.Skip(ClockMicros);
+        Start(backup, world.FoundingVersion);
         world.Seen.NoteIf(!world.HasVersion5, Situation.RestoreBeforeSwitch);
         world.Changed?.Invoke(Change.Restore, null);
+        await WaitAsync(_random.Pick([0, 400]));
         await CreateAsync();
+        if (_random.Chance(0.3))
+            await GrowAsync();
     }
 
     private async Task RestartEmptyAsync()
@@ -142,12 +170,12 @@ internal sealed class ClusterChanges(KafkaWorld world)
         await CreateAsync();
     }
 
-    // For longer than the clocks of any two machines differ.
+    // For more than a leader epoch.
     private async Task SwitchOffAsync()
     {
         world.Cluster.SwitchOff();
         await _process.DelayAsync(50);
-        world.Skip(world.Store.ClockSpreadMicros);
+        world.Skip(1_000_000 + ClockMicros);
     }
 
     private void Start(Action<KvStateMachine>? backup, byte foundingVersion)
@@ -163,13 +191,34 @@ internal sealed class ClusterChanges(KafkaWorld world)
     {
         world.IsReachable = false;
         await SwitchOffAsync();
+        world.Changed?.Invoke(Change.Eviction, null);
         world.Skip(QuietMicros);
         world.Cluster.SwitchOn();
         await CrowdAsync("crowd", (KafkaProducers.CountMax / 2) + 1);
         await CrowdAsync("room", (KafkaProducers.CountMax / 2) - 1);
         await DeleteAsync("room");
-        world.Changed?.Invoke(Change.Eviction, null);
+        await EvictGroupAsync();
         world.IsReachable = true;
+    }
+
+    // As a door does for a new group in a full topic: first while there are members, and then after their sessions.
+    private async Task EvictGroupAsync()
+    {
+        await MakeRoomAsync();
+        while (world.Cluster.State.Topics.KafkaGroups!.MembersOf(OffsetLedger.Group) > 0)
+            await WaitAsync(50);
+        if (_random.Chance(0.5))
+            await MakeRoomAsync();
+    }
+
+    private async Task MakeRoomAsync()
+    {
+        if (world.Cluster.Leader is not { } leader || world.DoorOf(leader) is not { } door)
+            return;
+        // The door may end meanwhile.
+        await Task.WhenAny(
+            new IdleGroups(door).TryMakeRoomAsync(KafkaWorld.Topic, new KafkaCommit(), default),
+            world.DelayAsync(2_000_000));
     }
 
     private async Task CrowdAsync(string topic, int producers)

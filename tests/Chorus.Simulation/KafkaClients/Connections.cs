@@ -8,17 +8,20 @@ internal sealed class Connections(KafkaWorld world, SeededRandom random)
 {
     private readonly List<DoorConnection> _open = [];
 
-    /// <summary>The node that its metadata names; null before the first.</summary>
-    public SimulatedNode? Target { get; private set; }
+    // The node that its metadata names; null before the first.
+    private SimulatedNode? _target;
+
+    /// <summary>Whether a change concerns the client. A pause does only if it is that of its node.</summary>
+    public bool IsAffected(SimulatedNode? paused) => paused is null || paused == _target;
 
     /// <summary>Asks for metadata, which may be outdated.</summary>
     public void Refresh() =>
-        Target = random.Chance(0.6) ? world.Cluster.Leader : random.Pick(world.Cluster.Nodes);
+        _target = random.Chance(0.6) ? world.Cluster.Leader : random.Pick(world.Cluster.Nodes);
 
     /// <summary>The connection to that node; null if there can be none now.</summary>
     public DoorConnection? Find()
     {
-        if (!world.IsReachable || Target is null || world.DoorOf(Target) is not { } door)
+        if (!world.IsReachable || _target is null || world.DoorOf(_target) is not { } door)
         {
             Refresh();
             return null;

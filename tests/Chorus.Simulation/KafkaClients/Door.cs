@@ -1,6 +1,7 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
+using Chorus.Kafka.Groups;
 using Chorus.Kafka.Topics;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Shards;
@@ -9,17 +10,19 @@ using Chorus.Simulation.World;
 namespace Chorus.Simulation.KafkaClients;
 
 /// <summary>The Kafka port of one process of a replica. It stands still and ends with that process.</summary>
-internal sealed class Door : ICommandClient
+internal sealed class Door : ICommandClient, IKafkaGroupStore
 {
     private readonly KafkaWorld _world;
     private readonly Process? _process;
     private readonly ClientProcess _client;
+    private readonly SeededRandom _random;
 
     public Door(KafkaWorld world, SimulatedNode node)
     {
         _world = world;
         _process = node.Process;
         _client = new ClientProcess(world.Store, node.Name, world.Cluster) { ReadsAnywhere = 0.3 };
+        _random = world.Store.World.Random.Fork();
         Node = node;
         Appends = new AppendStore(this, Budget, new SimulatedTime(() => world.WallMicros));
     }
@@ -35,11 +38,37 @@ internal sealed class Door : ICommandClient
     /// <summary>Called after the production code has got a result, which may have completed a response.</summary>
     public Action? Progressed { get; set; }
 
+    public long NowMicros => _world.WallMicros;
+
     public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>
-        PassOnAsync(() => _client.WriteAsync(null, command, default));
+        PassOnAsync(_client.WriteAsync(null, command, default));
 
     public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation = default) =>
-        PassOnAsync(() => _client.ReadAsync(null, query, new ShardCall(Reads: ReadMode.Index)));
+        PassOnAsync(_client.ReadAsync(null, query, new ShardCall(Reads: ReadMode.Index)));
+
+    // Now and then a commit is held up on its way to the leader for longer than the door waits.
+    ValueTask<ClientResult> IKafkaGroupStore.WriteAsync(byte[] command, CancellationToken cancellation)
+    {
+        bool isCommit = new StoreCommand(command).Operation == KvCommand.Types.Operation.KafkaCommit;
+        if (!isCommit || !_world.IsRunning || !_random.Chance(0.03))
+            return WriteAsync(command, cancellation);
+        long delayMicros = _random.Exponential(150_000);
+        _world.Events.After(delayMicros, () => _world.Store.Watch(_client.WriteAsync(null, command, default).AsTask()));
+        return PassOnAsync(new(new ClientResult(Code.OutcomeUnknown, default, 0, "no response arrived", "")));
+    }
+
+    ValueTask<ClientResult> IKafkaGroupStore.ReadAsync(byte[] query, ReadMode reads, CancellationToken cancellation) =>
+        PassOnAsync(_client.ReadAsync(null, query, new ShardCall(Reads: reads)));
+
+    async Task IKafkaGroupStore.DelayAsync(long ms, CancellationToken cancellation)
+    {
+        await WakeAsync(ms * 1_000);
+        cancellation.ThrowIfCancellationRequested();
+    }
+
+    // The simulated backup leaves the messages out, but the ledger serves them.
+    ValueTask<long?> IKafkaGroupStore.FindFirstAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
+        new(0);
 
     /// <summary>Does something as soon as the process runs, and never if it has ended.</summary>
     public void WhenAwake(Action action)
@@ -53,16 +82,21 @@ internal sealed class Door : ICommandClient
             action();
     }
 
-    private async ValueTask<ClientResult> PassOnAsync(Func<ValueTask<ClientResult>> send)
+    private async ValueTask<ClientResult> PassOnAsync(ValueTask<ClientResult> sent)
     {
-        ClientResult result = await send();
+        ClientResult result = await sent;
+        await WakeAsync(afterMicros: 0);
+        return result;
+    }
+
+    private Task WakeAsync(long afterMicros)
+    {
         var awake = new TaskCompletionSource();
-        _world.Events.After(0, () => WhenAwake(() =>
+        _world.Events.After(afterMicros, () => WhenAwake(() =>
         {
             awake.SetResult();
             Progressed?.Invoke();
         }));
-        await awake.Task;
-        return result;
+        return awake.Task;
     }
 }

@@ -10,6 +10,18 @@ internal enum Holding
 
     /// <summary>A batch that is sent, and not acknowledged.</summary>
     Batch,
+
+    /// <summary>The fetch position of a consumer without a group.</summary>
+    Position,
+
+    /// <summary>A member's position, and the offset that it has committed.</summary>
+    Offset,
+
+    /// <summary>A member's id and generation.</summary>
+    Generation,
+
+    /// <summary>A commit that is sent, and not answered.</summary>
+    Commit,
 }
 
 /// <summary>What happens meanwhile: a column of that table.</summary>

@@ -14,10 +14,7 @@ internal sealed class JavaProducer(KafkaWorld world, string name) : Producer(wor
     protected override OpenBatch? NextToSend(bool hasMoved)
     {
         OpenBatch? next = Open.Find(batch => !batch.IsInFlight);
-        if (next?.Header is not null)
-            return next == Open[0] ? next : null;
-        // Its limit is for each connection, but no broker remembers more of a partition.
-        return Open.Count(batch => batch.Header is not null) < InFlightMax ? next : null;
+        return next?.Header is null || next == Open[0] ? next : null;
     }
 
     protected override void Succeeded(OpenBatch batch, KafkaBatch sent)

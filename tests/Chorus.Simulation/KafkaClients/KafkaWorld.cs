@@ -22,12 +22,16 @@ internal sealed class KafkaWorld
         byte version = seed % 2 == 0 ? CommandVersions.AlwaysEnabled : CommandVersions.Newest;
         Store = new SimulatedStore(seed, live, world => new(world, "a", voters: 3, foundingVersion: version));
         _startMicros = Cluster.Nodes[0].Clock.UnixMicros;
+        HasEpochs = seed / 2 % 2 == 0;
         Messages = new MessageLedger(this);
     }
 
     public SimulatedStore Store { get; }
 
     public MessageLedger Messages { get; }
+
+    /// <summary>Whether consumers know leader epochs.</summary>
+    public bool HasEpochs { get; }
 
     /// <summary>Called shortly before a change, so that clients can have requests under way.</summary>
     public Action? Changing { get; set; }
@@ -60,6 +64,15 @@ internal sealed class KafkaWorld
 
     /// <summary>Whether the cluster may use command version 5.</summary>
     public bool HasVersion5 => Math.Max(FoundingVersion, Cluster.State.Topics.EnabledVersion) >= 5;
+
+    /// <summary>Waits in simulated time.</summary>
+    public Task DelayAsync(long micros)
+    {
+        Store.CheckThread();
+        var passed = new TaskCompletionSource();
+        Events.After(micros, passed.SetResult);
+        return passed.Task;
+    }
 
     /// <summary>Time passes while the cluster is switched off.</summary>
     public void Skip(long micros)

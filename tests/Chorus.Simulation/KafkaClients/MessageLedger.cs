@@ -8,9 +8,20 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Simulation.KafkaClients;
 
-/// <summary>The messages of the clients' topic at some moment: none if it does not exist.</summary>
-internal sealed record TopicContents(List<List<TopicMessage>> Partitions)
+/// <summary>A message at its place in one topic, with the time of its record. A restore keeps it.</summary>
+internal sealed class StoredMessage(TopicMessage message, long timeMicros)
 {
+    public TopicMessage Message => message;
+
+    public long TimeMicros => timeMicros;
+}
+
+/// <summary>The messages of the clients' topic in one cluster, until it is deleted.</summary>
+internal sealed class TopicContents(List<List<StoredMessage>> partitions)
+{
+    /// <summary>None until it is created.</summary>
+    public List<List<StoredMessage>> Partitions => partitions;
+
     public TopicContents Copy() => new([.. Partitions.Select(messages => messages.ToList())]);
 }
 
@@ -64,7 +75,7 @@ internal sealed class MessageLedger
             throw new Violation("acknowledged means published", $"{NameOf(lost)} was never stored");
     }
 
-    /// <summary>A response names the offset of a message. Only one of a deleted topic may have none.</summary>
+    /// <summary>A response names the offset of a message. An old repeat has none.</summary>
     public void CheckOffset(TopicMessage message, long offset)
     {
         if (_offsets.GetValueOrDefault(IdOf(message)) is not { } offsets || (offset >= 0 && !offsets.Contains(offset)))
@@ -72,17 +83,21 @@ internal sealed class MessageLedger
     }
 
     /// <summary>A producer reports a batch as failed.</summary>
-    public void CheckRefused(OpenBatch batch, KafkaError error)
+    /// <param name="batch">The batch.</param>
+    /// <param name="error">Its error.</param>
+    /// <param name="leavesGaps">Whether batches of the producer may succeed while an earlier one is open.</param>
+    public void CheckRefused(OpenBatch batch, KafkaError error, bool leavesGaps)
     {
         _refused.UnionWith(batch.Messages.Select(IdOf));
         long createdMicros = batch.Messages[^1].TimeMs * 1_000;
         bool isLate = _world.WallMicros - createdMicros >= LateMicros;
         bool lackedVersion5 = !_world.HasVersion5 || createdMicros <= _withoutVersion5Micros;
+        bool mayNeedResume = leavesGaps || _world.HasRecreated;
         if (error == KafkaError.MessageTooLarge && batch.IsLarge)
             _world.Seen.Note(Situation.LargeBatchRefused);
         else if (error == KafkaError.InvalidProducerEpoch && isLate)
             _world.Seen.Note(Situation.LateRetryRefused);
-        else if (error != KafkaError.InvalidProducerEpoch || !lackedVersion5 || !_world.HasRecreated)
+        else if (error != KafkaError.InvalidProducerEpoch || !lackedVersion5 || !mayNeedResume)
             throw new Violation("a batch fails only for a reason", $"{NameOf(batch.Messages[0])} gets {error}");
     }
 
@@ -119,21 +134,22 @@ internal sealed class MessageLedger
                 continue;
             _world.Seen.NoteIf(step.Kind == Kind.Resume, Situation.ProducerResumed);
             foreach (TopicMessage message in messages)
-                Append(Contents.Partitions[(int)step.Partition], message);
+                Append(Contents.Partitions[(int)step.Partition], message, cluster.Commands[^1].TimeMicros);
         }
     }
 
-    private void Append(List<TopicMessage> partition, TopicMessage message)
+    private void Append(List<StoredMessage> partition, TopicMessage message, long timeMicros)
     {
         (ByteString producer, long number) = IdOf(message);
         // A repeat does not count as the last.
-        TopicMessage? last = partition.FindLast(one => one.Key == producer && !_mayRepeat.Contains(IdOf(one)));
+        TopicMessage? last = partition
+            .FindLast(one => one.Message.Key == producer && !_mayRepeat.Contains(IdOf(one.Message)))?.Message;
         if (last is not null && IdOf(last).Number >= number && !_mayRepeat.Contains((producer, number)))
             throw new Violation("messages are stored once and in order", $"{NameOf(message)} follows {NameOf(last)}");
         if (number > 1 && !_offsets.ContainsKey((producer, number - 1)) && !_refused.Contains((producer, number - 1)))
             throw new Violation("a producer keeps its order", $"{NameOf(message)} has overtaken");
         _offsets.TryAdd((producer, number), []);
         _offsets[(producer, number)].Add(partition.Count);
-        partition.Add(message);
+        partition.Add(new StoredMessage(message, timeMicros));
     }
 }

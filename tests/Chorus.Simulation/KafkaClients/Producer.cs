@@ -40,7 +40,7 @@ internal abstract class Producer
     /// <summary>The limit of a batch, in the topics that declare one.</summary>
     public const int BatchBytesMax = 1_000;
 
-    protected const int InFlightMax = 5;
+    private const int InFlightMax = 5;
 
     // One or two for each connection that it tries.
     private const int DeferralsMax = 8;
@@ -115,7 +115,7 @@ internal abstract class Producer
     /// <summary>Tells the application that a batch has failed.</summary>
     protected void GiveUp(OpenBatch batch, KafkaError error)
     {
-        _world.Messages.CheckRefused(batch, error);
+        _world.Messages.CheckRefused(batch, error, leavesGaps: this is JavaProducer);
         // Kafka's clients repeat the others in a new epoch, in which no broker can recognize them.
         foreach (OpenBatch sent in Open.Where(one => one.Header is not null))
             _world.Messages.AllowRepeat(sent.Messages);
@@ -256,7 +256,7 @@ internal abstract class Producer
     private void Meet(Change change, SimulatedNode? paused)
     {
         OpenBatch[] sent = [.. Open.Where(batch => batch.Header is not null)];
-        if (_nextSequence == 0 || (change == Change.Pause && Connections.Target != paused))
+        if (_nextSequence == 0 || !Connections.IsAffected(paused))
             return;
         _holdings.Hold(sent.Length > 0 ? Holding.Batch : Holding.Sequence, change);
         // The two repeats that the manual admits.

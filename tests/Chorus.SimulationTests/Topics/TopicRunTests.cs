@@ -31,7 +31,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [Fact]
     public void Kafka_clients_go_on_in_every_cell_of_the_table()
     {
-        Situations seen = Sweep(RunKind.KafkaClients, 16);
+        Situations seen = Sweep(RunKind.KafkaClients, 24);
 
         Assert.All(Situations.Of(RunKind.KafkaClients), situation => Assert.NotEqual(0, seen[situation]));
     }

@@ -1,0 +1,107 @@
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Groups;
+using Chorus.Kafka.Topics;
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.Shards;
+using Kind = Chorus.Common.Protocol.KafkaCommit.Types.Kind;
+
+namespace Chorus.Simulation.KafkaClients;
+
+/// <summary>Checks that a group's offsets pass no unread message, and go back only if a member asks.</summary>
+internal sealed class OffsetLedger
+{
+    public const string Group = "readers";
+
+    private readonly KafkaWorld _world;
+
+    // When a member has last sent each offset.
+    private readonly Dictionary<(string Member, int Generation, uint Partition, long Offset), Sent> _sent = [];
+    private readonly Dictionary<uint, Stored> _stored = [];
+    private TopicContents? _topic;
+    private bool _isReplacement;
+    private long _commits;
+
+    public OffsetLedger(KafkaWorld world)
+    {
+        _world = world;
+        Reads = new ReadLedger(world, Group);
+        world.Store.Ledger.CommandApplied += Applied;
+    }
+
+    /// <summary>What the members have got together.</summary>
+    public ReadLedger Reads { get; }
+
+    /// <summary>A member is about to commit a position; returns its part of the request.</summary>
+    public KafkaPartition Ask(KafkaCaller caller, DoorConnection connection, Position position)
+    {
+        var offset = new KafkaOffset { Partition = (uint)position.Partition, Offset = position.Offset };
+        if (position.Epoch != KafkaEpochs.None)
+            offset.LeaderEpoch = position.Epoch;
+        (string, int, uint, long) key = (caller.Id, caller.Generation, offset.Partition, offset.Offset);
+        Sent? earlier = _sent.GetValueOrDefault(key);
+        _sent[key] = new Sent(++_commits, [connection, .. earlier?.Connections ?? []]);
+        return new KafkaPartition(KafkaWorld.Topic, offset);
+    }
+
+    /// <summary>A commit is acknowledged that was sent after its topic had been created.</summary>
+    public void CheckRead(TopicContents topic, KafkaPartition[] partitions)
+    {
+        foreach (KafkaOffset offset in partitions.Select(one => one.Offset))
+        {
+            List<StoredMessage> messages = topic.Partitions[(int)offset.Partition];
+            if (offset.Offset > messages.Count || !messages.Take((int)offset.Offset).All(Reads.HasHandled))
+                throw new Violation("no commit passes an unread message", $"{offset} is acknowledged");
+        }
+    }
+
+    private void Applied(SimulatedGroup cluster, AppliedLog.Applied applied)
+    {
+        var command = new StoreCommand(applied.Command);
+        if (command.Operation != KvCommand.Types.Operation.KafkaCommit)
+            return;
+        KafkaCommit commit = KafkaCommit.Parser.ParseFrom(command.TopicBody);
+        KafkaGroupError error = KafkaGroupReply.Parser.ParseFrom(applied.Answer).Error;
+        _world.Trace.Add(cluster.Name, "applies a commit", detail: $"{commit}: {error}");
+        _world.Seen.NoteIf(error == KafkaGroupError.CoordinatorLoadInProgress, Situation.LateCommitRefused);
+        if (error != KafkaGroupError.None)
+            return;
+        if (_topic != _world.Messages.Contents)
+        {
+            _topic = _world.Messages.Contents;
+            _isReplacement = _world.HasRecreated;
+            _stored.Clear();
+        }
+        if (commit.Kind == Kind.Forget)
+        {
+            Forgotten(cluster, commit);
+            return;
+        }
+        foreach (KafkaOffset offset in commit.Offsets)
+            Store(commit, offset);
+    }
+
+    private void Forgotten(SimulatedGroup cluster, KafkaCommit commit)
+    {
+        bool isEviction = commit.Offsets[0].Offset < 0;
+        if (isEviction ? cluster.State.Topics.KafkaGroups!.MembersOf(Group) > 0 : !_isReplacement)
+            throw new Violation("no offset goes back unasked", $"a door stores {commit}");
+        _world.Seen.Note(isEviction ? Situation.IdleGroupEvicted : Situation.GroupRewound);
+        _stored.Clear();
+    }
+
+    private void Store(KafkaCommit commit, KafkaOffset offset)
+    {
+        Sent sent = _sent[(commit.Caller.Id, commit.Caller.Generation, offset.Partition, offset.Offset)];
+        Stored? before = _stored.GetValueOrDefault(offset.Partition);
+        _stored[offset.Partition] = new Stored(offset.Offset, commit.Fence, sent);
+        if (before is null || offset.Offset >= before.Offset || sent.Number > before.Sent.Number)
+            return;
+        // Two connections have the same fence if the log has not grown between their first requests.
+        if (commit.Fence != before.Fence || sent.Connections.Union(before.Sent.Connections).Count() == 1)
+            throw new Violation("no offset goes back unasked", $"{commit} replaces offset {before.Offset}");
+    }
+
+    private sealed record Sent(long Number, HashSet<DoorConnection> Connections);
+
+    private sealed record Stored(long Offset, ulong Fence, Sent Sent);
+}
