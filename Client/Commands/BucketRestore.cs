@@ -77,8 +77,6 @@ internal sealed class BucketRestore : IDisposable
             _terminal.Error.WriteLine($"warning: {Location}{key} has the wrong length, so its newer writes are lost");
         NodeDirectory directory = _directory = OpenDirectory(data);
         directory.SetCluster(_cluster.Id, _cluster.ReadStateBase(_root));
-        if (to is null)
-            WarnOfLaterRecords(plan);
         HashSet<string> damaged = [];
         // Whoever allows missing messages expects damage, and has no other way to the state.
         bool MayGoOnWithout(string key) => damaged.Add(key) && (allowsMissing || damaged.Count < AttemptsMax);
@@ -217,19 +215,6 @@ internal sealed class BucketRestore : IDisposable
             Directory.Delete(messages, recursive: true);
         foreach (string name in directory.Storage.List().Except(NodeFiles))
             directory.Storage.Delete(name);
-    }
-
-    private void WarnOfLaterRecords(RestorePlan plan)
-    {
-        foreach (string key in _listing.WrongLengths)
-        {
-            if (LogObject.Parse(key) is { } records && records.Last > plan.Last)
-            {
-                _terminal.Error.WriteLine(
-                    $"warning: {key} has the wrong length, so the state ends at index {plan.Last} instead of "
-                        + $"{records.Last} or later");
-            }
-        }
     }
 
     private ClusterEntry Choose(Guid? cluster, string? group)

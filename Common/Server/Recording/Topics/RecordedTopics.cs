@@ -84,8 +84,6 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         following.Counters[LoggerStatus.DamagedFiles] = (ulong)(worker?.Repair.DamagedCount ?? 0);
         following.Counters[LoggerStatus.ArchiveStopped] = trouble.Length > 0 || _failure is not null ? 1ul : 0;
         string[] notices = [following.Notice, trouble.Length > 0 ? $"it {trouble}" : "", .. worker?.Notices() ?? []];
-        if (_remote is not null && _archive.HasLimit && worker?.Repair.DamagedCount > 0)
-            notices = [.. notices, "-keep removes nothing of a partition after a damaged file that the bucket lacks"];
         following.Notice = string.Join("; ", notices.Where(notice => notice.Length > 0));
         _remote?.Describe(following);
     }
