@@ -61,7 +61,8 @@ internal sealed class IdleGroups(IKafkaGroupStore store)
         return reply;
     }
 
-    private async Task<bool> TryMakeRoomAsync(string topicName, KafkaCommit refused, CancellationToken cancellation)
+    /// <summary>Deletes the offsets of the group that has been idle for longest; false if no group is idle.</summary>
+    public async Task<bool> TryMakeRoomAsync(string topicName, KafkaCommit refused, CancellationToken cancellation)
     {
         byte[] query = TopicCommand.Query(topicName, new TopicQuery { Consumers = true });
         ClientResult result = await store.ReadAsync(query, ReadMode.Index, cancellation).ConfigureAwait(false);

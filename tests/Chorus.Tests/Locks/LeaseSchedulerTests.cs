@@ -1,6 +1,5 @@
 using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
-using Chorus.Common.Protocol;
 using Chorus.Testing;
 using Chorus.Tests.Shards;
 
