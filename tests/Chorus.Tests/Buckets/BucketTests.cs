@@ -125,8 +125,11 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         Verify(ExitCodes.Ok);
         Assert.Contains("is damaged", Verify(ExitCodes.Corruption, "-deep").Output);
 
-        folder.Put(Listing()!.Log[^1].Key, new byte[1]);
+        string lastKey = Listing()!.Log[^1].Key;
+        byte[] whole = folder.Get(lastKey)!;
+        folder.Put(lastKey, whole.AsMemory(..^1));
         Assert.Contains("has the wrong length", Restore(ExitCodes.Ok, ["-dry-run"]).Error);
+        folder.Put(lastKey, whole);
 
         folder.Delete(Listing()!.Log.First(records => records.First > early.AppliedIndex).Key);
         JsonElement verdict = Verify(ExitCodes.Corruption, "-o", "json").Json[0];

@@ -27,6 +27,8 @@ public sealed partial class MetricTests
         set.Add("chorus_tls_certificate_start_time_seconds", 0);
         set.Add("chorus_tls_certificate_renewal_time_seconds", 0);
         set.Add("chorus_tls_certificate_expiry_time_seconds", 0);
+        // The Kafka port adds this one, which KafkaPortTests reads.
+        set.Add("chorus_kafka_limits_reached_total", 0);
         Repository.Expect(
             "Add the metric to MetricCatalogue, or remove it there.",
             set.Families.Select(metric => metric.Family.Name).Except(Names).Select(name => $"not listed: {name}")
