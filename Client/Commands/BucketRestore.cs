@@ -78,7 +78,7 @@ internal sealed class BucketRestore : IDisposable
         NodeDirectory directory = _directory = OpenDirectory(data);
         directory.SetCluster(_cluster.Id, _cluster.ReadStateBase(_root));
         HashSet<string> damaged = [];
-        // Whoever allows missing messages expects damage, and has no other way to the state.
+        // With -allow-missing, any number of damaged objects may be left out.
         bool MayGoOnWithout(string key) => damaged.Add(key) && (allowsMissing || damaged.Count < AttemptsMax);
         while (true)
         {
