@@ -62,7 +62,7 @@ public sealed class ProducerHistoryTests : ICommandClient
         _connection = new AppendLanes();
         Assert.Equal([Retriable, Retriable], await SendAsync(Later(5), Later(6)));
         Assert.Equal([Ok, Ok, Ok], await SendAsync(Later(5), Later(6), Later(5)));
-        Assert.Equal([Retriable], await SendAsync(Later(9)));
+        Assert.Equal([KafkaError.OutOfOrderSequenceNumber], await SendAsync(Later(9)));
         Assert.Equal(3ul, End);
     }
 
@@ -118,6 +118,18 @@ public sealed class ProducerHistoryTests : ICommandClient
         Write(Append("t", 0, _producer, sequence: 0));
 
         Assert.Equal([Retriable, Ok, Ok], await SendAsync(3, 3, 4));
+    }
+
+    [Fact]
+    public async Task A_gap_is_out_of_order_also_after_some_topic_was_deleted()
+    {
+        Write(new TopicStep { Kind = Kind.Create, Topic = "scratch" });
+        Write(Append("scratch", 0, NewProducer()));
+        Write(new TopicStep { Kind = Kind.Delete, Topic = "scratch" });
+        const KafkaError Gap = KafkaError.OutOfOrderSequenceNumber;
+
+        Assert.Equal([Ok, Gap, Gap], await SendAsync(0, 9, 9));
+        Assert.Equal(1ul, End);
     }
 
     [Fact]

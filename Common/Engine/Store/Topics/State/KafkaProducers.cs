@@ -171,13 +171,14 @@ internal sealed class KafkaProducers(TopicDigest digest)
     private bool MayHaveLostHistory(Topic topic, KafkaProducerInfo? known, KafkaBatch batch)
     {
         // A topic's files are named by the time of its creation.
+        bool isOlderThanTopic = IssuedMicros(batch.Producer) < (long)topic.Files;
         if (known is null)
-            return IssuedMicros(batch.Producer) < (long)topic.Files || MayBeForgotten(topic, batch.Producer);
-        if (KafkaClientMutants.OnlyRestoresLeaveGaps && known.TimeMicros >= topic.RestoredMicros)
-            return false;
-        // The entry is from a backup, or from a late copy of a batch that a deleted topic has had.
+            return isOlderThanTopic || MayBeForgotten(topic, batch.Producer);
+        bool isFromBackup = known.TimeMicros < topic.RestoredMicros;
+        // A paused replica may have passed on a batch that was meant for a deleted topic.
+        bool mayBeLateCopy = isOlderThanTopic && !KafkaClientMutants.OnlyRestoresLeaveGaps;
         bool isAhead = batch.Epoch > known.Epoch || Precedes(known.Batches[^1].Sequence, batch.Sequence);
-        return isAhead && MayBeForgotten(topic, batch.Producer);
+        return isAhead && (isFromBackup || mayBeLateCopy) && MayBeForgotten(topic, batch.Producer);
     }
 
     // Only a full table displaces entries, and the oldest first. Those that go for their age are past every retry.
