@@ -52,23 +52,34 @@ internal sealed class GroupConnection(
                 Instance = step.Member.Instance,
                 Generation = reply.Groups.FirstOrDefault()?.Generation ?? -1,
             };
-            SessionOf(group, caller).Topics = JoinedTopics.Of(step.Member);
+            KafkaSession session = SessionOf(group, caller);
+            session.Topics = JoinedTopics.Of(step.Member);
+            session.HasWritten = true;
         }
         return reply;
     }
 
     /// <summary>See <see cref="KafkaMembership.SyncAsync"/>.</summary>
-    public Task<KafkaGroupReply> SyncAsync(string group, KafkaCaller caller, IEnumerable<KafkaMember> assignments) =>
-        _membership.SyncAsync(group, caller, assignments, closed);
+    public async Task<KafkaGroupReply> SyncAsync(string group, KafkaCaller caller, IEnumerable<KafkaMember> assignments)
+    {
+        KafkaGroupReply reply = await _membership.SyncAsync(group, caller, assignments, closed).ConfigureAwait(false);
+        if (reply.Error != Error.None)
+            return reply;
+        Error error = await _topics.CheckAssignedAsync(SessionOf(group, caller), closed).ConfigureAwait(false);
+        return error == Error.None ? reply : new KafkaGroupReply { Error = error };
+    }
 
     /// <summary>Keeps a member's session, and says whether its generation goes on.</summary>
     public async Task<Error> HeartbeatAsync(string group, KafkaCaller caller)
     {
+        KafkaSession session = SessionOf(group, caller);
+        await PassEarlierFencesAsync(session).ConfigureAwait(false);
         (Error error, ulong version) = await _membership.HeartbeatAsync(group, caller, closed).ConfigureAwait(false);
         if (error != Error.None)
             return error;
-        KafkaSession session = SessionOf(group, caller);
         session.NoteCheck(version);
+        if (session.MustJoinAgain)
+            return Error.RebalanceInProgress;
         // The topics may be in a cluster that is down, and the member must not lose its session for that.
         if (_watching.IsCompleted)
             _watching = _topics.WatchAsync(session, stop);
@@ -102,6 +113,16 @@ internal sealed class GroupConnection(
         if (_sessions.Count >= SessionsMax)
             _sessions.Clear();
         return _sessions[group] = new KafkaSession(group, caller, closed);
+    }
+
+    // A fence is a position in the log. If the log were idle, a member's new connection would get the same one as its
+    // last, whose late commits could then set an offset back. So it first writes a step that removes nobody.
+    private async ValueTask PassEarlierFencesAsync(KafkaSession session)
+    {
+        if (session.HasWritten || !session.IsMember || KafkaClientMutants.IdleLogsRepeatFences)
+            return;
+        session.HasWritten = true;
+        await _membership.LeaveAsync(session.Group, [], stop).ConfigureAwait(false);
     }
 
     // A cooperative member keeps its positions when it joins again, so they must still belong to its topics.
@@ -154,6 +175,7 @@ internal sealed class GroupConnection(
             KafkaCommits.Fail(partitions, Error.CoordinatorNotAvailable);
             return;
         }
+        await PassEarlierFencesAsync(session).ConfigureAwait(false);
         // A client may close its connection without waiting for its last commit.
         await _commits.CommitAsync(session, partitions, stop).ConfigureAwait(false);
         IsBroken = !KafkaClientMutants.ConnectionsOutliveFailures

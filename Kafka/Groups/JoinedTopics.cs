@@ -19,7 +19,10 @@ internal sealed class JoinedTopics
     public static readonly JoinedTopics None = new([]);
 
     private const string ProtocolPrefix = "chorus.topics:";
-    private const uint Absent = 0;
+
+    // The marks of a topic for which the member has no rights, and of one that was absent or could not be looked up.
+    private const uint Forbidden = 0;
+    private const uint NotFound = 1;
 
     // A subscription by pattern may see topics come and go without end.
     private const int DeletedMax = 64;
@@ -28,8 +31,11 @@ internal sealed class JoinedTopics
 
     private JoinedTopics(Dictionary<string, uint> marks) => _marks = marks;
 
-    /// <summary>The topics that have existed.</summary>
+    /// <summary>All topics of the note.</summary>
     public IEnumerable<string> Names => _marks.Keys;
+
+    /// <summary>The topics that the join has not found. The member must join again before it reads one.</summary>
+    public IEnumerable<string> Missing => Names.Where(name => _marks[name] == NotFound);
 
     /// <summary>The topics that a consumer subscribes to, each once.</summary>
     public static string[] SubscriptionOf(KafkaMember member) =>
@@ -40,18 +46,21 @@ internal sealed class JoinedTopics
     /// <summary>Adds a note to a member that is about to join, and of which this is the note so far.</summary>
     /// <param name="member">The member.</param>
     /// <param name="present">The topics that exist now. Others keep their mark, since they may come back.</param>
-    public void AddTo(KafkaMember member, IReadOnlyDictionary<string, TopicInfo> present)
+    /// <param name="mayUse">Whether the member has the rights for a topic.</param>
+    public void AddTo(KafkaMember member, IReadOnlyDictionary<string, TopicInfo> present, Func<string, bool> mayUse)
     {
         if (member.Protocols.Count >= KafkaGroupRules.ProtocolsMax)
             return;
         string[] subscribed = SubscriptionOf(member);
         // librdkafka leaves a topic out of its subscription while it does not exist.
-        string[] deleted = [.. Names.Except(subscribed).Where(name => !present.ContainsKey(name)).Take(DeletedMax)];
+        string[] deleted = [.. Names.Except(Missing).Except(subscribed).Except(present.Keys).Take(DeletedMax)];
         string[] names = [.. subscribed, .. deleted];
         byte[] marks = new byte[names.Length * sizeof(uint)];
         foreach ((int index, string name) in names.Index())
         {
-            uint mark = present.GetValueOrDefault(name) is { } topic ? MarkOf(topic) : _marks.GetValueOrDefault(name);
+            uint mark = present.GetValueOrDefault(name) is { } topic
+                ? MarkOf(topic)
+                : _marks.GetValueOrDefault(name, mayUse(name) ? NotFound : Forbidden);
             BinaryPrimitives.WriteUInt32BigEndian(marks.AsSpan(index * sizeof(uint)), mark);
         }
         byte[] note = [.. ConsumerSubscription.Encode(deleted), .. marks];
@@ -72,7 +81,7 @@ internal sealed class JoinedTopics
         for (int i = 0; i < names.Length; i++)
         {
             uint mark = BinaryPrimitives.ReadUInt32BigEndian(note.Metadata.Span[(marksAt + (i * sizeof(uint)))..]);
-            if (mark != Absent)
+            if (mark != Forbidden)
                 marks[names[i]] = mark;
         }
         return new JoinedTopics(marks);
@@ -81,11 +90,11 @@ internal sealed class JoinedTopics
     /// <summary>Whether the name of a topic meant another one at the join.</summary>
     public bool IsReplacedBy(TopicInfo? topic) =>
         topic is not null && _marks.TryGetValue(topic.Name, out uint mark) && mark != MarkOf(topic)
-        && !KafkaClientMutants.MembersOutliveTopics;
+        && mark != NotFound && !KafkaClientMutants.MembersOutliveTopics;
 
     /// <summary>Whether the member has joined with exactly this topic.</summary>
     public bool Has(TopicInfo topic) => _marks.GetValueOrDefault(topic.Name) == MarkOf(topic);
 
     // The low bits of the time of its creation are enough, and a group's size is limited.
-    private static uint MarkOf(TopicInfo topic) => Math.Max(unchecked((uint)topic.Files), 1);
+    private static uint MarkOf(TopicInfo topic) => Math.Max(unchecked((uint)topic.Files), NotFound + 1);
 }

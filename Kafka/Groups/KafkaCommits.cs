@@ -141,9 +141,7 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
         CancellationToken cancellation)
     {
         (TopicInfo? topic, Error error) =
-            await FindAsync(partitions.Key, template.Group, cancellation).ConfigureAwait(false);
-        if (session?.Topics?.IsReplacedBy(topic) == true)
-            error = await _subscribed.RestartAsync(session, cancellation).ConfigureAwait(false);
+            await FindSubscribedAsync(partitions.Key, template.Group, session, cancellation).ConfigureAwait(false);
         Fail(partitions, error);
         int count = topic?.Partitions.Count ?? 0;
         Fail(partitions.Where(one => one.Offset.Partition >= count), Error.UnknownTopicOrPartition);
@@ -171,8 +169,22 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
             await _idleGroups.WriteAsync(topic.Name, commit, consumer is null, cancellation).ConfigureAwait(false);
         if (reply.Error == Error.InconsistentGroupProtocol)
             store.WarnOfOwnMembers(commit.Group, topic.Name);
-        Fail(partitions, reply.Error);
-        return reply.Checked || reply.Error != Error.None;
+        error = reply.Error;
+        // A commit names its topic, and may have reached a new one of that name.
+        if (error == Error.None && session?.Topics?.Has(topic) == true)
+            (_, error) = await FindSubscribedAsync(topic.Name, group: "", session, cancellation).ConfigureAwait(false);
+        Fail(partitions, error);
+        return reply.Checked || error != Error.None;
+    }
+
+    // Restarts the member if the topic is another one than at its join.
+    private async ValueTask<(TopicInfo?, Error)> FindSubscribedAsync(
+        string name, string group, KafkaSession? session, CancellationToken cancellation)
+    {
+        (TopicInfo? topic, Error error) = await FindAsync(name, group, cancellation).ConfigureAwait(false);
+        if (session?.Topics?.IsReplacedBy(topic) == true)
+            error = await _subscribed.RestartAsync(session, cancellation).ConfigureAwait(false);
+        return (topic, error);
     }
 
     private ValueTask<(TopicInfo?, Error)> FindAsync(string topic, string group, CancellationToken cancellation) =>

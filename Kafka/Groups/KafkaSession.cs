@@ -19,6 +19,12 @@ internal sealed class KafkaSession(string group, KafkaCaller caller, Cancellatio
     /// <summary>Whether the client has gone, and may have sent later commits elsewhere.</summary>
     public bool IsAbandoned => closed.IsCancellationRequested && !KafkaClientMutants.AbandonedCommitsStored;
 
+    /// <summary>Whether this connection has written to the log for the caller, as a join does.</summary>
+    public bool HasWritten { get; set; }
+
+    /// <summary>Whether a topic has appeared that the member's join has not found.</summary>
+    public bool MustJoinAgain { get; set; }
+
     /// <summary>Null until it has been read.</summary>
     public JoinedTopics? Topics { get; set; }
 

@@ -38,7 +38,7 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
             store.WarnOfOwnMembers(group, name);
             return Error.InconsistentGroupProtocol;
         }
-        joined.AddTo(step.Member, topics);
+        joined.AddTo(step.Member, topics, mayUse);
         return Error.None;
     }
 
@@ -53,7 +53,18 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
         return reply.Error == Error.None;
     }
 
-    /// <summary>Restarts a member if this replica knows that one of its topics was replaced.</summary>
+    /// <summary>Checks a member before it gets its assignment, which may name topics newer than its join.</summary>
+    public async Task<Error> CheckAssignedAsync(KafkaSession session, CancellationToken cancellation)
+    {
+        if (!await TryLoadAsync(session, cancellation).ConfigureAwait(false))
+            return Error.CoordinatorNotAvailable;
+        IEnumerable<string> missing = session.Topics?.Missing ?? [];
+        (Dictionary<string, TopicInfo> appeared, _) =
+            await store.FindTopicsAsync(missing, group: "", ReadMode.Index, cancellation).ConfigureAwait(false);
+        return appeared.Count > 0 ? Error.RebalanceInProgress : Error.None;
+    }
+
+    /// <summary>Acts on what this replica knows of a member's topics: that one was replaced, or has appeared.</summary>
     public async Task WatchAsync(KafkaSession session, CancellationToken cancellation)
     {
         if (!await TryLoadAsync(session, cancellation).ConfigureAwait(false) || session.Topics is not { } joined)
@@ -62,6 +73,8 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
             await store.FindTopicsAsync(joined.Names, group: "", ReadMode.Stale, cancellation).ConfigureAwait(false);
         if (topics.Values.Any(joined.IsReplacedBy))
             await RestartAsync(session, cancellation).ConfigureAwait(false);
+        else if (joined.Missing.Any(topics.ContainsKey))
+            session.MustJoinAgain = true;
     }
 
     /// <summary>Rewinds the group in the topics that were replaced under a member, and removes the member.</summary>
@@ -77,14 +90,17 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
         (Dictionary<string, TopicInfo> topics, bool isComplete) = await store
             .FindTopicsAsync(joined.Names, session.Group, ReadMode.Index, cancellation).ConfigureAwait(false);
         TopicInfo[] replaced = [.. topics.Values.Where(joined.IsReplacedBy)];
-        // If none is, the member has joined again since this session began.
-        if (replaced.Length == 0)
-            return isComplete ? Error.IllegalGeneration : Error.CoordinatorNotAvailable;
         foreach (TopicInfo topic in replaced)
         {
             if (!await TryRewindAsync(reply.Groups[0], topic, fence, cancellation).ConfigureAwait(false))
                 return Error.CoordinatorNotAvailable;
         }
+        // Only the member's note can tell whether the others were replaced, too.
+        if (!isComplete)
+            return Error.CoordinatorNotAvailable;
+        // If none was, the member has joined again since this session began.
+        if (replaced.Length == 0)
+            return Error.IllegalGeneration;
         var leave = new KafkaGroupStep { Kind = KafkaGroupStep.Types.Kind.Leave };
         leave.Members.Add(new KafkaMember { Id = member.Id });
         reply = await store.ChangeAsync(KafkaGroupCommand.Write(session.Group, leave), cancellation)

@@ -40,6 +40,8 @@ internal static class KafkaClientMutants
         RestoresForgetProducers = false,
         // Each commit has the fence of its own check, however long its request has waited.
         FencesFollowChecks = false,
+        // A member's new connection takes its fence without writing first.
+        IdleLogsRepeatFences = false,
         // A commit sets an offset back although its client has closed the connection.
         AbandonedCommitsStored = false,
         // A connection that its client has closed takes its fence from a late check.

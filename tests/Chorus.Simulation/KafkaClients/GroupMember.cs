@@ -203,8 +203,7 @@ internal sealed class GroupMember
             || Coordinator.Find() is not { } connection)
             return;
         KafkaCaller caller = _caller;
-        KafkaPartition[] partitions =
-            [.. _fetcher.Positions.Select(position => _ledger.Ask(caller, connection, position))];
+        KafkaPartition[] partitions = [.. _fetcher.Positions.Select(position => _ledger.Ask(caller, position))];
         TopicContents? topic = _world.Messages.Partitions > 0 ? _world.Messages.Contents : null;
         _world.Seen.NoteIf(++_commits > 1, Situation.CommitsPipelined);
         connection.Send(() => CommitAtDoorAsync(connection, caller, partitions), error =>

@@ -15,7 +15,7 @@ internal sealed class OffsetLedger
     private readonly KafkaWorld _world;
 
     // When a member has last sent each offset.
-    private readonly Dictionary<(string Member, int Generation, uint Partition, long Offset), Sent> _sent = [];
+    private readonly Dictionary<(string Member, int Generation, uint Partition, long Offset), long> _sent = [];
     private readonly Dictionary<uint, Stored> _stored = [];
     private TopicContents? _topic;
     private bool _isReplacement;
@@ -32,14 +32,12 @@ internal sealed class OffsetLedger
     public ReadLedger Reads { get; }
 
     /// <summary>A member is about to commit a position; returns its part of the request.</summary>
-    public KafkaPartition Ask(KafkaCaller caller, DoorConnection connection, Position position)
+    public KafkaPartition Ask(KafkaCaller caller, Position position)
     {
         var offset = new KafkaOffset { Partition = (uint)position.Partition, Offset = position.Offset };
         if (position.Epoch != KafkaEpochs.None)
             offset.LeaderEpoch = position.Epoch;
-        (string, int, uint, long) key = (caller.Id, caller.Generation, offset.Partition, offset.Offset);
-        Sent? earlier = _sent.GetValueOrDefault(key);
-        _sent[key] = new Sent(++_commits, [connection, .. earlier?.Connections ?? []]);
+        _sent[(caller.Id, caller.Generation, offset.Partition, offset.Offset)] = ++_commits;
         return new KafkaPartition(KafkaWorld.Topic, offset);
     }
 
@@ -91,17 +89,12 @@ internal sealed class OffsetLedger
 
     private void Store(KafkaCommit commit, KafkaOffset offset)
     {
-        Sent sent = _sent[(commit.Caller.Id, commit.Caller.Generation, offset.Partition, offset.Offset)];
+        long sent = _sent[(commit.Caller.Id, commit.Caller.Generation, offset.Partition, offset.Offset)];
         Stored? before = _stored.GetValueOrDefault(offset.Partition);
-        _stored[offset.Partition] = new Stored(offset.Offset, commit.Fence, sent);
-        if (before is null || offset.Offset >= before.Offset || sent.Number > before.Sent.Number)
-            return;
-        // Two connections have the same fence if the log has not grown between their first requests.
-        if (commit.Fence != before.Fence || sent.Connections.Union(before.Sent.Connections).Count() == 1)
+        _stored[offset.Partition] = new Stored(offset.Offset, sent);
+        if (before is not null && offset.Offset < before.Offset && sent <= before.Sent)
             throw new Violation("no offset goes back unasked", $"{commit} replaces offset {before.Offset}");
     }
 
-    private sealed record Sent(long Number, HashSet<DoorConnection> Connections);
-
-    private sealed record Stored(long Offset, ulong Fence, Sent Sent);
+    private sealed record Stored(long Offset, long Sent);
 }

@@ -37,6 +37,24 @@ public sealed class GroupConnectionTests : IDisposable
         Assert.Equal((9, true), (OffsetOf("g"), _connection.IsBroken));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_same_holds_if_nothing_was_written_between_the_two_connections(bool beatsFirst)
+    {
+        Form();
+        GroupConnection earlier = Connect();
+        GroupConnection later = Connect();
+        Done(earlier.HeartbeatAsync("g", _world.Caller("a")));
+        if (beatsFirst)
+            Done(later.HeartbeatAsync("g", _world.Caller("a")));
+        Assert.Equal(Error.None, Commit(later, 9));
+
+        Assert.Equal(Error.CoordinatorLoadInProgress, Commit(earlier, 5));
+
+        Assert.Equal(9, OffsetOf("g"));
+    }
+
     [Fact]
     public void After_its_client_has_gone_a_commit_still_advances_but_does_not_go_back()
     {
@@ -145,6 +163,70 @@ public sealed class GroupConnectionTests : IDisposable
     }
 
     [Fact]
+    public async Task A_commit_that_reaches_the_successor_of_its_topic_is_undone()
+    {
+        Form();
+        var gate = new TaskCompletionSource<bool>();
+        _world.NextWriteSucceeds = gate.Task;
+        KafkaPartition partition = PartitionAt(7);
+        Task pending = _connection.CommitAsync("g", _world.Caller("a"), [partition]);
+        Native(new() { Kind = Kind.Delete, Topic = "t" });
+        Create("t");
+
+        gate.SetResult(true);
+        await pending;
+
+        Assert.Equal((Error.UnknownMemberId, 0), (partition.Error, OffsetOf("g")));
+    }
+
+    [Fact]
+    public void A_member_stays_until_all_its_topics_have_been_checked()
+    {
+        Create("u");
+        Form();
+        foreach (string topic in new[] { "t", "u" })
+        {
+            Native(new() { Kind = Kind.Delete, Topic = topic });
+            Create(topic);
+        }
+
+        _world.UnreachableTopic = "t";
+        Assert.Equal(Error.CoordinatorNotAvailable, Join(_connection, JoinKind.Join));
+        _world.UnreachableTopic = null;
+
+        Assert.Equal((Error.UnknownMemberId, 0), (Join(_connection, JoinKind.Join), OffsetOf("g")));
+    }
+
+    [Fact]
+    public void A_member_joins_again_to_note_a_topic_that_was_unreachable_at_its_join()
+    {
+        _world.UnreachableTopic = "t";
+        Form();
+        Assert.Equal([Error.None, Error.None], new[] { Beat(), Beat() });
+        _world.UnreachableTopic = null;
+
+        Assert.Equal([Error.None, Error.RebalanceInProgress], new[] { Beat(), Beat() });
+        Assert.Equal(Error.None, Join(_connection, JoinKind.Join));
+        Done(_world.Sync("a"));
+        Assert.Equal([Error.None, Error.None], new[] { Beat(), Beat() });
+
+        Native(new() { Kind = Kind.Delete, Topic = "t" });
+        Create("t");
+        Assert.Equal((Error.UnknownMemberId, 0), (Commit(_connection, 7), OffsetOf("g")));
+    }
+
+    [Fact]
+    public void A_member_gets_no_assignment_before_it_has_noted_a_topic_that_was_created_during_its_join()
+    {
+        Join(_connection, JoinKind.Add);
+        Create("u");
+        Error Sync() => Done(_connection.SyncAsync("g", _world.Caller("a"), [])).Error;
+
+        Assert.Equal(Error.RebalanceInProgress, Sync());
+        Assert.Equal([Error.None, Error.None], new[] { Join(_connection, JoinKind.Join), Sync() });
+    }
+
+    [Fact]
     public void A_group_gets_no_offsets_in_a_topic_for_which_its_client_has_no_rights()
     {
         var connection = new GroupConnection(_world, 0, default, default) { MayUse = topic => topic != "t" };
@@ -208,6 +290,8 @@ public sealed class GroupConnectionTests : IDisposable
         Done(connection.JoinAsync("g", Step(kind, "a", metadata: subscription))).Error;
 
     private GroupConnection Connect() => new(_world, 0, default, default);
+
+    private Error Beat() => Done(_connection.HeartbeatAsync("g", _world.Caller("a")));
 
     private void Create(string topic)
     {

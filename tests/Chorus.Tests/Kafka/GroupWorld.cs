@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
@@ -36,6 +37,9 @@ internal sealed class GroupWorld : IKafkaGroupStore
 
     /// <summary>The door's next write waits for it.</summary>
     public Task<bool> NextWriteSucceeds { get; set; } = Task.FromResult(true);
+
+    /// <summary>The door's queries for this topic fail, as if its cluster were down.</summary>
+    public string? UnreachableTopic { get; set; }
 
     public List<string> Warnings { get; } = [];
 
@@ -155,7 +159,9 @@ internal sealed class GroupWorld : IKafkaGroupStore
     void IKafkaGroupStore.NoteFullTopic(string consequence) => Warnings.Add(consequence);
 
     ValueTask<ClientResult> IKafkaGroupStore.ReadAsync(byte[] query, ReadMode reads, CancellationToken cancellation) =>
-        new(Read(query));
+        Encoding.UTF8.GetString(new StoreCommand(query).Key) == UnreachableTopic
+            ? new(new ClientResult(Code.NotLeader, default, 0, "no answer", ""))
+            : new(Read(query));
 
     Task IKafkaGroupStore.DelayAsync(long ms, CancellationToken cancellation)
     {
