@@ -73,11 +73,12 @@ internal sealed class GroupConnection(
     public async Task<Error> HeartbeatAsync(string group, KafkaCaller caller)
     {
         KafkaSession session = SessionOf(group, caller);
-        await PassEarlierFencesAsync(session).ConfigureAwait(false);
+        bool mayTakeFence = await TryPassEarlierFencesAsync(session).ConfigureAwait(false);
         (Error error, ulong version) = await _membership.HeartbeatAsync(group, caller, closed).ConfigureAwait(false);
         if (error != Error.None)
             return error;
-        session.NoteCheck(version);
+        if (mayTakeFence)
+            session.NoteCheck(version);
         if (session.MustJoinAgain)
             return Error.RebalanceInProgress;
         // The topics may be in a cluster that is down, and the member must not lose its session for that.
@@ -117,12 +118,13 @@ internal sealed class GroupConnection(
 
     // A fence is a position in the log. If the log were idle, a member's new connection would get the same one as its
     // last, whose late commits could then set an offset back. So it first writes a step that removes nobody.
-    private async ValueTask PassEarlierFencesAsync(KafkaSession session)
+    private async ValueTask<bool> TryPassEarlierFencesAsync(KafkaSession session)
     {
         if (session.HasWritten || !session.IsMember || KafkaClientMutants.IdleLogsRepeatFences)
-            return;
-        session.HasWritten = true;
-        await _membership.LeaveAsync(session.Group, [], stop).ConfigureAwait(false);
+            return true;
+        KafkaGroupReply reply = await _membership.LeaveAsync(session.Group, [], stop).ConfigureAwait(false);
+        session.HasWritten = reply.Error != Error.CoordinatorNotAvailable;
+        return session.HasWritten;
     }
 
     // A cooperative member keeps its positions when it joins again, so they must still belong to its topics.
@@ -170,12 +172,12 @@ internal sealed class GroupConnection(
 
     private async Task StoreAsync(KafkaSession session, KafkaPartition[] partitions)
     {
-        if (IsBroken || !await _topics.TryLoadAsync(session, stop).ConfigureAwait(false))
+        if (IsBroken || !await _topics.TryLoadAsync(session, stop).ConfigureAwait(false)
+            || !await TryPassEarlierFencesAsync(session).ConfigureAwait(false))
         {
             KafkaCommits.Fail(partitions, Error.CoordinatorNotAvailable);
             return;
         }
-        await PassEarlierFencesAsync(session).ConfigureAwait(false);
         // A client may close its connection without waiting for its last commit.
         await _commits.CommitAsync(session, partitions, stop).ConfigureAwait(false);
         IsBroken = !KafkaClientMutants.ConnectionsOutliveFailures

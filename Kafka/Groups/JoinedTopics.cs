@@ -34,6 +34,9 @@ internal sealed class JoinedTopics
     /// <summary>All topics of the note.</summary>
     public IEnumerable<string> Names => _marks.Keys;
 
+    /// <summary>The topics that have existed.</summary>
+    public IEnumerable<string> Found => Names.Where(name => _marks[name] != NotFound);
+
     /// <summary>The topics that the join has not found. The member must join again before it reads one.</summary>
     public IEnumerable<string> Missing => Names.Where(name => _marks[name] == NotFound);
 
@@ -53,7 +56,7 @@ internal sealed class JoinedTopics
             return;
         string[] subscribed = SubscriptionOf(member);
         // librdkafka leaves a topic out of its subscription while it does not exist.
-        string[] deleted = [.. Names.Except(Missing).Except(subscribed).Except(present.Keys).Take(DeletedMax)];
+        string[] deleted = [.. Found.Except(subscribed).Except(present.Keys).Take(DeletedMax)];
         string[] names = [.. subscribed, .. deleted];
         byte[] marks = new byte[names.Length * sizeof(uint)];
         foreach ((int index, string name) in names.Index())

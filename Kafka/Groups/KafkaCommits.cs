@@ -141,7 +141,9 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
         CancellationToken cancellation)
     {
         (TopicInfo? topic, Error error) =
-            await FindSubscribedAsync(partitions.Key, template.Group, session, cancellation).ConfigureAwait(false);
+            await FindAsync(partitions.Key, template.Group, cancellation).ConfigureAwait(false);
+        if (session?.Topics?.IsReplacedBy(topic) == true)
+            error = await _subscribed.RestartAsync(session, cancellation).ConfigureAwait(false);
         Fail(partitions, error);
         int count = topic?.Partitions.Count ?? 0;
         Fail(partitions.Where(one => one.Offset.Partition >= count), Error.UnknownTopicOrPartition);
@@ -170,21 +172,22 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
         if (reply.Error == Error.InconsistentGroupProtocol)
             store.WarnOfOwnMembers(commit.Group, topic.Name);
         error = reply.Error;
-        // A commit names its topic, and may have reached a new one of that name.
-        if (error == Error.None && session?.Topics?.Has(topic) == true)
-            (_, error) = await FindSubscribedAsync(topic.Name, group: "", session, cancellation).ConfigureAwait(false);
+        if (error == Error.None && session is { IsMember: true })
+            error = await CheckStoredAsync(commit, topic, session, cancellation).ConfigureAwait(false);
         Fail(partitions, error);
         return reply.Checked || error != Error.None;
     }
 
-    // Restarts the member if the topic is another one than at its join.
-    private async ValueTask<(TopicInfo?, Error)> FindSubscribedAsync(
-        string name, string group, KafkaSession? session, CancellationToken cancellation)
+    // A commit names its topic, and may have reached a new one of that name.
+    private async Task<Error> CheckStoredAsync(
+        KafkaCommit commit, TopicInfo meant, KafkaSession session, CancellationToken cancellation)
     {
-        (TopicInfo? topic, Error error) = await FindAsync(name, group, cancellation).ConfigureAwait(false);
-        if (session?.Topics?.IsReplacedBy(topic) == true)
-            error = await _subscribed.RestartAsync(session, cancellation).ConfigureAwait(false);
-        return (topic, error);
+        (TopicInfo? topic, Error error) = await FindAsync(meant.Name, commit.Group, cancellation).ConfigureAwait(false);
+        if (topic is null || topic.Files == meant.Files)
+            return error;
+        if (!await _subscribed.TryUndoAsync(commit, topic, cancellation).ConfigureAwait(false))
+            return Error.CoordinatorNotAvailable;
+        return await _subscribed.RestartAsync(session, cancellation).ConfigureAwait(false);
     }
 
     private ValueTask<(TopicInfo?, Error)> FindAsync(string topic, string group, CancellationToken cancellation) =>

@@ -58,10 +58,8 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
     {
         if (!await TryLoadAsync(session, cancellation).ConfigureAwait(false))
             return Error.CoordinatorNotAvailable;
-        IEnumerable<string> missing = session.Topics?.Missing ?? [];
-        (Dictionary<string, TopicInfo> appeared, _) =
-            await store.FindTopicsAsync(missing, group: "", ReadMode.Index, cancellation).ConfigureAwait(false);
-        return appeared.Count > 0 ? Error.RebalanceInProgress : Error.None;
+        bool hasAppeared = await AnyExistsAsync(session.Topics?.Missing ?? [], cancellation).ConfigureAwait(false);
+        return hasAppeared ? Error.RebalanceInProgress : Error.None;
     }
 
     /// <summary>Acts on what this replica knows of a member's topics: that one was replaced, or has appeared.</summary>
@@ -73,9 +71,16 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
             await store.FindTopicsAsync(joined.Names, group: "", ReadMode.Stale, cancellation).ConfigureAwait(false);
         if (topics.Values.Any(joined.IsReplacedBy))
             await RestartAsync(session, cancellation).ConfigureAwait(false);
-        else if (joined.Missing.Any(topics.ContainsKey))
+        // A cluster without a leader answers stale reads, but the next join would again not find its topics.
+        else if (await AnyExistsAsync(joined.Missing.Where(topics.ContainsKey), cancellation).ConfigureAwait(false))
             session.MustJoinAgain = true;
     }
+
+    /// <summary>Rewinds the partitions of a new topic in which a commit for its predecessor has been stored.</summary>
+    /// <returns>False if the store fails.</returns>
+    public Task<bool> TryUndoAsync(KafkaCommit commit, TopicInfo topic, CancellationToken cancellation) =>
+        TryRewindAsync(
+            commit.Group, topic, commit.Fence, position => position?.Kafka?.Fence == commit.Fence, cancellation);
 
     /// <summary>Rewinds the group in the topics that were replaced under a member, and removes the member.</summary>
     /// <returns>The error for the member's request.</returns>
@@ -88,7 +93,7 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
             return Error.UnknownMemberId;
         var joined = JoinedTopics.Of(member);
         (Dictionary<string, TopicInfo> topics, bool isComplete) = await store
-            .FindTopicsAsync(joined.Names, session.Group, ReadMode.Index, cancellation).ConfigureAwait(false);
+            .FindTopicsAsync(joined.Found, session.Group, ReadMode.Index, cancellation).ConfigureAwait(false);
         TopicInfo[] replaced = [.. topics.Values.Where(joined.IsReplacedBy)];
         foreach (TopicInfo topic in replaced)
         {
@@ -114,17 +119,33 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
     private ValueTask<(KafkaGroupReply, ulong)> FindGroupAsync(KafkaSession session, CancellationToken cancellation) =>
         store.AskAsync(KafkaGroupCommand.Query(session.Group, withMembers: true), cancellation);
 
-    // Without offsets, most clients would begin at the end. FORGET stores them without a check of the caller.
-    private async Task<bool> TryRewindAsync(
+    private async Task<bool> AnyExistsAsync(IEnumerable<string> names, CancellationToken cancellation)
+    {
+        (Dictionary<string, TopicInfo> topics, _) =
+            await store.FindTopicsAsync(names, group: "", ReadMode.Index, cancellation).ConfigureAwait(false);
+        return topics.Count > 0;
+    }
+
+    private Task<bool> TryRewindAsync(
         KafkaGroupInfo group, TopicInfo topic, ulong fence, CancellationToken cancellation)
     {
-        ConsumerInfo? consumer = KafkaCommits.ConsumerOf(topic, group.Name);
         // A static member may come so late that others have read the new topic, and their offsets must stay.
         bool isRead = group.Members.Any(member => !member.Assignment.IsEmpty && JoinedTopics.Of(member).Has(topic));
-        var commit = new KafkaCommit { Kind = KafkaCommit.Types.Kind.Forget, Group = group.Name, Fence = fence };
+        bool IsToRewind(ConsumerPosition? position) =>
+            !isRead || position is null || KafkaCommits.OffsetOf(position).Offset < 0;
+        return TryRewindAsync(group.Name, topic, fence, IsToRewind, cancellation);
+    }
+
+    // Without offsets, most clients would begin at the end. FORGET stores them without a check of the caller.
+    private async Task<bool> TryRewindAsync(
+        string group, TopicInfo topic, ulong fence, Func<ConsumerPosition?, bool> isToRewind,
+        CancellationToken cancellation)
+    {
+        ConsumerInfo? consumer = KafkaCommits.ConsumerOf(topic, group);
+        var commit = new KafkaCommit { Kind = KafkaCommit.Types.Kind.Forget, Group = group, Fence = fence };
         for (int partition = 0; partition < topic.Partitions.Count; partition++)
         {
-            if (isRead && consumer is not null && KafkaCommits.OffsetOf(consumer.Positions[partition]).Offset >= 0)
+            if (!isToRewind(consumer?.Positions[partition]))
                 continue;
             if (await store.FindFirstAsync(topic, partition, cancellation).ConfigureAwait(false) is not { } first)
                 return false;
@@ -135,7 +156,7 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
         KafkaGroupReply reply = await new IdleGroups(store)
             .WriteAsync(topic.Name, commit, isNew: consumer is null, cancellation).ConfigureAwait(false);
         if (reply.Error == Error.None)
-            store.Warn($"topic {topic.Name} was created again, so group {group.Name} reads it from its beginning");
+            store.Warn($"topic {topic.Name} was created again, so group {group} reads it from its beginning");
         return reply.Error != Error.CoordinatorNotAvailable;
     }
 }

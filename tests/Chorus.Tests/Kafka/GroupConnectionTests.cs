@@ -162,8 +162,10 @@ public sealed class GroupConnectionTests : IDisposable
         Assert.Equal((Error.UnknownMemberId, 0), (Join(Connect(), JoinKind.Join), OffsetOf("g")));
     }
 
-    [Fact]
-    public async Task A_commit_that_reaches_the_successor_of_its_topic_is_undone()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_commit_that_reaches_the_successor_of_its_topic_is_undone(bool isRemovedMeanwhile)
     {
         Form();
         var gate = new TaskCompletionSource<bool>();
@@ -172,6 +174,9 @@ public sealed class GroupConnectionTests : IDisposable
         Task pending = _connection.CommitAsync("g", _world.Caller("a"), [partition]);
         Native(new() { Kind = Kind.Delete, Topic = "t" });
         Create("t");
+        var leave = new KafkaGroupStep { Kind = JoinKind.Leave, Members = { new KafkaMember { Id = "a" } } };
+        if (isRemovedMeanwhile)
+            _world.AfterNextWrite = () => _world.Write(KafkaGroupCommand.Write("g", leave));
 
         gate.SetResult(true);
         await pending;

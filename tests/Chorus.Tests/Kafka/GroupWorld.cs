@@ -38,7 +38,10 @@ internal sealed class GroupWorld : IKafkaGroupStore
     /// <summary>The door's next write waits for it.</summary>
     public Task<bool> NextWriteSucceeds { get; set; } = Task.FromResult(true);
 
-    /// <summary>The door's queries for this topic fail, as if its cluster were down.</summary>
+    /// <summary>Runs between the door's next write and its response.</summary>
+    public Action? AfterNextWrite { get; set; }
+
+    /// <summary>Only stale reads of this topic succeed, as if its cluster had no leader.</summary>
     public string? UnreachableTopic { get; set; }
 
     public List<string> Warnings { get; } = [];
@@ -151,7 +154,12 @@ internal sealed class GroupWorld : IKafkaGroupStore
     {
         Task<bool> succeeds = NextWriteSucceeds;
         NextWriteSucceeds = Task.FromResult(true);
-        return await succeeds ? Write(command) : new ClientResult(Code.OutcomeUnknown, default, 0, "no answer", "");
+        if (!await succeeds)
+            return new ClientResult(Code.OutcomeUnknown, default, 0, "no answer", "");
+        ClientResult result = Write(command);
+        AfterNextWrite?.Invoke();
+        AfterNextWrite = null;
+        return result;
     }
 
     void IKafkaGroupStore.Warn(string message) => Warnings.Add(message);
@@ -159,7 +167,7 @@ internal sealed class GroupWorld : IKafkaGroupStore
     void IKafkaGroupStore.NoteFullTopic(string consequence) => Warnings.Add(consequence);
 
     ValueTask<ClientResult> IKafkaGroupStore.ReadAsync(byte[] query, ReadMode reads, CancellationToken cancellation) =>
-        Encoding.UTF8.GetString(new StoreCommand(query).Key) == UnreachableTopic
+        reads != ReadMode.Stale && Encoding.UTF8.GetString(new StoreCommand(query).Key) == UnreachableTopic
             ? new(new ClientResult(Code.NotLeader, default, 0, "no answer", ""))
             : new(Read(query));
 
