@@ -98,6 +98,8 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
                 ? ScaleAsync(plan, set, plan.Groups[group].Count)
                 : Of(plan).RunAsync("apply", "-k", FolderOf(group))).ConfigureAwait(false));
         }
+        if (only is [{ IsLogger: true }])
+            context.Report(await ScaleAsync(plan, KubernetesManifests.LoggerSet, plan.Loggers).ConfigureAwait(false));
     }
 
     // The StatefulSets of nodes have the strategy OnDelete, so applying replaces none of their pods.

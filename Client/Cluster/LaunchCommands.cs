@@ -76,14 +76,21 @@ internal sealed class LaunchCommands(CommandContext commands)
 
     private Command Kill()
     {
-        var numbers = new Argument<string[]>("N") { Description = "node numbers", Arity = ArgumentArity.OneOrMore };
+        var numbers = new Argument<string[]>("N")
+        {
+            Description = "node numbers, or names of Loggers such as log0",
+            Arity = ArgumentArity.OneOrMore,
+        };
         return Define(
             new Command("kill", "Kills nodes, as in a crash. The exit code is 1 if one was not running.") { numbers },
             async (parsed, context, answer) =>
             {
                 await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
                 int exitCode = ExitCodes.Ok;
-                foreach (ServerProcess node in NodesOf(parsed, parsed.GetRequiredValue(numbers), launcher.Plan))
+                ServerProcess[] named = Array.ConvertAll(
+                    parsed.GetRequiredValue(numbers),
+                    word => LoggerOf(word, launcher.Plan) ?? NodesOf(parsed, [word], launcher.Plan)[0]);
+                foreach (ServerProcess node in named)
                 {
                     string name = launcher.Target.NameOf(node);
                     try
@@ -102,18 +109,21 @@ internal sealed class LaunchCommands(CommandContext commands)
                 }
                 return exitCode;
             },
-            _group).WithExamples(new CommandExample("Client cluster kill 1 2", "crash two nodes"));
+            _group).WithExamples(
+                new("Client cluster kill 1 2", "crash two nodes"),
+                new("Client cluster kill log0", "crash the first Logger"));
     }
 
     private Command Launch()
     {
-        var number = new Argument<string>("N") { Description = "node number" };
+        var number = new Argument<string>("N") { Description = "node number, or the name of a Logger such as log0" };
         return Define(
             new Command("launch", "Starts a node again. The next free number adds a node to the cluster.") { number },
             async (parsed, context, answer) =>
             {
-                var node = ServerProcess.Node(
-                    NumberOf(parsed.GetRequiredValue(number)), GroupOf(parsed, Launcher.PlanOf(context.Folder)));
+                string word = parsed.GetRequiredValue(number);
+                ClusterPlan plan = Launcher.PlanOf(context.Folder);
+                ServerProcess node = LoggerOf(word, plan) ?? ServerProcess.Node(NumberOf(word), GroupOf(parsed, plan));
                 await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
                 bool started = await launcher.LaunchAsync(node).ConfigureAwait(false);
                 string name = launcher.Target.NameOf(node);
@@ -296,6 +306,21 @@ internal sealed class LaunchCommands(CommandContext commands)
     }
 
     private static int NumberOf(string text) => ExplicitFlags.Integer(text, "N", 0, ClusterPlan.NodesMax);
+
+    // Null if the word is not meant as the name of a Logger.
+    private static ServerProcess? LoggerOf(string word, ClusterPlan plan)
+    {
+        if (!word.StartsWith("log", StringComparison.Ordinal))
+            return null;
+        ServerProcess[] loggers = [.. plan.Processes.Where(process => process.IsLogger)];
+        if (Array.FindAll(loggers, logger => logger.Name == word) is [var found])
+            return found;
+        throw ChorusException.Usage(
+            $"there is no Logger '{word}'",
+            loggers.Length == 0
+                ? "This cluster was booted without -loggers"
+                : $"The Loggers are {string.Join(", ", loggers.Select(logger => logger.Name))}");
+    }
 
     private int GroupOf(ParseResult parsed, ClusterPlan plan)
     {

@@ -89,12 +89,12 @@ internal sealed class Launcher : IAsyncDisposable
         return seen;
     }
 
-    /// <summary>Restarts a node, or adds the next one, and waits until it responds. False if it ran already.</summary>
+    /// <summary>Restarts a server, or adds the next node, and waits until it responds. False if it ran.</summary>
     public async Task<bool> LaunchAsync(ServerProcess node)
     {
         string name = Target.NameOf(node);
         int count = Plan.Groups[node.Group].Count;
-        if (node.Number > count)
+        if (!node.IsLogger && node.Number > count)
         {
             throw ChorusException.Usage(
                 $"{name} would leave a gap: the next new node is {Target.NameOf(node with { Number = count })}");
@@ -113,7 +113,7 @@ internal sealed class Launcher : IAsyncDisposable
         if (!wasRunning)
         {
             using IDisposable held = await LockAsync().ConfigureAwait(false);
-            count = Math.Max(Plan.Groups[node.Group].Count, node.Number + 1);
+            count = Math.Max(Plan.Groups[node.Group].Count, node.IsLogger ? 0 : node.Number + 1);
             await StartAsync(Plan.WithCount(node.Group, count) with { IsAbandoned = false }, [node])
                 .ConfigureAwait(false);
         }
