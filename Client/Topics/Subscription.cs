@@ -7,7 +7,10 @@ namespace Chorus.Client.Topics;
 /// <summary>Prints the messages of a topic page by page. A consumer commits each page after it is flushed.</summary>
 internal sealed class Subscription(TopicOperations topics, TopicClient topic, MessagePrinter printer)
 {
+    private const long WaitNoticePauseMs = 5_000;
+
     private bool _wasMissing;
+    private long _nextWaitNoticeMs;
 
     /// <summary>The first message; null for the default.</summary>
     public TopicPosition? From { get; init; }
@@ -56,12 +59,21 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
             StopAtEnd = StopsAtEnd,
             OnGap = SkipsGaps ? gap => topics.Warn($"warning: {gap.Message}") : null,
             OnUnavailable = StopsAtEnd ? null : outage => topics.Warn($"warning: {outage.Message}; still trying"),
+            OnWait = NoteWait,
             OnMissing = () =>
             {
                 _wasMissing = true;
                 topics.Warn($"there is no topic {topic.Name} yet; waiting for it");
             },
         };
+
+    // All partitions usually wait for the same server.
+    private void NoteWait(string cause)
+    {
+        long nowMs = Environment.TickCount64;
+        if (nowMs >= Interlocked.Exchange(ref _nextWaitNoticeMs, nowMs + WaitNoticePauseMs))
+            topics.Warn($"waiting for topic {topic.Name}: {cause}");
+    }
 
     private async Task ReadAsync()
     {

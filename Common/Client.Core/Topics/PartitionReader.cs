@@ -17,6 +17,7 @@ internal sealed class PartitionReader(
 {
     // A Logger's download usually ends within this time, during which the reader asks more often.
     private const long DownloadMs = 1_000;
+    private const long WaitNoticeMs = 2_000;
 
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan DownloadPause = TimeSpan.FromMilliseconds(10);
@@ -27,6 +28,7 @@ internal sealed class PartitionReader(
     private bool _awaitsDownload;
     private (string Address, ulong Until)? _logger;
     private long? _failingSinceMs;
+    private long? _noticeAtMs;
     private string _cause = "";
 
     /// <summary>Whether its position is stored, so that what it skips is never delivered.</summary>
@@ -50,6 +52,8 @@ internal sealed class PartitionReader(
     {
         Gap = null;
         _awaitsDownload = false;
+        if (_failingSinceMs is null)
+            _noticeAtMs = Environment.TickCount64 + WaitNoticeMs;
         FetchedPage? page = await FetchAsync(cancellation).ConfigureAwait(false);
         if (page is { State: PageState.Trimmed })
             page = await FetchTrimmedAsync(page.First, cancellation).ConfigureAwait(false);
@@ -152,6 +156,11 @@ internal sealed class PartitionReader(
     {
         long now = Environment.TickCount64;
         _failingSinceMs ??= now;
+        if (now >= _noticeAtMs)
+        {
+            _noticeAtMs = null;
+            options.OnWait?.Invoke(_cause);
+        }
         if (now - _failingSinceMs >= options.Patience.TotalMilliseconds)
         {
             _failingSinceMs = now;

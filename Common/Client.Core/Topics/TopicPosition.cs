@@ -67,6 +67,9 @@ public abstract record DeliveryOptions
     /// <summary>Called once if the topic does not exist yet, before the wait for it.</summary>
     internal Action? OnMissing { get; init; }
 
+    /// <summary>Called with the cause once a partition has waited two seconds for a server.</summary>
+    internal Action<string>? OnWait { get; init; }
+
     /// <summary>Whether <see cref="OnUnavailable"/> also covers the start. A command ends then instead.</summary>
     internal bool WaitsForCluster { get; init; }
 

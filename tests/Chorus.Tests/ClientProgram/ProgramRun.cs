@@ -10,6 +10,7 @@ namespace Chorus.Tests.ClientProgram;
 internal sealed class ProgramRun : IDisposable
 {
     private readonly Dictionary<string, string> _variables = [];
+    private volatile Func<string> _errorSoFar = () => "";
 
     public FakeCluster Cluster { get; init; } = new() { Asynchronous = true };
 
@@ -36,6 +37,9 @@ internal sealed class ProgramRun : IDisposable
     /// <summary>Standard error of the last run.</summary>
     public string Error { get; private set; } = "";
 
+    /// <summary>The same while it runs. Any thread.</summary>
+    public string ErrorSoFar => _errorSoFar();
+
     public void Set(string variable, string value) => _variables[variable] = value;
 
     public void WriteConfiguration(string text) =>
@@ -48,7 +52,13 @@ internal sealed class ProgramRun : IDisposable
     {
         using MemoryStream output = new();
         using StreamWriter writer = new(output, new UTF8Encoding(false));
-        StringWriter error = new();
+        StringWriter errorText = new();
+        TextWriter error = TextWriter.Synchronized(errorText);
+        _errorSoFar = () =>
+        {
+            lock (error)
+                return errorText.ToString();
+        };
         Terminal terminal = new()
         {
             OutBytes = output,
@@ -70,7 +80,7 @@ internal sealed class ProgramRun : IDisposable
         writer.Flush();
         OutBytes = output.ToArray();
         Out = Encoding.UTF8.GetString(OutBytes);
-        Error = error.ToString();
+        Error = ErrorSoFar;
         return exitCode;
     }
 
