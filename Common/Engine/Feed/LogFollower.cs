@@ -86,6 +86,9 @@ public sealed class LogFollower
     /// <summary>Last index that the source says to be committed; never below <see cref="Position"/>.</summary>
     public LogIndex Commit => LogIndex.Max(_position.Index, _sources.Chosen?.Commit ?? LogIndex.Zero);
 
+    /// <summary>Whether a source has shown that it has the same log, since the subscriber last had none.</summary>
+    internal bool IsLogConfirmed { get; private set; }
+
     /// <summary>Bytes of live records held back.</summary>
     public long HeldBytes => _run.Bytes;
 
@@ -155,6 +158,7 @@ public sealed class LogFollower
             if (_progress.Judge(_position.Index, _status.State, now))
                 _isLive = false;
             _status.Judge(_position.Index, _history.IsOpen || !_run.IsEmpty || !_batches.IsOn, now);
+            IsLogConfirmed &= State is FollowerState.Live or FollowerState.CatchingUp;
         }
         BeginFetch(now);
         NextWorkMicros = left ? now : Math.Min(now + IdleMicros, _history.NextWorkMicros);
@@ -217,9 +221,12 @@ public sealed class LogFollower
     private void Compare(FeedSource source, ulong chain, long now)
     {
         if (chain != _position.Chain)
+        {
             SetWrongChain(source, $"its record {_position.Index} differs: the hash chains do not match", now);
-        else
-            source.HasWrongChain = false;
+            return;
+        }
+        source.HasWrongChain = false;
+        IsLogConfirmed = true;
     }
 
     private void TakeBatch(FeedSource source, in FeedHeader header, ReadOnlySpan<byte> records, long now)
@@ -295,6 +302,7 @@ public sealed class LogFollower
         _sink.Append(records, last);
         _position = last;
         _isChainKnown = true;
+        IsLogConfirmed = true;
         _progress.Note(source, now);
         source.Delivered();
     }

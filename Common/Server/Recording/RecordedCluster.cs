@@ -404,8 +404,9 @@ internal sealed class RecordedCluster : IDisposable
             return;
         _sourcesOf = report;
         // The cluster may have been set back, and its messages must not continue those of the recorded history.
-        bool mayDiffer = report.State is "diverged" or "ahead of sources";
-        _topics!.Use(mayDiffer ? [] : _recorder!.Sources, report.Source);
+        // After a gap there is no record to compare.
+        bool mayCopy = _recorder!.Follower is { IsLogConfirmed: true } or { State: FollowerState.Gap };
+        _topics!.Use(mayCopy ? _recorder.Sources : [], report.Source);
     }
 
     private void Wait(ZmqSocket socket, bool isAdded)
