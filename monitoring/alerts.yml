@@ -179,8 +179,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.observer }} does not keep its bucket up to date"
-          description: Client status names the cause. Until it is fixed, a restore lacks the newest writes, and the Logger's disk fills.
+          summary: "{{ $labels.observer }} has trouble with its bucket"
+          description: Client status names the cause. Until it is fixed, a restore may lack the newest writes, the Logger's disk may fill, and readers of old messages may wait.
       - alert: ChorusClockDiffers
         expr: chorus_clock_ahead_seconds < -1
         for: 5m

@@ -13,14 +13,26 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
     private const int AheadMax = 16;
     private const long AheadBytesMax = 24 << 20;
 
+    // A damaged object is downloaded again after these times, with and without a reader.
+    private const long AwaitedRecheckMicros = 5_000_000;
+    private const long RecheckMicros = 60_000_000;
+
+    private readonly GapListings _gaps;
     private volatile StoredMessages? _stored;
 
     /// <summary>See <see cref="ExtentCache"/> for the parameters.</summary>
-    public BucketHistory(Func<IStorage> open, long cacheBytes, Action<Exception> failed, IClock clock) =>
+    public BucketHistory(Func<IStorage> open, long cacheBytes, Action<Exception> failed, IClock clock)
+    {
         Cache = new ExtentCache(open, cacheBytes, Download, failed, clock);
+        Damaged = new DamagedObjects(clock);
+        _gaps = new GapListings(failed, clock);
+    }
 
     /// <summary>Holds what was downloaded.</summary>
     public ExtentCache Cache { get; }
+
+    /// <summary>The objects at which readers wait.</summary>
+    public DamagedObjects Damaged { get; }
 
     /// <summary>What the bucket has; null until the Logger knows its cluster.</summary>
     public StoredMessages? Stored
@@ -38,16 +50,34 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
             ? (oldest.Object.Extent.First, Stored.EndBefore(files, partition, long.MaxValue))
             : null;
 
+    public OldPage FindFirst(ulong files, int partition, ulong until)
+    {
+        if (Stored is not { IsListed: true } stored)
+            return new OldPage(PageState.Unavailable);
+        ulong known = Math.Min(until, RangeOf(files, partition)?.First ?? until);
+        if (known == 0)
+            return new OldPage(PageState.Trimmed, 0);
+        return _gaps.Find(stored, new ExtentKey(files, partition, 0), known, out Task? listing) is { } gap
+            ? new OldPage(PageState.Trimmed, gap.WrongLength is null ? Math.Min(known, gap.Until) : 0)
+            : new OldPage(PageState.Unavailable, Download: listing);
+    }
+
     public OldPage Fill(ulong files, TopicFetch fetch, ulong until, PageBuilder page)
     {
         if (Stored is not { IsListed: true } stored)
             return new OldPage(PageState.Unavailable);
         int partition = (int)fetch.Partition;
-        List<StoredExtent> extents = stored.From(new ExtentKey(files, partition, fetch.Offset), 1 + AheadMax);
+        var place = new ExtentKey(files, partition, fetch.Offset);
+        List<StoredExtent> extents = stored.From(place, 1 + AheadMax);
         if (extents is not [var first, ..])
-            return new OldPage(PageState.Trimmed);
+            return ConfirmGap(stored, place, until);
         if (first.Object.Extent.First > fetch.Offset)
-            return new OldPage(PageState.Trimmed, first.Object.Extent.First);
+            return ConfirmGap(stored, place, Math.Min(until, first.Object.Extent.First));
+        if (first.Object.HighestTimeMs < fetch.SearchTimeMs)
+        {
+            page.Next = Math.Max(first.Object.End, stored.SkipEarlier(place, fetch.SearchTimeMs));
+            return new OldPage(PageState.Ok);
+        }
         if (first.Object.LastMicros < fetch.NotBeforeMicros)
         {
             page.Next = Math.Max(first.Object.End, stored.EndBefore(files, partition, fetch.NotBeforeMicros));
@@ -59,22 +89,51 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
         while (filled < extents.Count && !page.IsFull && extents[filled].Object.Extent.First <= page.Next
             && Cache.TryFill(extents[filled].Object, page, continues))
             filled++;
-        OldPage result = page.Next > fetch.Offset
-            ? new OldPage(PageState.Ok)
-            : new OldPage(PageState.Unavailable, Download: Cache.Request(first));
+        OldPage result = page.Next > fetch.Offset ? new OldPage(PageState.Ok) : Request(first);
         if (continues)
             ReadAhead(extents.Where(extent => extent.Object.End > page.Next && extent.Object.Extent.First < until));
         return result;
     }
 
-    public void Dispose() => Cache.Dispose();
+    /// <summary>Finds out whether damaged objects have been replaced or deleted. It does not wait.</summary>
+    public void RecheckDamage()
+    {
+        foreach (StoredExtent extent in Damaged.OlderThan(RecheckMicros))
+            Cache.ReadAhead(extent);
+    }
+
+    public void Dispose()
+    {
+        Cache.Dispose();
+        _gaps.Dispose();
+    }
+
+    private OldPage ConfirmGap(StoredMessages stored, ExtentKey place, ulong until)
+    {
+        // The archive has a damaged file there, so its readers wait anyway.
+        if (until <= place.First)
+            return new OldPage(PageState.Trimmed);
+        if (_gaps.Find(stored, place, until, out Task? listing) is not { } gap)
+            return new OldPage(PageState.Unavailable, Download: listing);
+        return gap.WrongLength is { } damaged
+            ? Request(damaged)
+            : new OldPage(PageState.Trimmed, Math.Min(until, gap.Until));
+    }
+
+    private OldPage Request(StoredExtent extent)
+    {
+        long? damagedMicros = Damaged.AgeMicrosOf(extent);
+        Task? download = damagedMicros < AwaitedRecheckMicros ? null : Cache.Request(extent);
+        return new OldPage(PageState.Unavailable, Download: download) { IsDamaged = damagedMicros is not null };
+    }
 
     private void ReadAhead(IEnumerable<StoredExtent> extents)
     {
         long bytes = 0;
         foreach (StoredExtent extent in extents.TakeWhile(_ => bytes < AheadBytesMax))
         {
-            Cache.ReadAhead(extent);
+            if (Damaged.AgeMicrosOf(extent) is null)
+                Cache.ReadAhead(extent);
             bytes += extent.Object.Bytes;
         }
     }
@@ -82,17 +141,18 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
     private byte[]? Download(StoredExtent extent)
     {
         (ExtentObject wanted, IBucket folder) = extent;
-        if (wanted.Read(folder) is { } bytes)
-            return bytes;
-        List<string> wrongLengths = [];
-        ExtentObject[] listed = [.. FolderListing.ListExtents(folder, wanted.KeyPrefix, wrongLengths)];
-        if (listed.Contains(wanted) || wrongLengths.Contains(wanted.Key))
+        byte[]? bytes = wanted.Read(folder);
+        if (bytes is null && folder.LengthOf(wanted.Key) is not null)
+        {
+            Damaged.Add(extent);
             throw BucketErrors.Damaged(folder.Location, wanted.Key, "is damaged");
-        // The retention of another Logger has deleted it: because of its age, or because there is a longer one. An heir
-        // must not take that, since it may hold messages from after the restore.
-        if (listed.Length > 0 && folder == Stored!.Folder)
-            Stored.Add(listed.MaxBy(one => one.Bytes));
-        Stored!.Remove(wanted);
-        return null;
+        }
+        bool wasDamaged = Damaged.Remove(extent);
+        // The retention of another Logger has deleted it. If there is a longer object, the listing of the gap finds it.
+        if (bytes is null)
+            Stored!.Remove(wanted);
+        else if (wasDamaged)
+            Stored!.Add(extent);
+        return bytes;
     }
 }

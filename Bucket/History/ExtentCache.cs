@@ -170,8 +170,7 @@ internal sealed class ExtentCache(
 
     private void NoteFailure(Exception error)
     {
-        if (error is not OperationCanceledException)
-            failed(error);
+        failed(error);
         if (error is not (IOException or UnauthorizedAccessException))
             return;
         // The disk may be full, or the folder gone.

@@ -7,19 +7,29 @@ namespace Chorus.Bucket;
 /// <summary>An extent object, and the folder that holds it: that of the cluster, or of an ancestor.</summary>
 internal sealed record StoredExtent(ExtentObject Object, IBucket Folder);
 
+/// <summary>Offsets for which a listing has found no sound object.</summary>
+/// <param name="Until">Where they end. If that is where they begin, the listing has filled the gap.</param>
+/// <param name="WrongLength">The object that should have them, but has the wrong length; null if they are gone.</param>
+internal sealed record ListedGap(ulong Until, StoredExtent? WrongLength = null);
+
 /// <summary>
 /// The messages of a cluster that a bucket has: the longest object of each extent, and the names of the topics.
-/// Thread-safe; only <see cref="Take"/> and <see cref="Name"/> call the bucket, and one thread calls those.
+/// Thread-safe. <see cref="ListGap"/> calls the bucket; so do <see cref="Take"/> and <see cref="Name"/>, which one
+/// thread calls.
 /// </summary>
 internal sealed class StoredMessages(IBucket root, Guid clusterId)
 {
     private const string CatalogFolder = "catalog/";
     private const int CatalogCallsMax = 16;
 
+    // Some servers do not sort the keys within a page of a listing.
+    private const int PageKeys = 1_000;
+
     private readonly Lock _lock = new();
     private readonly Dictionary<ulong, TopicInfo> _topics = [];
     private Dictionary<(ulong Files, int Number), List<StoredExtent>> _partitions = [];
     private HashSet<string> _catalog = [];
+    private volatile Ancestor[] _ancestors = [];
     private volatile bool _isListed;
 
     /// <summary>The cluster's folder.</summary>
@@ -44,6 +54,7 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
     /// <summary>Replaces what it knows by a listing, and by what the cluster inherits.</summary>
     public void Take(FolderListing listing)
     {
+        _ancestors = [.. ReadAncestors()];
         IEnumerable<StoredExtent> own = listing.Extents.Select(extent => new StoredExtent(extent, Folder));
         Dictionary<(ulong Files, int Number), List<StoredExtent>> partitions = own.Concat(Inherited())
             .GroupBy(one => one.Object.Extent, (_, same) => same.MaxBy(one => one.Object.Bytes)!)
@@ -54,6 +65,36 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
         lock (_lock)
             _partitions = partitions;
         _isListed = true;
+    }
+
+    /// <summary>Lists the objects for a range of offsets again, also the inherited ones, and notes them.</summary>
+    /// <param name="place">The partition, and the first offset.</param>
+    /// <param name="until">The offset after the range.</param>
+    public ListedGap ListGap(ExtentKey place, ulong until)
+    {
+        string prefix = ObjectKey.Of(ExtentObject.Folder, place.Files, (ulong)place.Partition);
+        string after = ObjectKey.Of(ExtentObject.Folder, place.Files, (ulong)place.Partition, FirstAtOrBefore(place));
+        StoredExtent? wrongLength = null;
+        ulong next = until;
+        // The cluster's own objects come last, so that they replace equal ones.
+        foreach (Ancestor source in _ancestors.Append(new Ancestor(Folder, [])))
+        {
+            foreach ((ExtentObject extent, long bytes) in ListUntil(source.Folder, prefix, after, until))
+            {
+                if (extent.End <= place.First || !source.Includes(extent))
+                    continue;
+                var found = new StoredExtent(extent, source.Folder);
+                if (bytes != extent.Bytes && extent.Extent.First <= place.First)
+                {
+                    wrongLength = found;
+                    continue;
+                }
+                next = Math.Min(next, Math.Max(extent.Extent.First, place.First));
+                if (bytes == extent.Bytes)
+                    Add(found);
+            }
+        }
+        return new ListedGap(Math.Min(next, wrongLength?.Object.End ?? next), wrongLength);
     }
 
     /// <summary>Makes readers wait until the next <see cref="Take"/>.</summary>
@@ -97,6 +138,26 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
         }
     }
 
+    /// <summary>
+    /// Passes the extents from an offset on in which no message reaches a time, but no gap. Returns the offset after them.
+    /// </summary>
+    public ulong SkipEarlier(ExtentKey place, long timeMs)
+    {
+        lock (_lock)
+        {
+            List<StoredExtent> extents = _partitions.GetValueOrDefault(PartitionOf(place), []);
+            ulong next = place.First;
+            int at = extents.CountWhile(next, (one, offset) => one.Object.End <= offset);
+            foreach (ExtentObject extent in extents.Skip(at).Select(one => one.Object))
+            {
+                if (extent.Extent.First > next || extent.HighestTimeMs >= timeMs)
+                    break;
+                next = extent.End;
+            }
+            return next;
+        }
+    }
+
     /// <summary>Notes an object of the cluster's own folder.</summary>
     public void Add(ExtentObject extent) => Add(new StoredExtent(extent, Folder));
 
@@ -136,8 +197,33 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
     private bool HasMessages(TopicInfo topic) => Enumerable.Range(0, (int)topic.Settings.Partitions)
         .Any(number => _partitions.GetValueOrDefault((topic.Files, number)) is { Count: > 0 });
 
-    // An object of a grandparent must lie before the restore of each generation after it.
-    private IEnumerable<StoredExtent> Inherited()
+    private static IEnumerable<(ExtentObject Extent, long Bytes)> ListUntil(
+        IBucket folder, string prefix, string after, ulong until)
+    {
+        int later = 0;
+        foreach ((string key, long bytes) in folder.List(prefix, after))
+        {
+            if (ExtentObject.Parse(key) is not { } extent)
+                continue;
+            if (extent.Extent.First < until)
+                yield return (extent, bytes);
+            else if (++later == PageKeys)
+                yield break;
+        }
+    }
+
+    // The last known extent before a gap may have a longer object by now.
+    private ulong FirstAtOrBefore(ExtentKey place)
+    {
+        lock (_lock)
+        {
+            List<StoredExtent> extents = _partitions.GetValueOrDefault(PartitionOf(place), []);
+            int count = extents.CountWhile(place.First, (one, offset) => one.Object.Extent.First <= offset);
+            return count == 0 ? 0 : extents[count - 1].Object.Extent.First;
+        }
+    }
+
+    private IEnumerable<Ancestor> ReadAncestors()
     {
         List<Inheritance> line = [];
         IBucket folder = Folder;
@@ -145,13 +231,15 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
         {
             line.Add(parent);
             folder = BucketFolder.Of(root, parent.ClusterId);
-            foreach (ExtentObject extent in FolderListing.ListExtents(folder, ExtentObject.Folder))
-            {
-                if (line.TrueForAll(one => one.Includes(extent)))
-                    yield return new StoredExtent(extent, folder);
-            }
+            yield return new Ancestor(folder, [.. line]);
         }
     }
+
+    private IEnumerable<StoredExtent> Inherited() =>
+        from ancestor in _ancestors
+        from extent in FolderListing.ListExtents(ancestor.Folder, ExtentObject.Folder)
+        where ancestor.Includes(extent)
+        select new StoredExtent(extent, ancestor.Folder);
 
     // The Logger's archive forgets a deleted topic with its last file, and a new archive never knew it.
     private void ReadTopics(HashSet<ulong> withMessages)
@@ -174,5 +262,11 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
             lock (_lock)
                 _topics[topic.Files] = topic;
         }
+    }
+
+    // An object of a grandparent must lie before the restore of each generation after it.
+    private sealed record Ancestor(IBucket Folder, Inheritance[] Line)
+    {
+        public bool Includes(ExtentObject extent) => Line.All(one => one.Includes(extent));
     }
 }

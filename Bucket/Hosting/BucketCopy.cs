@@ -36,6 +36,7 @@ internal sealed class BucketCopy : IRemoteCopy
     private volatile LogUploader? _log;
     private volatile FolderKeeper? _keeper;
     private volatile ReplicaBaseSource? _baseSource;
+    private volatile ReadFailure? _readFailure;
     private Pump? _pump;
     private ClusterEntry? _entry;
     private bool _isProbed;
@@ -55,7 +56,7 @@ internal sealed class BucketCopy : IRemoteCopy
         _startMicros = _clock.MonotonicMicros;
         _root = new S3Bucket(settings.Address, settings.Credentials, _abort.Token);
         _history =
-            new BucketHistory(() => EmptyFolder(CacheFolder), settings.Upload.CacheBytes, WarnOfDownload, _clock);
+            new BucketHistory(() => EmptyFolder(CacheFolder), settings.Upload.CacheBytes, NoteReadFailure, _clock);
         _logThread = new UploadThread(source.Name, "its log", _clock, logger, _stop.Token);
         _keeperThread = new UploadThread(source.Name, "messages and bases", _clock, logger, _stop.Token);
     }
@@ -86,6 +87,8 @@ internal sealed class BucketCopy : IRemoteCopy
         IsBucketAhead = _log?.IsBucketAhead ?? false,
         LogFailure = _logThread.Failure,
         KeeperFailure = _keeperThread.Failure,
+        ReadFailure = _readFailure,
+        DamagedObjects = _history.Damaged.Locations,
         Base = _keeper?.Bases.Status ?? BaseStatus.Unknown,
         BaseRefusals = _baseSource?.Refusals ?? "",
         LogMicros = _source.View.Extent?.Limit.TimeMicros ?? 0,
@@ -145,6 +148,7 @@ internal sealed class BucketCopy : IRemoteCopy
     {
         if (_log is not { } log)
             return false;
+        _history.RecheckDamage();
         FolderKeeper keeper = _keeper ?? BeginKeeping(archive, log);
         BaseObject? before = keeper.Bases.Status.Newest;
         bool hasMore = keeper.Work();
@@ -179,12 +183,17 @@ internal sealed class BucketCopy : IRemoteCopy
             Directory.Delete(path, recursive: true);
     }
 
-    private void WarnOfDownload(Exception error)
+    private void NoteReadFailure(Exception error)
     {
+        if (error is OperationCanceledException)
+            return;
         long now = _clock.MonotonicMicros;
+        ChorusException explained = Failures.Explain(error);
+        if (explained.Code != BucketErrors.DamagedCode)
+            _readFailure = ReadFailure.After(_readFailure, explained, now);
         if (now < Volatile.Read(ref _warnAtMicros))
             return;
         Volatile.Write(ref _warnAtMicros, now + DownloadWarningMicros);
-        _logger.DownloadFails(_source.Name, Failures.Sentences(Failures.Explain(error)));
+        _logger.DownloadFails(_source.Name, Failures.Sentences(explained));
     }
 }

@@ -4,7 +4,7 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Bucket;
 
-/// <summary>How a Logger's uploads are at one moment, and what operators are told of that.</summary>
+/// <summary>How a Logger's bucket is at one moment, and what operators are told of that.</summary>
 internal sealed record UploadStatus
 {
     private const long SecondMicros = 1_000_000;
@@ -30,6 +30,11 @@ internal sealed record UploadStatus
 
     public UploadFailure? KeeperFailure { get; init; }
 
+    public ReadFailure? ReadFailure { get; init; }
+
+    /// <summary>The URLs of the message objects that downloads have found damaged.</summary>
+    public string[] DamagedObjects { get; init; } = [];
+
     public BaseStatus Base { get; init; } = BaseStatus.Unknown;
 
     public string BaseRefusals { get; init; } = "";
@@ -45,13 +50,14 @@ internal sealed record UploadStatus
     /// <summary>Adds the counters, and a notice if something is wrong.</summary>
     public void AddTo(Following following)
     {
-        string? trouble = LogTrouble() ?? KeeperTrouble() ?? BaseTrouble();
+        string? trouble = LogTrouble() ?? KeeperTrouble() ?? DamageTrouble() ?? ReadTrouble() ?? BaseTrouble();
         long baseAgeMicros = Base.Newest is { Index: > 0 } newest
             ? LogMicros - newest.TimeMicros
             : (NowMicros - Base.DueSinceMicros) ?? 0;
         following.Counters[LoggerStatus.BucketLagSeconds] = (ulong)(Math.Max(0, LagMicros) / SecondMicros);
         following.Counters[LoggerStatus.BucketImpaired] = trouble is null ? 0ul : 1;
         following.Counters["chorus_bucket_base_age_seconds"] = (ulong)(Math.Max(0, baseAgeMicros) / SecondMicros);
+        following.Counters["chorus_bucket_damaged_objects"] = (ulong)DamagedObjects.Length;
         following.Counters["chorus_bucket_waiting_bytes"] = (ulong)WaitingBytes;
         following.Counters["chorus_bucket_requests_total"] = (ulong)RequestsTotal;
         following.Counters["chorus_bucket_errors_total"] = (ulong)ErrorsTotal;
@@ -60,25 +66,39 @@ internal sealed record UploadStatus
             following.Notice = following.Notice.Length > 0 ? $"{following.Notice}; {trouble}" : trouble;
     }
 
-    private static string TextOf(UploadFailure failure) => Failures.Sentences(failure.Error).TrimEnd('.');
+    private static string TextOf(ChorusException error) => Failures.Sentences(error).TrimEnd('.');
 
     private string? LogTrouble()
     {
         if (LogFailure is { Error.Code: BucketErrors.OtherHistoryCode })
-            return $"it uploads nothing: {TextOf(LogFailure)}";
+            return $"it uploads nothing: {TextOf(LogFailure.Error)}";
         if (LagMicros <= PatienceMicros + (2 * Options.EveryMicros))
             return null;
         string why = "the bucket is slow, or does not respond";
         if (LogFailure is not null)
-            why = TextOf(LogFailure);
+            why = TextOf(LogFailure.Error);
         else if (IsBucketAhead)
             why = "the log in the bucket ends after its own. It is catching up, or the cluster was set back";
         return $"its upload is {LagMicros / SecondMicros} s behind: {why}";
     }
 
     private string? KeeperTrouble() => KeeperFailure is { } failure && NowMicros - failure.SinceMicros > PatienceMicros
-        ? $"it cannot upload messages and bases: {TextOf(failure)}"
+        ? $"it cannot upload messages and bases: {TextOf(failure.Error)}"
         : null;
+
+    private string? DamageTrouble() => DamagedObjects is [var first, ..]
+        ? $"readers wait at {Plural.Of(DamagedObjects.Length, "damaged object")}, such as {first}. Put a good copy "
+            + "back, or delete it to make it a gap"
+        : null;
+
+    private string? ReadTrouble()
+    {
+        if (ReadFailure is not { } failure || !failure.Lasts(NowMicros))
+            return null;
+        return failure.LastMicros - failure.SinceMicros > PatienceMicros
+            ? $"it cannot read old messages: {TextOf(failure.Error)}"
+            : null;
+    }
 
     private string? BaseTrouble()
     {
@@ -98,4 +118,19 @@ internal sealed record UploadStatus
             : $"{what}, and no replica has sent a snapshot ({BaseRefusals}). Replicas before 0.5.0 take none on "
                 + "request";
     }
+}
+
+/// <summary>The last of a series of failed reads of old messages, and when the series began and was last continued.
+/// </summary>
+internal sealed record ReadFailure(ChorusException Error, long SinceMicros, long LastMicros)
+{
+    // Longer than a request's time-out. Readers that wait cause an attempt at least this often.
+    private const long PauseMicrosMax = 30_000_000;
+
+    /// <summary>Continues a series, or begins one.</summary>
+    public static ReadFailure After(ReadFailure? earlier, ChorusException error, long nowMicros) =>
+        new(error, earlier is not null && earlier.Lasts(nowMicros) ? earlier.SinceMicros : nowMicros, nowMicros);
+
+    /// <summary>Whether the series may still go on.</summary>
+    public bool Lasts(long nowMicros) => nowMicros - LastMicros < PauseMicrosMax;
 }

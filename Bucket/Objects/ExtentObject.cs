@@ -7,7 +7,9 @@ namespace Chorus.Bucket;
 /// <param name="Content">The extent, and how much of it.</param>
 /// <param name="FirstMicros">Time of the first batch.</param>
 /// <param name="LastMicros">Time of the last batch.</param>
-internal readonly record struct ExtentObject(ExtentPrefix Content, long FirstMicros, long LastMicros)
+/// <param name="HighestTimeMs">The highest time of a message, which its producer may have chosen.</param>
+internal readonly record struct ExtentObject(
+    ExtentPrefix Content, long FirstMicros, long LastMicros, long HighestTimeMs)
 {
     public const string Folder = "topics/";
 
@@ -19,7 +21,7 @@ internal readonly record struct ExtentObject(ExtentPrefix Content, long FirstMic
 
     public string Key => ObjectKey.Of(
         Folder, Extent.Files, (ulong)Extent.Partition, Extent.First, End, (ulong)FirstMicros, (ulong)LastMicros,
-        Content.Hash, (ulong)Bytes);
+        (ulong)HighestTimeMs, Content.Hash, (ulong)Bytes);
 
     /// <summary>How the keys of all objects of its extent begin.</summary>
     public string KeyPrefix => ObjectKey.Of(Folder, Extent.Files, (ulong)Extent.Partition, Extent.First);
@@ -28,16 +30,17 @@ internal readonly record struct ExtentObject(ExtentPrefix Content, long FirstMic
     public static ExtentObject? Parse(string key)
     {
         if (ObjectKey.Parse(Folder, key) is not
-            [var files, var partition, var first, var end, var firstTime, var lastTime, var hash, var bytes])
+            [var files, var partition, var first, var end, var firstTime, var last, var highest, var hash, var bytes])
             return null;
         if (partition >= TopicLimits.PartitionsMax || end <= first || bytes > int.MaxValue)
             return null;
         var content = new ExtentPrefix(new ExtentKey(files, (int)partition, first), (int)bytes, end, hash);
-        return new ExtentObject(content, (long)firstTime, (long)lastTime);
+        return new ExtentObject(content, (long)firstTime, (long)last, (long)highest);
     }
 
-    /// <summary>The object that a snapshot needs.</summary>
-    public static ExtentObject Of(ExtentInfo info) => new(ExtentPrefix.Of(info), info.FirstMicros, info.LastMicros);
+    /// <summary>The object that a base lists. Snapshots lack the highest time, and so do not give its key.</summary>
+    public static ExtentObject Of(ExtentInfo info) =>
+        new(ExtentPrefix.Of(info), info.FirstMicros, info.LastMicros, info.HighestTimeMs);
 
     /// <summary>Describes batches; null unless all bytes are valid batches of the extent.</summary>
     public static ExtentObject? Of(ExtentKey key, ReadOnlySpan<byte> batches)
@@ -45,10 +48,11 @@ internal readonly record struct ExtentObject(ExtentPrefix Content, long FirstMic
         ExtentPrefix content = ExtentPrefix.Empty(key).Extend(batches);
         if (batches.IsEmpty || content.Bytes != batches.Length)
             return null;
+        long highestTimeMs = Common.KeyValue.Extent.HighestTimeMsOf(batches);
         long firstMicros = new BatchFrame(batches).TimeMicros;
         while (new BatchFrame(batches).Length < batches.Length)
             batches = batches[new BatchFrame(batches).Length..];
-        return new ExtentObject(content, firstMicros, new BatchFrame(batches).TimeMicros);
+        return new ExtentObject(content, firstMicros, new BatchFrame(batches).TimeMicros, highestTimeMs);
     }
 
     /// <summary>Whether some bytes begin with exactly its content.</summary>

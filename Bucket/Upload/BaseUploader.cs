@@ -167,7 +167,7 @@ internal sealed class BaseUploader(
     private bool TryUpload(SnapshotInfo snapshot)
     {
         List<ExtentInfo> extents = SnapshotExtents.Read(source.Storage, snapshot.Name);
-        if (!TryUploadMessages(extents.Select(ExtentObject.Of)) && !BucketMutants.BasesWithoutMessages)
+        if (!TryUploadMessages(extents) && !BucketMutants.BasesWithoutMessages)
             return false;
         using IStorageFile file = source.Storage.Open(snapshot.Name, writable: false);
         byte[] buffer = new byte[Math.Min(options.ObjectBytes, file.Length)];
@@ -191,34 +191,51 @@ internal sealed class BaseUploader(
         return true;
     }
 
-    private bool TryUploadMessages(IEnumerable<ExtentObject> needed)
+    // Gives each extent its highest time, which is a part of its key.
+    private bool TryUploadMessages(List<ExtentInfo> needed)
     {
-        IEnumerable<ExtentObject> missing = needed.Where(extent => stored.FindOwn(extent.Extent) != extent);
-        foreach ((ExtentObject extent, bool isStored) in _calls.Run(missing, extent => extent.Bytes, TryUploadCopy))
+        IEnumerable<ExtentInfo> missing = needed.Where(extent => !TryFindStored(extent));
+        foreach ((ExtentInfo extent, bool isStored) in _calls.Run(missing, extent => extent.Bytes, TryUploadCopy))
         {
-            if (isStored || TryStore(extent, source.FetchExtent(extent.Content)))
+            if (isStored || TryStore(extent, source.FetchExtent(ExtentPrefix.Of(extent))))
                 continue;
+            string file = ExtentKey.Of(extent).FileName;
             // At first the pauses are short: the cluster may just have trimmed the file, or its replicas may be down.
-            if (_lostFile == extent.Extent.FileName && _pauseMicros == PauseMicrosMax)
+            if (_lostFile == file && _pauseMicros == PauseMicrosMax)
                 _retryAtMicros = clock.MonotonicMicros + LostPauseMicros;
-            _lostFile = extent.Extent.FileName;
+            _lostFile = file;
             return false;
         }
         return true;
     }
 
-    // The extent may have grown since the snapshot, and the archive may have removed its file after the upload.
-    private bool TryUploadCopy(ExtentObject extent) =>
-        TryStore(extent, messages.ReadFile(extent.Extent, extent.Bytes))
-        || TryStore(extent, stored.FindOwn(extent.Extent) is { } longer && longer.Bytes >= extent.Bytes
-            ? longer.Read(folder)
-            : null);
-
-    private bool TryStore(ExtentObject extent, byte[]? bytes)
+    private bool TryFindStored(ExtentInfo extent)
     {
-        if (bytes is null || !extent.Begins(bytes))
+        if (stored.FindOwn(ExtentKey.Of(extent)) is not { } found || !found.Content.Is(extent))
             return false;
-        messages.Store(extent, bytes);
+        extent.HighestTimeMs = found.HighestTimeMs;
+        return true;
+    }
+
+    // The extent may have grown since the snapshot, and the archive may have removed its file after the upload.
+    private bool TryUploadCopy(ExtentInfo extent)
+    {
+        var key = ExtentKey.Of(extent);
+        if (TryStore(extent, messages.ReadFile(key, (int)extent.Bytes)))
+            return true;
+        return stored.FindOwn(key) is { } longer && longer.Bytes >= extent.Bytes
+            && TryStore(extent, longer.Read(folder));
+    }
+
+    private bool TryStore(ExtentInfo extent, byte[]? bytes)
+    {
+        if (bytes is null || bytes.Length < extent.Bytes)
+            return false;
+        ExtentObject? described = ExtentObject.Of(ExtentKey.Of(extent), bytes.AsSpan(0, (int)extent.Bytes));
+        if (described is not { } found || !found.Content.Is(extent))
+            return false;
+        messages.Store(found, bytes);
+        extent.HighestTimeMs = found.HighestTimeMs;
         return true;
     }
 

@@ -63,7 +63,7 @@ internal sealed class HistoryCheck
         if (!_kept.TryGetValue(stored.Extent, out ExtentObject kept))
             return true;
         if (kept.Bytes == stored.Bytes)
-            return kept != stored;
+            return kept.Content != stored.Content;
         return kept.Bytes > stored.Bytes
             ? _source.FetchExtent(kept.Content) is { } longer && !stored.Begins(longer)
             : stored.Read(_folder) is { } bytes && !kept.Begins(bytes);

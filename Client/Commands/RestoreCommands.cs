@@ -194,7 +194,7 @@ internal sealed class RestoreCommands(CommandContext context)
                     + $"it grows much. To keep them, run Client topic set {topic.Name} -age none");
         }
         answer.Tell(
-            Text(state, digest, part, founder, data, clusterId),
+            Text(state, digest, part, founder, data, clusterId, parsed.GetValue(_inherit)),
             () => ShardPart.AddTo(part, Node(state, digest, founder, clusterId)));
         return ExitCodes.Ok;
     }
@@ -271,7 +271,7 @@ internal sealed class RestoreCommands(CommandContext context)
     private static string Given(string name, string value) => value.Length > 0 ? $" {name} {value}" : "";
 
     private static string Text(
-        ReplayedState state, ulong digest, ShardPart? part, Member founder, string data, Guid? clusterId)
+        ReplayedState state, ulong digest, ShardPart? part, Member founder, string data, Guid? clusterId, bool inherits)
     {
         string begin = state.Snapshot > LogIndex.Zero
             ? $"snapshot of index {state.Snapshot} and {Plural.Grouped(state.Records, "record")} after it"
@@ -280,13 +280,17 @@ internal sealed class RestoreCommands(CommandContext context)
         string left = state.LeftOut > 0
             ? $"{Plural.Grouped(state.LeftOut, "record")} after it left out\n"
             : "";
+        string remark = inherits ? "" : " (or DiskStorage with its -slots and -slotsize)";
+        if (part is not null)
+            remark = " (each group needs its own port)";
         string made = clusterId is { } id
             ? $"{data}: cluster {id}, member {founder.Id}\nstart it: Kvstore -id {founder.Id} "
                 + $"-port {founder.ClientAddress} -raft {founder.PeerAddress}"
                 + Given("-hrecov", founder.TransferAddress) + Given("-feed", founder.FeedAddress)
-                + $" -data {data} -hjoin :13000 "
-                + (part is null ? "(or DiskStorage with its -slots and -slotsize)" : "(each group needs its own port)")
+                + $" -data {data} -hjoin :13000{(inherits ? " -history" : "")}{remark}"
             : "nothing was made";
+        if (inherits && clusterId is not null)
+            made += "\nthen start a Logger with the same -bucket, which serves the older messages";
         if (part is not null)
             made += $"\nthis is {part}; it serves nothing until you run Client shards rebind";
         return string.Create(

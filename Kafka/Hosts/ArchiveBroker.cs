@@ -34,6 +34,9 @@ internal sealed class ArchiveBroker(LoggerView view, string record, ArchivePages
             ?? (isLoaded ? null : throw TopicProblems.Unavailable(Starting));
     }
 
+    public ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
+        pages.FirstOffsetAsync(topic, partition, cancellation);
+
     public ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation) =>
         pages.FetchAsync(topic, fetch, cancellation);
 }

@@ -24,6 +24,8 @@ internal sealed class KafkaClusterStore(
 
     public ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation) => brokers.DescribeAsync(cancellation);
 
+    public bool ServesHistory => history is not null;
+
     public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) =>
         _pages.FindAsync(topic, cancellation);
 

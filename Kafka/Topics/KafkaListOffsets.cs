@@ -143,6 +143,32 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
             return new Place((long)range.End, -1);
         if (timeMs == ListOffsetsRequest.Earliest)
             return new((long)await store.FirstOffsetAsync(topic, partition, call.Closed).ConfigureAwait(false), -1);
+        Place found = await SearchAsync(call, topic, partition, timeMs).ConfigureAwait(false);
+        return timeMs == ListOffsetsRequest.HighestTime && store.ServesHistory
+            ? await FindHighestAsync(call, topic, partition, Math.Max(found.TimeMs, 0)).ConfigureAwait(false)
+            : found;
+    }
+
+    // Loggers can only search for a given time, so this bisects the times above the highest that the replicas keep.
+    private async ValueTask<Place> FindHighestAsync(KafkaCall call, TopicInfo topic, int partition, long keptMs)
+    {
+        Place best = await SearchAsync(call, topic, partition, keptMs).ConfigureAwait(false);
+        long highestMs = long.MaxValue;
+        for (long stepMs = 1; best != Nowhere && best.TimeMs < highestMs; stepMs = ((highestMs - best.TimeMs) / 2) + 1)
+        {
+            long timeMs = best.TimeMs + stepMs;
+            Place later = await SearchAsync(call, topic, partition, timeMs).ConfigureAwait(false);
+            if (later.TimeMs >= timeMs)
+                best = later;
+            else
+                highestMs = timeMs - 1;
+        }
+        return best;
+    }
+
+    private async ValueTask<Place> SearchAsync(KafkaCall call, TopicInfo topic, int partition, long timeMs)
+    {
+        PartitionInfo range = topic.Partitions[partition];
         var search = new TimeSearch { Partition = (uint)partition, Offset = range.First };
         if (timeMs != ListOffsetsRequest.HighestTime)
             search.TimeMs = timeMs;

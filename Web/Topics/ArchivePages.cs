@@ -9,6 +9,7 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
 {
     // How long a reader waits for messages that are being downloaded, before it gets an error and asks again.
     private const int DownloadMs = 3_000;
+    private const string NotListed = "the Logger has not listed its bucket yet";
 
     // Reads block on the disk, so the others wait here and not on threads of the pool.
     private readonly SemaphoreSlim _turn = new(1);
@@ -17,6 +18,8 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
 
     /// <summary>Whether a topic that is not found is really not here.</summary>
     public bool IsLoaded => view.Archives(record).Any() && view.Archives(record).All(topics => topics.IsLoaded);
+
+    private bool HasBucket => view.Archives(record).Any(topics => topics.HasOldMessages);
 
     /// <summary>The newest topic of each name.</summary>
     public ValueTask<TopicInfo[]> ListAsync(CancellationToken cancellation) => InTurnAsync(
@@ -27,8 +30,29 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
     public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
     {
         bool awaitsListing = view.Archives(record).Any(topics => topics.AwaitsListing);
-        return await InTurnAsync(() => view.DescribeTopic(topic, record), cancellation).ConfigureAwait(false)
-            ?? (awaitsListing ? throw TopicProblems.Unavailable("the Logger has not listed its bucket yet") : null);
+        TopicInfo? info = await InTurnAsync(() => view.DescribeTopic(topic, record), cancellation).ConfigureAwait(false);
+        if (info is null)
+            return awaitsListing ? throw TopicProblems.Unavailable(NotListed) : null;
+        // Another Logger may have uploaded earlier messages since the last listing.
+        foreach (PartitionInfo range in HasBucket ? info.Partitions : [])
+            range.First = 0;
+        return info;
+    }
+
+    public async ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation)
+    {
+        if (!HasBucket)
+            return topic.Partitions[partition].First;
+        var probe = new TopicFetch
+        {
+            TopicId = topic.Id,
+            Partition = (uint)partition,
+            Offset = TopicLimits.RangeOffset,
+        };
+        FetchedPage range = await FetchAsync(topic.Name, probe, cancellation).ConfigureAwait(false);
+        return range is { State: TopicPage.Types.State.Ok, TopicId: not 0 }
+            ? range.First
+            : throw TopicProblems.Unavailable(NotListed);
     }
 
     public async ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)

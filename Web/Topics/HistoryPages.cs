@@ -17,9 +17,6 @@ internal sealed class HistoryPages(TopicRequests requests, ILogger logger) : ITo
     private const int TopicsMax = 16_384;
     private const long WarningMs = 30_000;
 
-    // How far a producer's clock may be ahead of the log's, without a search by time missing its trimmed messages.
-    private const long ClockSlackMs = 2_000;
-
     private readonly ClusterPages _cluster = new(requests);
     private readonly LoggerGate _gate = new();
     private readonly ConcurrentDictionary<string, TopicHistory> _topics = [];
@@ -31,8 +28,9 @@ internal sealed class HistoryPages(TopicRequests requests, ILogger logger) : ITo
     {
         if (await _cluster.FindAsync(topic, cancellation).ConfigureAwait(false) is not { } info)
             return null;
-        foreach ((int number, PartitionInfo range) in info.Partitions.Index().Where(one => one.Item.First > 0))
-            range.First = HistoryOf(topic, info.Id).KnownFirst((uint)number);
+        // Only the Loggers know the first offsets, and producers must not wait for them.
+        foreach (PartitionInfo range in info.Partitions)
+            range.First = 0;
         return info;
     }
 
@@ -57,27 +55,22 @@ internal sealed class HistoryPages(TopicRequests requests, ILogger logger) : ITo
     public async ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
     {
         FetchedPage kept = await _cluster.FetchAsync(topic, fetch, cancellation).ConfigureAwait(false);
-        if (kept.First == 0)
-            return kept;
-        TopicHistory history = HistoryOf(topic, kept.TopicId);
-        history.RefreshFirst(fetch.Partition, kept.First);
         return kept.State == PageState.Trimmed
             ? await FetchTrimmedAsync(topic, fetch, kept, cancellation).ConfigureAwait(false)
             : kept;
     }
 
     /// <summary>
-    /// The trimmed messages among which a search for a producer's time must look; null if there are none. Loggers know
-    /// only the times of the log, so the range begins with the first message that was published around that time.
+    /// The trimmed messages among which a search for a producer's time must look; null if there are none. The range
+    /// begins with the first file that has a message of that time or a later one.
     /// </summary>
     public async ValueTask<OffsetRange?> SearchAsync(string topic, TimeSearch search, CancellationToken cancellation)
     {
-        long notBeforeMs = Math.Clamp(search.TimeMs, ClockSlackMs, long.MaxValue / 1_000) - ClockSlackMs;
         var fetch = new TopicFetch
         {
             Partition = search.Partition,
             Offset = search.Offset,
-            NotBeforeMicros = notBeforeMs * 1_000,
+            SearchTimeMs = search.TimeMs,
             BytesMax = 1,
         };
         while (await _cluster.FetchAsync(topic, fetch, cancellation).ConfigureAwait(false) is

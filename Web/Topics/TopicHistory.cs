@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 
@@ -9,44 +8,19 @@ internal sealed class TopicHistory(ulong id, LoggerReads loggers)
 {
     // How long a reader waits for a Logger's download, before it gets an error and asks again.
     private const long DownloadMs = 3_000;
-    private const long RefreshMs = 10_000;
-
-    // A new Logger may have older messages, so an answer does not count for ever.
-    private const long KnownMs = 2 * RefreshMs;
 
     private static readonly TimeSpan DownloadPause = TimeSpan.FromMilliseconds(10);
 
-    private readonly ConcurrentDictionary<uint, (ulong Offset, long UntilMs)> _firsts = [];
-    private readonly ConcurrentDictionary<uint, long> _refreshAtMs = [];
     private long _stalledUntilMs;
 
     /// <summary>The id of the topic.</summary>
     public ulong Id => id;
 
-    /// <summary>The first offset of a partition, if the Loggers have named it lately; otherwise 0.</summary>
-    public ulong KnownFirst(uint partition) =>
-        _firsts.TryGetValue(partition, out var first) && Environment.TickCount64 < first.UntilMs ? first.Offset : 0;
-
-    /// <summary>See <see cref="LoggerReads.FindFirstAsync"/>.</summary>
-    public async Task<LoggerAnswer> FindFirstAsync(uint partition, ulong trimmedUntil, CancellationToken cancellation)
+    /// <summary>As <see cref="LoggerReads.FindFirstAsync"/>, but it waits briefly for a listing.</summary>
+    public ValueTask<LoggerAnswer> FindFirstAsync(uint partition, ulong trimmedUntil, CancellationToken cancellation)
     {
         var fetch = new TopicFetch { TopicId = id, Partition = partition };
-        LoggerAnswer answer = await loggers.FindFirstAsync(fetch, trimmedUntil, cancellation).ConfigureAwait(false);
-        if (answer.Obstacle is null)
-            _firsts[partition] = (answer.GoneUntil, Environment.TickCount64 + KnownMs);
-        return answer;
-    }
-
-    /// <summary>Keeps <see cref="KnownFirst"/> current for a partition that is being read, in the background.</summary>
-    public void RefreshFirst(uint partition, ulong trimmedUntil)
-    {
-        long nowMs = Environment.TickCount64;
-        if (_refreshAtMs.TryGetValue(partition, out long atMs) && nowMs < atMs)
-            return;
-        _refreshAtMs[partition] = nowMs + RefreshMs;
-        // It throws only when the server stops.
-        _ = FindFirstAsync(partition, trimmedUntil, default)
-            .ContinueWith(static ended => ended.Exception, TaskScheduler.Default);
+        return AwaitBucketAsync(() => loggers.FindFirstAsync(fetch, trimmedUntil, cancellation), cancellation);
     }
 
     /// <summary>As <see cref="LoggerReads.FetchAsync"/>, but it waits briefly for a download.</summary>
@@ -55,12 +29,19 @@ internal sealed class TopicHistory(ulong id, LoggerReads loggers)
     {
         if (await loggers.BeginsAtReplicasAsync(fetch, trimmedUntil, cancellation).ConfigureAwait(false))
             return new LoggerAnswer { GoneUntil = trimmedUntil };
+        return await AwaitBucketAsync(() => loggers.FetchAsync(fetch, trimmedUntil, cancellation), cancellation)
+            .ConfigureAwait(false);
+    }
+
+    private async ValueTask<LoggerAnswer> AwaitBucketAsync(
+        Func<ValueTask<LoggerAnswer>> ask, CancellationToken cancellation)
+    {
         long startMs = Environment.TickCount64;
         // While the bucket is down, waiting would only delay the reader's other partitions.
         long untilMs = startMs < Volatile.Read(ref _stalledUntilMs) ? startMs : startMs + DownloadMs;
         while (true)
         {
-            LoggerAnswer answer = await loggers.FetchAsync(fetch, trimmedUntil, cancellation).ConfigureAwait(false);
+            LoggerAnswer answer = await ask().ConfigureAwait(false);
             if (!answer.IsDownloading)
                 return answer;
             long nowMs = Environment.TickCount64;

@@ -36,6 +36,9 @@ internal sealed class FetchedPage
                 case TopicPage.LaggingFieldNumber:
                     IsLagging = fields.Number != 0;
                     break;
+                case TopicPage.DamagedFieldNumber:
+                    IsDamaged = fields.Number != 0;
+                    break;
             }
         }
     }
@@ -66,6 +69,9 @@ internal sealed class FetchedPage
 
     /// <summary>Whether another source may have newer messages.</summary>
     public bool IsLagging { get; }
+
+    /// <summary>Whether it is unavailable because an object in a bucket is damaged.</summary>
+    public bool IsDamaged { get; }
 
     /// <summary>The same messages, with the end that the partition has at another source.</summary>
     public FetchedPage WithEnd(ulong end)

@@ -65,6 +65,8 @@ internal sealed class LoggerReads(TopicSources sources)
                 answer = answer with { GoneUntil = Math.Min(answer.GoneUntil, page.First) };
             else if (page is not { State: PageState.NoTopic })
                 answer = answer with { Obstacle = ObstacleOf(logger, page) };
+            if (page is { State: PageState.Unavailable, IsLagging: true })
+                answer = answer with { IsDownloading = true };
             if (answer.GoneUntil == 0)
                 return new LoggerAnswer();
         }
@@ -89,6 +91,7 @@ internal sealed class LoggerReads(TopicSources sources)
     {
         null => $"the Logger at {logger} does not respond; start it and open that port to this machine, or remove a "
             + "lost one with Client members remove",
+        { IsDamaged: true } => $"an object in the bucket of the Logger at {logger} is damaged; Client doctor names it",
         { State: PageState.Unavailable, IsLagging: true } =>
             $"the Logger at {logger} cannot read from its bucket yet; see its log",
         { State: PageState.Unavailable } => $"the copy of the Logger at {logger} is damaged; see its log",

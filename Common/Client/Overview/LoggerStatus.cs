@@ -21,7 +21,7 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
     /// <summary>The counter of the seconds since its bucket had all its records; missing without a bucket.</summary>
     internal const string BucketLagSeconds = "chorus_bucket_lag_seconds";
 
-    /// <summary>The counter that is 1 while its uploads lag or fail.</summary>
+    /// <summary>The counter that is 1 while its uploads lag or fail, or readers wait for its bucket.</summary>
     internal const string BucketImpaired = "chorus_bucket_impaired";
 
     /// <summary>How it follows its cluster; null when it has not said.</summary>
@@ -46,10 +46,10 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
                 "Start a replica or logger that has the messages. If none has, its log says what to do")
         : BucketTrouble;
 
-    /// <summary>What is wrong with its uploads, and what to do; null if nothing is.</summary>
+    /// <summary>What is wrong with its bucket, and what to do; null if nothing is.</summary>
     internal (string Text, string Cure)? BucketTrouble => Following?.Counters.GetValueOrDefault(BucketImpaired) > 0
-        ? ($"is not keeping its bucket up to date ({Following.Notice})",
-            "Its log has details. It removes no file that the bucket lacks, so watch its disk")
+        ? ($"has trouble with its bucket ({Following.Notice})",
+            "Its log has details. While uploads fail, it removes no files, so watch its disk")
         : null;
 
     /// <summary>Whether it answered that it has recorded nothing yet: then it has no description.</summary>

@@ -241,7 +241,10 @@ public static class MetricCatalogue
             "Time since the bucket had all records that the Logger had; 0 if it has now."),
         new(
             "chorus_bucket_impaired", MetricKind.Gauge, "observer",
-            "1 while uploads lag or fail, or a base is overdue."),
+            "1 while uploads lag or fail, a base is overdue, or old messages cannot be read."),
+        new(
+            "chorus_bucket_damaged_objects", MetricKind.Gauge, "observer",
+            "Objects with messages that downloads have found damaged."),
         new(
             "chorus_bucket_base_age_seconds", MetricKind.Gauge, "observer",
             "Time from the newest base in the bucket to the Logger's last record."),

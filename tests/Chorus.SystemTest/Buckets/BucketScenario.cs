@@ -125,7 +125,7 @@ internal sealed class BucketScenario(Run run, World world)
         {
             await run.UntilAsync($"{check[0]} reports the bucket", async () =>
                 await world.Programs.TryAsync("Client", [.. check, "-servers", Kv.Servers]) is { ExitCode: 4 } output
-                && (output.Text + output.Errors).Contains("its bucket up to date"));
+                && (output.Text + output.Errors).Contains("trouble with its bucket"));
         }
         Run.Expect(_published.Count > before, "a frozen bucket has stopped the writes");
         Server.Thaw(_bucket.Id);

@@ -113,6 +113,23 @@ public sealed class BadServerTests
         Assert.Contains("message file lost.messages", following.Notice);
     }
 
+    [Theory]
+    [InlineData(5, 6, 0ul)]
+    [InlineData(11, 12, 1ul)]
+    [InlineData(11, 41, 0ul)]
+    public void Reads_that_keep_failing_are_reported_while_they_do(int lastSecond, int nowSecond, ulong impaired)
+    {
+        var following = new Following();
+        ChorusException error = BucketErrors.Unreachable("s3://bad/", "it is down");
+        var failure = ReadFailure.After(ReadFailure.After(null, error, 0), error, lastSecond * 1_000_000L);
+
+        new UploadStatus { Options = new(), NowMicros = nowSecond * 1_000_000L, ReadFailure = failure }
+            .AddTo(following);
+
+        Assert.Equal(impaired, following.Counters["chorus_bucket_impaired"]);
+        Assert.Equal(impaired == 1, following.Notice.Contains("cannot read old messages"));
+    }
+
     private sealed class ChangingBucket : IBucket
     {
         private byte[] _bytes = [];

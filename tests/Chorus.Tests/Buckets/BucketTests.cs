@@ -84,7 +84,9 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         HostEndpoint[] ports = FreePorts.Endpoints(5);
         string[] member =
             ["-port", $"{ports[0]}", "-raft", $"{ports[1]}", "-hrecov", $"{ports[2]}", "-feed", $"{ports[3]}"];
-        Assert.Contains($"digest {digest}", Restore(ExitCodes.Ok, ["-inherit", .. member]).Out);
+        string result = Restore(ExitCodes.Ok, ["-inherit", .. member]).Out;
+        Assert.Contains($"digest {digest}", result);
+        Assert.Contains("-hjoin :13000 -history", result);
         Assert.Empty(Directory.GetDirectories(_folder.Path, "*.download"));
 
         using var restored = new RunningReplica("b", Folder("b"), endpoints: ports);
@@ -139,6 +141,83 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
     }
 
     [Fact]
+    public async Task A_damaged_message_object_is_named_to_readers_and_to_operators()
+    {
+        using var replica = new RunningReplica("a", Folder("a"));
+        using RunningLogger logger = StartLogger("log0", replica);
+        await PublishTrimmedAsync(replica, logger, 0, 120);
+        WaitForTrim(logger, "log0");
+        ExtentObject[] oldest = [.. Listing()!.Extents.Where(extent => extent.Extent.First == 0)];
+        Damage(oldest);
+
+        Waiting.Poll(() => logger.View.FetchTopic("orders", new TopicFetch()).IsDamaged, "the damage is found");
+
+        TopicException error = await Assert.ThrowsAsync<TopicException>(
+            async () => await new KeyValueStore(replica.Caller).Topic("orders")
+                .ReadAsync<string>(TopicPosition.At(0), new ReadOptions { Patience = TimeSpan.Zero }).FirstAsync());
+        Assert.Contains("is damaged; Client doctor names it", error.Message);
+        Waiting.Poll(() => logger.View.Statuses[0].BucketTrouble is not null, "the status shows it");
+        Assert.Contains(oldest.MaxBy(extent => extent.Bytes).Key, logger.View.Statuses[0].ArchiveTrouble?.Text);
+        Assert.Equal(1ul, logger.View.Statuses[0].Following!.Counters["chorus_bucket_damaged_objects"]);
+    }
+
+    [Fact]
+    public async Task A_restore_that_allows_missing_messages_passes_any_number_of_damaged_objects()
+    {
+        using (var replica = new RunningReplica("a", Folder("a")))
+        {
+            await CreateTopicAsync(replica);
+            for (int number = 0; number < 30; number++)
+                await new KeyValueStore(replica.Caller).Topic("orders").PublishAsync($"{number}".PadLeft(15_000));
+            using RunningLogger logger = StartLogger("log0", replica);
+            Waiting.Poll(() => Listing()?.Bases is [.., { Index: > 30 }], "a base has the messages");
+        }
+        using var root = new S3Bucket(_address, Key, default);
+        BucketFolder.Of(root, ClusterEntry.List(root)[0].Id).Delete(BaseObject.Empty.Key);
+        ExtentObject[] damaged = [.. Listing()!.Extents.Take(5)];
+        Assert.Equal(5, damaged.Length);
+        Damage(damaged);
+
+        Assert.Contains("lacks", Restore(ExitCodes.Ok, ["-allow-missing"]).Error);
+    }
+
+    [Fact]
+    public async Task A_logger_that_has_diverged_uploads_no_messages_of_the_new_history()
+    {
+        HostEndpoint[] ports = FreePorts.Endpoints(5);
+        LoggerCluster log0;
+        using (var replica = new RunningReplica("a", Folder("a"), endpoints: ports))
+        {
+            log0 = RunningLogger.Cluster("log0", Folder("log0"), replica.Join);
+            using RunningLogger joined = StartLogger(log0, _address);
+            joined.WaitFor("log0", 1);
+        }
+        Directory.CreateDirectory(Folder("copy"));
+        foreach (string file in Directory.GetFiles(Folder("a")))
+            File.Copy(file, Path.Combine(Folder("copy"), Path.GetFileName(file)));
+        using (var replica = new RunningReplica("a", Folder("a"), endpoints: ports))
+        {
+            using RunningLogger before = StartLogger(log0, _address);
+            await SetAndUploadAsync(replica, 0);
+        }
+        Directory.Delete(Folder("a"), recursive: true);
+        Directory.Move(Folder("copy"), Folder("a"));
+        using var setBack = new RunningReplica("a", Folder("a"), endpoints: ports);
+        await CreateTopicAsync(setBack);
+        for (int number = 0; number < 20; number++)
+            await new KeyValueStore(setBack.Caller).Topic("orders").PublishAsync($"{number}".PadLeft(15_000));
+
+        using RunningLogger logger = StartLogger(log0, _address);
+
+        Waiting.Poll(() => logger.View.Statuses is [{ Following.State: "diverged" }], "the Logger notices it");
+        // A Logger that starts later has had at least as long to copy.
+        using var other = new RunningLogger(RunningLogger.Cluster("log1", Folder("log1"), setBack.Join));
+        Waiting.Poll(() => other.View.DescribeTopic("orders")?.Partitions[0].End == 20, "a new Logger has them");
+        Assert.Null(logger.View.DescribeTopic("orders"));
+        Assert.Empty(Listing()!.Extents);
+    }
+
+    [Fact]
     [Trait("Run", "long")]
     public async Task Without_its_bucket_a_logger_removes_nothing_and_calls_no_message_trimmed()
     {
@@ -178,13 +257,18 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         RemoteCopy = Open(address, Key),
     });
 
-    // The replica keeps about 70 messages, so the Logger gets the time to copy each.
-    private static async Task PublishTrimmedAsync(RunningReplica replica, RunningLogger logger, int from, int until)
+    private static async Task CreateTopicAsync(RunningReplica replica)
     {
         var create = new TopicStep { Kind = TopicStep.Types.Kind.Create, Topic = "orders" };
         create.Settings = new TopicSettings { Bytes = 1 << 20 };
+        await new TopicRequests(replica.Caller).ApplyAsync(create, default);
+    }
+
+    // The replica keeps about 70 messages, so the Logger gets the time to copy each.
+    private static async Task PublishTrimmedAsync(RunningReplica replica, RunningLogger logger, int from, int until)
+    {
         if (from == 0)
-            await new TopicRequests(replica.Caller).ApplyAsync(create, default);
+            await CreateTopicAsync(replica);
         TopicClient orders = new KeyValueStore(replica.Caller).Topic("orders");
         foreach (int[] numbers in Enumerable.Range(from, until - from).Chunk(40))
         {
@@ -210,6 +294,14 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         Assert.All(
             new FolderListing(BucketFolder.Of(root, parent.ClusterId)).Extents,
             extent => Assert.Equal(extent.End <= until, parent.Includes(extent)));
+    }
+
+    private void Damage(ExtentObject[] extents)
+    {
+        using var root = new S3Bucket(_address, Key, default);
+        IBucket folder = BucketFolder.Of(root, ClusterEntry.List(root)[0].Id);
+        foreach (ExtentObject extent in extents)
+            folder.Put(extent.Key, new byte[extent.Bytes]);
     }
 
     private void WaitForTrim(RunningLogger logger, string id) => Waiting.Poll(

@@ -42,6 +42,27 @@ public sealed class ArchiveTests : IMessageSink, IClock
     public long UnixMicros => MonotonicMicros;
 
     [Fact]
+    public void A_search_for_a_producers_time_passes_earlier_files_without_reading_them_also_after_a_restart()
+    {
+        Archive logger = Open("a");
+        Publish(12);
+        logger.CatchUp();
+        logger = Open("a", logger.Storage);
+        int reads = 0;
+        _openError = (_, _) =>
+        {
+            reads++;
+            return null;
+        };
+
+        TopicPage page = Fetch(logger, new() { SearchTimeMs = 1_000, BytesMax = 1 });
+
+        Assert.Equal((PageState.Ok, 12ul), (page.State, page.Next));
+        // The last file may still grow.
+        Assert.Equal(1, reads);
+    }
+
+    [Fact]
     public void It_keeps_what_the_cluster_trims_and_deletes()
     {
         Archive logger = Open("a");

@@ -5,9 +5,11 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
+using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Kafka;
 using Chorus.Tests.Log;
 using Confluent.Kafka;
+using Confluent.Kafka.Admin;
 
 namespace Chorus.Tests.Topics;
 
@@ -64,6 +66,50 @@ public sealed class HistoryTests : IDisposable
     }
 
     [Fact]
+    public async Task A_search_by_time_finds_trimmed_messages_whose_times_lie_in_the_future()
+    {
+        await StartAsync("-history");
+        StartLogger();
+        await Topic.CreateAsync(new TopicOptions { Bytes = 4 << 20 });
+        long futureMs = DateTimeOffset.UtcNow.AddDays(1).ToUnixTimeMilliseconds();
+        using (IProducer<string?, string?> producer = Clients.Producer())
+        {
+            // Each message gets its own file.
+            foreach (long timeMs in (long[])[1_000, futureMs + 20, futureMs + 900, futureMs + 50, futureMs + 100])
+                await producer.ProduceAsync(First, new() { Value = new('x', 300_000), Timestamp = TimeOf(timeMs) });
+        }
+        await TrimWhenArchivedAsync(4);
+
+        using IConsumer<string?, string?> consumer = Clients.Consumer();
+        long OffsetAt(long timeMs) =>
+            consumer.OffsetsForTimes([new(First, TimeOf(futureMs + timeMs))], Waiting.Patience)[0].Offset.Value;
+        Assert.Equal([1, 2, 2, -1], new long[] { 0, 21, 100, 901 }.Select(OffsetAt));
+        using IAdminClient admin = new DependentAdminClientBuilder(consumer.Handle).Build();
+        ListOffsetsResult highest =
+            await admin.ListOffsetsAsync([new() { TopicPartition = First, OffsetSpec = OffsetSpec.MaxTimestamp() }]);
+        Assert.Equal(2, highest.ResultInfos[0].TopicPartitionOffsetError.Offset.Value);
+    }
+
+    [Fact]
+    public async Task More_partitions_between_the_responses_of_a_replica_and_a_logger_are_no_gap()
+    {
+        await StartAsync("-history");
+        StartLogger();
+        await PublishAsync(0, "a", "b");
+        await TrimWhenArchivedAsync(1);
+        var fetch = new TopicFetch { TopicId = _logger!.View.DescribeTopic(Name)!.Id };
+        using (IAdminClient admin = new AdminClientBuilder(
+            new AdminClientConfig { BootstrapServers = $"127.0.0.1:{_kafkaPort}" }).Build())
+            await admin.CreatePartitionsAsync([new() { Topic = Name, IncreaseTo = 2 }]);
+        Waiting.Poll(() => _logger.View.DescribeTopic(Name)!.Partitions.Count == 2, "the Logger has the new id");
+
+        LoggerAnswer answer =
+            await new LoggerReads(new TopicSources(Topic.Requests.Client, Name)).FetchAsync(fetch, 1, default);
+
+        Assert.Equal("the topic may have just changed", answer.Obstacle);
+    }
+
+    [Fact]
     public async Task Readers_of_trimmed_messages_wait_for_a_logger_that_is_down_and_others_do_not()
     {
         await StartAsync("-history");
@@ -79,17 +125,26 @@ public sealed class HistoryTests : IDisposable
         using IConsumer<string?, string?> fromStart = Clients.Consumer(("auto.offset.reset", "latest"));
         fromStart.Assign(new TopicPartitionOffset(First, Offset.Beginning));
         Task library = AssertLibraryWaitsAsync();
+        using var client = new ProgramRun { Connect = ClusterAccess.Connect };
+        Task<int> subscribing = Task.Factory.StartNew(
+            () => client.Run(
+                "subscribe", Name, "-from", "0", "-partition", "0", "-count", "1", "-servers", _server.ClientAddress),
+            TaskCreationOptions.LongRunning);
         await AssertUnavailableAsync("from=0", "does not respond");
         await AssertUnavailableAsync("from=start", "does not respond");
         await PublishAsync(1, "n");
         Assert.Equal("n", ValuesOf(consumer, 1));
         Assert.Equal("c", await ReadAsync("from=2&partition=0"));
         await library;
+        Waiting.Poll(() => client.ErrorSoFar.Contains("waiting for topic orders"), "subscribe says that it waits");
+        Assert.Contains("does not respond", client.ErrorSoFar);
 
         StartLogger();
 
         Assert.Equal("bc", ValuesOf(consumer, 2));
         Assert.Equal("abc", ValuesOf(fromStart, 3));
+        Assert.Equal(ExitCodes.Ok, await subscribing.WaitAsync(Waiting.Patience));
+        Assert.Equal("a\n", client.Out);
     }
 
     [Fact]

@@ -73,6 +73,7 @@ internal sealed class ArchiveLoader
             Bytes = (uint)extent.Bytes,
             Hash = extent.Content.Hash,
             Damaged = damaged.Contains(extent),
+            HighestTimeMs = extent.HighestTimeMs ?? 0,
         }));
         return entry;
     }
@@ -93,7 +94,10 @@ internal sealed class ArchiveLoader
         };
         foreach (Entry.Extent listed in entry.Extents)
         {
-            partition.Extents.Add(new ArchivedExtent(ContentOf(entry, listed)));
+            partition.Extents.Add(new ArchivedExtent(ContentOf(entry, listed))
+            {
+                HighestTimeMs = listed.HighestTimeMs == 0 ? null : listed.HighestTimeMs,
+            });
             if (listed.Damaged)
                 Damaged.Add(partition.Extents[^1]);
         }

@@ -18,6 +18,9 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     /// <summary>Whether it knows all its topics, and where they begin.</summary>
     public bool IsLoaded => archive.IsLoaded && !AwaitsListing;
 
+    /// <summary>Whether it also serves messages from elsewhere than the archive.</summary>
+    public bool HasOldMessages => old is not null;
+
     /// <summary>Whether it does not know yet which old messages it has.</summary>
     public bool AwaitsListing => old is { IsListed: false };
 
@@ -67,11 +70,12 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
             };
             if (fetch.Offset == TopicLimits.RangeOffset)
             {
-                rest.State = AwaitsListing && partition.First > 0 ? PageState.Unavailable : PageState.Ok;
-                rest.Lagging |= AwaitsListing;
+                if (old is not null && partition.First > 0)
+                    download = FindOldFirst(old, partition, rest);
                 return _page.Finish(rest).ToArray();
             }
-            Fill(partition, fetch, rest);
+            if (fetch.SearchTimeMs == 0 || !TrySkipEarlierFiles(partition, fetch.SearchTimeMs))
+                Fill(partition, fetch, rest);
             if (old is not null && rest.State != PageState.Ok)
                 download = FillOld(old, partition, fetch, rest);
             return _page.Finish(rest).ToArray();
@@ -134,6 +138,40 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
         return local.Partitions.All(partition => partition.First == 0) ? local : null;
     }
 
+    private static Task? FindOldFirst(IOldMessages source, ArchivedPartition partition, TopicPage rest)
+    {
+        OldPage found = source.FindFirst(partition.Files, partition.Number, partition.First);
+        if (found.State == PageState.Unavailable)
+        {
+            rest.State = PageState.Unavailable;
+            rest.Lagging = true;
+        }
+        else
+        {
+            rest.First = found.First;
+        }
+        return found.Download;
+    }
+
+    // It reads at most one file whose times are not known yet, because it holds the lock. The reader asks again.
+    private bool TrySkipEarlierFiles(ArchivedPartition partition, long timeMs)
+    {
+        ulong offset = _page.Next;
+        foreach (ArchivedExtent extent in partition.Extents.Skip(partition.IndexOf(offset)))
+        {
+            if (_page.Next < extent.Key.First || _page.Next >= extent.Content.End)
+                break;
+            bool wasKnown = extent.HighestTimeMs is not null;
+            extent.HighestTimeMs ??= extent.ReadHighestTimeMs(archive.Storage);
+            if (extent.HighestTimeMs is null || extent.HighestTimeMs >= timeMs)
+                break;
+            _page.Next = extent.Content.End;
+            if (!wasKnown)
+                break;
+        }
+        return _page.Next > offset;
+    }
+
     // For messages that the archive has removed, never had, or has damaged.
     private Task? FillOld(IOldMessages source, ArchivedPartition partition, TopicFetch fetch, TopicPage rest)
     {
@@ -146,6 +184,7 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
             rest.First = FirstOf(partition);
             // Tells readers that the messages will come, so that they wait and report no gap.
             rest.Lagging |= found.State == PageState.Unavailable;
+            rest.Damaged = found.IsDamaged;
         }
         else if (isTrimmed)
         {

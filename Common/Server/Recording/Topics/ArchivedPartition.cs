@@ -1,3 +1,4 @@
+using System.Buffers;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -65,7 +66,18 @@ internal sealed class ArchivedExtent(ExtentPrefix content)
     private long? _firstMicros;
 
     /// <summary>What the file must hold.</summary>
-    public ExtentPrefix Content { get; set; } = content;
+    public ExtentPrefix Content
+    {
+        get;
+        set
+        {
+            field = value;
+            HighestTimeMs = null;
+        }
+    } = content;
+
+    /// <summary>The highest time of its messages; null if that is not known.</summary>
+    public long? HighestTimeMs { get; set; }
 
     /// <summary>Names the file.</summary>
     public ExtentKey Key => Content.Key;
@@ -89,6 +101,17 @@ internal sealed class ArchivedExtent(ExtentPrefix content)
             return null;
         var batch = new BatchFrame(ExtentReader.ReadPiece(storage, Key, 0, new BatchFrame(header.Span).Length).Span);
         return _firstMicros = batch.IsValid(Key, Key.First) ? batch.TimeMicros : null;
+    }
+
+    /// <summary>Reads the file for the highest time of its messages; null if it is missing or damaged.</summary>
+    public long? ReadHighestTimeMs(IStorage storage)
+    {
+        int bytes = Bytes;
+        byte[] buffer = ArrayPool<byte>.Shared.Rent(bytes);
+        ReadOnlySpan<byte> batches = buffer.AsSpan(0, ExtentReader.Read(storage, Key, 0, buffer.AsSpan(0, bytes)));
+        long? timeMs = ExtentPrefix.Empty(Key).Extend(batches).Bytes == bytes ? Extent.HighestTimeMsOf(batches) : null;
+        ArrayPool<byte>.Shared.Return(buffer);
+        return timeMs;
     }
 
     /// <summary>Its key and length.</summary>

@@ -16,6 +16,13 @@ internal interface IOldMessages
     /// <summary>The first offset that it has of a partition, and that after its last; null if it has none.</summary>
     (ulong First, ulong End)? RangeOf(ulong files, int partition);
 
+    /// <summary>Makes sure where a partition begins, which <see cref="RangeOf"/> may not know yet.</summary>
+    /// <param name="files">See <see cref="TopicInfo.Files"/>.</param>
+    /// <param name="partition">Its number.</param>
+    /// <param name="until">The first offset that the archive has.</param>
+    /// <returns>Trimmed with the first offset, or Unavailable.</returns>
+    OldPage FindFirst(ulong files, int partition, ulong until);
+
     /// <summary>Adds messages to a page.</summary>
     /// <param name="files">See <see cref="TopicInfo.Files"/>.</param>
     /// <param name="fetch">What is wanted.</param>
@@ -29,4 +36,8 @@ internal interface IOldMessages
 /// <param name="First">If they are trimmed: the next offset that it has.</param>
 /// <param name="Download">When it ends, another attempt may succeed; null if waiting is not worthwhile.</param>
 internal readonly record struct OldPage(
-    TopicPage.Types.State State, ulong First = ulong.MaxValue, Task? Download = null);
+    TopicPage.Types.State State, ulong First = ulong.MaxValue, Task? Download = null)
+{
+    /// <summary>Whether the messages are unavailable because their copy is damaged.</summary>
+    public bool IsDamaged { get; init; }
+}

@@ -236,8 +236,13 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     public void FlushLast(ArchivedPartition partition)
     {
         Settle();
-        if (partition.Extents is [.., { } last])
-            Writer.SyncFile(last.Key);
+        if (partition.Extents is not [.., { } last])
+            return;
+        Writer.SyncFile(last.Key);
+        // The file is in the page cache now, so searches by time need not read it from the disk later.
+        long? highestTimeMs = last.HighestTimeMs ?? last.ReadHighestTimeMs(storage);
+        lock (Lock)
+            last.HighestTimeMs = highestTimeMs;
     }
 
     /// <summary>Makes all message files durable, and closes them.</summary>

@@ -104,7 +104,9 @@ internal sealed class ExtentReader(IStorage storage)
         return found >= 0 && offset <= wanted;
     }
 
-    private static int Read(IStorage storage, ExtentKey key, long position, Span<byte> into, bool isCold = false)
+    /// <summary>Reads a part of a file, without verifying it.</summary>
+    /// <returns>The length that was read; 0 if the file is missing or unreadable.</returns>
+    public static int Read(IStorage storage, ExtentKey key, long position, Span<byte> into, bool isCold = false)
     {
         try
         {

@@ -43,6 +43,20 @@ internal sealed class Extent(ExtentKey key) : TopicEntry
         LastMicros = info.LastMicros,
     };
 
+    /// <summary>What <see cref="HighestTimeMs"/> is for an extent of some valid batches.</summary>
+    public static long HighestTimeMsOf(ReadOnlySpan<byte> batches)
+    {
+        var extent = new Extent(default);
+        while (!batches.IsEmpty)
+        {
+            var batch = new BatchFrame(batches);
+            extent.NoteTimes(batch.Messages, batch.TimeMicros);
+            extent.LastMicros = batch.TimeMicros;
+            batches = batches[batch.Length..];
+        }
+        return extent.HighestTimeMs;
+    }
+
     /// <summary>Notes the times of a valid batch, before it is appended.</summary>
     public void NoteTimes(ReadOnlySpan<byte> batch, long timeMicros)
     {

@@ -1,0 +1,248 @@
+using System.Collections.Concurrent;
+using Chorus.Bucket;
+using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Tests.Recovery;
+using Google.Protobuf;
+using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
+
+namespace Chorus.Tests.Buckets;
+
+/// <summary>A Logger's reads of old messages from a bucket in memory, which other Loggers change.</summary>
+public sealed class OldReadTests : IDisposable
+{
+    private const ulong Files = 1;
+    private const ulong LocalFirst = 100;
+    private const int MessageBytes = 1_000;
+    private const int CacheBytes = 45 * MessageBytes;
+    private const long Second = 1_000_000;
+
+    private readonly MemoryBucket _bucket = new();
+    private readonly ManualClock _clock = new();
+    private readonly Guid _clusterId = Guid.NewGuid();
+    private readonly BucketHistory _history;
+
+    public OldReadTests()
+    {
+        _history = new BucketHistory(() => new MemoryStorage(), CacheBytes, _ => { }, _clock);
+        _history.Stored = new StoredMessages(_bucket, _clusterId);
+    }
+
+    private IBucket Folder => _history.Stored!.Folder;
+
+    public void Dispose() => _history.Dispose();
+
+    [Fact]
+    public void What_another_logger_has_uploaded_since_the_listing_is_not_gone()
+    {
+        Upload(10, 12);
+        List();
+        Upload(0, 10);
+        Upload(10, 15);
+        Upload(20, 22);
+
+        Assert.Equal(0ul, Await(() => _history.FindFirst(Files, 0, LocalFirst)).First);
+        Assert.Equal(
+            ["to 15", "gap to 20", "to 22", "gap to 100"], [Read(12), Read(15), Read(20), Read(22)]);
+    }
+
+    [Fact]
+    public void An_heir_finds_what_its_parent_has_uploaded_since_but_no_abandoned_offsets()
+    {
+        var parentId = Guid.NewGuid();
+        var restored = new TopicState();
+        Topic topic = restored.Create("orders", null, 1);
+        topic.Partitions[0].End = 5;
+        Inheritance.Of(parentId, restored).GiveTo(_bucket, _clusterId);
+        List();
+        Upload(0, 5, folder: BucketFolder.Of(_bucket, parentId), files: topic.Files);
+        Upload(5, 9, folder: BucketFolder.Of(_bucket, parentId), files: topic.Files);
+
+        Assert.Equal(["to 5", "gap to 100"], [Read(0, files: topic.Files), Read(5, files: topic.Files)]);
+    }
+
+    [Fact]
+    public void Readers_of_a_gap_share_a_listing_for_a_moment_and_wait_while_none_succeeds()
+    {
+        List();
+        int before = _bucket.Lists;
+
+        Assert.All(Enumerable.Range(0, 50), offset => Assert.Equal("gap to 100", Read((ulong)offset)));
+        Assert.Equal(before + 1, _bucket.Lists);
+
+        _clock.MonotonicMicros += 2 * Second;
+        _bucket.IsDown = true;
+        Assert.Equal("waits", Read(0));
+        Assert.Equal(PageState.Unavailable, Await(() => _history.FindFirst(Files, 0, LocalFirst)).State);
+        Assert.Equal(before + 2, _bucket.Lists);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public void Readers_wait_at_a_damaged_object_which_is_reported_until_it_is_replaced(int lostBytes)
+    {
+        ExtentObject extent = Upload(0, 3);
+        byte[] sound = Folder.Get(extent.Key)!;
+        Folder.Put(extent.Key, new byte[sound.Length - lostBytes]);
+        List();
+
+        Assert.Equal("damaged", Read(0));
+        int gets = _bucket.Gets;
+        _clock.MonotonicMicros += Second;
+        Assert.Equal("damaged", Read(0));
+        Assert.Equal(gets, _bucket.Gets);
+        Assert.Equal([Folder.Location + extent.Key], _history.Damaged.Locations);
+
+        Folder.Put(extent.Key, sound);
+        _clock.MonotonicMicros += 60 * Second;
+        _history.RecheckDamage();
+
+        Waiting.Until(() => _history.Damaged.Locations.Length == 0, "the object is found sound");
+        Assert.Equal("to 3", Read(0));
+    }
+
+    [Fact]
+    public void A_damaged_object_becomes_a_gap_when_it_is_deleted()
+    {
+        ExtentObject extent = Upload(0, 3);
+        Upload(3, 6);
+        List();
+        Folder.Put(extent.Key, new byte[extent.Bytes]);
+        Assert.Equal("damaged", Read(0));
+
+        Folder.Delete(extent.Key);
+        _clock.MonotonicMicros += 5 * Second;
+
+        Assert.Equal("gap to 3", Read(0));
+        Assert.Empty(_history.Damaged.Locations);
+    }
+
+    [Fact]
+    public void A_search_for_a_producers_time_passes_earlier_objects_without_a_download_but_no_gap()
+    {
+        Upload(0, 2, timeMs: 100);
+        Upload(2, 4, timeMs: 300);
+        Upload(4, 6, timeMs: 200);
+        Upload(8, 9, timeMs: 100);
+        List();
+        ulong NextAt(long timeMs)
+        {
+            var fetch = new TopicFetch { SearchTimeMs = timeMs, BytesMax = 1 };
+            var page = new PageBuilder();
+            page.Begin(fetch);
+            _history.Fill(Files, fetch, LocalFirst, page);
+            return page.Next;
+        }
+
+        Assert.Equal([2ul, 2ul, 6ul], [NextAt(101), NextAt(300), NextAt(301)]);
+        Assert.Equal(0, _bucket.Gets);
+    }
+
+    [Fact]
+    public void Partitions_that_are_read_in_turn_do_not_evict_each_others_extents()
+    {
+        const int Partitions = 8;
+        const ulong End = 10;
+        for (int partition = 0; partition < Partitions; partition++)
+            Upload(0, End, partition);
+        List();
+        ulong[] offsets = new ulong[Partitions];
+
+        // The cache has room for half of them, and a page for one message.
+        for (int round = 0; round < 3 * (int)End; round++)
+        {
+            for (int partition = 0; partition < Partitions; partition++)
+            {
+                _clock.MonotonicMicros++;
+                if (offsets[partition] < End && Read(offsets[partition], partition, pageBytes: 2) != "waits")
+                    offsets[partition]++;
+            }
+        }
+
+        Assert.All(offsets, offset => Assert.Equal(End, offset));
+        Assert.Equal(Partitions, _bucket.Gets);
+    }
+
+    private static OldPage Await(Func<OldPage> attempt)
+    {
+        OldPage found = attempt();
+        for (; found.Download is { } download; found = attempt())
+            Assert.True(download.Wait(Waiting.Patience));
+        return found;
+    }
+
+    private void List() => _history.Stored!.Take(new FolderListing(Folder));
+
+    private string Read(ulong offset, int partition = 0, uint pageBytes = 0, ulong files = Files)
+    {
+        var fetch = new TopicFetch { Partition = (uint)partition, Offset = offset, BytesMax = pageBytes };
+        var page = new PageBuilder();
+        page.Begin(fetch);
+        return Await(() => _history.Fill(files, fetch, LocalFirst, page)) switch
+        {
+            { State: PageState.Ok } => $"to {page.Next}",
+            { State: PageState.Trimmed } gap => $"gap to {gap.First}",
+            { IsDamaged: true } => "damaged",
+            _ => "waits",
+        };
+    }
+
+    private ExtentObject Upload(
+        ulong first, ulong end, int partition = 0, long timeMs = 0, IBucket? folder = null, ulong files = Files)
+    {
+        var key = new ExtentKey(files, partition, first);
+        var message = new TopicMessage { Value = ByteString.CopyFrom(new byte[MessageBytes]), TimeMs = timeMs };
+        byte[] messages = new TopicMessages { Messages = { message } }.ToByteArray();
+        List<byte> bytes = [];
+        for (ulong offset = first; offset < end; offset++)
+        {
+            byte[] header = new byte[BatchFrame.HeaderBytes];
+            BatchFrame.WriteHeader(header, key, offset, 1, Second + (long)offset, messages);
+            bytes.AddRange([.. header, .. messages]);
+        }
+        ExtentObject extent = ExtentObject.Of(key, [.. bytes])!.Value;
+        (folder ?? Folder).Put(extent.Key, bytes.ToArray());
+        return extent;
+    }
+
+    private sealed class MemoryBucket : IBucket
+    {
+        private readonly ConcurrentDictionary<string, byte[]> _objects = [];
+        private int _gets;
+        private int _lists;
+
+        public string Location => "s3://memory/";
+
+        public int Gets => _gets;
+
+        public int Lists => _lists;
+
+        public bool IsDown { get; set; }
+
+        public void Put(string key, ReadOnlyMemory<byte> bytes) => _objects[key] = bytes.ToArray();
+
+        public byte[]? Get(string key)
+        {
+            Interlocked.Increment(ref _gets);
+            return _objects.GetValueOrDefault(key);
+        }
+
+        public long? LengthOf(string key) => _objects.GetValueOrDefault(key)?.Length;
+
+        public IEnumerable<ListedObject> List(string prefix, string? after = null)
+        {
+            Interlocked.Increment(ref _lists);
+            if (IsDown)
+                throw BucketErrors.Unreachable(Location, "it is down");
+            return from one in _objects
+                   where one.Key.StartsWith(prefix, StringComparison.Ordinal)
+                       && string.CompareOrdinal(one.Key, after) > 0
+                   select new ListedObject(one.Key, one.Value.Length);
+        }
+
+        public void Delete(string key) => _objects.TryRemove(key, out _);
+    }
+}
