@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Chorus.Common.Client;
 
 namespace Chorus.Bench.Topics;
@@ -38,6 +39,14 @@ internal sealed class ChorusBroker(string servers, string kind) : IBroker
         await foreach (ReceivedMessage<byte[]> message in new KeyValueStore(_client).Topic(Topic)
             .ReadAsync<byte[]>(fromStart ? TopicPosition.At(0) : TopicPosition.End))
             yield return message.Value.Length;
+    }
+
+    /// <summary>Reads the newest messages for a second, so that the reader's code is compiled.</summary>
+    public async Task WarmUpAsync(long offset)
+    {
+        TopicClient topic = new KeyValueStore(_client).Topic(Topic);
+        for (var clock = Stopwatch.StartNew(); clock.Elapsed < TimeSpan.FromSeconds(1);)
+            await topic.ReadAsync<byte[]>(TopicPosition.At(offset), new ReadOptions { StopAtEnd = true }).CountAsync();
     }
 
     public ValueTask DisposeAsync() => _client.DisposeAsync();

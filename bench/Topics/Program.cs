@@ -1,5 +1,6 @@
-// bench/topics runs this: TopicsBench BROKER SERVERS publish|pipeline|latency|fill|replay|idle BYTES AMOUNT.
-// AMOUNT is a number of messages for fill and replay, of consumers for idle, and seconds otherwise.
+// bench/topics runs this:
+// TopicsBench BROKER SERVERS publish|pipeline|latency|fill|replay|warm-replay|idle BYTES AMOUNT.
+// AMOUNT is a number of messages for fill and replays, of consumers for idle, and seconds otherwise.
 // It prints one number. Idle consumers then stay until standard input ends.
 using System.Diagnostics;
 using System.Globalization;
@@ -25,6 +26,8 @@ if (args[2] == "idle")
     await Console.In.ReadToEndAsync();
     return;
 }
+if (args[2] == "warm-replay")
+    await ((ChorusBroker)broker).WarmUpAsync(offset: Math.Max(0, amount - ((1 << 20) / value.Length)));
 double result = await (args[2] switch
 {
     "publish" => PublishesPerSecondAsync(),
