@@ -138,21 +138,21 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
         }
     }
 
-    private byte[]? Download(StoredExtent extent)
+    private bool Download(StoredExtent extent, Memory<byte> into)
     {
         (ExtentObject wanted, IBucket folder) = extent;
-        byte[]? bytes = wanted.Read(folder);
-        if (bytes is null && folder.LengthOf(wanted.Key) is not null)
+        bool isSound = wanted.TryRead(folder, into);
+        if (!isSound && folder.LengthOf(wanted.Key) is not null)
         {
             Damaged.Add(extent);
             throw BucketErrors.Damaged(folder.Location, wanted.Key, "is damaged");
         }
         bool wasDamaged = Damaged.Remove(extent);
         // The retention of another Logger has deleted it. If there is a longer object, the listing of the gap finds it.
-        if (bytes is null)
+        if (!isSound)
             Stored!.Remove(wanted);
         else if (wasDamaged)
             Stored!.Add(extent);
-        return bytes;
+        return isSound;
     }
 }

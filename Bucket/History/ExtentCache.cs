@@ -1,3 +1,5 @@
+using System.Buffers;
+using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
@@ -10,12 +12,12 @@ namespace Chorus.Bucket;
 /// </summary>
 /// <param name="open">Creates the folder, when the first download begins.</param>
 /// <param name="bytesMax">Its size. At the limit, readers wait until others have read what they asked for.</param>
-/// <param name="download">Downloads and verifies an object; null if it no longer exists.</param>
+/// <param name="download">Downloads and verifies an object; false if it no longer exists.</param>
 /// <param name="failed">Hears why a download has failed.</param>
 /// <param name="clock">Time.</param>
 internal sealed class ExtentCache(
-    Func<IStorage> open, long bytesMax, Func<StoredExtent, byte[]?> download, Action<Exception> failed, IClock clock)
-    : IDisposable
+    Func<IStorage> open, long bytesMax, Func<StoredExtent, Memory<byte>, bool> download, Action<Exception> failed,
+    IClock clock) : IDisposable
 {
     private const int DownloadsMax = 16;
     private const int DownloadsAheadMax = 8;
@@ -27,6 +29,8 @@ internal sealed class ExtentCache(
     // Without this, many readers could evict each other's downloads before they have read them.
     private const long UnreadMicros = 10_000_000;
 
+    // The shared pool would keep a buffer for the thread that returns it, and each of these threads ends then.
+    private readonly ArrayPool<byte> _buffers = ArrayPool<byte>.Create(ArchiveLoader.FileBytesMax, DownloadsAheadMax);
     private readonly Lock _lock = new();
     private readonly Dictionary<ExtentKey, Entry> _entries = [];
     private readonly List<Entry> _running = [];
@@ -139,12 +143,15 @@ internal sealed class ExtentCache(
         bool isReady = false;
         try
         {
-            if (download(stored) is { } bytes)
+            byte[] buffer = _buffers.Rent(stored.Object.Bytes);
+            Memory<byte> bytes = buffer.AsMemory(0, stored.Object.Bytes);
+            if (download(stored, bytes))
             {
                 using IStorageFile file = Folder().CreateAnew(stored.Object.Extent.FileName);
-                file.Write(0, bytes);
+                file.Write(0, bytes.Span);
                 isReady = true;
             }
+            _buffers.Return(buffer);
         }
         catch (Exception error)
         {

@@ -139,7 +139,7 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
     }
 
     /// <summary>
-    /// Passes the extents from an offset on in which no message reaches a time, but no gap. Returns the offset after them.
+    /// The offset after the extents, from a place on, in which no message reaches a time. It stops at a gap.
     /// </summary>
     public ulong SkipEarlier(ExtentKey place, long timeMs)
     {

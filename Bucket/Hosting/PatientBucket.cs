@@ -21,6 +21,8 @@ internal sealed class PatientBucket(IBucket bucket, CancellationToken stop) : IB
 
     public byte[]? Get(string key) => Repeat(() => bucket.Get(key));
 
+    public bool TryRead(string key, Memory<byte> into) => Repeat(() => bucket.TryRead(key, into));
+
     public long? LengthOf(string key) => Repeat(() => bucket.LengthOf(key));
 
     public IEnumerable<ListedObject> List(string prefix, string? after = null) =>

@@ -85,19 +85,13 @@ internal sealed class S3Bucket : IBucket, IDisposable
         return _client.PutObjectAsync(request, deadline.Token);
     });
 
-    public byte[]? Get(string key) => Call("read", async deadline =>
+    public byte[]? Get(string key)
     {
-        try
-        {
-            using GetObjectResponse response = await _client
-                .GetObjectAsync(_address.Name, _address.Prefix + key, deadline.Token).ConfigureAwait(false);
-            return await ReadBodyAsync(response, deadline).ConfigureAwait(false);
-        }
-        catch (AmazonS3Exception error) when (error.ErrorCode == "NoSuchKey")
-        {
-            return null;
-        }
-    });
+        byte[] bytes = [];
+        return TryRead(key, length => bytes = GC.AllocateUninitializedArray<byte>(length)) ? bytes : null;
+    }
+
+    public bool TryRead(string key, Memory<byte> into) => TryRead(key, _ => into);
 
     public long? LengthOf(string key) => Call<long?>("read", async deadline =>
     {
@@ -142,20 +136,49 @@ internal sealed class S3Bucket : IBucket, IDisposable
 
     public void Dispose() => _client.Dispose();
 
-    // The library's own time-out does not end a body that stalls.
-    private async Task<byte[]?> ReadBodyAsync(GetObjectResponse response, CancellationTokenSource deadline)
+    private bool TryRead(string key, Func<int, Memory<byte>> bufferFor) => Call("read", async deadline =>
     {
-        if (response.ContentLength is < 0 or > ObjectBytesMax)
-            throw new IOException($"the server has announced an object of {response.ContentLength} bytes");
-        byte[] bytes = GC.AllocateUninitializedArray<byte>((int)response.ContentLength);
-        for (int at = 0; at < bytes.Length;)
+        // Without a range, the library checks the body with an MD5 of its own, which is the slowest part of a download.
+        var request = new GetObjectRequest
+        {
+            BucketName = _address.Name,
+            Key = _address.Prefix + key,
+            ByteRange = new ByteRange("bytes=0-"),
+        };
+        try
+        {
+            using GetObjectResponse response =
+                await _client.GetObjectAsync(request, deadline.Token).ConfigureAwait(false);
+            if (response.ContentLength is < 0 or > ObjectBytesMax)
+                throw new IOException($"the server has announced an object of {response.ContentLength} bytes");
+            Memory<byte> into = bufferFor((int)response.ContentLength);
+            if (into.Length != response.ContentLength)
+                return false;
+            await ReadBodyAsync(response.ResponseStream, into, deadline).ConfigureAwait(false);
+            return true;
+        }
+        catch (AmazonS3Exception error) when (error.StatusCode == HttpStatusCode.RequestedRangeNotSatisfiable)
+        {
+            // The object is empty.
+            return bufferFor(0).IsEmpty;
+        }
+        catch (AmazonS3Exception error) when (error.ErrorCode == "NoSuchKey")
+        {
+            return false;
+        }
+    });
+
+    // The library's own time-out does not end a body that stalls.
+    private async Task ReadBodyAsync(Stream body, Memory<byte> into, CancellationTokenSource deadline)
+    {
+        while (!into.IsEmpty)
         {
             deadline.CancelAfter(Patience);
-            int read =
-                await response.ResponseStream.ReadAsync(bytes.AsMemory(at), deadline.Token).ConfigureAwait(false);
-            at += read > 0 ? read : throw new IOException("the connection was closed in the middle of an object");
+            int read = await body.ReadAsync(into, deadline.Token).ConfigureAwait(false);
+            if (read == 0)
+                throw new IOException("the connection was closed in the middle of an object");
+            into = into[read..];
         }
-        return bytes;
     }
 
     private T Call<T>(string action, Func<CancellationTokenSource, Task<T>> request)

@@ -14,6 +14,8 @@ internal sealed class BucketFolder(IBucket bucket, string path) : IBucket
 
     public byte[]? Get(string key) => bucket.Get(path + key);
 
+    public bool TryRead(string key, Memory<byte> into) => bucket.TryRead(path + key, into);
+
     public long? LengthOf(string key) => bucket.LengthOf(path + key);
 
     public IEnumerable<ListedObject> List(string prefix, string? after = null) =>

@@ -62,4 +62,7 @@ internal readonly record struct ExtentObject(
     /// <summary>Downloads and verifies it; null if it is missing or damaged.</summary>
     public byte[]? Read(IBucket folder) =>
         folder.Get(Key) is { } bytes && bytes.Length == Bytes && Begins(bytes) ? bytes : null;
+
+    /// <summary>The same into a buffer of its length; false if it is missing or damaged.</summary>
+    public bool TryRead(IBucket folder, Memory<byte> into) => folder.TryRead(Key, into) && Begins(into.Span);
 }

@@ -14,8 +14,12 @@ internal interface IBucket
     /// <summary>Stores an object. One that has failed may still be stored, also much later.</summary>
     void Put(string key, ReadOnlyMemory<byte> bytes);
 
-    /// <summary>Reads an object; null if there is none.</summary>
+    /// <summary>Reads an object; null if there is none. The caller verifies it.</summary>
     byte[]? Get(string key);
+
+    /// <summary>Reads an object into a buffer; false if there is none, or it has another length.</summary>
+    bool TryRead(string key, Memory<byte> into) =>
+        Get(key) is { } bytes && bytes.Length == into.Length && bytes.AsMemory().TryCopyTo(into);
 
     /// <summary>The length of an object; null if there is none.</summary>
     long? LengthOf(string key);

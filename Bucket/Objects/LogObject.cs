@@ -38,6 +38,9 @@ internal readonly record struct LogObject(ulong First, ulong Last, long TimeMicr
     /// <summary>Downloads and verifies it; null if it is missing or damaged.</summary>
     public byte[]? Read(IBucket folder) => folder.Get(Key) is { } bytes && Of(bytes, First) == this ? bytes : null;
 
+    /// <summary>The same into a buffer of its length; false if it is missing or damaged.</summary>
+    public bool TryRead(IBucket folder, Memory<byte> into) => folder.TryRead(Key, into) && Of(into.Span, First) == this;
+
     /// <summary>Its records from an index on.</summary>
     public ReadOnlySpan<byte> From(ReadOnlySpan<byte> records, ulong index) => index <= First
         ? records

@@ -1,3 +1,4 @@
+using System.Buffers;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Snapshots;
@@ -18,6 +19,12 @@ internal delegate void RecordSink(ReadOnlySpan<byte> records);
 /// <param name="progress">Hears the length of each object.</param>
 internal sealed class PlanDownload(IBucket folder, RestorePlan plan, ParallelCalls calls, Action<long> progress)
 {
+    private const int PooledBytesMax = 32 << 20;
+    private const int PooledCountMax = 16;
+
+    // Memory that a process touches for the first time costs about as much as downloading its content.
+    private readonly ArrayPool<byte> _buffers = ArrayPool<byte>.Create(PooledBytesMax, PooledCountMax);
+
     /// <summary>The object that was missing or damaged, after a call has failed for that reason.</summary>
     public string? DamagedKey { get; private set; }
 
@@ -31,15 +38,12 @@ internal sealed class PlanDownload(IBucket folder, RestorePlan plan, ParallelCal
         using IStorageFile? file = directory?.CreateAnew(SnapshotNames.Of(new LogIndex(plan.Base.Index)));
         long position = 0;
         uint checksum = 0;
-        foreach ((ListedObject part, byte[]? bytes) in
-            calls.Run(plan.Base.Parts, part => part.Bytes, part => folder.Get(part.Key)))
+        foreach ((_, Memory<byte> bytes) in
+            Read(plan.Base.Parts, part => part, (part, into) => folder.TryRead(part.Key, into)))
         {
-            if (bytes?.Length != part.Bytes)
-                throw Damaged(part.Key);
-            file?.Write(position, bytes);
-            checksum = Crc32C.Compute(bytes, checksum);
-            position += bytes!.Length;
-            progress(bytes.Length);
+            file?.Write(position, bytes.Span);
+            checksum = Crc32C.Compute(bytes.Span, checksum);
+            position += bytes.Length;
         }
         if (checksum != plan.Base.Checksum)
             throw Damaged(plan.Base.Key, "has a damaged snapshot");
@@ -49,14 +53,11 @@ internal sealed class PlanDownload(IBucket folder, RestorePlan plan, ParallelCal
     /// <exception cref="ChorusException">It failed.</exception>
     public void GetMessages(IStorage messages)
     {
-        foreach ((ExtentObject extent, byte[]? bytes) in
-            calls.Run(plan.Extents, extent => extent.Bytes, extent => extent.Read(folder)))
+        foreach ((ExtentObject extent, Memory<byte> bytes) in
+            Read(plan.Extents, one => new(one.Key, one.Bytes), (one, into) => one.TryRead(folder, into)))
         {
-            if (bytes is null)
-                throw Damaged(extent.Key);
             using IStorageFile file = messages.CreateAnew(extent.Extent.FileName);
-            file.Write(0, bytes);
-            progress(bytes.Length);
+            file.Write(0, bytes.Span);
         }
     }
 
@@ -65,18 +66,37 @@ internal sealed class PlanDownload(IBucket folder, RestorePlan plan, ParallelCal
     public void GetLog(RecordSink sink)
     {
         (ulong index, ulong chain) = (plan.Base.Index, plan.Base.Chain);
-        foreach ((LogObject records, byte[]? bytes) in
-            calls.Run(plan.Log, records => records.Bytes, records => records.Read(folder)))
+        foreach ((LogObject records, Memory<byte> bytes) in
+            Read(plan.Log, one => new(one.Key, one.Bytes), (one, into) => one.TryRead(folder, into)))
         {
-            if (bytes is null)
-                throw Damaged(records.Key);
-            ReadOnlySpan<byte> news = records.From(bytes, index + 1);
+            ReadOnlySpan<byte> news = records.From(bytes.Span, index + 1);
             ReadOnlySpan<byte> first = news[..(int)RecordCodec.Length(news)];
             if (RecordCodec.Header(first).Chain != RecordCodec.Chain(chain, first))
                 throw Damaged(records.Key, $"does not continue the record at index {index}");
             sink(news);
             (index, chain) = (records.Last, records.Chain);
-            progress(bytes.Length);
+        }
+    }
+
+    // The bytes of an object are valid until the next one is asked for.
+    private IEnumerable<(T Item, Memory<byte> Bytes)> Read<T>(
+        IEnumerable<T> items, Func<T, ListedObject> describe, Func<T, Memory<byte>, bool> tryRead)
+    {
+        byte[]? Download(T item)
+        {
+            int length = (int)describe(item).Bytes;
+            byte[] buffer = _buffers.Rent(length);
+            return tryRead(item, buffer.AsMemory(0, length)) ? buffer : null;
+        }
+
+        foreach ((T item, byte[]? buffer) in calls.Run(items, item => describe(item).Bytes, Download))
+        {
+            (string key, long length) = describe(item);
+            if (buffer is null)
+                throw Damaged(key);
+            yield return (item, buffer.AsMemory(0, (int)length));
+            _buffers.Return(buffer);
+            progress(length);
         }
     }
 

@@ -30,7 +30,8 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
     public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
     {
         bool awaitsListing = view.Archives(record).Any(topics => topics.AwaitsListing);
-        TopicInfo? info = await InTurnAsync(() => view.DescribeTopic(topic, record), cancellation).ConfigureAwait(false);
+        TopicInfo? info =
+            await InTurnAsync(() => view.DescribeTopic(topic, record), cancellation).ConfigureAwait(false);
         if (info is null)
             return awaitsListing ? throw TopicProblems.Unavailable(NotListed) : null;
         // Another Logger may have uploaded earlier messages since the last listing.

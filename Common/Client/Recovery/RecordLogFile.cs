@@ -14,8 +14,9 @@ public sealed class RecordLogFile : IDisposable
 {
     private static readonly TimeSpan DiskPatience = TimeSpan.FromSeconds(30);
 
-    // The log takes whatever travels, also what other programs than Kvstore put into it.
-    private static readonly LogOptions Options = new() { PayloadBytesMax = 16 << 20 };
+    // The log takes whatever travels, also what other programs than Kvstore put into it. No follower reads
+    // the newest records, so little memory is kept for them.
+    private static readonly LogOptions Options = new() { PayloadBytesMax = 16 << 20, CacheBytes = 4 << 20 };
 
     private readonly DiskThread _disk;
     private readonly AutoResetEvent _diskDone = new(false);

@@ -85,9 +85,9 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
     public Signpost? Signpost { get; init; }
 
     /// <summary>
-    /// Answers frames of clients, from their caller and address; with null they are not meant for it.
+    /// Answers frames of clients, from their caller and address; with nothing they are not meant for it.
     /// </summary>
-    internal Func<ReadOnlySpan<byte>, Principal?, string?, byte[]?>? Clients { get; init; }
+    internal Func<ReadOnlySpan<byte>, Principal?, string?, ReadOnlySpan<byte>>? Clients { get; init; }
 
     /// <summary>Messages received that were not of a known shape, since the start.</summary>
     public long GarbageTotal { get; private set; }
@@ -122,9 +122,11 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
                 continue;
             if (!_watch.Admits(_header, out TrustedKey? holder))
                 continue;
-            if (Clients?.Invoke(_header.Span, holder?.Principal(), traffic.Address) is { } responses)
+            if (Clients is not null
+                && Clients(_header.Span, holder?.Principal(), traffic.Address) is { IsEmpty: false } responses)
             {
-                _socket.TryAnswer(_identity.Span, [responses]);
+                if (_socket.TrySendFrame(_identity.Span, more: true))
+                    _socket.TrySendFrame(responses, more: false);
                 traffic.BytesSent += responses.Length;
                 continue;
             }

@@ -65,6 +65,19 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
     }
 
     [Fact]
+    public void An_object_is_read_into_a_buffer_only_if_it_has_that_length()
+    {
+        using var root = new S3Bucket(_address, Key, default);
+        root.Put("empty", Array.Empty<byte>());
+        root.Put("three", "abc"u8.ToArray());
+        bool Fits(string key, int bytes) => root.TryRead(key, new byte[bytes]);
+
+        Assert.Equal([], root.Get("empty")!);
+        Assert.Equal([false, true, false], [Fits("three", 2), Fits("three", 3), Fits("three", 4)]);
+        Assert.Equal([false, false], [Fits("empty", 1), Fits("absent", 0)]);
+    }
+
+    [Fact]
     public async Task A_cluster_is_restored_with_its_history_after_every_disk_is_lost()
     {
         string digest;

@@ -501,7 +501,8 @@ public sealed class ArchiveTests : IMessageSink, IClock
         {
             byte[] fetch = TopicCommand.Fetch(topic, new TopicFetch { TopicId = _orders.Id });
             var frame = new Requests { Requests_ = { new Request { Id = 7, Read = ByteString.CopyFrom(fetch) } } };
-            byte[] answer = requests.Answer(frame.ToByteArray(), new Principal("x", role, [prefix], false), null)!;
+            ReadOnlySpan<byte> answer =
+                requests.Answer(frame.ToByteArray(), new Principal("x", role, [prefix], false), null);
             return Responses.Parser.ParseFrom(answer).Responses_.Single(response => response.Id == 7);
         }
 

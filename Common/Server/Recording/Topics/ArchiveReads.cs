@@ -1,3 +1,4 @@
+using System.Buffers;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -50,36 +51,15 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     /// <param name="download">See <see cref="OldPage.Download"/>.</param>
     public byte[] Fetch(string name, TopicFetch fetch, out Task? download)
     {
-        download = null;
         lock (archive.Lock)
-        {
-            _page.Begin(fetch);
-            TopicInfo? topic = FindTopic(name, fetch.TopicId);
-            if (topic is null || FindPartition(topic, fetch.Partition) is not { } partition)
-            {
-                bool mayCome = topic is null && (!IsLoaded || fetch.TopicId > archive.LastId);
-                return _page.Finish(
-                    new TopicPage { State = mayCome ? PageState.Ok : PageState.NoTopic, Lagging = mayCome }).ToArray();
-            }
-            var rest = new TopicPage
-            {
-                TopicId = topic.Id,
-                First = FirstOf(partition),
-                End = partition.Next,
-                Lagging = partition.Lag > 0 || archive.SourceLastId == 0,
-            };
-            if (fetch.Offset == TopicLimits.RangeOffset)
-            {
-                if (old is not null && partition.First > 0)
-                    download = FindOldFirst(old, partition, rest);
-                return _page.Finish(rest).ToArray();
-            }
-            if (fetch.SearchTimeMs == 0 || !TrySkipEarlierFiles(partition, fetch.SearchTimeMs))
-                Fill(partition, fetch, rest);
-            if (old is not null && rest.State != PageState.Ok)
-                download = FillOld(old, partition, fetch, rest);
-            return _page.Finish(rest).ToArray();
-        }
+            return BuildPage(name, fetch, out download).ToArray();
+    }
+
+    /// <summary>Appends the response to a fetch to a frame, which saves a copy of its page.</summary>
+    public void AppendResponse(IBufferWriter<byte> frame, ulong id, string name, TopicFetch fetch)
+    {
+        lock (archive.Lock)
+            WireWriter.AppendResponse(frame, id, Code.Ok, BuildPage(name, fetch, out _), "", "", "", 0);
     }
 
     /// <inheritdoc cref="ITopicSource.Answer"/>
@@ -106,6 +86,38 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
                 _ => null,
             };
         }
+    }
+
+    // Valid while the lock is held.
+    private ReadOnlySpan<byte> BuildPage(string name, TopicFetch fetch, out Task? download)
+    {
+        download = null;
+        _page.Begin(fetch);
+        TopicInfo? topic = FindTopic(name, fetch.TopicId);
+        if (topic is null || FindPartition(topic, fetch.Partition) is not { } partition)
+        {
+            bool mayCome = topic is null && (!IsLoaded || fetch.TopicId > archive.LastId);
+            return _page.Finish(
+                new TopicPage { State = mayCome ? PageState.Ok : PageState.NoTopic, Lagging = mayCome });
+        }
+        var rest = new TopicPage
+        {
+            TopicId = topic.Id,
+            First = FirstOf(partition),
+            End = partition.Next,
+            Lagging = partition.Lag > 0 || archive.SourceLastId == 0,
+        };
+        if (fetch.Offset == TopicLimits.RangeOffset)
+        {
+            if (old is not null && partition.First > 0)
+                download = FindOldFirst(old, partition, rest);
+            return _page.Finish(rest);
+        }
+        if (fetch.SearchTimeMs == 0 || !TrySkipEarlierFiles(partition, fetch.SearchTimeMs))
+            Fill(partition, fetch, rest);
+        if (old is not null && rest.State != PageState.Ok)
+            download = FillOld(old, partition, fetch, rest);
+        return _page.Finish(rest);
     }
 
     // Deleted topics of which only old messages are left.
