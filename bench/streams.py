@@ -61,6 +61,13 @@ def read_phase(client: "subprocess.Popen[str]") -> tuple[float, float]:
     return float(words[3]), float(words[6])
 
 
+def compression_flags(programs: str) -> list[str]:
+    """Makes a topic keep what its producer has compressed, if this release can."""
+    usage = subprocess.run([os.path.join(programs, "Client"), "topic", "create", "--help"],
+                           check=True, capture_output=True, text=True, timeout=60).stdout
+    return ["-compression", "producer"] if "-compression" in usage else []
+
+
 def measure(programs: str, load: str, total_bytes: int) -> Result:
     size, codec = LOADS[load]
     arguments = ["events", f"{total_bytes // size}", f"{size}", codec]
@@ -70,7 +77,7 @@ def measure(programs: str, load: str, total_bytes: int) -> Result:
     with Replicas("stream", programs=programs) as cluster:
         limit = min(client_rate, disk_rate(Path(cluster.dir), total_bytes))
         cluster.start(doors=["-kafka"])
-        cluster.run("topic", "create", "events", "-size", "none")
+        cluster.run("topic", "create", "events", "-size", "none", *compression_flags(programs))
 
         def servers_cpu() -> float:
             return float(sum(harness.cpu(process.pid) for process in cluster.procs))

@@ -17,7 +17,8 @@ internal static class CommandVersionCommand
     private const string Consequences =
         "Programs of 0.4.0 and earlier then stop working with this cluster's log: replicas cannot go back, change "
         + "readers (Client watch, KeyChangeLog) end with unknown_command, Client backup, Client restore and Recovery "
-        + "refuse the data, and a Logger cannot begin at a snapshot. Other clients are not affected.";
+        + "refuse the data, and a Logger can neither begin at a snapshot nor copy compressed messages. Other clients "
+        + "are not affected.";
 
     /// <summary>Makes the command.</summary>
     public static Command Create(CommandContext context)

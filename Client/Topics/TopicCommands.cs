@@ -28,6 +28,12 @@ internal sealed class TopicCommands(CommandContext context)
         "until-consumed", "remove messages only when all consumers have committed them; a full topic refuses publishes")
         .WithoutVariable();
 
+    private readonly FlagOption<TopicCompression?> _compression = Flag.Value<TopicCompression?>(
+        "compression", "KIND",
+        "producer: keep what Kafka's producers have compressed; zstd: compress all messages; or none. Needs command "
+            + "version 5 (a new topic then: producer)",
+        text => TopicWords.Compression(text), null, null).WithoutVariable();
+
     public Command Create() => new("topic", "Creates, shows, changes and deletes topics.")
     {
         New(), List().AlsoCalled("ls"), Show().AlsoCalled("describe"), Set(), Trim(), Delete(),
@@ -39,6 +45,7 @@ internal sealed class TopicCommands(CommandContext context)
         Age = wanted.Age ?? actual.Age,
         Bytes = wanted.Bytes ?? actual.Bytes,
         UntilConsumed = wanted.UntilConsumed ?? actual.UntilConsumed,
+        Compression = wanted.Compression ?? actual.Compression,
     };
 
     private TopicOptions OptionsOf(ParseResult parsed) => new()
@@ -48,6 +55,7 @@ internal sealed class TopicCommands(CommandContext context)
         Bytes = parsed.GetValue(_size),
         UntilConsumed =
             parsed.GetResult(_untilConsumed) is { Implicit: false } ? parsed.GetValue(_untilConsumed) : null,
+        Compression = parsed.GetValue(_compression),
     };
 
     private Command New() =>
@@ -58,10 +66,11 @@ internal sealed class TopicCommands(CommandContext context)
             _topic,
         }
             .Does(
-                context, [_partitions, _age, _size, _untilConsumed],
+                context, [_partitions, _age, _size, _untilConsumed, _compression],
                 [
                     new("Client topic create orders -partitions 4 -age 30d -size 20G", "keep 30 days, up to 20 GiB"),
                     new("Client topic create jobs -until-consumed", "a work queue"),
+                    new("Client topic create events -compression zstd", "store its messages compressed"),
                 ],
                 async (parsed, topics) =>
                 {
@@ -69,7 +78,8 @@ internal sealed class TopicCommands(CommandContext context)
                     TopicOptions options = OptionsOf(parsed);
                     if (!await topics.Topic(name).CreateAsync(options, topics.Stop).ConfigureAwait(false))
                     {
-                        if (!Fits(options, (await topics.DescribeAsync(name).ConfigureAwait(false)).Options))
+                        TopicOptions actual = (await topics.DescribeAsync(name).ConfigureAwait(false)).Options;
+                        if (!Fits(options, actual with { Compression = actual.Compression ?? TopicCompression.None }))
                         {
                             throw ChorusException.Failed(
                                 "exists", $"topic {name} already exists with other settings",
@@ -96,7 +106,7 @@ internal sealed class TopicCommands(CommandContext context)
 
     private Command Set() =>
         new Command("set", "Changes the limits of a topic. Lower limits remove messages at once.") { _topic }.Does(
-            context, [_partitions, _age, _size, _untilConsumed],
+            context, [_partitions, _age, _size, _untilConsumed, _compression],
             [
                 new("Client topic set orders -age none -size 100G", "keep the newest 100 GiB"),
                 new("Client topic set jobs -until-consumed=false", "remove messages by age and size again"),

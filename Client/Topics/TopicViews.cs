@@ -31,8 +31,12 @@ internal static class TopicViews
         TextTable table = new("PARTITION", "FIRST", "END", "SIZE");
         foreach ((int number, PartitionDescription partition) in topic.Partitions.Index())
             table.Add($"{number}", $"{partition.First}", $"{partition.End}", Size(partition.Bytes));
-        return $"{Topics([topic])}\n\n{table}"
-            + (topic.Consumers.Count == 0 ? "" : $"\n\n{Consumers(topic.Consumers.Select(one => (topic, one)))}");
+        List<string> parts = [Topics([topic]), table.ToString()];
+        if (topic.Consumers.Count > 0)
+            parts.Add(Consumers(topic.Consumers.Select(one => (topic, one))));
+        if (topic.Options.Compression is not null || KafkaRulesOf(topic).Any())
+            parts.Add(Settings(topic));
+        return string.Join("\n\n", parts);
     }
 
     public static string Consumers(IEnumerable<(TopicDescription Topic, ConsumerDescription Consumer)> consumers)
@@ -59,6 +63,9 @@ internal static class TopicViews
         ["age_ms"] = (long?)topic.Options.Age?.TotalMilliseconds,
         ["limit_bytes"] = topic.Options.Bytes,
         ["until_consumed"] = topic.Options.UntilConsumed,
+        ["compression"] = CompressionOf(topic),
+        ["kafka_settings"] = new JsonObject(
+            KafkaRulesOf(topic).Select(one => KeyValuePair.Create(one.Name, (JsonNode?)one.Value))),
         ["messages"] = MessagesOf(topic),
         ["bytes"] = BytesOf(topic),
         ["partitions"] = new JsonArray([.. topic.Partitions.Select((partition, number) => new JsonObject
@@ -104,6 +111,22 @@ internal static class TopicViews
         ["partition"] = result.Partition,
         ["offset"] = result.HasOffset ? result.Offset : (ulong?)null,
     };
+
+    private static string Settings(TopicDescription topic)
+    {
+        TextTable table = new("SETTING", "VALUE");
+        table.Add("compression", CompressionOf(topic));
+        foreach (DeclaredSetting setting in KafkaRulesOf(topic))
+            table.Add(KeyText.Printable(setting.Name), KeyText.Printable(setting.Value));
+        return table.ToString();
+    }
+
+    private static string CompressionOf(TopicDescription topic) =>
+        CompressionNames.Of((Compression)(topic.Options.Compression ?? TopicCompression.None));
+
+    // Kafka's settings that have an effect, and no column of their own.
+    private static IEnumerable<DeclaredSetting> KafkaRulesOf(TopicDescription topic) => topic.Declared.Where(
+        one => one.Name == "max.message.bytes" || one.Name.StartsWith("message.timestamp.", StringComparison.Ordinal));
 
     private static string Size(long bytes) => ShardText.Size((ulong)bytes);
 

@@ -55,6 +55,11 @@ internal static class TopicWords
     public static long Size(string text) =>
         text is "none" or "0" ? 0 : SizeText.Parse("-size", text, 1 << 20, "1M, or none");
 
+    /// <summary>Reads the value of <c>-compression</c>.</summary>
+    public static TopicCompression Compression(string text) =>
+        (TopicCompression?)CompressionNames.Parse(text) ?? throw ChorusException.Usage(
+            $"-compression: '{text}' is not a kind of compression", $"Write {CompressionNames.Choices}");
+
     /// <summary>Reads <c>NAME=VALUE</c>.</summary>
     public static TopicHeader Header(string text) => text.Split('=', 2) is [{ Length: > 0 } name, string value]
         ? new TopicHeader

@@ -28,7 +28,7 @@ internal static class CommandVersions
     /// <summary>The highest that a leader appends without a switch.</summary>
     public const byte AlwaysEnabled = Kafka;
 
-    /// <summary>Kafka's settings of a topic, and producers whose history was lost.</summary>
+    /// <summary>Kafka's settings of a topic, compressed batches, and producers whose history was lost.</summary>
     public const byte Settings = 5;
 
     /// <summary>The highest that this program knows.</summary>
@@ -70,6 +70,7 @@ internal static class CommandVersions
         Kind.Append or Kind.NewProducer or Kind.Grow or Kind.CreateWithPartitioner =>
             TopicMutants.KafkaStepsInOldVersion ? Topics : Kafka,
         Kind.Configure or Kind.CreateConfigured or Kind.Resume => TopicMutants.SettingsInOldVersion ? Kafka : Settings,
+        Kind.PublishCompressed or Kind.AppendCompressed => Settings,
         _ => null,
     };
 
@@ -91,19 +92,8 @@ internal static class CommandVersions
         for (var steps = new WireReader(body); steps.Read();)
         {
             if (steps is { Field: TopicSteps.StepsFieldNumber, IsDelimited: true })
-                version = Math.Max(version, Of(KindOf(steps.Bytes)) ?? Newest);
+                version = Math.Max(version, Of(TopicCommand.KindOf(steps.Bytes)) ?? Newest);
         }
         return version;
-    }
-
-    private static Kind KindOf(ReadOnlySpan<byte> step)
-    {
-        ulong kind = 0;
-        for (var fields = new WireReader(step); fields.Read();)
-        {
-            if (fields is { Field: TopicStep.KindFieldNumber, WireType: 0 })
-                kind = fields.Number;
-        }
-        return (Kind)kind;
     }
 }

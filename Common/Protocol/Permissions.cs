@@ -147,6 +147,9 @@ internal static class Permissions
             return caller.Check(needed = carrier | OfCommand(command.Operation));
         }
         needed |= OfCommand(command.Operation);
+        // Nothing verifies such a batch after the member that has made the step.
+        if (TopicCommand.HasCompressed(command))
+            needed |= Rights.Member;
         bool isCovered = caller.Covers(command.Key) && CoversTopics(caller, command);
         if (command.Operation == Operation.Edit)
         {

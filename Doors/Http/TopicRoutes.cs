@@ -86,6 +86,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         ["age_ms"] = topic.Settings.AgeMs,
         ["limit_bytes"] = topic.Settings.Bytes,
         ["until_consumed"] = topic.Settings.UntilConsumed,
+        ["compression"] = CompressionNames.Of(topic.Settings.Compression),
         ["messages"] = topic.Partitions.Sum(range => (long)(range.End - range.First)),
         ["bytes"] = topic.Partitions.Sum(range => (long)range.Bytes),
     };
@@ -106,7 +107,8 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
 
     private static TopicSettings SettingsOf(byte[] body)
     {
-        var fields = new JsonFields(JsonFields.Parse(body), "partitions", "age_ms", "limit_bytes", "until_consumed");
+        var fields = new JsonFields(
+            JsonFields.Parse(body), "partitions", "age_ms", "limit_bytes", "until_consumed", "compression");
         var settings = new TopicSettings();
         if (fields.Integer("partitions", 1, TopicLimits.PartitionsMax) is { } partitions)
             settings.Partitions = (uint)partitions;
@@ -116,6 +118,11 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
             settings.Bytes = (ulong)bytes;
         if (fields.Boolean("until_consumed") is { } untilConsumed)
             settings.UntilConsumed = untilConsumed;
+        if (fields.Text("compression") is { } compression)
+        {
+            settings.Compression = CompressionNames.Parse(compression) ?? throw new ProblemException(
+                Problem.BadRequest("compression has an unknown value", $"Use {CompressionNames.Choices}"));
+        }
         return settings;
     }
 
@@ -144,7 +151,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         string name = TopicRequest.TopicOf(context);
         TopicSettings settings = SettingsOf(await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false));
         var conditions = TopicConditions.Of(context);
-        var step = new TopicStep { Kind = Kind.Create, Topic = name, Settings = settings };
+        var step = new TopicStep { Kind = TopicCommand.KindToCreate(settings), Topic = name, Settings = settings };
         if (conditions.MustExist)
         {
             TopicInfo? found = await requests.FindAsync(name, false, context.RequestAborted).ConfigureAwait(false);
@@ -174,7 +181,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
                 $"topic {step.Topic} has {partitions}", "Leave partitions out; Client topic set can add some"));
         }
         step.Settings.ClearPartitions();
-        (step.Kind, step.TopicId) = (Kind.Set, topicId);
+        (step.Kind, step.TopicId) = (TopicCommand.KindToSet(step.Settings), topicId);
         return ApplyAsync(requests, step);
     }
 

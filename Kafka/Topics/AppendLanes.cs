@@ -19,9 +19,13 @@ internal readonly record struct Appended(KafkaOutcome Outcome, long Offset = -1)
 
 /// <summary>A checked batch of a Produce.</summary>
 /// <param name="Header">The number of its messages, and their producer.</param>
-/// <param name="Messages">A serialized <see cref="TopicMessages"/>.</param>
+/// <param name="Messages">A serialized <see cref="TopicMessages"/>, or a <see cref="CompressedBatch"/>.</param>
 /// <param name="WireBytes">Its length as the producer sent it.</param>
-internal sealed record ProducedBatch(KafkaBatch Header, PooledBuffer Messages, int WireBytes);
+internal sealed record ProducedBatch(KafkaBatch Header, PooledBuffer Messages, int WireBytes)
+{
+    /// <summary>The same as a <see cref="CompressedBatch"/>, until the rules of the topic have chosen a form.</summary>
+    public PooledBuffer? Compressed { get; init; }
+}
 
 /// <summary>
 /// Sends the batches of one connection to the store. Commands can overtake each other, so each partition has one under

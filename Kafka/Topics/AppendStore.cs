@@ -45,9 +45,9 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     /// <summary>What the settings of a topic demand of its batches; or null, and why they are not known.</summary>
     public async ValueTask<(ProduceRules? Rules, KafkaOutcome Failure)> RulesOfAsync(string topic)
     {
+        if (KnownRulesOf(topic) is { } known)
+            return (known, default);
         long now = time.GetTimestamp();
-        if (_rules.TryGetValue(topic, out var known) && time.GetElapsedTime(known.Timestamp, now) < RulesLifetime)
-            return (known.Rules, default);
         (TopicInfo? info, KafkaOutcome failure) = await FindAsync(topic, new TopicQuery()).ConfigureAwait(false);
         if (info is null)
             return (null, failure);
@@ -57,6 +57,12 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
         _rules[topic] = (rules, now);
         return (rules, default);
     }
+
+    /// <summary>The same without asking the store; null if that would be needed.</summary>
+    public ProduceRules? KnownRulesOf(string topic) =>
+        _rules.TryGetValue(topic, out var known) && time.GetElapsedTime(known.Timestamp) < RulesLifetime
+            ? known.Rules
+            : null;
 
     /// <summary>The settings of a topic have changed.</summary>
     public void ForgetRules(string topic) => _rules.TryRemove(topic, out _);
@@ -82,9 +88,10 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     /// <param name="keepsMessages">If not, they are disposed of as soon as the command has a copy.</param>
     public async Task<Appended[]> AppendAsync(Kind kind, Lane lane, ProducedBatch[] batches, bool keepsMessages)
     {
+        bool hasCompressed = batches.Any(one => CompressedBatch.Begins(one.Messages.Written.Span));
         var step = new TopicStep
         {
-            Kind = kind,
+            Kind = kind == Kind.Append && hasCompressed ? Kind.AppendCompressed : kind,
             Topic = lane.Topic,
             Partition = (uint)lane.Partition,
             Batches = { batches.Select(one => one.Header) },
@@ -129,7 +136,7 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
             return KafkaClientMutants.YoungBatchesRefused;
         long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         long newestMs = 0;
-        for (var messages = new WireReader(batch.Messages.Written.Span); messages.Read();)
+        for (var messages = new WireReader(CompressedBatch.Expand(batch.Messages.Written).Span); messages.Read();)
             newestMs = Math.Max(newestMs, MessageBatch.TimeMsOf(messages.Bytes, recordMicros: 0));
         return KafkaProducers.MayBeLateRetry(batch.Header.Producer, Math.Min(newestMs, nowMs) * 1_000, nowMs * 1_000);
     }

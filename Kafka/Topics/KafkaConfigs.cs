@@ -16,6 +16,7 @@ internal static class KafkaConfigs
     private const string Age = "retention.ms";
     private const string Size = "retention.bytes";
     private const string Cleanup = "cleanup.policy";
+    private const string CompressionType = "compression.type";
     private const string MinInSync = "min.insync.replicas";
     private const string NoLimit = "-1";
 
@@ -30,7 +31,7 @@ internal static class KafkaConfigs
     // They tune Kafka's files and replication, and no client can tell the difference.
     private static readonly HashSet<string> OnlyStored =
     [
-        "compression.gzip.level", "compression.lz4.level", "compression.type", "compression.zstd.level",
+        "compression.gzip.level", "compression.lz4.level", "compression.zstd.level",
         "delete.retention.ms", "file.delete.delay.ms", "flush.messages", "flush.ms",
         "follower.replication.throttled.replicas", "index.interval.bytes", "leader.replication.throttled.replicas",
         "local.retention.bytes", "local.retention.ms", "max.compaction.lag.ms", "message.downconversion.enable",
@@ -46,7 +47,8 @@ internal static class KafkaConfigs
     {
         var configs = new SortedDictionary<string, KafkaConfig>(StringComparer.Ordinal);
         Put(Cleanup, "delete");
-        Put("compression.type", "uncompressed");
+        bool hasDefaultCompression = !settings.HasCompression || settings.Compression == Compression.Producer;
+        Put(CompressionType, TextOf(settings.Compression), hasDefaultCompression);
         Put(ProduceRules.BatchSize, $"{TopicLimits.BatchBytesMax}");
         Put(ProduceRules.TimeType, "CreateTime");
         Put(MinInSync, MajorityOf(replicas));
@@ -97,7 +99,7 @@ internal static class KafkaConfigs
                 return new KafkaOutcome(KafkaError.InvalidConfig, fault);
         }
         TopicSettings plain = PlainOf(values, present);
-        TopicSettings full = FullOf(values, plain);
+        TopicSettings full = FullOf(values, plain, present);
         if (!DeclaredSettings.Fit(DeclaredSettings.Merge(present.Declared, full.Declared))
             || !DeclaredSettings.Fit(full.Declared))
             return new KafkaOutcome(KafkaError.InvalidConfig, DeclaredSettings.TooLongText);
@@ -114,6 +116,21 @@ internal static class KafkaConfigs
 
     private static string TextOf(ulong limit) => limit == 0 ? NoLimit : $"{limit}";
 
+    private static string TextOf(Compression compression) => compression switch
+    {
+        Compression.None => "uncompressed",
+        Compression.Zstd => "zstd",
+        _ => "producer",
+    };
+
+    // Chorus itself compresses only with zstd, which a consumer that expects another codec may lack.
+    private static Compression CompressionOf(string? value) => value switch
+    {
+        "uncompressed" => Compression.None,
+        "zstd" => Compression.Zstd,
+        _ => Compression.Producer,
+    };
+
     // Null if the value is not a number, or is less than -1.
     private static long? NumberOf(string? value) =>
         long.TryParse(value, CultureInfo.InvariantCulture, out long number) && number >= -1 ? number : null;
@@ -129,12 +146,13 @@ internal static class KafkaConfigs
     private static ulong? PartitionBytesOf(string? value) =>
         NumberOf(value) is >= 0 and <= (long)TopicLimits.PartitionBytesMax and long bytes ? (ulong)bytes : null;
 
-    // Chorus' own tools may have changed the retention since.
+    // Chorus' own tools may have changed the setting since.
     private static bool IsInForce(DeclaredSetting declared, TopicSettings settings) => declared.Name switch
     {
         Age => AgeOf(declared.Value) == settings.AgeMs,
         Size when PartitionBytesOf(declared.Value) is { } bytes => Math.Max(bytes, BytesMin) == settings.PartitionBytes,
         Size => settings.Bytes == 0,
+        CompressionType => CompressionOf(declared.Value) == settings.Compression,
         _ => true,
     };
 
@@ -154,7 +172,8 @@ internal static class KafkaConfigs
         return plain;
     }
 
-    private static TopicSettings FullOf(Dictionary<string, string?> values, TopicSettings plain)
+    private static TopicSettings FullOf(
+        Dictionary<string, string?> values, TopicSettings plain, TopicSettings present)
     {
         var full = new TopicSettings(plain);
         foreach ((string name, string? value) in values)
@@ -163,6 +182,10 @@ internal static class KafkaConfigs
             if (value is not null)
                 full.Declared[^1].Value = value;
         }
+        // A topic from before command version 5 is at its default already.
+        if (values.TryGetValue(CompressionType, out string? compression)
+            && (compression is not null || present.HasCompression))
+            full.Compression = CompressionOf(compression);
         if (PartitionBytesOf(values.GetValueOrDefault(Size)) is { } bytes)
         {
             full.ClearBytes();
@@ -175,7 +198,8 @@ internal static class KafkaConfigs
     private static string? Check(string name, string? value)
     {
         bool isNumber = name is Age or Size or ProduceRules.BatchSize || TimeLimits.Contains(name);
-        if (!isNumber && name is not (Cleanup or ProduceRules.TimeType) && !OnlyStored.Contains(name))
+        if (!isNumber && name is not (Cleanup or CompressionType or ProduceRules.TimeType)
+            && !OnlyStored.Contains(name))
             return $"Unknown topic config name: {name[..Math.Min(name.Length, TopicLimits.NameLengthMax)]}";
         return name switch
         {

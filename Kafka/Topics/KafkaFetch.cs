@@ -231,7 +231,8 @@ internal sealed class KafkaFetch(
     // Returns the number of messages.
     private int WriteRecords(PooledBuffer output, FetchSlot slot, FetchedPage page)
     {
-        var labels = new BatchLabels(finder.EpochOf(slot.Topic), ProduceRules.UsesLogTime(slot.Topic.Settings));
+        var labels = new BatchLabels(
+            finder.EpochOf(slot.Topic), ProduceRules.UsesLogTime(slot.Topic.Settings), request.KnowsZstd);
         int firstBytesMax = _hasMessages ? _bytesLeft : int.MaxValue;
         int start = output.Length;
         int count = RecordBatchWriter.Write(
@@ -240,7 +241,8 @@ internal sealed class KafkaFetch(
         _hasMessages |= length > 0;
         // Further pages would be read in vain once one does not fit.
         _bytesLeft = length > 0 ? _bytesLeft - length : 0;
-        if (length < FetchSlot.PageBytesLeast)
+        // A compressed batch is short, but takes its consumer as long as a plain one.
+        if (length == 0 || page.Bytes < FetchSlot.PageBytesLeast)
             return count;
         TopicFetch next = slot.FetchOf(slot.PageBytes);
         next.Offset += (ulong)count;

@@ -53,12 +53,12 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
     // Of the messages in a range: the first that reaches the time, or without one the first with the highest time.
     private static Place Scan(FetchedPage page, ulong from, TimeSearch search, Place best)
     {
-        foreach ((ulong first, long timeMicros, ReadOnlyMemory<byte> batch) in page.Batches)
+        foreach (PageBatch batch in page.Batches)
         {
-            ulong offset = first;
-            for (var messages = new WireReader(batch.Span); messages.Read(); offset++)
+            ulong offset = batch.Offset;
+            for (var messages = new WireReader(batch.Messages.Span); messages.Read(); offset++)
             {
-                long timeMs = MessageBatch.TimeMsOf(messages.Bytes, timeMicros);
+                long timeMs = MessageBatch.TimeMsOf(messages.Bytes, batch.TimeMicros);
                 if (offset < from || (search.HasTimeMs ? timeMs < search.TimeMs : timeMs <= best.TimeMs))
                     continue;
                 best = new Place((long)offset, timeMs);

@@ -94,16 +94,22 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
         return new(index, error, result.Offset, LogStartOffset: -1, ErrorMessage: message);
     }
 
-    private Task<Appended> AppendAsync(KafkaCall call, Lane lane, ReadOnlyMemory<byte> records)
+    private async Task<Appended> AppendAsync(KafkaCall call, Lane lane, ReadOnlyMemory<byte> records)
     {
-        var batch = new ProducedBatch(new KafkaBatch(), new PooledBuffer(call.Connection.Port.Budget), records.Length);
+        using var compressed = new PooledBuffer(call.Connection.Port.Budget);
+        var messages = new PooledBuffer(call.Connection.Port.Budget);
+        var batch = new ProducedBatch(new KafkaBatch(), messages, records.Length) { Compressed = compressed };
         KafkaOutcome outcome = lane.Partition < 0
             ? new(KafkaError.UnknownTopicOrPartition)
-            : RecordBatchReader.Read(records, batch.Messages, batch.Header);
-        if (outcome.Error == KafkaError.None)
-            return call.Connection.State<AppendLanes>().AppendAsync(store, lane, batch);
-        batch.Messages.Dispose();
-        return Task.FromResult(new Appended(outcome));
+            : RecordBatchReader.Read(records, messages, batch.Header, compressed);
+        if (outcome.Error != KafkaError.None)
+        {
+            messages.Dispose();
+            return new Appended(outcome);
+        }
+        // The lane would choose, too; but a compressed batch needs less memory meanwhile, and more share a command.
+        store.KnownRulesOf(lane.Topic)?.ChooseForm(batch);
+        return await call.Connection.State<AppendLanes>().AppendAsync(store, lane, batch).ConfigureAwait(false);
     }
 
     private sealed record PendingTopic(string Name, List<(int Index, Task<Appended> Result)> Partitions);

@@ -65,7 +65,9 @@ internal sealed class KafkaTopicCreation(SettingsWriter writer, KafkaTopics topi
         if (written.Outcome.Error != KafkaError.None)
             return Refusal(asked.Name, written.Outcome);
         Guid uuid = onlyChecks ? Guid.Empty : topics.UuidOf(new() { Name = asked.Name, Files = written.TopicId });
-        KafkaConfig[] configs = KafkaConfigs.Of(written.After(defaults, change), replicas);
+        // The default compression depends on the command version, which only the store knows.
+        TopicInfo? created = onlyChecks ? null : (await topics.FindAsync(call, asked.Name).ConfigureAwait(false)).Info;
+        KafkaConfig[] configs = KafkaConfigs.Of(created?.Settings ?? written.After(defaults, change), replicas);
         return new(asked.Name, uuid, KafkaError.None, ErrorMessage: null, partitions, (short)replicas, configs);
     }
 

@@ -4,7 +4,7 @@ using Chorus.Kafka.Wire;
 
 namespace Chorus.Kafka.Topics;
 
-/// <summary>What the declared settings of a topic demand of the batches of Kafka's producers.</summary>
+/// <summary>What the settings of a topic demand of the batches of Kafka's producers.</summary>
 internal sealed class ProduceRules
 {
     public const string BatchSize = "max.message.bytes";
@@ -19,6 +19,7 @@ internal sealed class ProduceRules
     private readonly long _beforeMsMax;
     private readonly long _afterMsMax;
     private readonly bool _usesLogTime;
+    private readonly Compression _compression;
 
     public ProduceRules(TopicSettings settings, TimeProvider time)
     {
@@ -28,6 +29,7 @@ internal sealed class ProduceRules
         _beforeMsMax = LimitOf(settings, TimeBefore) ?? differenceMsMax;
         _afterMsMax = LimitOf(settings, TimeAfter) ?? differenceMsMax;
         _usesLogTime = UsesLogTime(settings);
+        _compression = settings.Compression;
     }
 
     /// <summary>Whether the messages of a topic have the time of the log instead of their producer's.</summary>
@@ -36,6 +38,19 @@ internal sealed class ProduceRules
     /// <summary>The declared value of a setting; null if there is none.</summary>
     public static string? ValueOf(TopicSettings settings, string name) =>
         settings.Declared.FirstOrDefault(setting => setting.Name == name)?.Value;
+
+    /// <summary>Puts the compressed form of a batch in place of its messages, if the topic keeps that.</summary>
+    /// <remarks>The leader compresses the plain batches of a topic that wants zstd.</remarks>
+    public void ChooseForm(ProducedBatch batch)
+    {
+        using PooledBuffer? compressed = batch.Compressed;
+        if (compressed is not { Length: > 0 } || _compression == Compression.None)
+            return;
+        if (_compression == Compression.Zstd && new CompressedBatch(compressed.Written.Span).Codec != BatchCodec.Zstd)
+            return;
+        batch.Messages.Dispose();
+        compressed.Written.Span.CopyTo(batch.Messages.Append(compressed.Length));
+    }
 
     /// <summary>Checks a batch, and removes the times of its messages if those of the log are to count.</summary>
     public KafkaOutcome Enforce(ProducedBatch batch)
@@ -46,10 +61,13 @@ internal sealed class ProduceRules
                 KafkaError.MessageTooLarge,
                 $"the batch has {batch.WireBytes} bytes, and the topic's {BatchSize} is {_batchBytesMax}");
         }
-        if (_usesLogTime)
+        ChooseForm(batch);
+        if (_usesLogTime && CompressedBatch.Begins(batch.Messages.Written.Span))
+            CompressedBatch.RemoveTimes(batch.Messages.Written.Span);
+        else if (_usesLogTime)
             batch.Messages.Length = RemoveTimes(batch.Messages.Written.Span);
         else if (Math.Min(_beforeMsMax, _afterMsMax) < long.MaxValue)
-            return CheckTimes(batch.Messages.Written.Span);
+            return CheckTimes(CompressedBatch.Expand(batch.Messages.Written).Span);
         return default;
     }
 

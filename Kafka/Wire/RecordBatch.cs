@@ -3,8 +3,8 @@ using Chorus.Common.Log;
 namespace Chorus.Kafka.Wire;
 
 /// <summary>
-/// The places in the header of Kafka's record batch, whose numbers are big-endian. The records follow it, each as
-/// length, attributes, time and offset as differences, key, value and headers; their numbers are zigzag varints.
+/// The places in the header of Kafka's record batch, whose numbers are big-endian. The records follow it; see
+/// <see cref="Common.Protocol.RecordDecoder"/>.
 /// </summary>
 internal static class RecordBatch
 {

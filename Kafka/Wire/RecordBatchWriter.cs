@@ -4,14 +4,20 @@ using static System.Buffers.Binary.BinaryPrimitives;
 
 namespace Chorus.Kafka.Wire;
 
-/// <summary>What the header of a record batch says about its topic.</summary>
+/// <summary>What the header of a record batch says about its topic, and what its consumer can read.</summary>
 /// <param name="LeaderEpoch">Consumers keep it with their position; -1: none.</param>
 /// <param name="UsesLogTime">Whether messages without a time of their own are labelled LogAppendTime.</param>
-internal readonly record struct BatchLabels(int LeaderEpoch, bool UsesLogTime);
+/// <param name="KnowsZstd">Whether the consumer can decompress zstd.</param>
+internal readonly record struct BatchLabels(int LeaderEpoch, bool UsesLogTime, bool KnowsZstd = false);
 
-/// <summary>Encodes stored messages as an uncompressed <see cref="RecordBatch"/>, without allocating.</summary>
+/// <summary>
+/// Writes stored messages as <see cref="RecordBatch"/>es. A compressed batch only gets a new header, if the consumer
+/// reads the right messages from it. All others are encoded anew, and not compressed.
+/// </summary>
 internal struct RecordBatchWriter
 {
+    // Of the record batch that has no header yet.
+    private int _start;
     private int _count;
     private long _baseOffset;
     private long _baseTimeMs;
@@ -30,120 +36,90 @@ internal struct RecordBatchWriter
         PooledBuffer output, FetchedPage page, ulong from, int bytesMax, int firstBytesMax, BatchLabels labels)
     {
         int start = output.Length;
-        int batchStart = start;
         int count = 0;
-        output.GetSpan(RecordBatch.HeaderBytes + page.Bytes + (page.Bytes / 16));
         RecordBatchWriter writer = default;
-        foreach ((ulong first, long timeMicros, ReadOnlyMemory<byte> batch) in page.Batches)
+        if (page.Batches is [{ } first, ..] && !CanPassOn(first, labels))
+            output.GetSpan(RecordBatch.HeaderBytes + page.Bytes + (page.Bytes / 16));
+        foreach (PageBatch batch in page.Batches)
         {
+            bool passesOn = CanPassOn(batch, labels);
+            if (passesOn || labels.UsesLogTime)
+                writer.End(output, labels);
             RecordBatchWriter before = writer;
             int lengthBefore = output.Length;
-            ulong offset = first;
-            for (var messages = new WireReader(batch.Span); messages.Read(); offset++)
-            {
-                if (offset >= from)
-                    writer.Add(output, messages.Bytes, (long)offset, timeMicros / 1_000);
-            }
+            ulong end = passesOn ? PassOn(output, batch, labels) : writer.Add(output, batch, from);
             if (output.Length - start > (count == 0 ? firstBytesMax : bytesMax))
             {
                 writer = before;
                 output.Length = lengthBefore;
                 break;
             }
-            count += writer._count - before._count;
-            if (!labels.UsesLogTime)
-                continue;
-            writer.WriteHeader(output.Written.Span[batchStart..], labels);
-            writer = default;
-            batchStart = output.Length;
+            count += (int)(end - Math.Clamp(from, batch.Offset, end));
         }
-        writer.WriteHeader(output.Written.Span[batchStart..], labels);
+        writer.End(output, labels);
         return count;
     }
 
-    private static ulong ZigZag(long value) => (ulong)((value << 1) ^ (value >> 63));
+    // Messages without a time get that of the log, which a header can give only to all records alike.
+    private static bool CanPassOn(PageBatch batch, BatchLabels labels) =>
+        new CompressedBatch(batch.Stored.Span) is { IsValid: true, Skipped: 0 } compressed
+        && (compressed.Codec != BatchCodec.Zstd || labels.KnowsZstd)
+        && (compressed.Times is BatchTimes.All or BatchTimes.None
+            || (compressed.Times == BatchTimes.Ignored && labels.UsesLogTime));
 
-    private static int LengthOf(long value) => WireWriter.VarintLength(ZigZag(value));
-
-    private static void Put(Span<byte> into, ref int at, long value) =>
-        at += WireWriter.WriteVarint(into[at..], ZigZag(value));
-
-    private static void Put(Span<byte> into, ref int at, Field field)
+    // Consumers skip the records before their offset. Returns the offset after the batch.
+    private static ulong PassOn(PooledBuffer output, PageBatch batch, BatchLabels labels)
     {
-        Put(into, ref at, field.Length);
-        field.Bytes.CopyTo(into[at..]);
-        at += field.Bytes.Length;
+        var compressed = new CompressedBatch(batch.Stored.Span);
+        bool hasOwnTimes = compressed.Times == BatchTimes.All;
+        var writer = new RecordBatchWriter
+        {
+            _start = output.Length,
+            _count = compressed.Count,
+            _baseOffset = (long)batch.Offset,
+            _baseTimeMs = hasOwnTimes ? compressed.BaseTimeMs : batch.TimeMicros / 1_000,
+            _highestTimeMs = compressed.Summary.HighestTimeMs(batch.TimeMicros),
+            _hasOwnTimes = hasOwnTimes,
+        };
+        Span<byte> into = output.Append(RecordBatch.HeaderBytes + compressed.Records.Length);
+        compressed.Records.CopyTo(into[RecordBatch.HeaderBytes..]);
+        writer.End(output, labels, compressed.Codec);
+        return batch.Offset + (ulong)compressed.Count;
     }
 
-    private static void ReadHeader(ReadOnlySpan<byte> header, out Field name, out Field value)
+    // Returns the offset after the batch.
+    private ulong Add(PooledBuffer output, PageBatch batch, ulong from)
     {
-        name = new Field([]);
-        value = default;
-        for (var fields = new WireReader(header); fields.Read();)
+        ulong offset = batch.Offset;
+        for (var messages = new WireReader(batch.Messages.Span); messages.Read(); offset++)
         {
-            if (fields.Field == TopicHeader.NameFieldNumber)
-                name = new Field(fields.Bytes);
-            else
-                value = new Field(fields.Bytes);
+            if (offset >= from)
+                Add(output, new RecordEncoder(messages.Bytes), (long)offset, batch.TimeMicros / 1_000);
         }
+        return offset;
     }
 
-    private void Add(PooledBuffer output, ReadOnlySpan<byte> message, long offset, long logTimeMs)
+    private void Add(PooledBuffer output, in RecordEncoder record, long offset, long logTimeMs)
     {
-        Field key = default, value = default;
-        (long timeMs, int headers, int headerBytes) = (0, 0, 0);
-        for (var fields = new WireReader(message); fields.Read();)
-        {
-            switch (fields.Field)
-            {
-                case TopicMessage.KeyFieldNumber:
-                    key = new Field(fields.Bytes);
-                    break;
-                case TopicMessage.ValueFieldNumber:
-                    value = new Field(fields.Bytes);
-                    break;
-                case TopicMessage.TimeMsFieldNumber:
-                    timeMs = (long)fields.Number;
-                    break;
-                case TopicMessage.HeadersFieldNumber:
-                    ReadHeader(fields.Bytes, out Field name, out Field content);
-                    (headers, headerBytes) = (headers + 1, headerBytes + name.EncodedBytes + content.EncodedBytes);
-                    break;
-            }
-        }
-        _hasOwnTimes |= timeMs != 0;
-        timeMs = timeMs == 0 ? logTimeMs : timeMs;
+        long timeMs = record.TimeMs == 0 ? logTimeMs : record.TimeMs;
+        _hasOwnTimes |= record.TimeMs != 0;
         if (_count++ == 0)
         {
+            _start = output.Length;
+            _baseOffset = offset;
+            _baseTimeMs = _highestTimeMs = timeMs;
             output.Append(RecordBatch.HeaderBytes);
-            (_baseOffset, _baseTimeMs, _highestTimeMs) = (offset, timeMs, timeMs);
         }
         _highestTimeMs = Math.Max(_highestTimeMs, timeMs);
-        int length = 1 + LengthOf(timeMs - _baseTimeMs) + LengthOf(offset - _baseOffset) + key.EncodedBytes
-            + value.EncodedBytes + LengthOf(headers) + headerBytes;
-        Span<byte> into = output.Append(LengthOf(length) + length);
-        int at = 0;
-        Put(into, ref at, length);
-        into[at++] = 0;
-        Put(into, ref at, timeMs - _baseTimeMs);
-        Put(into, ref at, offset - _baseOffset);
-        Put(into, ref at, key);
-        Put(into, ref at, value);
-        Put(into, ref at, headers);
-        for (var fields = new WireReader(message); headers > 0 && fields.Read();)
-        {
-            if (fields.Field != TopicMessage.HeadersFieldNumber)
-                continue;
-            ReadHeader(fields.Bytes, out Field name, out Field content);
-            Put(into, ref at, name);
-            Put(into, ref at, content);
-        }
+        record.Write(output, timeMs - _baseTimeMs, offset - _baseOffset);
     }
 
-    private readonly void WriteHeader(Span<byte> batch, BatchLabels labels)
+    // Writes the header, so that the next message begins another record batch.
+    private void End(PooledBuffer output, BatchLabels labels, BatchCodec codec = BatchCodec.None)
     {
         if (_count == 0)
             return;
+        Span<byte> batch = output.Written.Span[_start..];
         // -1 stands for no producer.
         batch[..RecordBatch.HeaderBytes].Fill(0xFF);
         WriteInt64BigEndian(batch[RecordBatch.BaseOffsetAt..], _baseOffset);
@@ -151,23 +127,12 @@ internal struct RecordBatchWriter
         WriteInt32BigEndian(batch[RecordBatch.LeaderEpochAt..], labels.LeaderEpoch);
         batch[RecordBatch.MagicAt] = RecordBatch.Magic;
         short attributes = labels.UsesLogTime && !_hasOwnTimes ? RecordBatch.LogAppendTime : default;
-        WriteInt16BigEndian(batch[RecordBatch.AttributesAt..], attributes);
+        WriteInt16BigEndian(batch[RecordBatch.AttributesAt..], (short)(attributes | (short)codec));
         WriteInt32BigEndian(batch[RecordBatch.LastOffsetDeltaAt..], _count - 1);
         WriteInt64BigEndian(batch[RecordBatch.BaseTimeAt..], _baseTimeMs);
         WriteInt64BigEndian(batch[RecordBatch.HighestTimeAt..], _highestTimeMs);
         WriteInt32BigEndian(batch[RecordBatch.CountAt..], _count);
         WriteUInt32BigEndian(batch[RecordBatch.ChecksumAt..], RecordBatch.ChecksumOf(batch));
-    }
-
-    // A key, a value or a part of a header. The default is null.
-    private readonly ref struct Field(ReadOnlySpan<byte> bytes)
-    {
-        private readonly bool _isPresent = true;
-
-        public ReadOnlySpan<byte> Bytes { get; } = bytes;
-
-        public int Length => _isPresent ? Bytes.Length : -1;
-
-        public int EncodedBytes => LengthOf(Length) + Bytes.Length;
+        this = default;
     }
 }

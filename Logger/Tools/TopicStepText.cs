@@ -40,24 +40,44 @@ internal static class TopicStepText
                 json.WriteNumber(name, number!.Value);
             if (step.Settings is { HasUntilConsumed: true } settings)
                 json.WriteBoolean("until_consumed", settings.UntilConsumed);
-            if (step.Kind is Kind.Publish or Kind.Append)
+            if (step.Kind.IsPublish() || step.Kind.IsAppend())
                 WriteMessages(json, MessagesOf(step));
             json.WriteEndObject();
         }
         json.WriteEndArray();
     }
 
-    private static string NameOf(Kind kind) => JsonNamingPolicy.KebabCaseLower.ConvertName(kind.ToString());
+    // Scripts that look for publishes must find them in any form.
+    private static string NameOf(Kind kind) => kind switch
+    {
+        Kind.PublishCompressed => NameOf(Kind.Publish),
+        Kind.AppendCompressed => NameOf(Kind.Append),
+        _ => JsonNamingPolicy.KebabCaseLower.ConvertName(kind.ToString()),
+    };
 
     private static string Plain(string name) => ToolText.OneLine(Encoding.UTF8.GetBytes(name), NameWidth);
 
-    private static IReadOnlyList<TopicMessage> MessagesOf(TopicStep step) =>
-        TopicMessages.Parser.ParseOrNull(step.Messages.Span)?.Messages ?? [];
+    // A tool shows what it can of any record.
+    private static IReadOnlyList<TopicMessage> MessagesOf(TopicStep step)
+    {
+        try
+        {
+            return TopicMessages.Parser.ParseOrNull(StepCompression.Expand(step).Span)?.Messages ?? [];
+        }
+        catch (InvalidDataException)
+        {
+            return [];
+        }
+    }
+
+    private static string CompressionOf(TopicStep step) =>
+        step.Settings is { HasCompression: true } settings ? CompressionNames.Of(settings.Compression) : "";
 
     private static IEnumerable<(string Name, string Text)> NamesOf(TopicStep step) =>
         new (string Name, string Text)[]
         {
             ("consumer", step.Consumer), ("member", step.Member), ("producer", step.Producer),
+            ("compression", CompressionOf(step)),
         }.Where(field => field.Text.Length > 0);
 
     private static IEnumerable<(string Name, ulong? Number)> NumbersOf(TopicStep step) =>
@@ -78,6 +98,8 @@ internal static class TopicStepText
             + string.Concat(NumbersOf(step).Select(field => $" {field.Name} {field.Number}"));
         if (step.Settings is { HasUntilConsumed: true } settings)
             text += settings.UntilConsumed ? " until consumed" : " not until consumed";
+        if (CompressionOf(step) is { Length: > 0 } compression)
+            text += $" compression {compression}";
         return MessagesOf(step) is [{ } first, ..] messages
             ? $"{text} ({Plural.Grouped(messages.Count, "message")}) {ToolText.OneLine(first.Value.Span, width)}"
             : text;

@@ -14,7 +14,7 @@ internal sealed class ClusterPages(TopicRequests requests) : ITopicPages
     public async ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
     {
         ClientResult result =
-            await requests.Client.ReadAsync(TopicCommand.Fetch(topic, fetch), cancellation).ConfigureAwait(false);
+            await requests.Client.ReadAsync(FetchedPage.Query(topic, fetch), cancellation).ConfigureAwait(false);
         cancellation.ThrowIfCancellationRequested();
         return result.IsOk ? new FetchedPage(result.Payload) : throw new ClientException(result);
     }

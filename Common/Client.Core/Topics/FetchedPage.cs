@@ -5,7 +5,7 @@ namespace Chorus.Common.Client;
 /// <summary>A serialized <see cref="TopicPage"/>, whose messages are read in place. Immutable.</summary>
 internal sealed class FetchedPage
 {
-    private readonly List<(ulong Offset, long TimeMicros, ReadOnlyMemory<byte> Messages)> _batches = [];
+    private readonly List<PageBatch> _batches = [];
 
     /// <summary>Reads all but the messages.</summary>
     public FetchedPage(ReadOnlyMemory<byte> payload)
@@ -49,14 +49,14 @@ internal sealed class FetchedPage
     /// <summary>The id of the topic; 0 if the source does not have it.</summary>
     public ulong TopicId { get; }
 
-    /// <summary>The memory that it holds.</summary>
-    public int Bytes { get; }
+    /// <summary>The memory that it holds once its batches are decompressed.</summary>
+    public int Bytes { get; private set; }
 
     /// <summary>Whether it has any messages.</summary>
     public bool HasMessages => _batches.Count > 0;
 
-    /// <summary>Its batches, each a serialized <see cref="TopicMessages"/>.</summary>
-    public IReadOnlyList<(ulong Offset, long TimeMicros, ReadOnlyMemory<byte> Messages)> Batches => _batches;
+    /// <summary>Its batches.</summary>
+    public IReadOnlyList<PageBatch> Batches => _batches;
 
     /// <summary>The first offset that the source keeps.</summary>
     public ulong First { get; }
@@ -73,6 +73,10 @@ internal sealed class FetchedPage
     /// <summary>Whether it is unavailable because an object in a bucket is damaged.</summary>
     public bool IsDamaged { get; }
 
+    /// <summary>Encodes a fetch for a page that this class will read.</summary>
+    public static byte[] Query(string topic, TopicFetch fetch) =>
+        TopicCommand.Fetch(topic, new TopicFetch(fetch) { TakesCompressed = true });
+
     /// <summary>The same messages, with the end that the partition has at another source.</summary>
     public FetchedPage WithEnd(ulong end)
     {
@@ -84,10 +88,11 @@ internal sealed class FetchedPage
     /// <summary>The messages at or after the offset of a fetch, one at a time.</summary>
     public IEnumerable<StoredMessage> Messages(TopicFetch fetch)
     {
-        foreach ((ulong first, long time, ReadOnlyMemory<byte> messages) in _batches)
+        foreach (PageBatch batch in _batches)
         {
-            ReadOnlyMemory<byte> rest = messages;
-            for (ulong offset = first; TryTakeFirst(ref rest, out ReadOnlyMemory<byte> bytes); offset++)
+            long time = batch.TimeMicros;
+            ReadOnlyMemory<byte> rest = batch.Messages;
+            for (ulong offset = batch.Offset; TryTakeFirst(ref rest, out ReadOnlyMemory<byte> bytes); offset++)
             {
                 if (offset >= fetch.Offset)
                     yield return new StoredMessage(fetch.TopicId, (int)fetch.Partition, (long)offset, time, bytes);
@@ -113,9 +118,11 @@ internal sealed class FetchedPage
                 found.Offset = fields.Number;
             else if (fields.Field == TopicBatch.TimeMicrosFieldNumber)
                 found.TimeMicros = (long)fields.Number;
-            else if (fields.Field == TopicBatch.MessagesFieldNumber)
+            else if (fields.Field is TopicBatch.MessagesFieldNumber or TopicBatch.CompressedFieldNumber)
                 found.Messages = StoredMessage.Slice(batch, fields.Bytes);
         }
-        _batches.Add(found);
+        if (new CompressedBatch(found.Messages.Span) is { IsValid: true } compressed)
+            Bytes += compressed.PlainBytes;
+        _batches.Add(new PageBatch(found.Offset, found.TimeMicros, found.Messages));
     }
 }

@@ -94,8 +94,12 @@ public sealed class TopicClient
 
     /// <summary>Creates the topic.</summary>
     /// <returns>False if it exists; its settings then stay as they are.</returns>
-    public ValueTask<bool> CreateAsync(TopicOptions? options = null, CancellationToken cancellation = default) =>
-        TryAsync(new TopicStep { Kind = Kind.Create, Settings = options?.ToSettings() }, Failure.Exists, cancellation);
+    public ValueTask<bool> CreateAsync(TopicOptions? options = null, CancellationToken cancellation = default)
+    {
+        TopicSettings? settings = options?.ToSettings();
+        var create = new TopicStep { Kind = TopicCommand.KindToCreate(settings), Settings = settings };
+        return TryAsync(create, Failure.Exists, cancellation);
+    }
 
     /// <summary>Changes the settings that are not null. Lower limits remove messages at once.</summary>
     /// <remarks>
@@ -111,7 +115,8 @@ public sealed class TopicClient
             var grow = new TopicStep { Kind = Kind.Grow, Settings = new() { Partitions = (uint)partitions } };
             await TryAsync(grow, null, cancellation).ConfigureAwait(false);
         }
-        var set = new TopicStep { Kind = Kind.Set, Settings = (options with { Partitions = null }).ToSettings() };
+        TopicSettings settings = (options with { Partitions = null }).ToSettings();
+        var set = new TopicStep { Kind = TopicCommand.KindToSet(settings), Settings = settings };
         await TryAsync(set, null, cancellation).ConfigureAwait(false);
     }
 

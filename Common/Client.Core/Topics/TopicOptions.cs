@@ -2,6 +2,19 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
 
+/// <summary>How a topic stores new messages. Readers get the same messages either way.</summary>
+public enum TopicCompression
+{
+    /// <summary>Uncompressed.</summary>
+    None = 0,
+
+    /// <summary>As Kafka's producers have compressed them; those of other publishers uncompressed.</summary>
+    Producer = 1,
+
+    /// <summary>Compressed with zstd, whoever publishes them.</summary>
+    Zstd = 2,
+}
+
 /// <summary>Settings of a topic. What is null gets its default, or stays as it is.</summary>
 public sealed record TopicOptions
 {
@@ -20,12 +33,20 @@ public sealed record TopicOptions
     /// </summary>
     public bool? UntilConsumed { get; init; }
 
+    /// <summary>
+    /// How new messages are stored. Setting it needs command version 5, with which the default is
+    /// <see cref="TopicCompression.Producer"/>.
+    /// </summary>
+    public TopicCompression? Compression { get; init; }
+
     internal static TopicOptions Of(TopicSettings settings) => new()
     {
         Partitions = (int)settings.Partitions,
         Age = TimeSpan.FromMilliseconds((long)settings.AgeMs),
         Bytes = (long)settings.Bytes,
         UntilConsumed = settings.UntilConsumed,
+        // Otherwise a program that copies these options would need command version 5.
+        Compression = settings.HasCompression ? (TopicCompression)settings.Compression : null,
     };
 
     internal TopicSettings ToSettings()
@@ -39,6 +60,8 @@ public sealed record TopicOptions
             settings.Bytes = (ulong)bytes;
         if (UntilConsumed is { } untilConsumed)
             settings.UntilConsumed = untilConsumed;
+        if (Compression is { } compression)
+            settings.Compression = (Compression)compression;
         return settings;
     }
 }
@@ -46,17 +69,23 @@ public sealed record TopicOptions
 /// <summary>What a topic holds, at one index of the log.</summary>
 /// <param name="Name">Its name.</param>
 /// <param name="Id">Never used again, and different after a restore.</param>
-/// <param name="Options">Its settings; none is null.</param>
+/// <param name="Options">Its settings. Only the compression can be null: of a topic that has never had one.</param>
 /// <param name="Partitions">Its partitions, by number.</param>
 /// <param name="Consumers">Its consumers, by name.</param>
 public sealed record TopicDescription(
     string Name, ulong Id, TopicOptions Options, IReadOnlyList<PartitionDescription> Partitions,
     IReadOnlyList<ConsumerDescription> Consumers)
 {
+    /// <summary>What Kafka's clients have set.</summary>
+    internal IReadOnlyList<DeclaredSetting> Declared { get; init; } = [];
+
     internal static TopicDescription Of(TopicInfo info) => new(
         info.Name, info.Id, TopicOptions.Of(info.Settings),
         [.. info.Partitions.Select(one => new PartitionDescription((long)one.First, (long)one.End, (long)one.Bytes))],
-        [.. info.Consumers.Select(consumer => Of(consumer, info))]);
+        [.. info.Consumers.Select(consumer => Of(consumer, info))])
+    {
+        Declared = info.Settings.Declared,
+    };
 
     /// <summary>The messages that a consumer can still read in a partition.</summary>
     internal static long LagOf(TopicInfo topic, ConsumerPosition position)

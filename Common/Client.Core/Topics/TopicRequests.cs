@@ -143,8 +143,13 @@ internal sealed class TopicRequests(ICommandClient client)
             .ConfigureAwait(false);
     }
 
-    private static string OperationOf(Kind kind) =>
-        kind == Kind.Publish ? "publish" : kind.ToString().ToLowerInvariant();
+    private static string OperationOf(Kind kind) => kind switch
+    {
+        Kind.Publish => "publish",
+        Kind.CreateConfigured => "create",
+        Kind.Configure => "set",
+        _ => kind.ToString().ToLowerInvariant(),
+    };
 
     private async ValueTask<(TopicReply? Reply, ClientResult Result)> TryAsync(
         string operation, byte[] command, CancellationToken cancellation)

@@ -21,7 +21,7 @@ internal sealed class TopicSources(ICommandClient client, string topic)
 
     /// <summary>Asks the server that answers the client's reads; usually the leader.</summary>
     public ValueTask<ClientResult> FetchAsync(TopicFetch fetch, CancellationToken cancellation) =>
-        client.ReadAsync(TopicCommand.Fetch(topic, fetch), cancellation);
+        client.ReadAsync(FetchedPage.Query(topic, fetch), cancellation);
 
     /// <summary>
     /// Makes the client look for the leader. Any replica answers a fetch, so that never redirects it.
@@ -34,7 +34,7 @@ internal sealed class TopicSources(ICommandClient client, string topic)
     {
         var routed = (RoutedClient)client;
         ShardRoute? route = routed.Router.Routes[_slot];
-        byte[] query = TopicCommand.Fetch(topic, new TopicFetch(fetch) { WaitMs = 0 });
+        byte[] query = FetchedPage.Query(topic, new TopicFetch(fetch) { WaitMs = 0 });
         if (route is not null)
             query = RouteStamp.Of(route.Group, route.Epoch, route.VersionOffset).AddTo(query);
         var call = new ShardCall(ReadMode.Stale, Environment.TickCount64 + AttemptMs, cancellation);

@@ -1,23 +1,58 @@
+using System.Runtime.CompilerServices;
+
 namespace Chorus.Common.Protocol;
+
+/// <summary>What <c>Apply</c> needs to know of a batch, plain or compressed.</summary>
+/// <param name="Length">Its length as it is stored.</param>
+/// <param name="Count">The number of its messages.</param>
+/// <param name="HighestOwnTimeMs">The highest time that their producer gave, or <see cref="NoTime"/>.</param>
+/// <param name="HasUntimed">Whether one of them has no such time.</param>
+internal readonly record struct BatchSummary(int Length, int Count, long HighestOwnTimeMs, bool HasUntimed)
+{
+    /// <summary>Below every time.</summary>
+    public const long NoTime = long.MinValue;
+
+    /// <summary>The highest <see cref="MessageBatch.TimeMsOf"/>.</summary>
+    public long HighestTimeMs(long recordMicros) =>
+        HasUntimed ? Math.Max(HighestOwnTimeMs, recordMicros / 1_000) : HighestOwnTimeMs;
+}
 
 /// <summary>Reads a serialized <see cref="TopicMessages"/> in place.</summary>
 internal static class MessageBatch
 {
+    private const byte MessageTag = (TopicMessages.MessagesFieldNumber << 3) | 2;
+    private const byte KeyTag = (TopicMessage.KeyFieldNumber << 3) | 2;
+    private const byte ValueTag = (TopicMessage.ValueFieldNumber << 3) | 2;
+    private const byte HeaderTag = (TopicMessage.HeadersFieldNumber << 3) | 2;
+    private const byte TimeTag = TopicMessage.TimeMsFieldNumber << 3;
+
     /// <summary>
-    /// Counts the messages; -1 if the bytes hold anything but known fields in their shortest form. A batch is stored as
-    /// it came, and one that some reader could not parse would block that reader for good.
+    /// Checks and sums up the first messages in one walk: at least one, and more within the limits. It stops at
+    /// anything but known fields in their shortest form, because a batch is stored as it came, and one that some reader
+    /// could not parse would block that reader for good.
     /// </summary>
-    public static int Count(ReadOnlySpan<byte> batch)
+    public static BatchSummary Measure(
+        ReadOnlySpan<byte> batch, int countMax = int.MaxValue, int bytesMax = int.MaxValue)
     {
-        (int count, int length) = (0, 0);
-        for (var messages = new WireReader(batch); messages.Read(); count++)
+        int length = 0;
+        int count = 0;
+        long highestTimeMs = BatchSummary.NoTime;
+        bool hasUntimed = false;
+        while (count < countMax && length < batch.Length && batch[length] == MessageTag)
         {
-            if (messages is not { Field: TopicMessages.MessagesFieldNumber, IsDelimited: true }
-                || !IsSound(messages.Bytes, isHeader: false))
-                return -1;
-            length += LengthOf(messages.Bytes);
+            int end = length + 1;
+            if (!TryReadBytes(batch, ref end, out ReadOnlySpan<byte> message) || (count > 0 && end > bytesMax))
+                break;
+            if (!IsSound(message, isHeader: false, out long timeMs))
+                break;
+            if (timeMs == 0)
+                hasUntimed = true;
+            else
+                highestTimeMs = Math.Max(highestTimeMs, timeMs);
+            length = end;
+            count++;
         }
-        return length == batch.Length ? count : -1;
+        return new BatchSummary(length, count, highestTimeMs, hasUntimed);
     }
 
     /// <summary>A valid batch without its first messages.</summary>
@@ -54,17 +89,6 @@ internal static class MessageBatch
         return !batch.IsEmpty;
     }
 
-    /// <summary>Takes messages from the beginning of a valid batch: at least one, and more within the limits.</summary>
-    /// <returns>Their length.</returns>
-    public static int Measure(ReadOnlySpan<byte> batch, int countMax, int bytesMax, out int count)
-    {
-        int length = count = 0;
-        var messages = new WireReader(batch);
-        while (count < countMax && messages.Read() && (count == 0 || messages.Position <= bytesMax))
-            (length, count) = (messages.Position, count + 1);
-        return length;
-    }
-
     /// <summary>The time of a message: its producer's, or else that of its record.</summary>
     public static long TimeMsOf(ReadOnlySpan<byte> message, long recordMicros)
     {
@@ -77,23 +101,42 @@ internal static class MessageBatch
         return timeMs == 0 ? recordMicros / 1_000 : timeMs;
     }
 
-    private static bool IsSound(ReadOnlySpan<byte> message, bool isHeader)
+    // The name and the value of a header have the tags of a key and a value.
+    private static bool IsSound(ReadOnlySpan<byte> message, bool isHeader, out long timeMs)
     {
-        int length = 0;
-        for (var fields = new WireReader(message); fields.Read();)
+        ulong time = 0;
+        bool isSound = true;
+        for (int at = 0; isSound && at < message.Length;)
         {
-            bool isKnown = (fields.Field, fields.WireType) switch
+            isSound = message[at++] switch
             {
-                (TopicMessage.KeyFieldNumber or TopicMessage.ValueFieldNumber, 2) => true,
-                (TopicMessage.HeadersFieldNumber, 2) => !isHeader && IsSound(fields.Bytes, isHeader: true),
-                (TopicMessage.TimeMsFieldNumber, 0) => !isHeader,
+                KeyTag or ValueTag => TryReadBytes(message, ref at, out _),
+                HeaderTag when !isHeader =>
+                    TryReadBytes(message, ref at, out ReadOnlySpan<byte> header) && IsSound(header, true, out _),
+                TimeTag when !isHeader => TryReadNumber(message, ref at, out time),
                 _ => false,
             };
-            if (!isKnown)
-                return false;
-            length += fields.IsDelimited ? LengthOf(fields.Bytes) : 1 + WireWriter.VarintLength(fields.Number);
         }
-        return length == message.Length;
+        timeMs = (long)time;
+        return isSound;
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static bool TryReadNumber(ReadOnlySpan<byte> bytes, ref int at, out ulong number)
+    {
+        int start = at;
+        return WireReader.TryReadVarint(bytes, ref at, out number) && at - start == WireWriter.VarintLength(number);
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static bool TryReadBytes(ReadOnlySpan<byte> bytes, scoped ref int at, out ReadOnlySpan<byte> content)
+    {
+        content = default;
+        if (!TryReadNumber(bytes, ref at, out ulong length) || length > (ulong)(bytes.Length - at))
+            return false;
+        content = bytes.Slice(at, (int)length);
+        at += content.Length;
+        return true;
     }
 
     private static int LengthOf(ReadOnlySpan<byte> field) =>

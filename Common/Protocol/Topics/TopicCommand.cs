@@ -1,5 +1,6 @@
 using System.Buffers;
 using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
 namespace Chorus.Common.Protocol;
@@ -8,11 +9,51 @@ namespace Chorus.Common.Protocol;
 internal static class TopicCommand
 {
     /// <summary>The one command with a NEW_RULES step.</summary>
-    public static byte[] NewRules { get; } = Write(new TopicStep { Kind = TopicStep.Types.Kind.NewRules });
+    public static byte[] NewRules { get; } = Write(new TopicStep { Kind = Kind.NewRules });
 
     /// <summary>Whether a command is a TOPIC_WRITE whose step has settings. Allocates nothing.</summary>
     public static bool HasSettings(in StoreCommand command) => command.Operation == Operation.TopicWrite
         && !FieldOf(FieldOf(command.TopicBody, TopicSteps.StepsFieldNumber), TopicStep.SettingsFieldNumber).IsEmpty;
+
+    /// <summary>Whether steps of a kind have one batch for one partition.</summary>
+    public static bool IsPublish(this Kind kind) => kind is Kind.Publish or Kind.PublishCompressed;
+
+    /// <summary>Whether they have batches of Kafka's producers.</summary>
+    public static bool IsAppend(this Kind kind) => kind is Kind.Append or Kind.AppendCompressed or Kind.Resume;
+
+    /// <summary>Whether their batches may be compressed.</summary>
+    public static bool MayBeCompressed(this Kind kind) =>
+        kind is Kind.PublishCompressed or Kind.AppendCompressed or Kind.Resume;
+
+    /// <summary>The kind of step that creates a topic: the oldest that can hold the settings.</summary>
+    public static Kind KindToCreate(TopicSettings? settings) =>
+        settings is { HasCompression: true } ? Kind.CreateConfigured : Kind.Create;
+
+    /// <summary>The same for one that changes them.</summary>
+    public static Kind KindToSet(TopicSettings settings) => settings.HasCompression ? Kind.Configure : Kind.Set;
+
+    /// <summary>The kind of a serialized step. Allocates nothing.</summary>
+    public static Kind KindOf(ReadOnlySpan<byte> step)
+    {
+        ulong kind = 0;
+        for (var fields = new WireReader(step); fields.Read();)
+        {
+            if (fields is { Field: TopicStep.KindFieldNumber, WireType: 0 })
+                kind = fields.Number;
+        }
+        return (Kind)kind;
+    }
+
+    /// <summary>Whether a step of a command may have compressed batches. Allocates nothing.</summary>
+    public static bool HasCompressed(in StoreCommand command)
+    {
+        for (var steps = new WireReader(command.TopicBody); command.ChangesTopics && steps.Read();)
+        {
+            if (KindOf(steps.Bytes).MayBeCompressed())
+                return true;
+        }
+        return false;
+    }
 
     /// <summary>Encodes a step up to its messages, which the caller appends: they are copied only once.</summary>
     public static void BeginWrite(IBufferWriter<byte> output, TopicStep step, int messageBytes)
@@ -53,8 +94,8 @@ internal static class TopicCommand
         new KvCommand { Operation = operation, Key = ByteString.CopyFromUtf8(topic), Topic = body.ToByteString() }
             .ToByteArray();
 
-    // Empty if the message is malformed.
-    private static ReadOnlySpan<byte> FieldOf(ReadOnlySpan<byte> message, int number)
+    /// <summary>A field of a serialized message; empty if it is absent, or the message is malformed.</summary>
+    public static ReadOnlySpan<byte> FieldOf(ReadOnlySpan<byte> message, int number)
     {
         ReadOnlySpan<byte> found = default;
         var fields = new WireReader(message);

@@ -95,6 +95,10 @@ internal static class TopicMutants
         ComingPartitionsTrimmed = false,
         // The sequences of producers still count when a topic has got more partitions.
         ProducersOutliveGrowth = false,
+        // A compressed batch whose first messages are duplicates is stored as it came.
+        CompressedDuplicatesKept = false,
+        // A reader gets compressed batches without having asked for them.
+        CompressedBatchesForAll = false,
         // A group lets a slot move that has a topic.
         SlotsWithTopicsMove = false;
 }

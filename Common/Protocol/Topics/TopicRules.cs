@@ -11,6 +11,12 @@ internal static class TopicRules
     /// <summary>The advice while a change of members waits for the voters to verify their messages.</summary>
     public const string VerifyingCure = "Repeat the request; the verification goes on meanwhile";
 
+    // Kafka's plain batches are stored in parts of this size, since a fetch reads whole ones.
+    private const int AppendedBytes = 256 << 10;
+
+    private static readonly string BadAppendText =
+        $"an APPEND must divide valid messages among 1 to {TopicLimits.AppendBatchesMax} batches";
+
     private static readonly SearchValues<char> NameCharacters =
         SearchValues.Create("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:/{}");
 
@@ -31,9 +37,11 @@ internal static class TopicRules
     /// <summary>Checks a TOPIC_WRITE, or the steps of an EDIT.</summary>
     /// <param name="command">The command.</param>
     /// <param name="steps">Its steps.</param>
+    /// <param name="batches">Gets the batches of all steps as they are stored, to spare <c>Apply</c> a walk.</param>
     /// <param name="code">The code of the error.</param>
-    public static string? Check(in StoreCommand command, TopicSteps? steps, out Code code)
+    public static string? Check(in StoreCommand command, TopicSteps? steps, Queue<BatchSummary> batches, out Code code)
     {
+        batches.Clear();
         code = Code.BadRequest;
         if (steps is null)
             return "the command has no valid TopicSteps";
@@ -46,15 +54,14 @@ internal static class TopicRules
         for (int i = 0; i < steps.Steps.Count; i++)
         {
             TopicStep step = steps.Steps[i];
-            bool isAppend = step.Kind is Kind.Append or Kind.Resume;
-            int bytesMax = isAppend ? TopicLimits.AppendBytesMax : TopicLimits.BatchBytesMax;
+            int bytesMax = step.Kind.IsAppend() ? TopicLimits.AppendBytesMax : TopicLimits.BatchBytesMax;
             if (step.Messages.Length > bytesMax)
             {
                 code = Code.TooLarge;
                 return $"the messages have {step.Messages.Length} bytes and the limit is {bytesMax}; "
                     + "publish less at once, or store the data elsewhere and publish its address";
             }
-            if (Check(step) is { } error)
+            if (Check(step, batches) is { } error)
                 return error;
         }
         if (!isEdit && !Ascii.Equals(command.Key, steps.Steps[0].Topic))
@@ -68,20 +75,27 @@ internal static class TopicRules
         HashSet<string> published = [];
         foreach (TopicStep step in steps.Steps)
         {
-            if (step.Kind is not (Kind.Publish or Kind.Commit) || step.Producer.Length > 0)
+            if (!(step.Kind.IsPublish() || step.Kind == Kind.Commit) || step.Producer.Length > 0)
                 return "a transaction can only commit, and publish without a producer";
             if (step.Kind == Kind.Commit && !commits.Add((step.Topic, step.Consumer, step.Partition)))
                 return "a transaction can commit each partition of a consumer only once";
-            if (step.Kind == Kind.Publish && !published.Add(step.Topic) && step.HasOffset)
+            if (step.Kind.IsPublish() && !published.Add(step.Topic) && step.HasOffset)
                 return "only the first publish to a topic in a transaction can expect an offset";
         }
         return null;
     }
 
-    private static string? Check(TopicStep step) => CheckName("topic", step.Topic) ?? step.Kind switch
+    private static string? Check(TopicStep step, Queue<BatchSummary> batches)
     {
-        Kind.Publish => CheckPublish(step),
-        Kind.Append or Kind.Resume => CheckAppend(step),
+        if (CheckName("topic", step.Topic) is { } error)
+            return error;
+        if (step.Kind.IsPublish())
+            return CheckPublish(step, batches);
+        return step.Kind.IsAppend() ? CheckAppend(step, batches) : CheckOther(step);
+    }
+
+    private static string? CheckOther(TopicStep step) => step.Kind switch
+    {
         Kind.Grow when step.Settings is not { HasPartitions: true } => "a GROW must name the number of partitions",
         Kind.CreateWithPartitioner or Kind.CreateConfigured
             when step.Settings?.Partitioner is not (Partitioner.Slot or Partitioner.Murmur2) =>
@@ -97,11 +111,12 @@ internal static class TopicRules
         _ => "the command has a topic step that this version does not know",
     };
 
-    private static string? CheckPublish(TopicStep step)
+    private static string? CheckPublish(TopicStep step, Queue<BatchSummary> batches)
     {
-        int count = MessageBatch.Count(step.Messages.Span);
-        if (count <= 0)
+        BatchSummary batch = Measure(step.Kind, step.Messages.Span, int.MaxValue, int.MaxValue);
+        if (batch.Count == 0 || batch.Length != step.Messages.Length)
             return "a publish must hold a TopicMessages with at least one message, and no unknown fields";
+        batches.Enqueue(batch);
         if (step.Producer.Length == 0)
             return step.Sequences.Count == 0 && step.After == 0 ? null : "sequences need a producer";
         if (step.Producer.Length > TopicLimits.NameLengthMax)
@@ -111,26 +126,40 @@ internal static class TopicRules
             if (step.Sequences[i] <= (i == 0 ? step.After : step.Sequences[i - 1]))
                 return "the sequences of a producer must rise, and begin above 0";
         }
-        return step.Sequences.Count == 1 || step.Sequences.Count == count
+        return step.Sequences.Count == 1 || step.Sequences.Count == batch.Count
             ? null
             : "a producer must give one sequence for the batch, or one for each message";
     }
 
-    private static string? CheckAppend(TopicStep step)
+    private static string? CheckAppend(TopicStep step, Queue<BatchSummary> batches)
     {
-        if (step.Batches.Count is 0 or > TopicLimits.AppendBatchesMax
-            || step.Batches.Any(batch => batch.Count == 0 || batch.Sequence > int.MaxValue)
-            || step.Batches.Sum(batch => (long)batch.Count) != MessageBatch.Count(step.Messages.Span))
-            return $"an APPEND must divide valid messages among 1 to {TopicLimits.AppendBatchesMax} batches";
-        for (ReadOnlySpan<byte> rest = step.Messages.Span; rest.Length > TopicLimits.BatchBytesMax;)
+        if (step.Batches.Count is 0 or > TopicLimits.AppendBatchesMax)
+            return BadAppendText;
+        ReadOnlySpan<byte> rest = step.Messages.Span;
+        for (int i = 0; i < step.Batches.Count; i++)
         {
-            int length = MessageBatch.Measure(rest, int.MaxValue, TopicLimits.BatchBytesMax, out _);
-            if (length > TopicLimits.BatchBytesMax)
-                return $"a message can have up to {TopicLimits.BatchBytesMax} bytes";
-            rest = rest[length..];
+            if (step.Batches[i] is { Count: 0 or > int.MaxValue } or { Sequence: > int.MaxValue })
+                return BadAppendText;
+            for (int left = (int)step.Batches[i].Count; left > 0;)
+            {
+                BatchSummary part = Measure(step.Kind, rest, left, AppendedBytes);
+                if (part.Count == 0 || part.Count > left)
+                    return BadAppendText;
+                if (part.Length > TopicLimits.BatchBytesMax)
+                    return $"a message can have up to {TopicLimits.BatchBytesMax} bytes";
+                batches.Enqueue(part);
+                rest = rest[part.Length..];
+                left -= part.Count;
+            }
         }
-        return null;
+        return rest.IsEmpty ? null : BadAppendText;
     }
+
+    // It has no messages if the bytes begin with nothing valid.
+    private static BatchSummary Measure(Kind kind, ReadOnlySpan<byte> bytes, int countMax, int bytesMax) =>
+        kind.MayBeCompressed() && new CompressedBatch(bytes) is { IsValid: true } compressed
+            ? compressed.Summary
+            : MessageBatch.Measure(bytes, countMax, bytesMax);
 
     private static string? CheckConfiguration(TopicSettings? settings) => settings switch
     {
@@ -138,6 +167,8 @@ internal static class TopicRules
         { HasPartitionBytes: true, HasBytes: true } => "a size limit is either for the topic or for each partition",
         { HasPartitionBytes: true, PartitionBytes: 0 or > TopicLimits.PartitionBytesMax } =>
             "the size limit of a partition must be between 1 byte and 4 PiB",
+        { Compression: < Compression.None or > Compression.Zstd } =>
+            $"the compression must be {CompressionNames.Choices}",
         _ when !DeclaredSettings.Fit(settings.Declared) => DeclaredSettings.TooLongText,
         _ => null,
     };

@@ -24,6 +24,9 @@ internal sealed class TopicStepsReader
         return isLoneStep && TryReadPublish(steps.Bytes, _steps.Steps[0]) ? _steps : command.ReadTopicSteps();
     }
 
+    private static bool IsUsual(ulong kind) =>
+        kind is (ulong)Kind.Publish or (ulong)Kind.Append or (ulong)Kind.AppendCompressed;
+
     private static string TextOf(ReadOnlySpan<byte> ascii, string previous) =>
         Ascii.Equals(ascii, previous) ? previous : Encoding.ASCII.GetString(ascii);
 
@@ -41,7 +44,7 @@ internal sealed class TopicStepsReader
         {
             switch (fields.Field, fields.WireType)
             {
-                case (TopicStep.KindFieldNumber, 0) when fields.Number is (ulong)Kind.Publish or (ulong)Kind.Append:
+                case (TopicStep.KindFieldNumber, 0) when IsUsual(fields.Number):
                     step.Kind = (Kind)fields.Number;
                     break;
                 case (TopicStep.TopicFieldNumber, 2) when Ascii.IsValid(fields.Bytes):

@@ -6,13 +6,14 @@ using Chorus.Common.Store;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>The folder, the thread and the connections that a replica uses for the messages of topics.</summary>
+/// <summary>The folder, the threads and the connections that a replica uses for the messages of topics.</summary>
 internal sealed class HostedTopics : IDisposable
 {
     private readonly DiskThread _thread;
+    private readonly DiskThread _compressor;
     private readonly ZmqTransferClient _fetch;
 
-    /// <summary>Starts the thread.</summary>
+    /// <summary>Starts the threads.</summary>
     /// <param name="directory">The data directory; null with <c>-inmem</c>.</param>
     /// <param name="memory">Holds the messages in that case.</param>
     /// <param name="fetch">Fetches extents; closed here.</param>
@@ -23,10 +24,12 @@ internal sealed class HostedTopics : IDisposable
         Func<bool, IStateMachine?>? makeState)
     {
         (_thread, _fetch) = (new DiskThread("topics", wakeup.Signal), fetch);
+        _compressor = new DiskThread("compress", wakeup.Signal);
         var port = new TopicPort
         {
             Storage = directory is null ? memory : new TopicFolder(directory),
             Executor = _thread,
+            Compressor = _compressor,
             Fetch = fetch,
             MakeState = makeState,
             SharesDisk = directory is not null,
@@ -40,6 +43,7 @@ internal sealed class HostedTopics : IDisposable
     /// <inheritdoc/>
     public void Dispose()
     {
+        _compressor.Dispose();
         _thread.Dispose();
         Port.Files.Dispose();
         _fetch.Dispose();

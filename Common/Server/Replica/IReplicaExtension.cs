@@ -1,4 +1,5 @@
 using Chorus.Common.Feed;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
@@ -33,7 +34,7 @@ internal interface IReplicaExtension
     /// <summary>Whether more may be applied.</summary>
     bool HasRoom { get; }
 
-    /// <summary>Whether <see cref="Work"/> could go on at once.</summary>
+    /// <summary>Whether <see cref="Work"/> or <see cref="TryRelease"/> could go on at once.</summary>
     bool HasWork { get; }
 
     /// <summary>The checks that a new command must pass, in order.</summary>
@@ -42,6 +43,12 @@ internal interface IReplicaExtension
 
     /// <summary>Whether a valid write is for this cluster. Comes before its session is looked up.</summary>
     bool Accepts(in ReplyTarget target, ReadOnlySpan<byte> command);
+
+    /// <summary>Takes a valid write that needs slow work first, or must wait behind one that does.</summary>
+    bool TryDelay(in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command, byte version);
+
+    /// <summary>Gives such writes back in their order, each perhaps with another command of the same effect.</summary>
+    bool TryRelease(out WaitingWrite write);
 
     /// <summary>May complete a write that is about to be admitted, or append others first; false: refused.</summary>
     bool TryPrepare(in ReplyTarget target, ref ReadOnlySpan<byte> command, byte version);
@@ -111,6 +118,9 @@ internal interface IRemovalCheck
     /// <summary>Once a round of the loop.</summary>
     void Work();
 }
+
+/// <summary>A write of a client that is not in the log yet.</summary>
+internal readonly record struct WaitingWrite(ReplyTarget Target, SessionEnvelope Envelope, byte[] Command);
 
 /// <summary>The commands from a version on, and what a client is told that sends one.</summary>
 internal sealed record UnsupportedCommands(byte FromVersion, string Message, string Cure);

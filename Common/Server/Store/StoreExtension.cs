@@ -1,5 +1,6 @@
 using Chorus.Common.Feed;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
@@ -16,6 +17,7 @@ internal sealed class StoreExtension : IReplicaExtension
     private readonly ShardGate? _gate;
     private readonly ShardStatus _shardStatus;
     private readonly TopicAdmission? _topicAdmission;
+    private readonly PublishCompressor? _compressor;
     private readonly VersionSwitch? _versions;
     private readonly ClientWatchers? _watchers;
     private readonly KafkaSessions? _kafkaSessions;
@@ -50,6 +52,7 @@ internal sealed class StoreExtension : IReplicaExtension
         _versions = new VersionSwitch(replica, topics);
         Topics = new TopicService(replica, topicPort, topics);
         _topicAdmission = new TopicAdmission(replica, topicPort, topics, Topics);
+        _compressor = new PublishCompressor(topics, topicPort.Compressor ?? topicPort.Executor, replica.Responder);
         Removals = new RemovalGuard(replica.Options, replica.Node, Topics, replica.Clock, replica.Logger);
     }
 
@@ -73,7 +76,7 @@ internal sealed class StoreExtension : IReplicaExtension
 
     public bool HasRoom => Topics is not { HasRoom: false };
 
-    public bool HasWork => Topics is { HasWork: true };
+    public bool HasWork => Topics is { HasWork: true } || _compressor is { HasResult: true };
 
     // A write for another group is redirected even while this one is full.
     public IEnumerable<IAdmissionCheck> AdmissionChecks(IAdmissionCheck room) =>
@@ -81,6 +84,16 @@ internal sealed class StoreExtension : IReplicaExtension
 
     public bool Accepts(in ReplyTarget target, ReadOnlySpan<byte> command) =>
         _gate?.IsForThisCluster(target, command) ?? true;
+
+    public bool TryDelay(
+        in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command, byte version) =>
+        _compressor?.TryTake(target, envelope, command, version) ?? false;
+
+    public bool TryRelease(out WaitingWrite write)
+    {
+        write = default;
+        return _compressor?.TryRelease(out write) ?? false;
+    }
 
     public bool TryPrepare(in ReplyTarget target, ref ReadOnlySpan<byte> command, byte version)
     {

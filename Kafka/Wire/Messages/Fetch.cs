@@ -10,6 +10,9 @@ internal sealed record FetchRequest(
     /// <summary>Whether the client retries after KAFKA_STORAGE_ERROR.</summary>
     public bool KnowsStorageError { get; private init; }
 
+    /// <summary>Whether the client may be sent batches that are compressed with zstd.</summary>
+    public bool KnowsZstd { get; private init; }
+
     public static FetchRequest Read(KafkaReader reader, short version) => new(
         ReplicaId: reader.Int32(),
         MaxWaitMs: reader.Int32(),
@@ -24,6 +27,7 @@ internal sealed record FetchRequest(
     {
         HasTopicIds = version >= 13,
         KnowsStorageError = version >= 6,
+        KnowsZstd = version >= 10,
     };
 
     private static TopicData ReadTopic(KafkaReader reader, short version) => new(

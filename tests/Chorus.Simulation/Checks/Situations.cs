@@ -74,6 +74,8 @@ internal enum Situation : byte
     RefusedBeforeSwitch,
     SwitchedByOperator,
     SwitchedByFirstUse,
+    CompressedBatchRead,
+    CompressedDuplicateSkipped,
 
     // In sharded runs with topics.
     TopicRefusedInMovingSlot,
@@ -94,6 +96,7 @@ internal enum Situation : byte
 
     // In runs with Kafka's clients.
     ProducerResumed,
+    CompressedBatchKept,
     VersionSwitchedOn,
     RestoreBeforeSwitch,
     LateRetryRefused,

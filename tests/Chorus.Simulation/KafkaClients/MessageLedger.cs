@@ -126,7 +126,8 @@ internal sealed class MessageLedger
         }
         while (Partitions < result.Partitions)
             Contents.Partitions.Add([]);
-        var rest = new Queue<TopicMessage>(TopicMessages.Parser.ParseFrom(step.Messages).Messages);
+        _world.Seen.NoteIf(CompressedBatch.Begins(step.Messages.Span), Situation.CompressedBatchKept);
+        var rest = new Queue<TopicMessage>(TopicMessages.Parser.ParseFrom(StepCompression.Expand(step).Span).Messages);
         foreach ((KafkaBatch batch, KafkaBatchResult outcome) in step.Batches.Zip(result.Batches))
         {
             TopicMessage[] messages = [.. Enumerable.Range(0, (int)batch.Count).Select(_ => rest.Dequeue())];

@@ -1,11 +1,14 @@
 using Chorus.Common.Client;
+using System.Buffers;
 using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
 using Chorus.Kafka.Topics;
 using Chorus.Kafka.Wire;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.World;
 using Google.Protobuf;
+using Snappier;
 
 namespace Chorus.Simulation.KafkaClients;
 
@@ -225,11 +228,27 @@ internal abstract class Producer
         }
     }
 
+    // As the port keeps it, but also if it is longer than the messages. Its memory counts against no door.
+    private static PooledBuffer Compress(TopicMessage[] messages)
+    {
+        var records = new ArrayBufferWriter<byte>();
+        foreach ((int i, TopicMessage message) in messages.Index())
+            new RecordEncoder(message.ToByteArray()).Write(records, message.TimeMs, i);
+        var decoder = new RecordDecoder(baseTimeMs: 0);
+        DecodedRecords decoded = decoder.Decode(records.WrittenSpan, messages.Length, new ArrayBufferWriter<byte>());
+        var output = new PooledBuffer(new MemoryBudget(long.MaxValue));
+        CompressedBatch.Write(output, BatchCodec.Snappy, decoded, Snappy.CompressToArray(records.WrittenSpan));
+        return output;
+    }
+
     private Task<Appended> Append(DoorConnection connection, OpenBatch batch, KafkaBatch sent)
     {
         var messages = new PooledBuffer(connection.Door.Budget);
         new TopicMessages { Messages = { batch.Messages } }.WriteTo(messages);
-        var produced = new ProducedBatch(sent.Clone(), messages, batch.IsLarge ? BatchBytesMax + 1 : messages.Length);
+        var produced = new ProducedBatch(sent.Clone(), messages, batch.IsLarge ? BatchBytesMax + 1 : messages.Length)
+        {
+            Compressed = sent.Sequence % 3 == 0 ? null : Compress(batch.Messages),
+        };
         return connection.Lanes.AppendAsync(connection.Door.Appends, new Lane(KafkaWorld.Topic, _partition), produced);
     }
 

@@ -43,6 +43,7 @@ internal sealed class OldReplica(byte version, TopicStep.Types.Kind lastKind)
         foreach (TopicStep step in steps.Steps)
         {
             step.Settings?.ClearPartitionBytes();
+            step.Settings?.ClearCompression();
             step.Settings?.Declared.Clear();
             if (version >= CommandVersions.Kafka)
                 continue;

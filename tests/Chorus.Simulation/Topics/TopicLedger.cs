@@ -91,6 +91,7 @@ internal sealed class TopicLedger
         _seen.NoteIf(page.State == PageState.Unavailable, Situation.ReaderSentElsewhere);
         _seen.NoteIf(page.State == PageState.Trimmed, Situation.ReaderToldOfGap);
         _seen.NoteIf(page.State == PageState.Ok && page.End < fetch.Offset, Situation.ReaderAheadOfReplica);
+        _seen.NoteIf(page.Batches.Any(batch => !batch.Compressed.IsEmpty), Situation.CompressedBatchRead);
         bool isRight = page.State switch
         {
             PageState.NoTopic => topic.IsDeleted || fetch.TopicId != topic.Id,
@@ -117,7 +118,8 @@ internal sealed class TopicLedger
             if (!MaySkipTo(batch.Offset) || (i > 0 && batch.Offset != next))
                 return false;
             next = batch.Offset;
-            foreach (TopicMessage message in TopicMessages.Parser.ParseFrom(batch.Messages).Messages)
+            ByteString stored = fetch.TakesCompressed && batch.Messages.IsEmpty ? batch.Compressed : batch.Messages;
+            foreach (TopicMessage message in Parse(CompressedBatch.Expand(stored.Memory)))
             {
                 if (next >= partition.End || !partition.Messages[(int)next++].Equals((message, batch.TimeMicros)))
                     return false;
@@ -125,6 +127,9 @@ internal sealed class TopicLedger
         }
         return next >= fetch.Offset && page.Next >= next && MaySkipTo(page.Next);
     }
+
+    private static IEnumerable<TopicMessage> Parse(ReadOnlyMemory<byte> batch) =>
+        TopicMessages.Parser.ParseFrom(batch.Span).Messages;
 
     private void Applied(ulong index, long timeMicros, AppliedLog.Applied applied)
     {
@@ -159,10 +164,10 @@ internal sealed class TopicLedger
             throw new Violation("an id names one topic", $"{step.Kind} for {step.TopicId} changes {topic.Id}");
         switch (step.Kind)
         {
-            case Kind.Publish:
+            case Kind.Publish or Kind.PublishCompressed:
                 Publish(topic, step, result, timeMicros);
                 break;
-            case Kind.Append:
+            case Kind.Append or Kind.AppendCompressed:
                 Append(topic, step, result, timeMicros);
                 break;
             case Kind.Grow:
@@ -217,8 +222,8 @@ internal sealed class TopicLedger
     {
         ModelPartition partition = topic.Partitions[result.Partition];
         _seen.NoteIf(result.Skipped > 0, Situation.DuplicateSkipped);
-        foreach (TopicMessage message in TopicMessages.Parser.ParseFrom(step.Messages).Messages
-            .Skip((int)result.Skipped))
+        ulong before = partition.End;
+        foreach (TopicMessage message in Parse(StepCompression.Expand(step)).Skip((int)result.Skipped))
         {
             (string stream, long number) = (message.Key.ToStringUtf8(), message.TimeMs);
             if (!_offsets.TryAdd((stream, number), partition.End))
@@ -227,24 +232,30 @@ internal sealed class TopicLedger
                 throw new Violation("a producer keeps its order", $"message {number} of {stream} has overtaken");
             partition.Messages.Add((message, timeMicros));
         }
-        if (MessageBatch.Skip(step.Messages.Span, (int)result.Skipped).Length is > 0 and int bytes)
-            topic.Batches.Add(((int)result.Partition, partition.End, BatchFrame.HeaderBytes + bytes, timeMicros));
+        if (partition.End == before)
+            return;
+        bool isCompressed = step.Kind == Kind.PublishCompressed;
+        _seen.NoteIf(isCompressed && result.Skipped > 0, Situation.CompressedDuplicateSkipped);
+        int bytes = MessageBatch.Skip(step.Messages.Span, isCompressed ? 0 : (int)result.Skipped).Length;
+        topic.Batches.Add(((int)result.Partition, partition.End, BatchFrame.HeaderBytes + bytes, timeMicros));
     }
 
     private void Append(ModelTopic topic, TopicStep step, TopicResult result, long timeMicros)
     {
         ModelPartition partition = topic.Partitions[step.Partition];
-        var rest = new Queue<TopicMessage>(TopicMessages.Parser.ParseFrom(step.Messages).Messages);
+        ReadOnlyMemory<byte> rest = step.Messages.Memory;
         foreach ((KafkaBatch batch, KafkaBatchResult outcome) in step.Batches.Zip(result.Batches))
         {
-            var own = new TopicMessages();
-            own.Messages.Add(Enumerable.Range(0, (int)batch.Count).Select(_ => rest.Dequeue()));
+            int bytes = CompressedBatch.Begins(rest.Span)
+                ? new CompressedBatch(rest.Span).Length
+                : MessageBatch.Measure(rest.Span, (int)batch.Count).Length;
+            IEnumerable<TopicMessage> own = Parse(CompressedBatch.Expand(rest[..bytes]));
+            rest = rest[bytes..];
             _kafka.Check(topic, step.Partition, batch, outcome, timeMicros);
             if (outcome.Verdict != KafkaBatchResult.Types.Verdict.Appended)
                 continue;
-            partition.Messages.AddRange(own.Messages.Select(message => (message, timeMicros)));
-            topic.Batches.Add(
-                ((int)step.Partition, partition.End, BatchFrame.HeaderBytes + own.CalculateSize(), timeMicros));
+            partition.Messages.AddRange(own.Select(message => (message, timeMicros)));
+            topic.Batches.Add(((int)step.Partition, partition.End, BatchFrame.HeaderBytes + bytes, timeMicros));
         }
     }
 

@@ -36,7 +36,7 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka, Partition
             : hasKafka && caller.Random.Chance(0.2) ? new() { Kind = Kind.Delete, Topic = Events }
             : Change();
         if (hasKafka && step.Settings is not null && caller.Random.Chance(0.6))
-            LimitPartitions(step);
+            AddNewSettings(step);
         caller.Write(TopicCommand.Write(step), _ => caller.After(Missing() is null ? _thinkMicros : 1_000, Think));
     }
 
@@ -60,9 +60,10 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka, Partition
             caller.Write(CommandVersions.Enable(CommandVersions.Newest), _ => Switch());
     });
 
-    // An older kind of step must ignore that limit, as a replica of 0.4.0 does.
-    private void LimitPartitions(TopicStep step)
+    // An older kind of step must ignore these settings, as a replica of 0.4.0 does.
+    private void AddNewSettings(TopicStep step)
     {
+        step.Settings.Compression = step.Settings.AgeMs == 500 ? Compression.None : Compression.Zstd;
         step.Settings.PartitionBytes = Math.Max(1_000, step.Settings.Bytes / 4);
         if (caller.Random.Chance(0.3))
             return;

@@ -24,6 +24,7 @@ internal sealed class TopicReader(TopicCaller caller)
         }
         _fetch.BytesMax = caller.Random.Pick<uint>([1, 500, 0]);
         _fetch.WaitMs = caller.Random.Pick<uint>([0, 50, 200]);
+        _fetch.TakesCompressed = _fetch.Offset % 2 == 1;
         caller.Fetch(caller.AnyServer(), _topic.Name, _fetch.Clone(), page =>
         {
             _fetch.Offset = OffsetAfter(_fetch, page);

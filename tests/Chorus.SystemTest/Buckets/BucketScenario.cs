@@ -14,9 +14,9 @@ internal sealed class BucketScenario(Run run, World world)
 
     private const string LiveTopic = "live";
     private const int KeepBytes = 1 << 20;
-    private const int MessageBytes = 8_000;
+    private const int MessageBytes = 10_000;
     private const int OutageMs = 7_000;
-    private const int MessagesMin = 8 * KeepBytes / MessageBytes;
+    private const int MessagesMin = 10 * KeepBytes / MessageBytes;
 
     private readonly Server _logger = new(run, world.Programs, "logger", "Logger", Node.HeapBytes);
     private readonly string[] _ports = [.. Enumerable.Range(0, 5).Select(_ => world.Programs.NewAddress())];
@@ -39,7 +39,7 @@ internal sealed class BucketScenario(Run run, World world)
         using SeaweedServer bucket = _bucket = new SeaweedServer(run.Root, Path.Combine(run.Folder, "bucket"), ports);
         await run.AllAsync(StartBucketAsync(), Kv.StartAsync());
         StartLogger();
-        await Kv.ClientAsync("topic", "create", Topic, "-size", "64M");
+        await Kv.ClientAsync("topic", "create", Topic, "-size", "64M", "-compression", "zstd");
         await BreakUnderLoadAsync();
         // The restore goes back to here, so the new cluster uses offsets again that the bucket has other messages for.
         await TrimAsync();
@@ -138,12 +138,14 @@ internal sealed class BucketScenario(Run run, World world)
         while (goesOn())
         {
             string[] values = [.. Enumerable.Range(_published.Count, 10).Select(number => $"{era} {number}")];
-            await Task.WhenAll(values.Select(value => store.Topic(Topic).PublishAsync(value.PadRight(MessageBytes))));
+            await Task.WhenAll(values.Select(value => store.Topic(Topic).PublishAsync(Padded(value))));
             await store.SetAsync($"key {_published.Count % 70}", values[0]);
             _published.AddRange(values);
             await run.PauseAsync(era == "old" ? 100 : 1);
         }
     }
+
+    private static string Padded(string value) => Padding.Add(value, MessageBytes);
 
     // Leaves the messages only to the Logger, and most of them only to the bucket.
     private async Task TrimAsync()

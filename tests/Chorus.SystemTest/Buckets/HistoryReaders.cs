@@ -65,7 +65,7 @@ internal sealed class HistoryReaders(Run run, Cluster cluster, IReadOnlyList<str
 
     private void Check(string reader, int expected, long offset, string? value)
     {
-        string text = value?.Trim('"', ' ') ?? "";
+        string text = Padding.Remove(value?.Trim('"') ?? "");
         Run.Expect(
             offset == expected && text == published[expected],
             $"{reader} got '{text}' at offset {offset} instead of '{published[expected]}' at {expected}");

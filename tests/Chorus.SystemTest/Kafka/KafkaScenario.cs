@@ -26,6 +26,8 @@ internal sealed class KafkaScenario(Run run, World world)
         // In a sharded store, some clients reach the home and the others do not.
         string[] ports = [.. _clusters.Select(cluster => cluster.KafkaPorts)];
         await _load.CreateTopicsAsync(world.Kv, KafkaLoad.PartitionsEach, KafkaLoad.Topics);
+        // The other topics are from before command version 5, and so store the same batches uncompressed.
+        await world.Kv.ClientAsync("topic", "set", KafkaLoad.Topics[0], "-compression", "producer");
         Task[] producers =
         [
             run.Spawn("a producer", () => _load.ProduceAsync(_clusters[0], "plain", CompressionType.None)),

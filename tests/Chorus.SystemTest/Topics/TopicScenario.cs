@@ -5,6 +5,7 @@ namespace Chorus.SystemTest;
 
 /// <summary>
 /// The order pipeline under faults, beside a small topic whose history only the Logger keeps. Then backup and restore.
+/// Both topics are compressed; the invoices are not.
 /// </summary>
 internal sealed class TopicScenario(Run run, World world)
 {
@@ -21,8 +22,9 @@ internal sealed class TopicScenario(Run run, World world)
         await _cluster.StartAsync();
         logger.Start();
         await using var store = new KeyValueStore(_cluster.Options);
-        await _cluster.ClientAsync("topic", "create", Shop.Orders, "-partitions", "4", "-size", "64M");
-        await _cluster.ClientAsync("topic", "create", Small, "-size", "1M");
+        await _cluster.ClientAsync(
+            "topic", "create", Shop.Orders, "-partitions", "4", "-size", "64M", "-compression", "zstd");
+        await _cluster.ClientAsync("topic", "create", Small, "-size", "1M", "-compression", "zstd");
         Array.ForEach(pipeline.Billers, pipeline.Start);
         Task placing = run.Spawn("the producer", () => pipeline.PlaceAsync(store));
         Task<int> readings = PublishReadingsAsync(store);
@@ -42,12 +44,12 @@ internal sealed class TopicScenario(Run run, World world)
         await run.AllAsync(placing, readings);
         run.Say("verifying");
         await pipeline.VerifyAsync(store);
-        await VerifyReadingsAsync(store, await readings);
+        await VerifyReadingsAsync(store, await readings, hasLogger: true);
         await logger.VerifyAsync();
 
         run.Say("backup and restore");
         await Task.WhenAll(pipeline.Billers.Select(biller => biller.KillAsync()).Append(logger.Server.StopAsync()));
-        await RestoreAsync((await store.Topic(Shop.Orders).DescribeAsync())!.Id, pipeline);
+        await RestoreAsync((await store.Topic(Shop.Orders).DescribeAsync())!.Id, pipeline, await readings);
         await run.AllAsync(_cluster.Nodes.Select(node => node.Server.StopAsync()));
     }
 
@@ -67,12 +69,12 @@ internal sealed class TopicScenario(Run run, World world)
     private async Task<int> PublishReadingsAsync(KeyValueStore store)
     {
         int count = 0;
-        for (; !_isEnding || count * ReadingBytes < 3 << 19; await run.PauseAsync(_isEnding ? 10 : 1000))
+        for (; !_isEnding || count * ReadingBytes < 2 << 20; await run.PauseAsync(_isEnding ? 10 : 1000))
         {
             try
             {
                 var options = new PublishOptions { Producer = "sensor", Sequence = count + 1 };
-                await store.Topic(Small).PublishAsync($"{count}".PadRight(ReadingBytes), options, run.Stop);
+                await store.Topic(Small).PublishAsync(Padding.Add($"{count}", ReadingBytes), options, run.Stop);
                 count++;
             }
             catch (ChorusClientException)
@@ -83,17 +85,21 @@ internal sealed class TopicScenario(Run run, World world)
         return count;
     }
 
-    private static async Task VerifyReadingsAsync(KeyValueStore store, int count)
+    private static async Task VerifyReadingsAsync(KeyValueStore store, int count, bool hasLogger)
     {
-        Run.Expect((await store.Topic(Small).DescribeAsync())!.Partitions[0].First > 0, $"{Small} was never trimmed");
-        List<string> all = await store.Topic(Small).ReadAsync<string>(TopicPosition.At(0), new() { StopAtEnd = true })
-            .Select(message => message.Value.TrimEnd()).ToListAsync();
+        PartitionDescription kept = (await store.Topic(Small).DescribeAsync())!.Partitions[0];
+        Run.Expect(kept.First > 0, $"{Small} was never trimmed");
+        Run.Expect(kept.Bytes < (kept.End - kept.First) * ReadingBytes, $"{Small} is not compressed");
+        int from = hasLogger ? 0 : (int)kept.First;
+        List<string> all = await store.Topic(Small)
+            .ReadAsync<string>(TopicPosition.At(from), new() { StopAtEnd = true })
+            .Select(message => Padding.Remove(message.Value)).ToListAsync();
         Run.Expect(
-            all.SequenceEqual(Enumerable.Range(0, count).Select(number => $"{number}")),
-            $"Logger and replicas serve {all.Count} readings instead of {count}, or others");
+            all.SequenceEqual(Enumerable.Range(from, count - from).Select(number => $"{number}")),
+            $"Logger and replicas serve {all.Count} readings instead of {count - from}, or others");
     }
 
-    private async Task RestoreAsync(ulong idBefore, Pipeline pipeline)
+    private async Task RestoreAsync(ulong idBefore, Pipeline pipeline, int readings)
     {
         string backup = Path.Combine(run.Folder, "backup");
         await _cluster.ClientAsync("backup", "-out", backup);
@@ -102,5 +108,6 @@ internal sealed class TopicScenario(Run run, World world)
         Run.Expect(
             (await store.Topic(Shop.Orders).DescribeAsync())!.Id != idBefore, "a restored topic has kept its id");
         await pipeline.VerifyAsync(store);
+        await VerifyReadingsAsync(store, readings, hasLogger: false);
     }
 }

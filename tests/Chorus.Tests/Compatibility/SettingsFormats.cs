@@ -1,3 +1,4 @@
+using System.Buffers;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
@@ -32,6 +33,16 @@ internal static class SettingsFormats
         },
         new() { Kind = Kind.Grow, Topic = "orders", Settings = new() { Partitions = 3 } },
         Resume(partition: 0, "a"),
+        new() { Kind = Kind.Configure, Topic = "orders", Settings = new() { Compression = Compression.Zstd } },
+        new() { Kind = Kind.PublishCompressed, Topic = "orders", Partition = 2, Messages = Compressed() },
+        new()
+        {
+            Kind = Kind.AppendCompressed,
+            Topic = "orders",
+            Partition = 2,
+            Messages = Compressed(),
+            Batches = { new KafkaBatch { Count = 1 } },
+        },
         new()
         {
             Kind = Kind.Configure,
@@ -40,6 +51,19 @@ internal static class SettingsFormats
         },
         Resume(partition: 1, "b"),
     ];
+
+    // The message "z". Its zstd frame has one raw block, so that no version of the library changes these bytes.
+    private static ByteString Compressed()
+    {
+        byte[] frame = [0x28, 0xB5, 0x2F, 0xFD, 0x20, 8, 0x41, 0, 0, 14, 0, 0, 0, 1, 2, (byte)'z', 0];
+        var content = new DecodedRecords(
+            RecordsFault.None, Count: 1, PlainBytes: 8, BaseTimeMs: 1_000, HighestOwnTimeMs: 1_000);
+        var output = new ArrayBufferWriter<byte>();
+        CompressedBatch.Write(output, BatchCodec.Zstd, content, frame);
+        Assert.Equal("z"u8, TopicMessages.Parser.ParseFrom(CompressedBatch.Expand(output.WrittenMemory).Span)
+            .Messages[0].Value.Span);
+        return ByteString.CopyFrom(output.WrittenSpan);
+    }
 
     private static DeclaredSetting Declared(string name, string value) => new() { Name = name, Value = value };
 

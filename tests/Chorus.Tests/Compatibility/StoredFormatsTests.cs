@@ -123,7 +123,7 @@ public sealed class StoredFormatsTests : IDisposable
         Topic topic = store.Topics.Find("orders")!;
         Assert.Equal((1ul << 20, 3ul << 20), (topic.Settings.PartitionBytes, topic.Settings.Bytes));
         Assert.Equal(["flush.ms", "retention.bytes"], topic.Settings.Declared.Select(setting => setting.Name));
-        Assert.Equal([1ul, 1, 0], topic.Partitions.Select(partition => partition.End));
+        Assert.Equal([1ul, 1, 2], topic.Partitions.Select(partition => partition.End));
     }
 
     [Fact]

@@ -69,11 +69,43 @@ public sealed class KafkaCodecTests
             byte[] bytes = Encode(input.Item1, input.Item2);
             bytes[input.Item3 % Math.Min(bytes.Length, input.Item3 % 2 == 0 ? 100 : int.MaxValue)] = input.Item4;
             using var read = new PooledBuffer(_budget);
+            using var compressed = new PooledBuffer(_budget);
             var batch = new KafkaBatch();
-            if (RecordBatchReader.Read(Seal(bytes), read, batch).Error == KafkaError.None)
-                Assert.Equal((int)batch.Count, MessageBatch.Count(read.Written.Span));
+            if (RecordBatchReader.Read(Seal(bytes), read, batch, compressed).Error == KafkaError.None)
+                Assert.Equal((int)batch.Count, MessageBatch.Measure(read.Written.Span).Count);
+            if (compressed.Length > 0)
+                Assert.Equal(read.Written.ToArray(), CompressedBatch.Expand(compressed.Written).ToArray());
         });
         Assert.Equal(0, _budget.UsedBytes);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    [InlineData(4)]
+    [InlineData(5)]
+    public void A_compressed_batch_is_kept_unless_it_is_cut_short_or_expands_past_the_limit(int codec)
+    {
+        byte[] batch = Encode(Zeros(count: 3), codec);
+
+        Assert.Equal((KafkaError.None, true), Read(batch));
+        for (int cut = 1; cut <= 12; cut++)
+            Assert.False(Read(Seal(batch[..^cut])).IsKept, $"without {cut} bytes");
+        Assert.False(Read(Seal([.. batch, 1, 2, 3])).IsKept);
+        Assert.Equal((KafkaError.MessageTooLarge, false), Read(Encode(Zeros(count: 43), codec)));
+
+        static TopicMessages Zeros(int count) => new()
+        {
+            Messages = { Enumerable.Repeat(MessageOf(null, ByteString.CopyFrom(new byte[100_000]), [], 1), count) },
+        };
+
+        (KafkaError Error, bool IsKept) Read(byte[] bytes)
+        {
+            using var read = new PooledBuffer(_budget);
+            using var compressed = new PooledBuffer(_budget);
+            return (RecordBatchReader.Read(bytes, read, new KafkaBatch(), compressed).Error, compressed.Length > 0);
+        }
     }
 
     [Fact]
@@ -146,7 +178,7 @@ public sealed class KafkaCodecTests
             0 => plain,
             1 => Through(stream => new GZipStream(stream, CompressionLevel.Fastest), plain),
             2 => Snappy.CompressToArray(plain),
-            3 => Through(stream => LZ4Stream.Encode(stream), plain),
+            3 => Through(stream => LZ4Stream.Encode(stream, new LZ4EncoderSettings { ChainBlocks = false }), plain),
             4 => zstd.Wrap(plain).ToArray(),
             _ => [0x82, .. "SNAPPY"u8, 0, 0, 0, 0, 1, 0, 0, 0, 1, .. plain.Chunk(500).SelectMany(XerialBlock)],
         };

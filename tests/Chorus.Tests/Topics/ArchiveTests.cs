@@ -552,8 +552,8 @@ public sealed class ArchiveTests : IMessageSink, IClock
         while (count-- > 0)
         {
             var message = new TopicMessage { Value = ByteString.CopyFrom($"{partition.End:000}", Encoding.ASCII) };
-            _state.Append(
-                partition, new TopicMessages { Messages = { message } }.ToByteArray(), 1, 100 + (long)partition.End);
+            byte[] batch = new TopicMessages { Messages = { message } }.ToByteArray();
+            _state.Append(partition, batch, MessageBatch.Measure(batch), 100 + (long)partition.End);
         }
     }
 

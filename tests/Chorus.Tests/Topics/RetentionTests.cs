@@ -126,7 +126,7 @@ public sealed class RetentionTests : IMessageSink
         for (int i = 0; i < 1024; i++)
         {
             Assert.Empty(_store.Due(_now));
-            _store.Topics.Append(Topic.Partitions[0], batch, 1, _now);
+            _store.Topics.Append(Topic.Partitions[0], batch, new BatchSummary(batch.Length, 1, 0, true), _now);
         }
 
         Settle();

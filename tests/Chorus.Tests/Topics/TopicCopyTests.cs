@@ -178,7 +178,7 @@ public sealed class TopicCopyTests : IDisposable
     public void A_restored_consumer_keeps_its_offsets_and_has_no_members()
     {
         var state = new TopicState();
-        var changes = new TopicChanges(state, new LogIndex(5), 1);
+        var changes = new TopicChanges(state, new LogIndex(5), 1, []);
         changes.Apply(
             new() { Kind = TopicStep.Types.Kind.Join, Topic = "t", Consumer = "c", Member = "m", LeaseMs = 1_000 });
         ConsumerInfo consumer = state.Find("t")!.Consumers["c"].Info;

@@ -50,13 +50,13 @@ public sealed class TopicStateTests
                 new TopicMessage { Headers = { new TopicHeader { Name = ByteString.CopyFromUtf8("n") } } },
             },
         }.ToByteArray();
-        Assert.Equal(2, MessageBatch.Count(valid));
+        Assert.Equal(2, MessageBatch.Measure(valid).Count);
         for (int i = 0; i < valid.Length * 256; i++)
         {
             byte[] changed = [.. valid];
             changed[i / 256] = (byte)i;
-            if (MessageBatch.Count(changed) is >= 0 and var count)
-                Assert.Equal(count, TopicMessages.Parser.ParseFrom(changed).Messages.Count);
+            if (MessageBatch.Measure(changed) is var batch && batch.Length == changed.Length)
+                Assert.Equal(batch.Count, TopicMessages.Parser.ParseFrom(changed).Messages.Count);
         }
     }
 

@@ -29,13 +29,13 @@ internal static class ArchiveTail
         var batch = new BatchFrame(rest);
         if (batch.IsWhole || batch.First != valid.End)
             return false;
-        // A damaged length also points beyond the file. Then another header of the partition follows, or the checksum
+        // A damaged length also points beyond the file. Then another header of the topic follows, or the checksum
         // fits what is there.
         Span<byte> header = stackalloc byte[BatchFrame.HeaderBytes];
         ReadOnlySpan<byte> messages = rest[BatchFrame.HeaderBytes..];
         uint checksum = BatchFrame.WriteHeader(
             header, valid.Key, valid.End, (int)(batch.End - batch.First), batch.TimeMicros, messages);
-        ReadOnlySpan<byte> partitionAndTopic = header[12..24];
-        return checksum != batch.Checksum && messages.IndexOf(partitionAndTopic) < 0;
+        ReadOnlySpan<byte> topic = header[16..24];
+        return checksum != batch.Checksum && messages.IndexOf(topic) < 0;
     }
 }

@@ -42,7 +42,7 @@ internal sealed class ClientRequestHandler(
     public bool Receive(ref bool worked)
     {
         _status = null;
-        writes.ReleaseHeld();
+        writes.Release();
         return ReceiveFrames(ref worked);
     }
 

@@ -20,39 +20,18 @@ internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension ex
         HoldsWrites && _node.TransferTarget.IsNone && _node.Role == Role.Leader && !extension.DefersWrites;
 
     /// <summary>Takes up the writes that wait, unless their clients could only be told to ask around.</summary>
-    public void ReleaseHeld()
+    public void Release()
     {
-        long patienceMicros = 3 * replica.Options.TickMicros * replica.Options.Raft.ElectionTimeoutTicks;
-        bool isSettled = _node.Role == Role.Leader || !_node.Leader.IsNone
-            || replica.Clock.MonotonicMicros - _held.SinceMicros > patienceMicros;
-        if (!_node.TransferTarget.IsNone || !isSettled || (_node.Role == Role.Leader && extension.DefersWrites))
-            return;
-        while (_held.TryTake(out ReplyTarget target, out SessionEnvelope envelope, out byte[] command))
-            Take(target, envelope, command);
+        ReleaseHeld();
+        while (extension.TryRelease(out WaitingWrite write))
+            Resume(write.Target, write.Envelope, write.Command);
     }
 
     /// <summary>Takes a write that its caller may send.</summary>
     public void Take(in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command)
     {
-        if (!CheckLeader(target) || !IsValid(target, command, out byte version) || !extension.Accepts(target, command))
-            return;
-        // The filter answers writes in a session at a new leader, and their clients send them again.
-        bool isDeferred = envelope == default && extension.DefersWrites;
-        if (isDeferred && !_proposals.HasRoom(target, RecordHeader.SizeBytes + command.Length))
-            return;
-        if (!_node.TransferTarget.IsNone || isDeferred)
-        {
-            if (!_held.TryAdd(target, envelope, command, replica.Clock.MonotonicMicros))
-                _responder.Fail(target, Code.Overloaded,
-                    "too many writes are waiting for the next leader", Responder.TryLater);
-            return;
-        }
-        if (!extension.TryPrepare(target, ref command, version))
-            return;
-        if (envelope != default)
-            replica.Filter.Write(target, envelope, command, version);
-        else if (_proposals.TryAdmit(target, RecordHeader.SizeBytes + command.Length, command, version))
-            _proposals.Await(_proposals.Append(RecordKind.Command, replica.Time.NowMicros, command, version), target);
+        if (IsAcceptable(target, command, out byte version) && !extension.TryDelay(target, envelope, command, version))
+            Propose(target, envelope, command, version);
     }
 
     /// <summary>Whether this node leads; if not, the client is sent to the leader.</summary>
@@ -71,6 +50,51 @@ internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension ex
             _responder.Fail(target, Code.NotLeader, "there is no leader at the moment", Responder.TryLater);
         else
             _responder.Fail(target, Code.NotLeader, $"{self} is not the leader", $"Send it to {leader}", leader);
+    }
+
+    private void ReleaseHeld()
+    {
+        long patienceMicros = 3 * replica.Options.TickMicros * replica.Options.Raft.ElectionTimeoutTicks;
+        bool isSettled = _node.Role == Role.Leader || !_node.Leader.IsNone
+            || replica.Clock.MonotonicMicros - _held.SinceMicros > patienceMicros;
+        if (!_node.TransferTarget.IsNone || !isSettled || (_node.Role == Role.Leader && extension.DefersWrites))
+            return;
+        while (_held.TryTake(out ReplyTarget target, out SessionEnvelope envelope, out byte[] command))
+            Resume(target, envelope, command);
+    }
+
+    // The leader and the members may have changed while it waited.
+    private void Resume(in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command)
+    {
+        if (IsAcceptable(target, command, out byte version))
+            Propose(target, envelope, command, version);
+    }
+
+    private bool IsAcceptable(in ReplyTarget target, ReadOnlySpan<byte> command, out byte version)
+    {
+        version = 0;
+        return CheckLeader(target) && IsValid(target, command, out version) && extension.Accepts(target, command);
+    }
+
+    private void Propose(in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command, byte version)
+    {
+        // The filter answers writes in a session at a new leader, and their clients send them again.
+        bool isDeferred = envelope == default && extension.DefersWrites;
+        if (isDeferred && !_proposals.HasRoom(target, RecordHeader.SizeBytes + command.Length))
+            return;
+        if (!_node.TransferTarget.IsNone || isDeferred)
+        {
+            if (!_held.TryAdd(target, envelope, command, replica.Clock.MonotonicMicros))
+                _responder.Fail(target, Code.Overloaded,
+                    "too many writes are waiting for the next leader", Responder.TryLater);
+            return;
+        }
+        if (!extension.TryPrepare(target, ref command, version))
+            return;
+        if (envelope != default)
+            replica.Filter.Write(target, envelope, command, version);
+        else if (_proposals.TryAdmit(target, RecordHeader.SizeBytes + command.Length, command, version))
+            _proposals.Await(_proposals.Append(RecordKind.Command, replica.Time.NowMicros, command, version), target);
     }
 
     private bool IsValid(in ReplyTarget target, ReadOnlySpan<byte> command, out byte version)

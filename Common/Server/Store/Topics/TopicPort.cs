@@ -14,6 +14,9 @@ internal sealed record TopicPort
     /// <summary>Writes and reads them; not the log's, which must not wait for that.</summary>
     public required IDiskExecutor Executor { get; init; }
 
+    /// <summary>Compresses publishes, which then wait for no flush. Null: <see cref="Executor"/> does.</summary>
+    public IDiskExecutor? Compressor { get; init; }
+
     /// <summary>Fetches extents from other nodes; used by nothing else. Null: none can be asked.</summary>
     public ITransferClientTransport? Fetch { get; init; }
 

@@ -24,9 +24,9 @@ internal sealed class TopicReads(
     private readonly SortedDictionary<(ulong Files, int Partition), List<Read>> _waiting = [];
     private readonly Queue<Read> _ready = new();
     private readonly Queue<Read> _forDisk = new();
-    private readonly PageBuilder _page = new();
-    private readonly PageBuilder _diskPage = new();
     private readonly ExtentReader _reader = new(port.Storage);
+    private PageBuilder _page = new();
+    private PageBuilder _diskPage = new();
     private bool _isReading;
     private int _roundBytes;
     private long _expireAtMicros;
@@ -113,6 +113,8 @@ internal sealed class TopicReads(
             ReadFile(read, partition, extent, mayUseDisk);
         else if (_page.IsEmpty && now < read.EndMicros)
             Wait(read, partition);
+        else if (_page.NeedsExpansion)
+            Expand(read, partition, mayUseDisk);
         else
             Reply(read, _page, Describe(partition, PageState.Ok));
     }
@@ -154,15 +156,38 @@ internal sealed class TopicReads(
         _diskPage.Begin(read.Fetch);
         (_diskPage.Next, _isReading) = (_page.Next, true);
         bool isSound = false;
-        disk.Run(() => isSound = _reader.TryFill(extent.Key, bytes, _diskPage), _ =>
+        bool isExpanded = false;
+        void Fill()
+        {
+            isSound = _reader.TryFill(extent.Key, bytes, _diskPage);
+            isExpanded = _diskPage.TryExpand();
+        }
+        disk.Run(Fill, _ =>
         {
             _isReading = false;
             if (!isSound && TopicMutants.DamageSkipped)
                 (_diskPage.Next, isSound) = (extent.End, true);
             if (!isSound)
                 store.NoteDamaged(extent.Key);
-            PageState outcome = isSound || !_diskPage.IsEmpty ? PageState.Ok : PageState.Unavailable;
+            PageState outcome = (isSound && isExpanded) || !_diskPage.IsEmpty ? PageState.Ok : PageState.Unavailable;
             Reply(read, _diskPage, Describe(partition, outcome));
+        });
+    }
+
+    // The thread of the files takes over the page from the cache, because decompressing would keep the loop.
+    private void Expand(Read read, Partition partition, bool mayUseDisk)
+    {
+        if (!mayUseDisk)
+        {
+            _forDisk.Enqueue(read);
+            return;
+        }
+        (_page, _diskPage) = (_diskPage, _page);
+        _isReading = true;
+        disk.Run(() => _diskPage.TryExpand(), _ =>
+        {
+            _isReading = false;
+            Reply(read, _diskPage, Describe(partition, _diskPage.IsEmpty ? PageState.Unavailable : PageState.Ok));
         });
     }
 

@@ -8,7 +8,6 @@ using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
-using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Common.Store;
 
@@ -170,7 +169,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             bool isShort = _store.IsShortOfSpace;
             if (!(isShort || _store.IsBehind)
                 || new StoreCommand(command).ReadTopicSteps()?.Steps
-                    .Any(step => step.Kind is Kind.Publish or Kind.Append) != true)
+                    .Any(step => step.Kind.IsPublish() || step.Kind.IsAppend()) != true)
                 return true;
             if (isShort)
                 RefuseForSpace(target);

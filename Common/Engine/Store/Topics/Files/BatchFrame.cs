@@ -7,9 +7,11 @@ namespace Chorus.Common.KeyValue;
 
 /// <summary>
 /// One batch in the file of an extent, which is nothing but batches. A header of 40 bytes, little-endian: 0 CRC-32C of
-/// all that follows u32, 4 length of the messages u32, 8 their number u32, 12 partition u32, 16 topic u64, 24 offset of
-/// the first message u64, 32 time of the record i64. Then a serialized <see cref="TopicMessages"/>.
+/// all that follows u32, 4 length of the messages u32, 8 their number u32, 12 partition u16, 14 form u16, 16 topic
+/// u64, 24 offset of the first message u64, 32 time of the record i64. Then in form 0 a serialized
+/// <see cref="TopicMessages"/>, and in form 1 a <see cref="CompressedBatch"/>.
 /// </summary>
+/// <remarks>Programs before 0.5.0 read the form as part of the partition, and so refuse form 1.</remarks>
 /// <param name="bytes">Begins with the header.</param>
 internal readonly ref struct BatchFrame(ReadOnlySpan<byte> bytes)
 {
@@ -33,15 +35,19 @@ internal readonly ref struct BatchFrame(ReadOnlySpan<byte> bytes)
     /// <summary>The time of its record.</summary>
     public long TimeMicros => ReadInt64LittleEndian(_bytes[32..]);
 
-    /// <summary>The messages.</summary>
+    /// <summary>The messages, plain or compressed.</summary>
     public ReadOnlySpan<byte> Messages => _bytes[HeaderBytes..Length];
+
+    /// <summary>Sums up the messages of a valid frame, without decompressing them.</summary>
+    public BatchSummary Summary =>
+        new CompressedBatch(Messages) is { IsValid: true } batch ? batch.Summary : MessageBatch.Measure(Messages);
 
     /// <summary>Whether the bytes are long enough for the header, and for what that announces.</summary>
     public bool IsWhole => _bytes.Length >= HeaderBytes && _bytes.Length >= Length;
 
     /// <summary>Whether it is whole, undamaged, and the batch that belongs at an offset of an extent.</summary>
     public bool IsValid(ExtentKey key, ulong offset) =>
-        IsWhole && First == offset && ReadInt32LittleEndian(_bytes[12..]) == key.Partition
+        IsWhole && First == offset && ReadInt32LittleEndian(_bytes[12..]) == PlaceOf(key, Messages)
         && ReadUInt64LittleEndian(_bytes[16..]) == key.Files && Crc32C.Compute(_bytes[4..Length]) == Checksum;
 
     /// <summary>Where the first valid batch of an extent begins whose offset is above another; -1 if nowhere.</summary>
@@ -66,7 +72,7 @@ internal readonly ref struct BatchFrame(ReadOnlySpan<byte> bytes)
     {
         WriteInt32LittleEndian(header[4..], messages.Length);
         WriteInt32LittleEndian(header[8..], count);
-        WriteInt32LittleEndian(header[12..], key.Partition);
+        WriteInt32LittleEndian(header[12..], PlaceOf(key, messages));
         WriteUInt64LittleEndian(header[16..], key.Files);
         WriteUInt64LittleEndian(header[24..], offset);
         WriteInt64LittleEndian(header[32..], timeMicros);
@@ -78,4 +84,8 @@ internal readonly ref struct BatchFrame(ReadOnlySpan<byte> bytes)
     /// <summary>The hash of an extent after one more batch; it begins as 0. Finds accidents, not forgeries.</summary>
     public static ulong AddToHash(ulong hash, uint checksum) =>
         (BitOperations.RotateLeft(hash, 29) + checksum + 1) * 0x9E3779B97F4A7C15;
+
+    // The partition and the form.
+    private static int PlaceOf(ExtentKey key, ReadOnlySpan<byte> messages) =>
+        key.Partition | (CompressedBatch.Begins(messages) ? 1 << 16 : 0);
 }

@@ -10,6 +10,10 @@ internal sealed class PageBuilder
     private readonly ArrayBufferWriter<byte> _output = new();
     private long _notBeforeMicros;
     private int _bytesMax;
+    private bool _takesCompressed;
+
+    // What the compressed batches would take more if they were plain.
+    private int _savedBytes;
 
     /// <summary>The offset after the batches that were added or skipped.</summary>
     public ulong Next { get; set; }
@@ -20,14 +24,20 @@ internal sealed class PageBuilder
     /// <summary>Whether no batch was added.</summary>
     public bool IsEmpty => _output.WrittenCount == 0;
 
-    /// <summary>The bytes that may still be added.</summary>
-    public int RoomBytes => Math.Max(0, _bytesMax - _output.WrittenCount);
+    /// <summary>The bytes that may still be added. Compressed batches count as plain ones.</summary>
+    public int RoomBytes => Math.Max(0, _bytesMax - _output.WrittenCount - _savedBytes);
+
+    /// <summary>Whether it has compressed batches that its reader cannot take.</summary>
+    public bool NeedsExpansion { get; private set; }
 
     /// <summary>Begins the page for a fetch.</summary>
     public void Begin(TopicFetch fetch)
     {
         _output.ResetWrittenCount();
         (Next, _notBeforeMicros, IsFull) = (fetch.Offset, fetch.NotBeforeMicros, false);
+        _takesCompressed = fetch.TakesCompressed || TopicMutants.CompressedBatchesForAll;
+        _savedBytes = 0;
+        NeedsExpansion = false;
         _bytesMax = fetch.BytesMax == 0
             ? TopicLimits.DefaultPageBytes
             : (int)Math.Min(fetch.BytesMax, TopicLimits.PageBytesMax);
@@ -42,27 +52,67 @@ internal sealed class PageBuilder
             Next = Math.Max(Next, batch.End);
             return true;
         }
-        if (IsFull |= !IsEmpty && batch.Length > RoomBytes)
+        var compressed = new CompressedBatch(batch.Messages);
+        bool isCompressed = CompressedBatch.Begins(batch.Messages);
+        int savedBytes = compressed.IsValid ? Math.Max(0, compressed.PlainBytes - compressed.Length) : 0;
+        if (IsFull |= !IsEmpty && batch.Length + savedBytes > RoomBytes)
             return false;
-        int length = WireWriter.FieldLength(batch.First) + WireWriter.FieldLength((ulong)batch.TimeMicros)
-            + WireWriter.FieldLength(batch.Messages.Length);
-        Span<byte> into = _output.GetSpan(length + 6);
-        int at = WireWriter.WriteDelimiter(into, TopicPage.BatchesFieldNumber, length);
-        at += WireWriter.WriteField(into[at..], TopicBatch.OffsetFieldNumber, batch.First);
-        at += WireWriter.WriteField(into[at..], TopicBatch.TimeMicrosFieldNumber, (ulong)batch.TimeMicros);
-        at += WireWriter.WriteField(into[at..], TopicBatch.MessagesFieldNumber, batch.Messages);
-        _output.Advance(at);
+        Write(batch.First, batch.TimeMicros, batch.Messages);
+        _savedBytes += savedBytes;
+        NeedsExpansion |= isCompressed && !_takesCompressed;
         Next = batch.End;
         return true;
     }
 
-    /// <summary>Ends the page.</summary>
+    /// <summary>Decompresses what the reader cannot take. A thread that must not be kept has another do this.</summary>
+    /// <returns>False if a batch cannot be decompressed; the page then ends before it.</returns>
+    public bool TryExpand()
+    {
+        if (!NeedsExpansion)
+            return true;
+        TopicPage page = TopicPage.Parser.ParseFrom(_output.WrittenSpan);
+        _output.ResetWrittenCount();
+        _savedBytes = 0;
+        NeedsExpansion = false;
+        foreach (TopicBatch batch in page.Batches)
+        {
+            try
+            {
+                ByteString stored = batch.Compressed.IsEmpty ? batch.Messages : batch.Compressed;
+                Write(batch.Offset, batch.TimeMicros, CompressedBatch.Expand(stored.Memory).Span);
+            }
+            catch (InvalidDataException)
+            {
+                Next = batch.Offset;
+                return false;
+            }
+        }
+        return true;
+    }
+
+    /// <summary>Ends the page, and expands it if that is still needed.</summary>
     /// <param name="rest">All fields but the batches and the next offset.</param>
     /// <returns>Valid until the next page begins.</returns>
     public ReadOnlySpan<byte> Finish(TopicPage rest)
     {
+        if (!TryExpand() && IsEmpty)
+            rest.State = TopicPage.Types.State.Unavailable;
         rest.Next = Next;
         rest.WriteTo(_output);
         return _output.WrittenSpan;
+    }
+
+    private void Write(ulong offset, long timeMicros, ReadOnlySpan<byte> messages)
+    {
+        int field =
+            CompressedBatch.Begins(messages) ? TopicBatch.CompressedFieldNumber : TopicBatch.MessagesFieldNumber;
+        int length = WireWriter.FieldLength(offset) + WireWriter.FieldLength((ulong)timeMicros)
+            + WireWriter.FieldLength(messages.Length);
+        Span<byte> into = _output.GetSpan(length + 6);
+        int at = WireWriter.WriteDelimiter(into, TopicPage.BatchesFieldNumber, length);
+        at += WireWriter.WriteField(into[at..], TopicBatch.OffsetFieldNumber, offset);
+        at += WireWriter.WriteField(into[at..], TopicBatch.TimeMicrosFieldNumber, (ulong)timeMicros);
+        at += WireWriter.WriteField(into[at..], field, messages);
+        _output.Advance(at);
     }
 }

@@ -50,7 +50,7 @@ internal sealed class Extent(ExtentKey key) : TopicEntry
         while (!batches.IsEmpty)
         {
             var batch = new BatchFrame(batches);
-            extent.NoteTimes(batch.Messages, batch.TimeMicros);
+            extent.NoteTimes(batch.Summary, batch.TimeMicros);
             extent.LastMicros = batch.TimeMicros;
             batches = batches[batch.Length..];
         }
@@ -58,11 +58,9 @@ internal sealed class Extent(ExtentKey key) : TopicEntry
     }
 
     /// <summary>Notes the times of a valid batch, before it is appended.</summary>
-    public void NoteTimes(ReadOnlySpan<byte> batch, long timeMicros)
+    public void NoteTimes(in BatchSummary batch, long timeMicros)
     {
-        long highest = Math.Max(HighestTimeMs, 1);
-        for (var messages = new WireReader(batch); messages.Read();)
-            highest = Math.Max(highest, MessageBatch.TimeMsOf(messages.Bytes, timeMicros));
+        long highest = Math.Max(Math.Max(HighestTimeMs, 1), batch.HighestTimeMs(timeMicros));
         _highestTimeMs = highest == timeMicros / 1_000 ? 0 : highest;
     }
 

@@ -5,28 +5,29 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 namespace Chorus.Common.KeyValue;
 
 /// <summary>Carries out the steps of one command, which <see cref="TopicConditions"/> has allowed.</summary>
-internal readonly struct TopicChanges(TopicState state, LogIndex index, long timeMicros)
+/// <param name="state">What they change.</param>
+/// <param name="index">The index of the command.</param>
+/// <param name="timeMicros">Its time.</param>
+/// <param name="batches">Its batches, as <see cref="TopicRules"/> has found them.</param>
+internal readonly struct TopicChanges(TopicState state, LogIndex index, long timeMicros, Queue<BatchSummary> batches)
 {
-    // Kafka's batches are stored in parts of this size, since a fetch reads whole ones.
-    private const int AppendedBytes = 256 << 10;
-
     /// <summary>Carries out a step.</summary>
     public TopicResult Apply(TopicStep step)
     {
         if (step.Kind == Kind.NewProducer)
             return new TopicResult { Producer = state.KafkaProducers.NewId(index, timeMicros) };
         Topic topic = state.Find(step.Topic) ?? state.Create(
-            step.Topic, step.Kind == Kind.Publish ? null : step.Settings, timeMicros, PartitionerOf(step));
+            step.Topic, step.Kind.IsPublish() ? null : step.Settings, timeMicros, PartitionerOf(step));
         if (step.Kind == Kind.Grow)
             state.Grow(topic, step.Settings.Partitions, index, timeMicros);
         TopicResult result = TopicConditions.ResultOf(topic);
         switch (step.Kind)
         {
-            case Kind.Publish:
+            case Kind.Publish or Kind.PublishCompressed:
                 result.Partition = TopicConditions.PartitionOf(step, topic, index);
                 Publish(topic.Partitions[result.Partition], step, result);
                 break;
-            case Kind.Append or Kind.Resume:
+            case Kind.Append or Kind.AppendCompressed or Kind.Resume:
                 Append(topic.Partitions[result.Partition = step.Partition], step, result);
                 break;
             case Kind.Set when !TopicMutants.PartitionLimitInOldStep:
@@ -73,6 +74,19 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     private static Partition[] Named(Topic topic, TopicStep step) =>
         step.HasPartition ? [topic.Partitions[step.Partition]] : topic.Partitions;
 
+    private static ReadOnlySpan<byte> Skip(ReadOnlySpan<byte> batch, int count, out BatchSummary summary)
+    {
+        if (!CompressedBatch.Begins(batch))
+        {
+            ReadOnlySpan<byte> rest = MessageBatch.Skip(batch, count);
+            summary = MessageBatch.Measure(rest);
+            return rest;
+        }
+        byte[] marked = new CompressedBatch(batch).Skip(count);
+        summary = new CompressedBatch(marked).Summary;
+        return TopicMutants.CompressedDuplicatesKept ? batch : marked;
+    }
+
     private void Configure(Topic topic, TopicSettings settings)
     {
         state.Configure(topic, settings);
@@ -84,23 +98,24 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     private void Publish(Partition partition, TopicStep step, TopicResult result)
     {
         ReadOnlySpan<byte> messages = step.Messages.Span;
-        int count = MessageBatch.Count(messages);
+        BatchSummary batch = batches.Dequeue();
         if (step.Producer.Length > 0 && state.Producers.Find(partition, step.Producer) is { } known)
         {
             ulong last = known.Sequences[^1];
             if (step.Sequences[^1] <= last)
             {
-                result.Skipped = (uint)count;
-                if (Producers.OffsetOfRepeat(known, step, count) is { } offset)
+                result.Skipped = (uint)batch.Count;
+                if (Producers.OffsetOfRepeat(known, step, batch.Count) is { } offset)
                     result.Offset = offset;
                 return;
             }
             while (step.Sequences[(int)result.Skipped] <= last)
                 result.Skipped++;
-            messages = MessageBatch.Skip(messages, (int)result.Skipped);
+            if (result.Skipped > 0)
+                messages = Skip(messages, (int)result.Skipped, out batch);
         }
         result.Offset = partition.End;
-        state.Append(partition, messages, count - (int)result.Skipped, timeMicros);
+        state.Append(partition, messages, batch, timeMicros);
         if (step.Producer.Length > 0)
             state.Producers.Note(partition, step, timeMicros);
     }
@@ -115,11 +130,11 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             result.Batches.Add(outcome);
             for (int left = (int)batch.Count; left > 0;)
             {
-                int length = MessageBatch.Measure(rest, left, AppendedBytes, out int count);
+                BatchSummary part = batches.Dequeue();
                 if (outcome.Verdict == KafkaBatchResult.Types.Verdict.Appended)
-                    state.Append(partition, rest[..length], count, timeMicros);
-                rest = rest[length..];
-                left -= count;
+                    state.Append(partition, rest[..part.Length], part, timeMicros);
+                rest = rest[part.Length..];
+                left -= part.Count;
             }
         }
     }

@@ -21,7 +21,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
                 continue;
             if (state.Find(step.Topic) is { } topic)
                 failure = Check(topic, step, index);
-            else if (IsCreation(step) || (step.Kind == Kind.Publish && step.TopicId == 0))
+            else if (IsCreation(step) || (step.Kind.IsPublish() && step.TopicId == 0))
                 failure = CheckNew(step, created ??= []);
             else
                 failure = Fail(Failure.NoTopic, $"there is no topic {step.Topic}");
@@ -38,8 +38,8 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         step.HasPartition ? step.Partition
         : topic.Partitions.Length == 1 ? 0
         : (uint?)PartitionChoice.Of(
-                topic.Partitions.Length, MessageBatch.TryGetFirstKey(step.Messages.Span, out var key), key,
-                step.Producer, partitioner: topic.Settings.Partitioner)
+                topic.Partitions.Length, TryGetFirstKey(step, out var key), key, step.Producer,
+                partitioner: topic.Settings.Partitioner)
             ?? (uint)((index.Value * 0x9E3779B97F4A7C15 >> 32) % (ulong)topic.Partitions.Length);
 
     /// <summary>What every result says.</summary>
@@ -49,10 +49,21 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     private static bool IsCreation(TopicStep step) =>
         step.Kind is Kind.Create or Kind.CreateWithPartitioner or Kind.CreateConfigured;
 
+    private static bool TryGetFirstKey(TopicStep step, out ReadOnlySpan<byte> key)
+    {
+        if (step.Kind == Kind.Publish)
+            return MessageBatch.TryGetFirstKey(step.Messages.Span, out key);
+        key = step.FirstKey.Span;
+        return step.HasFirstKey;
+    }
+
+    private static bool HasKeys(TopicStep step) =>
+        step.Kind == Kind.Publish ? MessageBatch.HasKeys(step.Messages.Span) : step.HasKeys;
+
     // Clients of 0.3.0 choose by the slot, so one key would go to two partitions.
     private static TopicReply? CheckPartitioner(Topic topic, TopicStep step) =>
         topic.Settings is { Partitioner: not Partitioner.Slot, Partitions: > 1 }
-        && step is { HasPartition: true, KnowsPartitioner: false } && MessageBatch.HasKeys(step.Messages.Span)
+        && step is { HasPartition: true, KnowsPartitioner: false } && HasKeys(step)
             ? Fail(Failure.OtherPartitioner, $"topic {topic.Name} assigns keys to partitions as Kafka does; publish "
                 + "keys to it with a client of 0.4.0 or later")
             : null;
@@ -106,7 +117,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             return NoPartition(step, topic.Partitions.Length);
         return step.Kind switch
         {
-            Kind.Publish =>
+            Kind.Publish or Kind.PublishCompressed =>
                 CheckPartitioner(topic, step) ?? CheckPublish(topic.Partitions[PartitionOf(step, topic, index)], step),
             Kind.Configure
                 when !DeclaredSettings.Fit(DeclaredSettings.Merge(topic.Settings.Declared, step.Settings.Declared)) =>

@@ -21,6 +21,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     // Two, because another thread may apply while the loop validates.
     private readonly TopicStepsReader _validated = new();
     private readonly TopicStepsReader _applied = new();
+    private readonly Queue<BatchSummary> _validatedBatches = [];
+    private readonly Queue<BatchSummary> _appliedBatches = [];
 
     /// <summary>The topics.</summary>
     public TopicState State => _state;
@@ -55,7 +57,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         if (command.Operation == Operation.EnableVersion)
             return ValidateSwitch(command, out message);
         TopicSteps? steps = _validated.Read(command);
-        message = TopicRules.Check(command, steps, out Code code) ?? "";
+        message = TopicRules.Check(command, steps, _validatedBatches, out Code code) ?? "";
         if (message.Length == 0 && steps!.Steps[0].Settings is { } settings
             && Math.Max(settings.Bytes, settings.PartitionBytes) is > 0 and var bytes
             && bytes < (ulong)options.TopicBytesMin)
@@ -77,13 +79,13 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             return Code.Ok;
         }
         TopicSteps? steps = _applied.Read(command);
-        if (TopicRules.Check(command, steps, out Code code) is not null)
+        if (TopicRules.Check(command, steps, _appliedBatches, out Code code) is not null)
             return code;
         lock (_state.Lock)
         {
-            if (CommandVersions.Of(steps!.Steps[0].Kind) is >= CommandVersions.Retention and byte version)
+            if (command.Version is >= CommandVersions.Retention and byte version)
                 _state.Adopt(version);
-            if (Conditions.Check(steps, index) is { } failure)
+            if (Conditions.Check(steps!, index) is { } failure)
             {
                 failure.WriteTo(response);
                 return Code.ConditionFailed;
@@ -91,9 +93,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             code = command.IsTransaction ? keys.Apply(index, timeMicros, command, response) : Code.Ok;
             if (code != Code.Ok && !TopicMutants.FailedTransactionsPublish)
                 return code;
-            var changes = new TopicChanges(_state, index, timeMicros);
+            var changes = new TopicChanges(_state, index, timeMicros, _appliedBatches);
             var reply = new TopicReply();
-            for (int i = 0; i < steps.Steps.Count; i++)
+            for (int i = 0; i < steps!.Steps.Count; i++)
                 reply.Results.Add(changes.Apply(steps.Steps[i]));
             if (code == Code.Ok)
                 reply.WriteTo(response);

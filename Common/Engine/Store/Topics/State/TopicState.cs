@@ -129,6 +129,8 @@ internal sealed class TopicState
     {
         ulong id = NextId(timeMicros);
         TopicSettings all = Merge(new TopicSettings(Defaults) { Partitioner = partitioner }, settings);
+        if (EnabledVersion >= CommandVersions.Settings)
+            all.Compression = Compression.Producer;
         return Add(new Topic(new TopicInfo { Name = name, Id = id, Files = id, Settings = all }));
     }
 
@@ -173,6 +175,8 @@ internal sealed class TopicState
         };
         if (all.HasPartitionBytes && some is not { HasBytes: true })
             merged.PartitionBytes = all.PartitionBytes;
+        if (all.HasCompression)
+            merged.Compression = all.Compression;
         return merged;
     }
 
@@ -182,6 +186,8 @@ internal sealed class TopicState
         TopicSettings merged = Merge(all, some);
         merged.Declared.Clear();
         merged.Declared.Add(DeclaredSettings.Merge(all.Declared, some.Declared));
+        if (some.HasCompression)
+            merged.Compression = some.Compression;
         if (some.HasPartitionBytes)
         {
             merged.PartitionBytes = some.PartitionBytes;
@@ -236,8 +242,8 @@ internal sealed class TopicState
         Digest.Remove(consumer);
     }
 
-    /// <summary>Appends a valid batch.</summary>
-    public void Append(Partition partition, ReadOnlySpan<byte> messages, int count, long timeMicros)
+    /// <summary>Appends a valid batch, plain or compressed.</summary>
+    public void Append(Partition partition, ReadOnlySpan<byte> messages, in BatchSummary batch, long timeMicros)
     {
         if (partition.Extents is not [.., { } extent] || partition.Topic.Closes(extent, timeMicros))
         {
@@ -245,12 +251,12 @@ internal sealed class TopicState
             partition.Extents.Add(extent = new Extent(key) { FirstMicros = timeMicros });
         }
         Span<byte> header = stackalloc byte[BatchFrame.HeaderBytes];
-        uint checksum = BatchFrame.WriteHeader(header, extent.Key, partition.End, count, timeMicros, messages);
+        uint checksum = BatchFrame.WriteHeader(header, extent.Key, partition.End, batch.Count, timeMicros, messages);
         Sink?.Append(extent.Key, extent.Bytes, header, messages);
         if (KeepsOldestExtents)
-            extent.NoteTimes(messages, timeMicros);
+            extent.NoteTimes(batch, timeMicros);
         int length = header.Length + messages.Length;
-        extent.End = partition.End += (ulong)count;
+        extent.End = partition.End += (ulong)batch.Count;
         (extent.Hash, extent.LastMicros) = (BatchFrame.AddToHash(extent.Hash, checksum), timeMicros);
         extent.Bytes += length;
         Count(partition, length);

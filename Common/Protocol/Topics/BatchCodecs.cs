@@ -4,47 +4,75 @@ using System.Runtime.InteropServices;
 using K4os.Compression.LZ4.Streams;
 using Snappier;
 
-namespace Chorus.Kafka.Wire;
+namespace Chorus.Common.Protocol;
 
-/// <summary>Undoes the four compressions of Kafka's record batches.</summary>
-internal static class BatchCompression
+/// <summary>The compressions of Kafka's record batches, with their numbers there.</summary>
+internal enum BatchCodec : byte
 {
-    private const int Gzip = 1, SnappyBlocks = 2, Lz4 = 3, Zstd = 4;
+    None = 0,
+    Gzip = 1,
+    Snappy = 2,
+    Lz4 = 3,
+    Zstd = 4,
+}
+
+/// <summary>Calls the libraries of the four codecs. Thread-safe.</summary>
+internal static class BatchCodecs
+{
     private const int XerialHeaderBytes = 16;
+    private const int Lz4FlagsAt = 4;
+    private const int Lz4IndependentBlocks = 0x20;
+
+    // One thread of the leader compresses for all topics, so speed counts most.
+    private const int ZstdLevel = 1;
 
     [ThreadStatic]
     private static ZstdSharp.Decompressor? _zstd;
+
+    [ThreadStatic]
+    private static ZstdSharp.Compressor? _zstdCompressor;
 
     // Java frames its snappy blocks; librdkafka sends a bare one.
     private static ReadOnlySpan<byte> XerialMagic => [0x82, (byte)'S', (byte)'N', (byte)'A', (byte)'P', (byte)'P'];
 
     /// <summary>Decompresses records. It never allocates by a size that the input names.</summary>
-    /// <param name="codec">From the attributes of the batch; not 0.</param>
+    /// <param name="codec">One of the four.</param>
     /// <param name="input">The compressed records, in an array.</param>
     /// <param name="output">Gets the records, which must be shorter.</param>
-    /// <param name="length">Their length.</param>
-    public static KafkaError Decompress(int codec, ReadOnlyMemory<byte> input, Span<byte> output, out int length)
+    /// <returns>Their length; that of the output if they are not shorter, and -1 if they are damaged.</returns>
+    public static int Decompress(BatchCodec codec, ReadOnlyMemory<byte> input, Span<byte> output)
     {
-        length = 0;
-        if (codec > Zstd)
-            return KafkaError.UnsupportedCompressionType;
         try
         {
-            length = codec switch
+            return codec switch
             {
-                Gzip => Read(new GZipStream(StreamOf(input), CompressionMode.Decompress), output),
-                SnappyBlocks => Unsnap(input.Span, output),
-                Lz4 => Read(LZ4Stream.Decode(StreamOf(input)), output),
+                BatchCodec.Gzip => Read(new GZipStream(StreamOf(input), CompressionMode.Decompress), output),
+                BatchCodec.Snappy => Unsnap(input.Span, output),
+                BatchCodec.Lz4 => Read(LZ4Stream.Decode(StreamOf(input)), output),
                 _ => (_zstd ??= new()).TryUnwrap(input.Span, output, out int written) ? written : output.Length,
             };
         }
         // The libraries report damage with many types of exception.
         catch (Exception error) when (error is not OutOfMemoryException)
         {
-            return KafkaError.CorruptMessage;
+            return -1;
         }
-        return length < output.Length ? KafkaError.None : KafkaError.MessageTooLarge;
     }
+
+    /// <summary>
+    /// Whether Kafka's consumers can decompress what <see cref="Decompress"/> has. It overlooks a gzip stream without
+    /// its end, and reads lz4 blocks that depend on each other.
+    /// </summary>
+    public static bool IsPortable(BatchCodec codec, ReadOnlySpan<byte> input, int plainBytes) => codec switch
+    {
+        BatchCodec.Gzip => BinaryPrimitives.ReadInt32LittleEndian(input[^sizeof(int)..]) == plainBytes,
+        BatchCodec.Lz4 => (input[Lz4FlagsAt] & Lz4IndependentBlocks) != 0,
+        _ => true,
+    };
+
+    /// <summary>Compresses with zstd; false if the output is too short.</summary>
+    public static bool TryCompress(ReadOnlySpan<byte> input, Span<byte> output, out int length) =>
+        (_zstdCompressor ??= new(ZstdLevel)).TryWrap(input, output, out length);
 
     private static MemoryStream StreamOf(ReadOnlyMemory<byte> input) =>
         MemoryMarshal.TryGetArray(input, out ArraySegment<byte> array)

@@ -1,0 +1,39 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>A batch of a <see cref="FetchedPage"/>. Thread-safe.</summary>
+/// <param name="offset">The offset of its first message.</param>
+/// <param name="timeMicros">The time of its record.</param>
+/// <param name="stored">A serialized <see cref="TopicMessages"/>, or a <see cref="CompressedBatch"/>.</param>
+internal sealed class PageBatch(ulong offset, long timeMicros, ReadOnlyMemory<byte> stored)
+{
+    // The readers at the end of a partition share a page, and so decompress it once.
+    private readonly Lazy<ReadOnlyMemory<byte>>? _expanded =
+        CompressedBatch.Begins(stored.Span) ? new(Expander(offset, stored)) : null;
+
+    public ulong Offset { get; } = offset;
+
+    public long TimeMicros => timeMicros;
+
+    /// <summary>The batch as it came.</summary>
+    public ReadOnlyMemory<byte> Stored { get; } = stored;
+
+    /// <summary>A serialized <see cref="TopicMessages"/>.</summary>
+    /// <exception cref="TopicException">The batch cannot be decompressed.</exception>
+    public ReadOnlyMemory<byte> Messages => _expanded?.Value ?? Stored;
+
+    private static Func<ReadOnlyMemory<byte>> Expander(ulong offset, ReadOnlyMemory<byte> stored) => () =>
+    {
+        try
+        {
+            return CompressedBatch.Expand(stored);
+        }
+        catch (InvalidDataException error)
+        {
+            throw new TopicException(
+                TopicError.Unavailable,
+                $"the batch at offset {offset} cannot be decompressed; read from a later offset", error);
+        }
+    };
+}

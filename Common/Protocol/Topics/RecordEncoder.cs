@@ -1,0 +1,107 @@
+using System.Buffers;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>Encodes a stored message as one of Kafka's records, without allocating. See <see cref="RecordDecoder"/>.
+/// </summary>
+internal readonly ref struct RecordEncoder
+{
+    private readonly ReadOnlySpan<byte> _message;
+    private readonly Field _key;
+    private readonly Field _value;
+    private readonly int _headerCount;
+    private readonly int _headerBytes;
+
+    /// <summary>Reads a valid <see cref="TopicMessage"/>.</summary>
+    public RecordEncoder(ReadOnlySpan<byte> message)
+    {
+        _message = message;
+        for (var fields = new WireReader(message); fields.Read();)
+        {
+            switch (fields.Field)
+            {
+                case TopicMessage.KeyFieldNumber:
+                    _key = new Field(fields.Bytes);
+                    break;
+                case TopicMessage.ValueFieldNumber:
+                    _value = new Field(fields.Bytes);
+                    break;
+                case TopicMessage.TimeMsFieldNumber:
+                    TimeMs = (long)fields.Number;
+                    break;
+                case TopicMessage.HeadersFieldNumber:
+                    ReadHeader(fields.Bytes, out Field name, out Field content);
+                    _headerCount++;
+                    _headerBytes += name.EncodedBytes + content.EncodedBytes;
+                    break;
+            }
+        }
+    }
+
+    /// <summary>The time of the message; 0: it has none.</summary>
+    public long TimeMs { get; }
+
+    /// <summary>Writes the record, with its time and offset as differences from those of its batch.</summary>
+    public void Write(IBufferWriter<byte> output, long timeDifferenceMs, long offsetDifference)
+    {
+        int length = 1 + LengthOf(timeDifferenceMs) + LengthOf(offsetDifference) + _key.EncodedBytes
+            + _value.EncodedBytes + LengthOf(_headerCount) + _headerBytes;
+        Span<byte> into = output.GetSpan(LengthOf(length) + length);
+        int at = 0;
+        Put(into, ref at, length);
+        into[at++] = 0;
+        Put(into, ref at, timeDifferenceMs);
+        Put(into, ref at, offsetDifference);
+        Put(into, ref at, _key);
+        Put(into, ref at, _value);
+        Put(into, ref at, _headerCount);
+        for (var fields = new WireReader(_message); _headerCount > 0 && fields.Read();)
+        {
+            if (fields.Field != TopicMessage.HeadersFieldNumber)
+                continue;
+            ReadHeader(fields.Bytes, out Field name, out Field content);
+            Put(into, ref at, name);
+            Put(into, ref at, content);
+        }
+        output.Advance(at);
+    }
+
+    private static ulong ZigZag(long value) => (ulong)((value << 1) ^ (value >> 63));
+
+    private static int LengthOf(long value) => WireWriter.VarintLength(ZigZag(value));
+
+    private static void Put(Span<byte> into, ref int at, long value) =>
+        at += WireWriter.WriteVarint(into[at..], ZigZag(value));
+
+    private static void Put(Span<byte> into, ref int at, Field field)
+    {
+        Put(into, ref at, field.Length);
+        field.Bytes.CopyTo(into[at..]);
+        at += field.Bytes.Length;
+    }
+
+    private static void ReadHeader(ReadOnlySpan<byte> header, out Field name, out Field value)
+    {
+        name = new Field([]);
+        value = default;
+        for (var fields = new WireReader(header); fields.Read();)
+        {
+            if (fields.Field == TopicHeader.NameFieldNumber)
+                name = new Field(fields.Bytes);
+            else
+                value = new Field(fields.Bytes);
+        }
+    }
+
+    // A key, a value or a part of a header. The default is null.
+    private readonly ref struct Field(ReadOnlySpan<byte> bytes)
+    {
+        private readonly bool _isPresent = true;
+
+        public ReadOnlySpan<byte> Bytes { get; } = bytes;
+
+        public int Length => _isPresent ? Bytes.Length : -1;
+
+        public int EncodedBytes => LengthOf(Length) + Bytes.Length;
+    }
+}

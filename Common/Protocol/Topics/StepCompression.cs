@@ -1,0 +1,134 @@
+using System.Buffers;
+using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>Turns the plain batches of valid steps into compressed ones, and back. Thread-safe, and slow.</summary>
+internal static class StepCompression
+{
+    /// <summary>A shorter batch would hardly save the length of its header.</summary>
+    public const int BatchBytesMin = 128;
+
+    /// <summary>The same command with the batches for some topics compressed, where that makes them shorter.</summary>
+    public static byte[] Compress(byte[] command, ICollection<string> topics)
+    {
+        TopicSteps steps = new StoreCommand(command).ReadTopicSteps()!;
+        foreach (TopicStep step in steps.Steps.Where(step => topics.Contains(step.Topic)))
+        {
+            if (step.Kind == Kind.Publish)
+                CompressPublish(step);
+            else if (step.Kind == Kind.Append)
+                CompressAppend(step);
+        }
+        // The other fields keep their bytes, so that no parser can differ on them.
+        var output = new ArrayBufferWriter<byte>();
+        var fields = new WireReader(command);
+        for (int start = 0; fields.Read(); start = fields.Position)
+        {
+            if (fields.Field == KvCommand.TopicFieldNumber)
+                new KvCommand { Topic = steps.ToByteString() }.WriteTo(output);
+            else
+                output.Write(command.AsSpan(start..fields.Position));
+        }
+        return output.WrittenCount < command.Length ? output.WrittenSpan.ToArray() : command;
+    }
+
+    /// <summary>The messages of a step as a serialized <see cref="TopicMessages"/>.</summary>
+    /// <exception cref="InvalidDataException">A batch cannot be decompressed.</exception>
+    public static ReadOnlyMemory<byte> Expand(TopicStep step)
+    {
+        if (!step.Kind.MayBeCompressed())
+            return step.Messages.Memory;
+        var output = new ArrayBufferWriter<byte>();
+        for (ReadOnlyMemory<byte> rest = step.Messages.Memory; !rest.IsEmpty;)
+        {
+            int length = new CompressedBatch(rest.Span) is { IsValid: true } compressed
+                ? compressed.Length
+                : MessageBatch.Measure(rest.Span).Length;
+            if (length == 0)
+                throw new InvalidDataException("a step has something other than batches");
+            output.Write(CompressedBatch.Expand(rest[..length]).Span);
+            rest = rest[length..];
+        }
+        return output.WrittenMemory;
+    }
+
+    /// <summary>Writes a valid batch as a <see cref="CompressedBatch"/>, if that is shorter.</summary>
+    public static bool TryCompress(ReadOnlySpan<byte> messages, IBufferWriter<byte> output)
+    {
+        if (messages.Length < BatchBytesMin)
+            return false;
+        var records = new ArrayBufferWriter<byte>(messages.Length + (messages.Length / 8));
+        if (!TryEncode(messages, records, out DecodedRecords content))
+            return false;
+        byte[] compressed = ArrayPool<byte>.Shared.Rent(messages.Length);
+        Span<byte> room = compressed.AsSpan(0, messages.Length - CompressedBatch.HeaderBytes - 1);
+        bool isShorter = BatchCodecs.TryCompress(records.WrittenSpan, room, out int length);
+        if (isShorter)
+            CompressedBatch.Write(output, BatchCodec.Zstd, content, room[..length]);
+        ArrayPool<byte>.Shared.Return(compressed);
+        return isShorter;
+    }
+
+    private static void CompressPublish(TopicStep step)
+    {
+        ReadOnlySpan<byte> messages = step.Messages.Span;
+        var output = new ArrayBufferWriter<byte>();
+        if (!TryCompress(messages, output))
+            return;
+        step.Kind = Kind.PublishCompressed;
+        step.HasKeys = MessageBatch.HasKeys(messages);
+        step.ClearFirstKey();
+        if (!step.HasPartition && MessageBatch.TryGetFirstKey(messages, out ReadOnlySpan<byte> key))
+            step.FirstKey = ByteString.CopyFrom(key);
+        step.Messages = UnsafeByteOperations.UnsafeWrap(output.WrittenMemory);
+    }
+
+    private static void CompressAppend(TopicStep step)
+    {
+        ReadOnlySpan<byte> rest = step.Messages.Span;
+        var output = new ArrayBufferWriter<byte>();
+        foreach (KafkaBatch batch in step.Batches)
+        {
+            for (int left = (int)batch.Count; left > 0;)
+            {
+                BatchSummary part = MessageBatch.Measure(rest, left, TopicLimits.BatchBytesMax);
+                if (TryCompress(rest[..part.Length], output))
+                    step.Kind = Kind.AppendCompressed;
+                else
+                    output.Write(rest[..part.Length]);
+                rest = rest[part.Length..];
+                left -= part.Count;
+            }
+        }
+        step.Messages = UnsafeByteOperations.UnsafeWrap(output.WrittenMemory);
+    }
+
+    // False if a reader would not get the same messages back.
+    private static bool TryEncode(
+        ReadOnlySpan<byte> messages, ArrayBufferWriter<byte> records, out DecodedRecords content)
+    {
+        content = default;
+        BatchSummary summary = MessageBatch.Measure(messages);
+        bool hasTimes = summary.HighestOwnTimeMs != BatchSummary.NoTime;
+        long baseTimeMs = RecordDecoder.NoTime;
+        int count = 0;
+        for (var all = new WireReader(messages); all.Read(); count++)
+        {
+            var record = new RecordEncoder(all.Bytes);
+            if (record.TimeMs == RecordDecoder.NoTime)
+                return false;
+            long timeMs = record.TimeMs == 0 ? RecordDecoder.NoTime : record.TimeMs;
+            if (count == 0)
+                baseTimeMs = timeMs;
+            record.Write(records, timeMs - baseTimeMs, count);
+        }
+        BatchTimes times = BatchTimes.All;
+        if (summary.HasUntimed)
+            times = hasTimes ? BatchTimes.Some : BatchTimes.None;
+        int plainBytes = Math.Max(messages.Length, records.WrittenCount);
+        content = new(RecordsFault.None, count, plainBytes, baseTimeMs, summary.HighestOwnTimeMs, times);
+        return plainBytes <= TopicLimits.AppendBytesMax;
+    }
+}
