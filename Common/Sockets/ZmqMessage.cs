@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.ComponentModel;
 using System.Numerics;
 using System.Runtime.CompilerServices;
@@ -17,7 +18,7 @@ public sealed unsafe class ZmqMessage : IDisposable
     private const nuint NativeSize = 64;
     private const nuint NativeAlignment = 64;
 
-    // A larger buffer is not kept for the next frame.
+    // A larger frame lies in a buffer of the pool, which is not kept for the next one.
     private const int KeptBytesMax = 1 << 20;
     private const int OwnBytesMin = 256;
 
@@ -29,6 +30,10 @@ public sealed unsafe class ZmqMessage : IDisposable
 
     // The frame of a socket that needs no library; null: there is none.
     private byte[]? _own;
+
+    // A buffer of the pool that holds that frame in place of _own, and where it begins in there.
+    private byte[]? _rented;
+    private int _rentedStart;
     private int _ownLength;
     private int _ownDescriptor;
     private bool _ownMore;
@@ -39,7 +44,7 @@ public sealed unsafe class ZmqMessage : IDisposable
 
     /// <summary>The bytes; valid until the next receive into this object or its disposal.</summary>
     public ReadOnlySpan<byte> Span => _own is not null
-        ? _own.AsSpan(0, _ownLength)
+        ? (_rented ?? _own).AsSpan(_rentedStart, _ownLength)
         : _native != null
         ? NativeFrame.Span(_native)
         : Managed.IsInitialised ? _managed.Slice() : default;
@@ -73,7 +78,7 @@ public sealed unsafe class ZmqMessage : IDisposable
     {
         get
         {
-            _own = null;
+            ReleaseOwn();
             if (_native != null)
                 return _native;
             Take(default);
@@ -129,7 +134,7 @@ public sealed unsafe class ZmqMessage : IDisposable
         if (Managed.IsInitialised)
             _managed.Close();
         _managed = frame;
-        _own = null;
+        ReleaseOwn();
         ReleaseNative();
     }
 
@@ -139,9 +144,18 @@ public sealed unsafe class ZmqMessage : IDisposable
     /// <param name="descriptor">Of the connection by which it came.</param>
     internal void Set(ReadOnlySpan<byte> frame, bool more, int descriptor)
     {
+        if (frame.Length > KeptBytesMax)
+        {
+            byte[] rented = ArrayPool<byte>.Shared.Rent(frame.Length);
+            frame.CopyTo(rented);
+            Adopt(rented, 0, frame.Length, more, descriptor);
+            return;
+        }
+
         if (_own is null)
             Take(default);
-        if (_own is null || _own.Length < frame.Length || _own.Length > Math.Max(KeptBytesMax, frame.Length))
+        ReturnRented();
+        if (_own is null || _own.Length < frame.Length)
         {
             int length = (int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(frame.Length, OwnBytesMin));
             _own = GC.AllocateUninitializedArray<byte>(length);
@@ -151,11 +165,37 @@ public sealed unsafe class ZmqMessage : IDisposable
         (_ownLength, _ownMore, _ownDescriptor) = (frame.Length, more, descriptor);
     }
 
+    /// <summary>Takes a buffer of the shared pool over, with the frame that lies in it.</summary>
+    internal void Adopt(byte[] rented, int start, int length, bool more, int descriptor)
+    {
+        Set(default, more, descriptor);
+        _rented = rented;
+        _rentedStart = start;
+        _ownLength = length;
+    }
+
+    // Also runs in the finalizer, when a span may still point into the rented buffer; so it does not return that.
     private void Release()
     {
         _isDisposed = true;
         _own = null;
+        _rented = null;
         ReleaseNative();
+    }
+
+    private void ReleaseOwn()
+    {
+        ReturnRented();
+        _own = null;
+    }
+
+    private void ReturnRented()
+    {
+        if (_rented is null)
+            return;
+        ArrayPool<byte>.Shared.Return(_rented);
+        _rented = null;
+        _rentedStart = 0;
     }
 
     private void ReleaseNative()

@@ -10,6 +10,7 @@ internal sealed class MemoryTail
 {
     private readonly List<TailChunk> _chunks = [];
     private readonly Stack<TailChunk> _free = new();
+    private readonly SpareArrays _spares;
     private readonly int _chunkBytes;
     private readonly long _cacheBytes;
     private long _allocated;
@@ -18,6 +19,7 @@ internal sealed class MemoryTail
     {
         _chunkBytes = options.ChunkBytes;
         _cacheBytes = options.CacheBytes;
+        _spares = new SpareArrays(options.CacheBytes / 8);
         Next = next.Value;
     }
 
@@ -31,7 +33,7 @@ internal sealed class MemoryTail
     public TailChunk Allocate(int length)
     {
         TailChunk? last = _chunks.Count > 0 ? _chunks[^1] : null;
-        if (last is { Sealed: false } && last.Bytes.Length - last.Used >= length)
+        if (last is { Sealed: false } && last.Capacity - last.Used >= length)
             return last;
         if (last is not null)
         {
@@ -102,7 +104,8 @@ internal sealed class MemoryTail
     private TailChunk New(int capacity)
     {
         _allocated += capacity;
-        return new TailChunk(capacity);
+        byte[] bytes = capacity > _chunkBytes ? _spares.Take(capacity) : SpareArrays.Allocate(capacity);
+        return new TailChunk(bytes, capacity);
     }
 
     private void RemoveAt(int position)
@@ -116,13 +119,15 @@ internal sealed class MemoryTail
 
     private void Recycle(TailChunk chunk)
     {
-        if (chunk.Bytes.Length == _chunkBytes && _allocated <= _cacheBytes)
+        if (chunk.Capacity == _chunkBytes && _allocated <= _cacheBytes)
         {
             chunk.Reset();
             _free.Push(chunk);
             return;
         }
-        _allocated -= chunk.Bytes.Length;
+        _allocated -= chunk.Capacity;
+        if (chunk.Capacity > _chunkBytes)
+            _spares.Add(chunk.Bytes);
     }
 }
 
@@ -130,12 +135,15 @@ internal sealed class MemoryTail
 /// A stretch of memory with whole records back to back. The disk writes from it and replication reads from it, so
 /// its bytes never change while <see cref="PendingWrites"/> counts work on them.
 /// </summary>
-internal sealed class TailChunk(int capacity)
+internal sealed class TailChunk(byte[] bytes, int capacity)
 {
     private int[] _starts = new int[64];
 
     /// <summary>The memory; pinned, so that writes need not pin it.</summary>
-    public byte[] Bytes { get; } = GC.AllocateUninitializedArray<byte>(capacity, pinned: true);
+    public byte[] Bytes => bytes;
+
+    /// <summary>How much of it may be used.</summary>
+    public int Capacity => capacity;
 
     /// <summary>Index of the first record.</summary>
     public ulong First { get; set; }

@@ -16,6 +16,7 @@ internal sealed class ReceiveBuffer(int descriptor)
     private const int ReadBytesMax = 1 << 20;
     private const int UnfinishedBytesMax = 1 << 29;
     private const int ShortBytesMax = 2 << 10;
+    private const int HandedOverBytesMin = 256 << 10;
 
     private byte[] _bytes = [];
     private int _taken;
@@ -153,8 +154,12 @@ internal sealed class ReceiveBuffer(int descriptor)
     {
         Next(out int flags, out int at, out int length);
         bool more = (flags & FrameFormat.More) != 0;
-        message?.Set(_bytes.AsSpan(at, length), more, descriptor);
         _taken = at + length;
+        // It is cheaper to move what follows a long frame than the frame.
+        if (message is not null && length >= HandedOverBytesMin && _end - _taken <= length / 2)
+            message.Adopt(MoveRest(), at, length, more, descriptor);
+        else
+            message?.Set(_bytes.AsSpan(at, length), more, descriptor);
         if (!more)
         {
             // Commands behind the last message are nobody's.
@@ -172,6 +177,16 @@ internal sealed class ReceiveBuffer(int descriptor)
         Messages = 0;
         _taken = _seen = _end;
         Tidy();
+    }
+
+    // Returns the old buffer. The new one is as long, since the next frame is likely to be.
+    private byte[] MoveRest()
+    {
+        byte[] before = _bytes;
+        _bytes = ArrayPool<byte>.Shared.Rent(before.Length);
+        before.AsSpan(_taken.._end).CopyTo(_bytes);
+        (_seen, _end, _taken) = (_seen - _taken, _end - _taken, 0);
+        return before;
     }
 
     // Commands, which may stand between the frames of a message, were obeyed when they were seen.

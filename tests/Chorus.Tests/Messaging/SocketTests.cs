@@ -54,6 +54,30 @@ public sealed class SocketTests : IDisposable
     }
 
     [Fact]
+    public void Long_and_short_frames_in_any_order_stay_as_they_are_while_later_ones_arrive()
+    {
+        using PairSocket left = new(_context);
+        using PairSocket right = new(_context);
+        using ZmqMessage other = new();
+        left.Connect(right.Bind(AnyPort));
+        var random = new Random(1);
+        int[] lengths = random.GetItems([0, 10, 100_000, 300_000, 1_500_000], 40);
+        byte[][] frames = Array.ConvertAll(lengths, length => new byte[length]);
+        foreach (byte[] frame in frames)
+        {
+            random.NextBytes(frame);
+            Assert.True(left.SendFrame(frame));
+        }
+
+        foreach (byte[][] pair in frames.Chunk(2))
+        {
+            Assert.True(right.ReceiveFrame(_message));
+            Assert.True(right.ReceiveFrame(other));
+            Assert.True(_message.Span.SequenceEqual(pair[0]) && other.Span.SequenceEqual(pair[1]));
+        }
+    }
+
+    [Fact]
     public void A_subscriber_receives_its_topics_only()
     {
         using XPublisherSocket publisher = new(_context);

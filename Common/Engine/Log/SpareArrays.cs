@@ -1,0 +1,40 @@
+namespace Chorus.Common.Log;
+
+/// <summary>
+/// The pinned arrays of long records that have left the memory, for the next long ones. A new array would cost a page
+/// fault for each of its pages.
+/// </summary>
+/// <param name="bytesMax">How much it keeps.</param>
+internal sealed class SpareArrays(long bytesMax)
+{
+    private readonly List<byte[]> _arrays = [];
+    private long _bytes;
+
+    /// <summary>A new array, which is not cleared.</summary>
+    public static byte[] Allocate(int length) => GC.AllocateUninitializedArray<byte>(length, pinned: true);
+
+    /// <summary>An array of at least a length, and at most a quarter more.</summary>
+    public byte[] Take(int length)
+    {
+        int found = _arrays.FindIndex(array => array.Length >= length && array.Length <= length + (length / 4));
+        // With some slack, it will also fit the next record of about this length.
+        return found < 0 ? Allocate(length + (length / 16)) : RemoveAt(found);
+    }
+
+    /// <summary>Keeps an array that nobody uses any more, in place of the oldest if there are too many.</summary>
+    public void Add(byte[] array)
+    {
+        _arrays.Add(array);
+        _bytes += array.Length;
+        while (_bytes > bytesMax)
+            RemoveAt(0);
+    }
+
+    private byte[] RemoveAt(int position)
+    {
+        byte[] array = _arrays[position];
+        _arrays.RemoveAt(position);
+        _bytes -= array.Length;
+        return array;
+    }
+}
