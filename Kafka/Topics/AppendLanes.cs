@@ -5,42 +5,34 @@ using Verdict = Chorus.Common.Protocol.KafkaBatchResult.Types.Verdict;
 
 namespace Chorus.Kafka.Topics;
 
-/// <summary>A partition, as one connection writes to it.</summary>
-internal readonly record struct Lane(string Topic, int Partition);
-
-/// <summary>What became of a batch: its first offset, or -1 with an error.</summary>
-internal readonly record struct Appended(KafkaOutcome Outcome, long Offset = -1)
-{
-    public bool IsStored => Outcome.Error == KafkaError.None;
-
-    /// <summary>Whether it has failed because the table of producers is full.</summary>
-    public bool IsCrowdedOut { get; init; }
-}
-
-/// <summary>A checked batch of a Produce.</summary>
-/// <param name="Header">The number of its messages, and their producer.</param>
-/// <param name="Messages">A serialized <see cref="TopicMessages"/>, or a <see cref="CompressedBatch"/>.</param>
-/// <param name="WireBytes">Its length as the producer sent it.</param>
-internal sealed record ProducedBatch(KafkaBatch Header, PooledBuffer Messages, int WireBytes)
-{
-    /// <summary>The same as a <see cref="CompressedBatch"/>, until the rules of the topic have chosen a form.</summary>
-    public PooledBuffer? Compressed { get; init; }
-}
-
 /// <summary>
 /// Sends the batches of one connection to the store. Commands can overtake each other, so each partition has one under
-/// way; the batches that arrive meanwhile share the next. Thread-safe.
+/// way; the batches that arrive meanwhile share the next. Only a backlog goes through an <see cref="AppendWindow"/>.
+/// Thread-safe.
 /// </summary>
 internal sealed class AppendLanes
 {
     // Less than a client has in flight, so that it has the next command's batches ready when one ends.
-    private const int SharedBytesMax = 5 << 19;
+#if CHORUS_SIMULATION
+    private const int SharedBytesMax = 64;
+#else
+    private const int SharedBytesMax = 1 << 20;
+#endif
+
+    private const int BacklogBytesMin = SharedBytesMax / 2;
+
+    // The commands of more lanes overlap anyway, and each window takes an entry in the table of producers.
+    private const int WindowLanesMax = 2;
 
     private static readonly Appended Unconfirmed = new(new(
         KafkaError.NotEnoughReplicas, "the producer's earlier batches are not here; it goes on when it retries"));
 
-    private readonly Dictionary<Lane, Queue<Waiting>> _lanes = [];
+    private readonly Dictionary<Lane, Queue<WaitingBatch>> _lanes = [];
     private readonly ProducerOrder _order = new();
+
+    // The producer id for windows of batches that have none, and its last epoch.
+    private ulong _ownProducer;
+    private uint _ownEpoch;
 
     // Not "out of order": librdkafka would begin a new epoch, and repeat in it batches that may be stored already.
     private static Appended Behind => new(new(
@@ -50,17 +42,12 @@ internal sealed class AppendLanes
     /// <summary>Queues a batch, and disposes of its messages when they are no longer needed.</summary>
     public Task<Appended> AppendAsync(AppendStore store, Lane lane, ProducedBatch batch)
     {
-        var waiting = new Waiting(batch);
-        if (TopicMutants.AppendsOvertake)
-        {
-            _ = SendAsync(store, lane, [waiting]);
-            return waiting.Done.Task;
-        }
+        var waiting = new WaitingBatch(batch);
         bool isIdle;
         lock (_lanes)
         {
-            isIdle = !_lanes.TryGetValue(lane, out Queue<Waiting>? queue);
-            _lanes[lane] = queue ??= new Queue<Waiting>();
+            isIdle = !_lanes.TryGetValue(lane, out Queue<WaitingBatch>? queue);
+            _lanes[lane] = queue ??= new Queue<WaitingBatch>();
             queue.Enqueue(waiting);
         }
         if (isIdle)
@@ -75,23 +62,71 @@ internal sealed class AppendLanes
             try
             {
                 await SendAsync(store, lane, batches).ConfigureAwait(false);
+                if (await TryOpenWindowAsync(store, lane).ConfigureAwait(false) is { } window)
+                    await SendBacklogAsync(store, lane, window).ConfigureAwait(false);
             }
             catch (Exception error)
             {
-                foreach (Waiting waiting in batches)
-                {
-                    waiting.Batch.Messages.Dispose();
-                    waiting.Done.TrySetException(error);
-                }
+                Fail(batches, error);
             }
         }
     }
 
-    private async Task SendAsync(AppendStore store, Lane lane, List<Waiting> batches)
+    private static void Fail(IEnumerable<WaitingBatch> batches, Exception error)
+    {
+        foreach (WaitingBatch waiting in batches)
+        {
+            waiting.Batch.Messages.Dispose();
+            waiting.Done.TrySetException(error);
+        }
+    }
+
+    private async ValueTask<AppendWindow?> TryOpenWindowAsync(AppendStore store, Lane lane)
+    {
+        if (FirstOfBacklog(lane) is not { } first || !_order.IsNext(lane, first))
+            return null;
+        if (first.Producer != 0)
+            return new AppendWindow(store, lane, own: null);
+        ulong producer = _ownProducer != 0 ? _ownProducer : await store.NewProducerAsync(lane).ConfigureAwait(false);
+        if (producer == 0)
+            return null;
+        _ownProducer = producer;
+        var own = new KafkaBatch { Producer = producer, Epoch = Interlocked.Increment(ref _ownEpoch) };
+        return new AppendWindow(store, lane, own);
+    }
+
+    // Goes on until the backlog is gone or a batch fails. What is not stored then waits again, ahead of all others.
+    private async Task SendBacklogAsync(AppendStore store, Lane lane, AppendWindow window)
+    {
+        try
+        {
+            while (true)
+            {
+                (ProduceRules? rules, _) = await store.RulesOfAsync(lane.Topic).ConfigureAwait(false);
+                while (rules is not null && window.HasRoom && TakeBacklog(lane, window.Last) is [_, ..] batches)
+                    window.Send(batches, rules);
+                if (window.IsEmpty)
+                    break;
+                foreach ((WaitingBatch waiting, Appended result) in await window.ReceiveAsync().ConfigureAwait(false))
+                    End(lane, waiting, result);
+            }
+        }
+        catch (Exception error)
+        {
+            Fail(window.Open, error);
+            return;
+        }
+        if (!window.Open.Any())
+            return;
+        lock (_lanes)
+            _lanes[lane] = new Queue<WaitingBatch>([.. window.Open, .. _lanes[lane]]);
+    }
+
+    private async Task SendAsync(AppendStore store, Lane lane, List<WaitingBatch> batches)
     {
         (ProduceRules? rules, KafkaOutcome failure) = await store.RulesOfAsync(lane.Topic).ConfigureAwait(false);
-        List<Waiting> accepted = [];
-        foreach (Waiting waiting in batches)
+        List<WaitingBatch> accepted = [];
+        foreach (WaitingBatch waiting in batches)
         {
             KafkaOutcome refusal = rules?.Enforce(waiting.Batch) ?? failure;
             if (refusal.Error != KafkaError.None)
@@ -106,7 +141,7 @@ internal sealed class AppendLanes
         if (!_order.IsNext(lane, accepted[0].Header))
         {
             // Several come here only if the order has forgotten their producer meanwhile.
-            foreach (Waiting waiting in accepted)
+            foreach (WaitingBatch waiting in accepted)
                 End(lane, waiting, await CheckAndSendAsync(store, lane, waiting.Batch).ConfigureAwait(false));
             return;
         }
@@ -114,7 +149,7 @@ internal sealed class AppendLanes
             .AppendAsync(Kind.Append, lane, [.. accepted.Select(one => one.Batch)], keepsMessages: false)
             .ConfigureAwait(false);
         // Such a batch is out of order only if the store has lost others. The retry will find out why.
-        foreach ((Waiting waiting, Appended result) in accepted.Zip(results))
+        foreach ((WaitingBatch waiting, Appended result) in accepted.Zip(results))
             End(lane, waiting, IsOutOfOrder(result) ? Unconfirmed : result);
     }
 
@@ -139,7 +174,7 @@ internal sealed class AppendLanes
 
     private static bool IsOutOfOrder(Appended result) => result.Outcome.Error == KafkaError.OutOfOrderSequenceNumber;
 
-    private void End(Lane lane, Waiting waiting, Appended result)
+    private void End(Lane lane, WaitingBatch waiting, Appended result)
     {
         bool isInDoubt = IsOutOfOrder(result) || result == Unconfirmed;
         if (isInDoubt && _order.IsBehindFailure(lane, waiting.Header))
@@ -156,8 +191,8 @@ internal sealed class AppendLanes
     {
         lock (_lanes)
         {
-            Queue<Waiting>? queue = _lanes.GetValueOrDefault(lane);
-            while (queue?.TryPeek(out Waiting? next) == true && ProducerOrder.Precedes(failed, next.Header))
+            Queue<WaitingBatch>? queue = _lanes.GetValueOrDefault(lane);
+            while (queue?.TryPeek(out WaitingBatch? next) == true && ProducerOrder.Precedes(failed, next.Header))
             {
                 queue.Dequeue();
                 next.Batch.Messages.Dispose();
@@ -167,37 +202,55 @@ internal sealed class AppendLanes
     }
 
     // Batches that certainly follow each other, or one that must be checked. A lane without batches ends.
-    private List<Waiting> TakeBatches(Lane lane)
+    private List<WaitingBatch> TakeBatches(Lane lane)
     {
         lock (_lanes)
         {
-            Queue<Waiting> queue = _lanes[lane];
-            if (!queue.TryDequeue(out Waiting? first))
-            {
-                _lanes.Remove(lane);
-                return [];
-            }
-            List<Waiting> batches = [first];
-            int countMax = _order.IsNext(lane, first.Header) ? TopicLimits.AppendBatchesMax : 1;
-            int bytes = first.Batch.Messages.Length;
-            while (batches.Count < countMax && queue.TryPeek(out Waiting? next))
-            {
-                bytes += next.Batch.Messages.Length;
-                bool follows = next.Header.Producer == 0 || ProducerOrder.AreAdjacent(batches[^1].Header, next.Header);
-                if (bytes > SharedBytesMax || !follows)
-                    break;
-                batches.Add(queue.Dequeue());
-            }
-            return batches;
+            Queue<WaitingBatch> queue = _lanes[lane];
+            if (queue.TryPeek(out WaitingBatch? first))
+                return Take(queue, _order.IsNext(lane, first.Header) ? TopicLimits.AppendBatchesMax : 1);
+            _lanes.Remove(lane);
+            return [];
         }
     }
 
-    private sealed class Waiting(ProducedBatch batch)
+    // The next batches of a backlog, if they follow the last one of a window.
+    private List<WaitingBatch> TakeBacklog(Lane lane, KafkaBatch? last)
     {
-        public ProducedBatch Batch => batch;
-
-        public KafkaBatch Header => batch.Header;
-
-        public TaskCompletionSource<Appended> Done { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        lock (_lanes)
+        {
+            return FirstOfBacklog(lane) is { } first && (last is null || Follows(last, first))
+                ? Take(_lanes[lane], TopicLimits.AppendBatchesMax)
+                : [];
+        }
     }
+
+    private KafkaBatch? FirstOfBacklog(Lane lane)
+    {
+        lock (_lanes)
+        {
+            Queue<WaitingBatch> queue = _lanes[lane];
+            long bytes = queue.Take(TopicLimits.AppendBatchesMax).Sum(waiting => (long)BytesOf(waiting));
+            return _lanes.Count <= WindowLanesMax && bytes >= BacklogBytesMin ? queue.Peek().Header : null;
+        }
+    }
+
+    private static List<WaitingBatch> Take(Queue<WaitingBatch> queue, int countMax)
+    {
+        List<WaitingBatch> batches = [queue.Dequeue()];
+        int bytes = BytesOf(batches[0]);
+        while (batches.Count < countMax && queue.TryPeek(out WaitingBatch? next))
+        {
+            bytes += BytesOf(next);
+            if (bytes > SharedBytesMax || !Follows(batches[^1].Header, next.Header))
+                break;
+            batches.Add(queue.Dequeue());
+        }
+        return batches;
+    }
+
+    private static int BytesOf(WaitingBatch waiting) => waiting.Batch.Messages.Length;
+
+    private static bool Follows(KafkaBatch first, KafkaBatch second) =>
+        (first.Producer == 0 && second.Producer == 0) || ProducerOrder.AreAdjacent(first, second);
 }

@@ -86,13 +86,16 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     /// <param name="lane">The partition.</param>
     /// <param name="batches">In their order.</param>
     /// <param name="keepsMessages">If not, they are disposed of as soon as the command has a copy.</param>
-    public async Task<Appended[]> AppendAsync(Kind kind, Lane lane, ProducedBatch[] batches, bool keepsMessages)
+    /// <param name="topicId">Unless it is 0, a topic with another id counts as unknown.</param>
+    public async Task<Appended[]> AppendAsync(
+        Kind kind, Lane lane, ProducedBatch[] batches, bool keepsMessages, ulong topicId = 0)
     {
         bool hasCompressed = batches.Any(one => CompressedBatch.Begins(one.Messages.Written.Span));
         var step = new TopicStep
         {
             Kind = kind == Kind.Append && hasCompressed ? Kind.AppendCompressed : kind,
             Topic = lane.Topic,
+            TopicId = topicId,
             Partition = (uint)lane.Partition,
             Batches = { batches.Select(one => one.Header) },
         };
@@ -105,10 +108,21 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
                 messages.Dispose();
         }
         ClientResult result = await client.WriteAsync(command.Written).ConfigureAwait(false);
-        if (result.IsOk)
-            return [.. TopicReply.Parser.ParseFrom(result.Payload.Span).Results[0].Batches.Select(ResultOf)];
-        var failure = new Appended(FailureOf(kind, result));
-        return Array.ConvertAll(batches, _ => failure);
+        if (!result.IsOk)
+        {
+            var failure = new Appended(FailureOf(kind, result));
+            return Array.ConvertAll(batches, _ => failure);
+        }
+        TopicResult applied = TopicReply.Parser.ParseFrom(result.Payload.Span).Results[0];
+        return [.. applied.Batches.Select(batch => ResultOf(batch) with { TopicId = applied.TopicId })];
+    }
+
+    /// <summary>A producer id for the port's own use, from the group that has a topic; 0 if the store fails.</summary>
+    public async Task<ulong> NewProducerAsync(Lane lane)
+    {
+        var step = new TopicStep { Kind = Kind.NewProducer, Topic = lane.Topic };
+        ClientResult result = await client.WriteAsync(TopicCommand.Write(step)).ConfigureAwait(false);
+        return result.IsOk ? TopicReply.Parser.ParseFrom(result.Payload.Span).Results[0].Producer : 0;
     }
 
     private static Appended CrowdedOut(KafkaError error, string message) =>

@@ -19,6 +19,9 @@ internal sealed class ProducerOrder
     public static bool ShareEpoch(KafkaBatch first, KafkaBatch second) =>
         first.Producer != 0 && first.Producer == second.Producer && first.Epoch == second.Epoch;
 
+    /// <summary>The sequence of the batch that follows another.</summary>
+    public static uint SequenceAfter(KafkaBatch batch) => (batch.Sequence + batch.Count) & SequenceMask;
+
     /// <summary>Whether a batch is the next one after another.</summary>
     public static bool AreAdjacent(KafkaBatch first, KafkaBatch second) =>
         ShareEpoch(first, second) && SequenceAfter(first) == second.Sequence;
@@ -59,8 +62,6 @@ internal sealed class ProducerOrder
             _progress[(lane, batch.Producer)] = isStored ? new(batch, Failed: null) : new(Stored: null, batch);
         }
     }
-
-    private static uint SequenceAfter(KafkaBatch batch) => (batch.Sequence + batch.Count) & SequenceMask;
 
     private Progress Find(Lane lane, KafkaBatch batch)
     {

@@ -75,7 +75,7 @@ internal static class TopicMutants
         RecentKafkaProducersDropped = false,
         // Kafka's producers are left out of snapshots and digests.
         KafkaProducersOutsideSnapshot = false,
-        // A connection has several commands for one partition under way.
+        // A connection has several commands for one partition under way, and gives their batches no sequences.
         AppendsOvertake = false,
         // A replica describes a topic as far as it has applied, so that Kafka's consumers are out of range.
         LaggingReplicasDescribe = false,

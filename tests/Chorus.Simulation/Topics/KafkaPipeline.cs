@@ -20,6 +20,7 @@ internal sealed class KafkaPipeline(TopicCaller caller) : ICommandClient
     private readonly List<(TopicMessage Message, Task<Appended> Result)> _sent = [];
     private readonly List<(ModelTopic Topic, long Number, long Offset)> _acknowledged = [];
     private AppendStore? _store;
+    private int _requests;
     private long _number;
 
     /// <summary>Goes on for as long as the workload runs.</summary>
@@ -28,7 +29,7 @@ internal sealed class KafkaPipeline(TopicCaller caller) : ICommandClient
         if (!caller.IsRunning)
             return;
         _store ??= new AppendStore(this, _budget, new SimulatedTime(() => caller.NowMicros));
-        for (int i = caller.Random.Pick([1, 3]); i > 0 && _sent.Count < 5; i--)
+        for (int i = caller.Random.Pick([1, 3, 8]); i > 0 && _sent.Count < 8; i--)
         {
             TopicMessage message = TopicLedger.MessageOf(caller.Name, ++_number, 20);
             var messages = new PooledBuffer(_budget);
@@ -43,6 +44,7 @@ internal sealed class KafkaPipeline(TopicCaller caller) : ICommandClient
     {
         var done = new TaskCompletionSource<ClientResult>();
         byte[] copy = command.ToArray();
+        _requests++;
         caller.After(caller.Random.Pick([1.0, 20_000]), () => caller.Write(copy, reply => Take(reply, done)));
         return new(done.Task);
     }
@@ -50,35 +52,33 @@ internal sealed class KafkaPipeline(TopicCaller caller) : ICommandClient
     public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation)
     {
         var done = new TaskCompletionSource<ClientResult>();
-        caller.Request(query.ToArray(), isWrite: false, result =>
-        {
-            Complete(done, result);
-            // A batch ends here only if its topic was not found.
-            _sent.RemoveAll(one => one.Result.IsCompleted);
-        });
+        _requests++;
+        caller.Request(query.ToArray(), isWrite: false, result => Complete(done, result));
         return new(done.Task);
     }
 
     // Without a context the door goes on within this call, so the run stays repeatable.
-    private static void Complete(TaskCompletionSource<ClientResult> done, ClientResult result)
+    private void Complete(TaskCompletionSource<ClientResult> done, ClientResult result)
     {
         SynchronizationContext? context = SynchronizationContext.Current;
         SynchronizationContext.SetSynchronizationContext(null);
+        _requests--;
         done.SetResult(result);
         SynchronizationContext.SetSynchronizationContext(context);
+        foreach ((TopicMessage message, Task<Appended> appended) in _sent.Where(one => one.Result.IsCompleted))
+        {
+            if (appended.Result.IsStored)
+                Check(caller.Ledger.Find(appended.Result.TopicId), message, appended.Result.Offset);
+        }
+        _sent.RemoveAll(one => one.Result.IsCompleted);
+        if (_requests == 0 && _sent.Count > 0)
+            throw new Violation("every batch gets a response", $"one of {caller.Name} has none after {result.Code}");
     }
 
     private void Take(TopicReply? reply, TaskCompletionSource<ClientResult> done)
     {
         Code code = reply is null ? Code.OutcomeUnknown : reply.Results.Count > 0 ? Code.Ok : Code.ConditionFailed;
         Complete(done, new ClientResult(code, reply?.ToByteArray(), 0, "", ""));
-        foreach ((TopicMessage message, Task<Appended> result) in _sent.Where(one => one.Result.IsCompleted))
-        {
-            if (result.Result.Outcome.Error == KafkaError.None)
-                Check(caller.Ledger.Find(reply!.Results[0].TopicId), message, result.Result.Offset);
-        }
-        if (_sent.RemoveAll(one => one.Result.IsCompleted) == 0)
-            throw new Violation("every batch gets a response", $"none of {caller.Name} has one after {code}");
     }
 
     private void Check(ModelTopic topic, TopicMessage message, long offset)
@@ -88,6 +88,8 @@ internal sealed class KafkaPipeline(TopicCaller caller) : ICommandClient
             throw new Violation("a producer is told the right offset", $"batch {number} is not at {offset}");
         if (_acknowledged.Any(one => one.Topic == topic && (one.Number < number) != (one.Offset < offset)))
             throw new Violation("a connection keeps its order", $"batch {number} is out of order at {offset}");
+        if (topic.Partitions[0].Messages.Count(one => message.Equals(one.Message)) > 1)
+            throw new Violation("a batch is stored once", $"batch {number} is at {offset} and elsewhere");
         _acknowledged.Add((topic, number, offset));
     }
 }

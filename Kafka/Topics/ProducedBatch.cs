@@ -1,0 +1,39 @@
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Wire;
+
+namespace Chorus.Kafka.Topics;
+
+/// <summary>A partition, as one connection writes to it.</summary>
+internal readonly record struct Lane(string Topic, int Partition);
+
+/// <summary>What became of a batch: its first offset, or -1 with an error.</summary>
+internal readonly record struct Appended(KafkaOutcome Outcome, long Offset = -1)
+{
+    public bool IsStored => Outcome.Error == KafkaError.None;
+
+    /// <summary>Whether it has failed because the table of producers is full.</summary>
+    public bool IsCrowdedOut { get; init; }
+
+    /// <summary>The id of the topic that has it; 0 if that is not known.</summary>
+    public ulong TopicId { get; init; }
+}
+
+/// <summary>A checked batch of a Produce.</summary>
+/// <param name="Header">The number of its messages, and their producer.</param>
+/// <param name="Messages">A serialized <see cref="TopicMessages"/>, or a <see cref="CompressedBatch"/>.</param>
+/// <param name="WireBytes">Its length as the producer sent it.</param>
+internal sealed record ProducedBatch(KafkaBatch Header, PooledBuffer Messages, int WireBytes)
+{
+    /// <summary>The same as a <see cref="CompressedBatch"/>, until the rules of the topic have chosen a form.</summary>
+    public PooledBuffer? Compressed { get; init; }
+}
+
+/// <summary>A batch whose producer waits for its result.</summary>
+internal sealed class WaitingBatch(ProducedBatch batch)
+{
+    public ProducedBatch Batch => batch;
+
+    public KafkaBatch Header => batch.Header;
+
+    public TaskCompletionSource<Appended> Done { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+}
