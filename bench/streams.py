@@ -14,7 +14,10 @@ from replicas import ROOT, Replicas
 from runner import Options, Result
 
 PROGRAM = os.path.join(harness.B, "stream")
-LOADS = {"128": (128, "none"), "1024": (1024, "none"), "lz4": (1024, "lz4"), "zstd": (1024, "zstd")}
+# Bytes of a message, codec and partitions.
+LOADS = {"128": (128, "none", 1), "1024": (1024, "none", 1), "lz4": (1024, "lz4", 1), "zstd": (1024, "zstd", 1),
+         "64-partitions": (1024, "none", 64)}
+KEY_SECONDS = 2
 FLUSH_BYTES = 4 << 20
 
 
@@ -68,16 +71,30 @@ def compression_flags(programs: str) -> list[str]:
     return ["-compression", "producer"] if "-compression" in usage else []
 
 
+def key_delay(cluster: Replicas, replay: list[str]) -> float:
+    """The p99 of one caller's key writes while a consumer replays at full speed, against that without one."""
+    def p99() -> float:
+        return float(cluster.measure(1, 128, KEY_SECONDS, warm=0.5)["p99"])
+
+    alone = p99()
+    with subprocess.Popen([*replay, "again"], stdout=subprocess.PIPE, text=True) as client:
+        try:
+            read_phase(client)
+            return p99() / alone
+        finally:
+            client.kill()
+
+
 def measure(programs: str, load: str, total_bytes: int) -> Result:
-    size, codec = LOADS[load]
-    arguments = ["events", f"{total_bytes // size}", f"{size}", codec]
+    size, codec, partitions = LOADS[load]
+    arguments = ["events", f"{total_bytes // size}", f"{size}", codec, f"{partitions}"]
     gigabytes = total_bytes / 1e9
     with subprocess.Popen([PROGRAM, "mock", *arguments], stdout=subprocess.PIPE, text=True) as client:
         client_rate, _ = read_phase(client)
     with Replicas("stream", programs=programs) as cluster:
         limit = min(client_rate, disk_rate(Path(cluster.dir), total_bytes))
         cluster.start(doors=["-kafka"])
-        cluster.run("topic", "create", "events", "-size", "none", *compression_flags(programs))
+        cluster.run("topic", "create", "events", "-size", "none", "-partitions", f"{partitions}", *compression_flags(programs))
 
         def servers_cpu() -> float:
             return float(sum(harness.cpu(process.pid) for process in cluster.procs))
@@ -90,6 +107,8 @@ def measure(programs: str, load: str, total_bytes: int) -> Result:
             replay_rate, client_cpu = read_phase(client)
             replay_cpu = servers_cpu() - cpu_between
         stored = sum(path.stat().st_size for path in Path(cluster.dir, "node0", "topics").rglob("*"))
+        keys = {"p99 of key writes during a replay, against none": key_delay(cluster, [PROGRAM, broker, *arguments])} \
+            if load == "1024" else {}
     return {
         f"{load}: limit, MB/s": limit,
         f"{load}: publish, MB/s": publish_rate,
@@ -98,6 +117,7 @@ def measure(programs: str, load: str, total_bytes: int) -> Result:
         f"{load}: bytes stored per byte": stored / total_bytes,
         f"{load}: replay, MB/s": replay_rate,
         f"{load}: replay, servers' CPU against the client's": replay_cpu / max(client_cpu, 0.01),
+        **keys,
     }
 
 
