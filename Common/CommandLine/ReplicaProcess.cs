@@ -1,5 +1,6 @@
 using Chorus.Common.Messaging;
 using Chorus.Common.Replica;
+using Chorus.Common.Store;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Hosting;
@@ -33,6 +34,7 @@ public static class ReplicaProcess
             using var manager = new ServiceManager(stop);
             using ServerTls? tls = ServerTls.Open(options.Tls, logging.Factory);
             using var tokens = TrustedTokens.Open(options.RequiresTokens, host.Insecure, logging.Factory);
+            OldPages? oldPages = null;
             var surroundings = new ReplicaSurroundings
             {
                 Options = options,
@@ -41,6 +43,7 @@ public static class ReplicaProcess
                 Stop = stop,
                 Tls = tls,
                 Tokens = tokens,
+                OldPages = () => oldPages,
             };
             using IDisposable? beside = options.Beside?.Invoke(surroundings);
             void Describe(Protocol.Status status)
@@ -54,6 +57,7 @@ public static class ReplicaProcess
                 MakeState = makeState,
                 View = beside is null ? null : view,
                 ShardWorkers = options.ShardWorkers?.Invoke(surroundings) ?? [],
+                OldPagesChanged = pages => oldPages = pages,
                 Started = manager.Ready,
                 WaitsFor = manager.WaitsFor,
             }.Run(stop);
@@ -165,4 +169,7 @@ public sealed record ReplicaSurroundings
 
     /// <summary>The tokens that those ports accept; null: they require none.</summary>
     internal TrustedTokens? Tokens { get; init; }
+
+    /// <summary>Gives what reads old messages without the loop; null while there is none.</summary>
+    internal Func<OldPages?>? OldPages { get; init; }
 }

@@ -54,7 +54,7 @@ public sealed class KeyRoutes
             "/keys", [HttpMethods.Get, HttpMethods.Head, HttpMethods.Post], guard.Wrap(own._lists.ReadManyAsync));
         routes.MapPost("/join", guard.Wrap(own.JoinAsync));
         routes.MapGetAndHead("/watch", guard.Wrap(own._watch.AnswerAsync));
-        TopicRoutes.Map(routes, door, guard, replica.Stop);
+        TopicRoutes.Map(routes, door, guard, replica);
         routes.MapGetAndHead("/openapi.json", OpenApi.AnswerAsync);
     }
 

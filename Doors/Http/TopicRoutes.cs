@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Web;
 using Microsoft.AspNetCore.Builder;
@@ -15,7 +16,7 @@ namespace Chorus.Doors;
 internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
 {
     /// <summary>Adds the routes.</summary>
-    public static void Map(IEndpointRouteBuilder routes, KeyDoor door, DataGuard guard, CancellationToken stop)
+    public static void Map(IEndpointRouteBuilder routes, KeyDoor door, DataGuard guard, ReplicaSurroundings replica)
     {
         const string Topic = "/topic/{topic}";
         const string Consumer = Topic + "/consumer/{consumer}";
@@ -29,7 +30,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         routes.MapPut(Topic, guard.Wrap(topics.PutAsync));
         routes.MapDelete(Topic, guard.Wrap(topics.DeleteAsync));
         routes.MapPost(TopicReadRoute.Pattern, guard.Wrap(new PublishRoute(requests, guard.Budget).AnswerAsync));
-        TopicReadRoute.Map(routes, pages, guard, stop);
+        TopicReadRoute.Map(routes, pages, guard, replica.Stop, replica.OldPages);
         routes.MapMethods(Consumer, reads, guard.Wrap(consumers.GetAsync));
         routes.MapPut(Consumer, guard.Wrap(consumers.PutAsync));
         routes.MapDelete(Consumer, guard.Wrap(consumers.DeleteAsync));

@@ -191,6 +191,7 @@ internal sealed class KafkaFetch(
                     _bytesUnderWay -= slot.PageBytes;
                 }
                 WritePartition(slot);
+                slot.Page?.Release?.Invoke();
                 slot.Page = null;
                 slot.Reading = null;
             }

@@ -1,5 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Common.Store;
 using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
 namespace Chorus.Web;
@@ -8,7 +9,10 @@ namespace Chorus.Web;
 /// Lets the readers at one offset share a fetch, and a wait. Thousands of subscribers at the end of a partition then
 /// cost the server's loop about as much as one. Thread-safe.
 /// </summary>
-internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
+/// <param name="pages">Answers the fetches.</param>
+/// <param name="stop">The server stops.</param>
+/// <param name="oldPages">Those of the replica in this process, if there is one.</param>
+internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, Func<OldPages?>? oldPages = null)
 {
     // A fetch must be answered well within the timeout of a client.
     private const uint FetchWaitMs = 1_000;
@@ -18,13 +22,22 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
 
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
+    // One for the process, so that a slow disk blocks only one thread of the pool.
+    private static readonly SemaphoreSlim DiskTurn = new(1);
+
     private readonly Dictionary<(string, TopicFetch), Task<FetchedPage>> _fetches = [];
     private readonly Dictionary<(string, TopicFetch), Task<bool>> _waits = [];
     private readonly Dictionary<(string, TopicFetch), Wait> _nexts = [];
 
     /// <summary>Fetches a page without waiting. The fetch must not be changed afterwards.</summary>
-    public Task<FetchedPage> FetchAsync(string topic, TopicFetch fetch) =>
-        Share(_fetches, (topic, fetch), () => pages.FetchAsync(topic, fetch, stop).AsTask());
+    public async Task<FetchedPage> FetchAsync(string topic, TopicFetch fetch)
+    {
+        if (oldPages?.Invoke()?.Find(topic, fetch) is { } read
+            && await ReadInTurnAsync(read).ConfigureAwait(false) is { } page)
+            return new FetchedPage(page.Payload) { Release = page.Release };
+        return await Share(_fetches, (topic, fetch), () => pages.FetchAsync(topic, fetch, stop).AsTask())
+            .ConfigureAwait(false);
+    }
 
     /// <summary>
     /// Waits some seconds until a fetch would not be empty, and returns whether that is so. It keeps no page, so a
@@ -56,6 +69,20 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop)
             var wait = new Wait { UntilMs = untilMs };
             _nexts[(topic, fetch)] = wait;
             return wait.Page = Task.Run(() => RunAsync(topic, fetch, wait));
+        }
+    }
+
+    private static async Task<OldPage?> ReadInTurnAsync(Func<OldPage?> read)
+    {
+        // Yields, because a caller that reads ahead must not wait.
+        await DiskTurn.WaitAsync().ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        try
+        {
+            return read();
+        }
+        finally
+        {
+            DiskTurn.Release();
         }
     }
 

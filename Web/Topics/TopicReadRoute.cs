@@ -1,4 +1,5 @@
 using Chorus.Common.Protocol;
+using Chorus.Common.Store;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
@@ -6,7 +7,8 @@ using Microsoft.AspNetCore.Routing;
 namespace Chorus.Web;
 
 /// <summary><c>GET /topic/NAME/messages</c>, at a replica or a Logger: a page of JSON, or server-sent events.</summary>
-internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, CancellationToken stopping)
+internal sealed class TopicReadRoute(
+    ITopicPages pages, DataGuard guard, CancellationToken stopping, Func<OldPages?>? oldPages)
 {
     /// <summary>The route.</summary>
     public const string Pattern = "/topic/{topic}/messages";
@@ -15,18 +17,20 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
     private const int LimitMax = 10_000;
     private const int WaitSecondsMax = 60;
 
-    private readonly SharedFetches _fetches = new(pages, stopping);
+    private readonly SharedFetches _fetches = new(pages, stopping, oldPages);
 
     /// <summary>Adds the route.</summary>
     /// <param name="routes">The server.</param>
     /// <param name="pages">Has the messages.</param>
     /// <param name="guard">Of the server.</param>
     /// <param name="stopping">Cancelled when the process is to stop.</param>
+    /// <param name="oldPages">Those of the replica in this process, if there is one.</param>
     public static void Map(
-        IEndpointRouteBuilder routes, ITopicPages pages, DataGuard guard, CancellationToken stopping) =>
+        IEndpointRouteBuilder routes, ITopicPages pages, DataGuard guard, CancellationToken stopping,
+        Func<OldPages?>? oldPages = null) =>
         routes.MapMethods(
             Pattern, [HttpMethods.Get, HttpMethods.Head],
-            guard.Wrap(new TopicReadRoute(pages, guard, stopping).AnswerAsync));
+            guard.Wrap(new TopicReadRoute(pages, guard, stopping, oldPages).AnswerAsync));
 
     private static TimeSpan WaitOf(HttpContext context) =>
         context.Request.Query["wait"].FirstOrDefault() is not { } text ? TimeSpan.Zero

@@ -77,6 +77,9 @@ internal sealed class FetchedPage
     public static byte[] Query(string topic, TopicFetch fetch) =>
         TopicCommand.Fetch(topic, new TopicFetch(fetch) { TakesCompressed = true });
 
+    /// <summary>If the page has only one reader, that may call this once to let its memory be used again.</summary>
+    public Action? Release { get; init; }
+
     /// <summary>The same messages, with the end that the partition has at another source.</summary>
     public FetchedPage WithEnd(ulong end)
     {

@@ -80,6 +80,9 @@ public sealed class ReplicaHost(
     /// <summary>Jobs that the loop starts and stops; disposed when <see cref="Run"/> ends.</summary>
     internal IShardWorker[] ShardWorkers { get; init; } = [];
 
+    /// <summary>Is told who reads old messages for other threads, and null when the loop ends.</summary>
+    internal Action<OldPages?>? OldPagesChanged { get; init; }
+
     /// <summary>Where other threads see how the node is; null: nobody looks.</summary>
     public ReplicaView? View { get; init; }
 
@@ -254,6 +257,7 @@ public sealed class ReplicaHost(
             }),
             Faulty(topics?.Port), _logger);
         source.Topics = replica.Store.Topics;
+        OldPagesChanged?.Invoke(replica.Store.Topics?.OldPages);
         relay.Routes = new RelayRoutes(replica.Context, replica.Store, node.ClusterId, own.ClientAddress);
         try
         {
@@ -267,6 +271,7 @@ public sealed class ReplicaHost(
         }
         finally
         {
+            OldPagesChanged?.Invoke(null);
             View?.Clear(stop.IsCancellationRequested ? "it is stopping" : "it is restarting");
         }
         replica.Loop.SaveHeardStarts();

@@ -69,7 +69,11 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         _reads = new TopicReads(port, state, _store, _disk, _responder, IsLagging, clock);
         _outlines = new OutlineReads(port, state, _store, _disk);
         _store.Appended = _reads.Wake;
+        OldPages = new OldPages(port.Storage, state, _store);
     }
+
+    /// <summary>For the other threads of this process.</summary>
+    public OldPages OldPages { get; }
 
     /// <summary>The last index that a restart applies without hearing from a leader.</summary>
     public LogIndex StoredCommit { private get; set; }

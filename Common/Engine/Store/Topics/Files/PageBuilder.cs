@@ -30,6 +30,9 @@ internal sealed class PageBuilder
     /// <summary>Whether it has compressed batches that its reader cannot take.</summary>
     public bool NeedsExpansion { get; private set; }
 
+    /// <summary>What <see cref="Finish"/> has returned.</summary>
+    public ReadOnlyMemory<byte> Payload => _output.WrittenMemory;
+
     /// <summary>Begins the page for a fetch.</summary>
     public void Begin(TopicFetch fetch)
     {

@@ -1,0 +1,79 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Common.Store;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>Pages that a port reads from its replica's files while the loop does not turn.</summary>
+public sealed class OldPagesTests : IDisposable
+{
+    private const int Messages = 200;
+
+    private readonly MessageWorld _world = new(1);
+    private readonly ulong _topicId;
+
+    public OldPagesTests()
+    {
+        var create = new TopicStep { Kind = Kind.Create, Topic = "t", Settings = new() { Bytes = 1 << 20 } };
+        Response created = _world.Cluster.Ask(MessageWorld.Write(create));
+        _topicId = TopicReply.Parser.ParseFrom(created.Payload).Results[0].TopicId;
+        for (int i = 0; i < Messages; i++)
+            _world.Do(MessageWorld.Publish("t", 1_000 + i));
+        _world.Cluster.Run(200);
+    }
+
+    public void Dispose() => _world.Dispose();
+
+    [Fact]
+    public void A_reader_gets_all_messages_before_the_last_file_and_keeps_a_page_until_it_releases_it()
+    {
+        FetchedPage first = Read(0)!;
+        List<int> lengths = [];
+        while (Read((ulong)lengths.Count) is { } page)
+        {
+            lengths.AddRange(LengthsOf(page));
+            page.Release!();
+        }
+
+        Assert.InRange(lengths.Count, Messages / 2, Messages - 1);
+        Assert.Equal(Enumerable.Range(1_000, lengths.Count), lengths);
+        Assert.Equal(lengths.Take((int)first.Next), LengthsOf(first));
+        Assert.Equal((_topicId, (ulong)Messages), (first.TopicId, first.End));
+    }
+
+    [Theory]
+    [InlineData("removed")]
+    [InlineData("changed")]
+    [InlineData("cut")]
+    public void A_damaged_file_is_left_to_the_loop(string how)
+    {
+        MessageDisk disk = _world[_world.Cluster.Leader];
+        disk.Damage(disk.Files[0], how);
+
+        Assert.Null(Read(0, bytesMax: 1 << 20));
+    }
+
+    [Fact]
+    public void Trimmed_messages_and_those_of_another_topic_are_left_to_the_loop()
+    {
+        _world.Do(new TopicStep { Kind = Kind.Trim, Topic = "t", Partition = 0, Offset = 5 });
+
+        Assert.Null(Read(4));
+        Assert.NotNull(Read(5));
+
+        _world.Do(new TopicStep { Kind = Kind.Grow, Topic = "t", Settings = new() { Partitions = 2 } });
+
+        Assert.Null(Read(5));
+    }
+
+    private static int[] LengthsOf(FetchedPage page) =>
+        [.. page.Batches.Select(one => TopicMessages.Parser.ParseFrom(one.Messages.Span).Messages[0].Value.Length)];
+
+    private FetchedPage? Read(ulong offset, uint bytesMax = 10_000)
+    {
+        var fetch = new TopicFetch { TopicId = _topicId, Offset = offset, BytesMax = bytesMax };
+        OldPage? page = _world.Cluster.Leader.Replica.Store.Topics!.OldPages.Find("t", fetch)?.Invoke();
+        return page is null ? null : new FetchedPage(page.Payload) { Release = page.Release };
+    }
+}
