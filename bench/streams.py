@@ -74,7 +74,7 @@ def compression_flags(programs: str) -> list[str]:
 def key_delay(cluster: Replicas, replay: list[str]) -> float:
     """The p99 of one caller's key writes while a consumer replays at full speed, against that without one."""
     def p99() -> float:
-        return float(cluster.measure(1, 128, KEY_SECONDS, warm=0.5)["p99"])
+        return float(cluster.measure(1, 128, KEY_SECONDS, warm=0.5)["p99_us"])
 
     alone = p99()
     with subprocess.Popen([*replay, "again"], stdout=subprocess.PIPE, text=True) as client:

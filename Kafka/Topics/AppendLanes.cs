@@ -33,6 +33,7 @@ internal sealed class AppendLanes
     // The producer id for windows of batches that have none, and its last epoch.
     private ulong _ownProducer;
     private uint _ownEpoch;
+    private bool _wasCrowdedOut;
 
     // Not "out of order": librdkafka would begin a new epoch, and repeat in it batches that may be stored already.
     private static Appended Behind => new(new(
@@ -62,7 +63,8 @@ internal sealed class AppendLanes
             try
             {
                 await SendAsync(store, lane, batches).ConfigureAwait(false);
-                if (await TryOpenWindowAsync(store, lane).ConfigureAwait(false) is { } window)
+                Appended last = await batches[^1].Done.Task.ConfigureAwait(false);
+                if (last.IsStored && await TryOpenWindowAsync(store, lane).ConfigureAwait(false) is { } window)
                     await SendBacklogAsync(store, lane, window).ConfigureAwait(false);
             }
             catch (Exception error)
@@ -83,10 +85,12 @@ internal sealed class AppendLanes
 
     private async ValueTask<AppendWindow?> TryOpenWindowAsync(AppendStore store, Lane lane)
     {
-        if (FirstOfBacklog(lane) is not { } first || !_order.IsNext(lane, first))
+        if (!store.HasSpareMemory || FirstOfBacklog(lane) is not { } first || !_order.IsNext(lane, first))
             return null;
         if (first.Producer != 0)
             return new AppendWindow(store, lane, own: null);
+        if (_wasCrowdedOut)
+            return null;
         ulong producer = _ownProducer != 0 ? _ownProducer : await store.NewProducerAsync(lane).ConfigureAwait(false);
         if (producer == 0)
             return null;
@@ -107,8 +111,9 @@ internal sealed class AppendLanes
                     window.Send(batches, rules);
                 if (window.IsEmpty)
                     break;
+                // The followers of a failed batch stay queued: it may be stored after all, as its successor can show.
                 foreach ((WaitingBatch waiting, Appended result) in await window.ReceiveAsync().ConfigureAwait(false))
-                    End(lane, waiting, result);
+                    EndAlone(lane, waiting, result);
             }
         }
         catch (Exception error)
@@ -116,6 +121,7 @@ internal sealed class AppendLanes
             Fail(window.Open, error);
             return;
         }
+        _wasCrowdedOut |= window.WasCrowdedOut;
         if (!window.Open.Any())
             return;
         lock (_lanes)
@@ -176,14 +182,19 @@ internal sealed class AppendLanes
 
     private void End(Lane lane, WaitingBatch waiting, Appended result)
     {
+        EndAlone(lane, waiting, result);
+        if (!result.IsStored)
+            EndFollowers(lane, waiting.Header);
+    }
+
+    private void EndAlone(Lane lane, WaitingBatch waiting, Appended result)
+    {
         bool isInDoubt = IsOutOfOrder(result) || result == Unconfirmed;
         if (isInDoubt && _order.IsBehindFailure(lane, waiting.Header))
             result = Behind;
         _order.Note(lane, waiting.Header, result.IsStored);
         waiting.Batch.Messages.Dispose();
         waiting.Done.SetResult(result);
-        if (!result.IsStored)
-            EndFollowers(lane, waiting.Header);
     }
 
     // They cannot be stored before the failed batch, and each would wait for the store in turn to learn that.

@@ -26,6 +26,9 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     private static KafkaError CannotGoOn =>
         KafkaClientMutants.RefusalsStopProducers ? KafkaError.UnknownProducerId : KafkaError.InvalidProducerEpoch;
 
+    /// <summary>Whether there is memory to keep batches beside the commands that copy them.</summary>
+    public bool HasSpareMemory => budget.UsedBytes <= budget.BytesMax / 2;
+
     /// <summary>What a producer is told of a verdict.</summary>
     public static Appended ResultOf(KafkaBatchResult result) => result.Verdict switch
     {

@@ -31,7 +31,10 @@ internal sealed class AppendWindow(AppendStore store, Lane lane, KafkaBatch? own
     public KafkaBatch? Last { get; private set; }
 
     /// <summary>Whether another command may be sent.</summary>
-    public bool HasRoom => !_hasFailed && _underWay.Count < (_topicId == 0 ? 1 : CommandsMax);
+    public bool HasRoom => !_hasFailed && store.HasSpareMemory && _underWay.Count < (_topicId == 0 ? 1 : CommandsMax);
+
+    /// <summary>Whether the table of producers has had no room for a batch.</summary>
+    public bool WasCrowdedOut { get; private set; }
 
     /// <summary>Whether no command is under way.</summary>
     public bool IsEmpty => _underWay.Count == 0;
@@ -43,11 +46,7 @@ internal sealed class AppendWindow(AppendStore store, Lane lane, KafkaBatch? own
     public void Send(List<WaitingBatch> batches, ProduceRules rules)
     {
         Last = batches[^1].Header;
-        _hasFailed = batches.Any(waiting => rules.Enforce(waiting.Batch).Error != KafkaError.None);
-        Task<Appended[]> results = _hasFailed
-            ? Task.FromResult(Array.ConvertAll([.. batches], _ => Unsent))
-            : store.AppendAsync(Kind.Append, lane, [.. batches.Select(WithProducer)], keepsMessages: true, _topicId);
-        _underWay.Enqueue((batches, results));
+        _underWay.Enqueue((batches, SendAsync(batches, rules)));
     }
 
     /// <summary>Waits for the oldest command, and returns the batches that have their final result.</summary>
@@ -58,6 +57,7 @@ internal sealed class AppendWindow(AppendStore store, Lane lane, KafkaBatch? own
         foreach ((WaitingBatch batch, Appended result) in _underWay.Dequeue().Batches.Zip(results))
         {
             _hasFailed |= !result.IsStored;
+            WasCrowdedOut |= result.IsCrowdedOut;
             _topicId = result.TopicId;
             // What follows a returned batch is behind a gap, whatever its result says.
             if (!result.IsStored && (_returned.Count > 0 || MaySucceedAlone(result)))
@@ -70,6 +70,18 @@ internal sealed class AppendWindow(AppendStore store, Lane lane, KafkaBatch? own
 
     private static bool MaySucceedAlone(Appended result) => result.IsCrowdedOut
         || result.Outcome.Error is KafkaError.OutOfOrderSequenceNumber or KafkaError.UnknownTopicOrPartition;
+
+    private async Task<Appended[]> SendAsync(List<WaitingBatch> batches, ProduceRules rules)
+    {
+        // Stays set if a rule throws, so that no later batch takes the place of these.
+        _hasFailed = true;
+        if (batches.Any(waiting => rules.Enforce(waiting.Batch).Error != KafkaError.None))
+            return [.. batches.Select(_ => Unsent)];
+        _hasFailed = false;
+        ProducedBatch[] numbered = [.. batches.Select(WithProducer)];
+        return await store.AppendAsync(Kind.Append, lane, numbered, keepsMessages: true, _topicId)
+            .ConfigureAwait(false);
+    }
 
     private ProducedBatch WithProducer(WaitingBatch waiting)
     {

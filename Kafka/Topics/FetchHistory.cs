@@ -24,7 +24,7 @@ internal sealed class FetchHistory
         if (budget.UsedBytes + fetch.BytesMax > budget.BytesMax / 2)
             return;
         budget.Take(fetch.BytesMax);
-        Ahead ahead = _ahead[(topic, fetch.Partition)] = new(fetch, fetches.FetchAsync(topic, fetch), new());
+        Ahead ahead = _ahead[(topic, fetch.Partition)] = new(fetch, fetches.BorrowAsync(topic, fetch), new());
         await ((Task)ahead.Page).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await Task.WhenAny(ahead.Taken.Task, Task.Delay(AheadTime)).ConfigureAwait(false);
         _ahead.TryRemove(new((topic, fetch.Partition), ahead));

@@ -205,7 +205,7 @@ internal sealed class KafkaFetch(
         {
             _bytesUnderWay += next.PageBytes;
             TopicFetch fetch = next.FetchOf(Math.Min(next.BytesMax, _bytesLeft));
-            next.Reading = _history.TakeAhead(next.Topic.Name, fetch) ?? fetches.FetchAsync(next.Topic.Name, fetch);
+            next.Reading = _history.TakeAhead(next.Topic.Name, fetch) ?? fetches.BorrowAsync(next.Topic.Name, fetch);
         }
     }
 

@@ -22,6 +22,8 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
 
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
+    private static readonly TimeSpan TurnPatience = TimeSpan.FromSeconds(1);
+
     // One for the process, so that a slow disk blocks only one thread of the pool.
     private static readonly SemaphoreSlim DiskTurn = new(1);
 
@@ -30,11 +32,21 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
     private readonly Dictionary<(string, TopicFetch), Wait> _nexts = [];
 
     /// <summary>Fetches a page without waiting. The fetch must not be changed afterwards.</summary>
-    public async Task<FetchedPage> FetchAsync(string topic, TopicFetch fetch)
+    public Task<FetchedPage> FetchAsync(string topic, TopicFetch fetch) =>
+        Share(_fetches, (topic, fetch), async () =>
+        {
+            if (await TryReadOldAsync(topic, fetch).ConfigureAwait(false) is not { } old)
+                return await pages.FetchAsync(topic, fetch, stop).ConfigureAwait(false);
+            var copy = new FetchedPage(old.Payload.ToArray());
+            old.Release();
+            return copy;
+        });
+
+    /// <summary>The same for a reader that calls <see cref="FetchedPage.Release"/>, and so saves a copy.</summary>
+    public async Task<FetchedPage> BorrowAsync(string topic, TopicFetch fetch)
     {
-        if (oldPages?.Invoke()?.Find(topic, fetch) is { } read
-            && await ReadInTurnAsync(read).ConfigureAwait(false) is { } page)
-            return new FetchedPage(page.Payload) { Release = page.Release };
+        if (await TryReadOldAsync(topic, fetch).ConfigureAwait(false) is { } old)
+            return new FetchedPage(old.Payload) { Release = old.Release };
         return await Share(_fetches, (topic, fetch), () => pages.FetchAsync(topic, fetch, stop).AsTask())
             .ConfigureAwait(false);
     }
@@ -72,20 +84,6 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
         }
     }
 
-    private static async Task<OldPage?> ReadInTurnAsync(Func<OldPage?> read)
-    {
-        // Yields, because a caller that reads ahead must not wait.
-        await DiskTurn.WaitAsync().ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        try
-        {
-            return read();
-        }
-        finally
-        {
-            DiskTurn.Release();
-        }
-    }
-
     private static Task<T> Share<T>(
         Dictionary<(string, TopicFetch), Task<T>> running, (string, TopicFetch) key, Func<Task<T>> start)
     {
@@ -107,6 +105,24 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
                 lock (running)
                     running.Remove(key);
             }
+        }
+    }
+
+    // A reader that gets no turn asks the loop, whose client has a timeout.
+    private async Task<OldPage?> TryReadOldAsync(string topic, TopicFetch fetch)
+    {
+        if (oldPages?.Invoke()?.Find(topic, fetch) is not { } read)
+            return null;
+        // Yields, because a caller that reads ahead must not wait.
+        if (!await DiskTurn.WaitAsync(TurnPatience, stop).ConfigureAwait(ConfigureAwaitOptions.ForceYielding))
+            return null;
+        try
+        {
+            return read();
+        }
+        finally
+        {
+            DiskTurn.Release();
         }
     }
 

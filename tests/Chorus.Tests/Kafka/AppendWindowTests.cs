@@ -77,6 +77,22 @@ public sealed class AppendWindowTests : ICommandClient
         Assert.Equal([.. expected[..lost], -1, .. expected[lost..]], results.Select(OffsetOf));
     }
 
+    [Fact]
+    public void The_batches_behind_one_that_was_stored_without_a_response_go_on()
+    {
+        Task<Appended>[] results = Send(isIdempotent: true);
+        while (_underWay.Count == 1)
+            Complete(0);
+        int unanswered = (int)End;
+
+        Apply(_underWay[0].Command);
+        Complete(0, new ClientResult(Code.OutcomeUnknown, default, 0, "", ""));
+        while (_underWay.Count > 0)
+            Complete(0);
+
+        Assert.Equal(Enumerable.Range(0, Batches).Select(i => i == unanswered ? -1L : i), results.Select(OffsetOf));
+    }
+
     ValueTask<ClientResult> ICommandClient.WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation)
     {
         _underWay.Add((command.ToArray(), new()));
