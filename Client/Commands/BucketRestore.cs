@@ -4,7 +4,6 @@ using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Snapshots;
-using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Plural = Chorus.Common.Protocol.Plural;
 
@@ -162,23 +161,22 @@ internal sealed class BucketRestore : IDisposable
             snapshot = reader.Header.Last;
         }
         using var log = new RecordLogFile(storage.Location, storage, directory.ClusterId, snapshot);
-        var chunk = new FetchedRecords(new byte[ChunkBytes]);
-        download.GetLog(records => Append(log, records, chunk));
+        download.GetLog(records => Append(log, records));
         log.Complete();
     }
 
-    private static void Append(RecordLogFile log, ReadOnlySpan<byte> records, FetchedRecords chunk)
+    private static void Append(RecordLogFile log, ReadOnlySpan<byte> records)
     {
         while (!records.IsEmpty)
         {
             int length = 0;
-            while (length < records.Length && length < ChunkBytes / 2)
+            RecordHeader last = default;
+            while (length < records.Length && length < ChunkBytes)
             {
-                chunk.Last = RecordCodec.Header(records[length..]);
-                length += chunk.Last.RecordLength;
+                last = RecordCodec.Header(records[length..]);
+                length += last.RecordLength;
             }
-            chunk.Fill(records[..length]);
-            log.Append(chunk);
+            log.Append(records[..length], last.Term);
             records = records[length..];
         }
     }

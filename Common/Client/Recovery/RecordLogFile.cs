@@ -54,13 +54,17 @@ public sealed class RecordLogFile : IDisposable
 
     /// <summary>Appends verified records that continue those before; waits while the disk has too much to do.</summary>
     /// <exception cref="ChorusException">The disk is full or fails.</exception>
-    public void Append(FetchedRecords records)
+    public void Append(FetchedRecords records) => Append(records.Bytes, records.Last.Term);
+
+    /// <inheritdoc cref="Append(FetchedRecords)"/>
+    internal void Append(ReadOnlySpan<byte> records, Term lastTerm)
     {
-        WaitFor(() => _log.HasRoom(records.Bytes.Length));
+        int bytes = records.Length;
+        WaitFor(() => _log.HasRoom(bytes));
         // The log's term must never be older than that of its end, whenever this process is killed.
-        if (records.Last.Term > _term)
-            _log.SaveHardState(new HardState(_term = records.Last.Term, NodeId.None, LogIndex.Zero));
-        _log.AppendRecords(records.Bytes);
+        if (lastTerm > _term)
+            _log.SaveHardState(new HardState(_term = lastTerm, NodeId.None, LogIndex.Zero));
+        _log.AppendRecords(records);
         _log.Flush();
     }
 
