@@ -117,8 +117,10 @@ internal sealed class Launcher : IAsyncDisposable
             await StartAsync(Plan.WithCount(node.Group, count) with { IsAbandoned = false }, [node])
                 .ConfigureAwait(false);
         }
+        // Only the leader tells of a Logger.
+        bool IsUp(Observation one) => node.IsLogger ? one.IsReady : one.Responds;
         if (!wasRunning || Plan.Target == TargetKind.Kubernetes)
-            await WaitAsync([node], one => one.Responds, needsLeader: false).ConfigureAwait(false);
+            await WaitAsync([node], IsUp, needsLeader: node.IsLogger).ConfigureAwait(false);
         return !wasRunning;
     }
 
