@@ -32,12 +32,13 @@ internal sealed class BucketCredentials : AWSCredentials
             "AWS_REGION is not the name of a region", "Write a name such as eu-west-1");
         if (Of("AWS_ACCESS_KEY_ID") is { } id && Of("AWS_SECRET_ACCESS_KEY") is { } secret)
         {
-            _current = new ImmutableCredentials(id, secret, Of("AWS_SESSION_TOKEN"));
+            _current = Checked(new ImmutableCredentials(id, secret, Of("AWS_SESSION_TOKEN")));
             return;
         }
-        _current = ReadFile() ?? throw ChorusException.Usage(
+        ImmutableCredentials key = ReadFile() ?? throw ChorusException.Usage(
             $"there is no key for the bucket, neither in the environment nor under [{_profile}] in {_path}",
             "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a file with AWS_SHARED_CREDENTIALS_FILE");
+        _current = Checked(key);
         _reloadAtMs = Environment.TickCount64 + ReloadMs;
     }
 
@@ -51,6 +52,16 @@ internal sealed class BucketCredentials : AWSCredentials
             return _current;
         Volatile.Write(ref _reloadAtMs, Environment.TickCount64 + ReloadMs);
         return _current = ReadFile() ?? _current;
+    }
+
+    // Such a key cannot be sent, and the failure would pass for an outage of the bucket.
+    private static ImmutableCredentials Checked(ImmutableCredentials key)
+    {
+        FlagChecks.Require(
+            $"{key.AccessKey}{key.Token}".All(letter => letter is >= ' ' and <= '~'),
+            "the id or the session token of the bucket's key has a character that is not printable ASCII",
+            "Copy it again, without typographic quotes or line breaks");
+        return key;
     }
 
     private ImmutableCredentials? ReadFile()

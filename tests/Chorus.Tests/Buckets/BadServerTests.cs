@@ -87,6 +87,10 @@ public sealed class BadServerTests
         File.WriteAllText(file, "[default]\naws_access_key_id = id\naws_secret_access_key = secret\n");
 
         Assert.Equal("secret", new BucketCredentials(Variable).GetCredentials().SecretKey);
+
+        File.WriteAllText(file, "[default]\naws_access_key_id = \u201cid\u201d\naws_secret_access_key = secret\n");
+
+        Assert.Contains("ASCII", Assert.Throws<ChorusException>(() => new BucketCredentials(Variable)).Message);
     }
 
     [Theory]
