@@ -89,6 +89,25 @@ internal sealed class BucketRun : IClock
             SetBackBeyondEnd();
     }
 
+    /// <summary>Runs a Logger, without faults, that needs a base from a cluster that has lost its messages.</summary>
+    public void RunWithLostMessages(int seconds)
+    {
+        _isCalm = true;
+        for (int written = 0; written < 10; written++)
+            Cluster.Write(_random, UnixMicros);
+        Cluster.LoseMessages();
+        UploadingLogger logger = _loggers[0];
+        logger.BeginRecord(after: Cluster.Last.Index.Value);
+        logger.Start();
+        Cluster.Write(_random, UnixMicros);
+        for (; MonotonicMicros < seconds * Second; MonotonicMicros += Second)
+        {
+            logger.Record();
+            logger.UploadLog();
+            logger.Keep();
+        }
+    }
+
     /// <summary>Lets others run while a call to the bucket is under way.</summary>
     public void Interleave()
     {

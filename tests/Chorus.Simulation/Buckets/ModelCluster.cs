@@ -38,6 +38,9 @@ internal sealed class ModelCluster
     /// <summary>The digest after each record.</summary>
     public List<ulong> Digests { get; } = [];
 
+    /// <summary>How many it has written.</summary>
+    public int Snapshots { get; private set; }
+
     public IEnumerable<Partition> Partitions => _store.Topics.Topics.SelectMany(topic => topic.Partitions);
 
     public RecordHeader Last => HeaderAt((ulong)Records.Count);
@@ -80,9 +83,17 @@ internal sealed class ModelCluster
     public byte[]? ReadExtent(ExtentKey key) =>
         _messages.Exists(key.FileName) ? _messages.ReadAll(key.FileName).ToArray() : null;
 
+    /// <summary>Loses the messages that it has now, at all replicas.</summary>
+    public void LoseMessages()
+    {
+        foreach (string name in _messages.List())
+            _messages.Delete(name);
+    }
+
     /// <summary>Writes a snapshot of the present state.</summary>
     public SnapshotInfo WriteSnapshot(IStorage storage, ulong maker)
     {
+        Snapshots++;
         var voter = new Member(new NodeId("a"), 1, MemberKind.Voter, "a:1", "a:2");
         var header = new SnapshotHeader
         {

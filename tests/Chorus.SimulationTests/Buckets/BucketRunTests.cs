@@ -28,6 +28,16 @@ public sealed class BucketRunTests
     }
 
     [Fact]
+    public void A_lost_message_file_does_not_make_a_replica_take_a_snapshot_every_half_minute()
+    {
+        var run = new BucketRun(seed: 1);
+
+        run.RunWithLostMessages(seconds: 1_800);
+
+        Assert.InRange(run.Cluster.Snapshots, 3, 12);
+    }
+
+    [Fact]
     [Trait("Run", "long")]
     public void The_promises_hold_for_many_seeds()
     {
