@@ -4,6 +4,7 @@ using Chorus.Client.Commands;
 using Chorus.Client.Locks;
 using Chorus.Client.Shards;
 using Chorus.Client.Topics;
+using Chorus.Client.Work;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Client;
@@ -53,6 +54,7 @@ internal static class ClientProgram
         AddOne("import", () => new ImportCommand(context).Create());
         Add(["publish", "pub"], () => [new PublishCommand(context).Create()]);
         Add(["subscribe", "sub"], () => [new SubscribeCommand(context).Create()]);
+        AddOne("work", () => new WorkCommand(context).Create());
         AddOne("topic", () => new TopicCommands(context).Create());
         AddOne("consumer", () => new ConsumerCommands(context).Create());
         Add(["status", "transfer-leader"], () => ClusterCommands.All(context));
@@ -84,7 +86,7 @@ internal static class ClientProgram
             root,
             new("data", "get", "set", "delete", "cas", "incr", "ls", "txn", "lock", "watch", "export", "import",
                 "repl"),
-            new("topics", "publish", "subscribe", "topic", "consumer"),
+            new("topics", "publish", "subscribe", "work", "topic", "consumer"),
             new("monitoring", "status", "top", "wait", "doctor"),
             new("administration", "cluster", "members", "transfer-leader", "shards", "access", "keys", "backup",
                 "restore", "force-recovery"),

@@ -1,3 +1,4 @@
+using Chorus.Common.Protocol;
 using Chorus.Simulation.Network;
 using Chorus.Simulation.World;
 using Microsoft.Extensions.Logging;
@@ -32,7 +33,8 @@ internal sealed class TestWorld
 
     public TestClock Clock { get; }
 
-    public Guid ClusterId { get; } = new("7e577e57-0000-4000-8000-000000000001");
+    public Guid ClusterId { get; } =
+        ClusterIds.WithVersion(new("7e577e57-0000-4000-8000-000000000001"), CommandVersions.Newest);
 
     public ILoggerFactory Loggers => Options.Loggers;
 

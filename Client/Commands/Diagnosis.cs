@@ -17,6 +17,7 @@ internal static class Diagnosis
     private const ulong LoopMicrosMax = 100_000;
     private const double QuotaShareMax = 0.8;
     private const double QuotaLikeness = 0.9;
+    private const int JobHoursMax = 24;
 
     /// <summary>All findings.</summary>
     public static IEnumerable<Finding> Of(ClusterStatus status) =>
@@ -32,6 +33,7 @@ internal static class Diagnosis
                KeyText.Printable(limit.Value)),
         .. TopicSpace(status),
         .. History(status),
+        .. OldJobs(status),
         .. status.Answered.SelectMany(node => OfNode(node.Status!)),
         .. Clocks(status),
         .. Versions(status),
@@ -151,6 +153,18 @@ internal static class Diagnosis
             $"the size limits of the topics add up to {ShardText.Size(topics.LimitBytes)}, but beside the log its "
                 + $"disk has room for {ShardText.Size(topics.RoomBytes)}, after which publishes are refused",
             "Lower them with Client topic set NAME -size SIZE, lower -keep, or enlarge the disk");
+
+    private static IEnumerable<Finding> OldJobs(ClusterStatus status) =>
+        from consumer in TopicStatus.Of(status)?.Lags.AsEnumerable() ?? []
+        let age = consumer.Jobs?.AgeOfOldest(DateTimeOffset.UtcNow) ?? TimeSpan.Zero
+        where age.TotalHours >= JobHoursMax
+        select new Finding(
+            "cluster",
+            KeyText.Printable(
+                $"the oldest job of consumer {consumer.Consumer} of topic {consumer.Topic} is {(long)age.TotalHours} "
+                    + "hours old; the topic keeps all later messages, and refuses publishes when it is full"),
+            KeyText.Printable(
+                $"Run its workers, or delete the consumer. Client consumer list {consumer.Topic} shows the offset"));
 
     private static IEnumerable<Finding> History(ClusterStatus status)
     {

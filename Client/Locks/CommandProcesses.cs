@@ -27,6 +27,10 @@ internal sealed class CommandProcesses
     public static bool IsInOtherGroup(int id) =>
         Describe(id) is { } status && status.Group != Describe(Environment.ProcessId)?.Group;
 
+    /// <summary>The children of this process that have ended, and wait to be reaped.</summary>
+    public static int[] EndedChildren() =>
+        [.. All().Where(one => one.HasEnded && one.Parent == Environment.ProcessId).Select(one => one.Id)];
+
     /// <summary>The ids of those that run now.</summary>
     public int[] Find()
     {

@@ -24,6 +24,7 @@ internal static class LinuxProcess
     private const int BrokenPipe = 13;
     private const int ChildEnded = 17;
     private const int NotAnExecutable = 8;
+    private const int DoNotBlock = 1;
     private const short SetSignalDefaults = 4;
     private const nint Ignored = 1;
 
@@ -31,11 +32,17 @@ internal static class LinuxProcess
     private const int StructureWords = 128;
 
     // As the first process of a container, this one inherits all orphans.
-    private static bool IsInit => Environment.ProcessId == 1;
+    public static bool IsInit => Environment.ProcessId == 1;
 
+    /// <summary>Starts a program.</summary>
+    /// <param name="words">Its name and arguments.</param>
+    /// <param name="folder">Its working directory.</param>
+    /// <param name="variables">Added to the environment.</param>
+    /// <param name="input">A file for its standard input; null: that of this process.</param>
     /// <returns>The id of the process.</returns>
     /// <exception cref="Win32Exception">It cannot be started.</exception>
-    public static int Start(string[] words, string folder, IReadOnlyDictionary<string, string> variables)
+    public static int Start(
+        string[] words, string folder, IReadOnlyDictionary<string, string> variables, string? input = null)
     {
         KeepExitCodes();
         string[] inherited = ByteText.Decode(File.ReadAllBytes("/proc/self/environ"))
@@ -47,23 +54,25 @@ internal static class LinuxProcess
         ];
         return NativeRuntime.WithInheritedLimits(() =>
         {
-            int error = Spawn(words, folder, environment, out int id);
+            int error = Spawn(words, folder, environment, input, out int id);
             // A script without #!.
             if (error == NotAnExecutable)
-                error = Spawn([.. ThroughShell, .. words], folder, environment, out id);
+                error = Spawn([.. ThroughShell, .. words], folder, environment, input, out id);
             return error == 0 ? id : throw new Win32Exception(error);
         });
     }
 
     /// <summary>Blocks until a child has ended.</summary>
+    /// <param name="id">The child.</param>
+    /// <param name="isOnlyChild">Whether any other child is an orphan, which the first process must reap.</param>
     /// <returns>Its exit code, or 128 plus the signal that ended it.</returns>
-    public static int Wait(int id)
+    public static int Wait(int id, bool isOnlyChild = true)
     {
         int status = 0;
         int ended;
         do
         {
-            ended = LibC.Uninterrupted(() => WaitFor(IsInit ? -1 : id, out status, 0));
+            ended = LibC.Uninterrupted(() => WaitFor(IsInit && isOnlyChild ? -1 : id, out status, 0));
             if (ended < 0)
                 throw new Win32Exception(Marshal.GetLastPInvokeError());
         }
@@ -71,6 +80,9 @@ internal static class LinuxProcess
         int signal = status & 0x7f;
         return signal == 0 ? (status >> 8) & 0xff : 128 + signal;
     }
+
+    /// <summary>Removes a child that has ended.</summary>
+    public static void Reap(int id) => _ = WaitFor(id, out _, DoNotBlock);
 
     /// <summary>Sends a signal, unless the process has ended or is another user's.</summary>
     public static void Send(int id, int signal) => _ = SendSignal(id, signal);
@@ -84,7 +96,7 @@ internal static class LinuxProcess
             _ = SignalAction(ChildEnded, new nint[StructureWords], null);
     }
 
-    private static int Spawn(string[] words, string folder, string[] environment, out int id)
+    private static int Spawn(string[] words, string folder, string[] environment, string? input, out int id)
     {
         nint[] arguments = [.. words.Select(Allocate), 0];
         nint[] variables = [.. environment.Select(Allocate), 0];
@@ -96,6 +108,8 @@ internal static class LinuxProcess
         _ = InitAttributes(attributes);
         _ = SetDefaultSignals(attributes, signals);
         _ = SetFlags(attributes, SetSignalDefaults);
+        if (input is not null)
+            _ = AddOpen(actions, descriptor: 0, Terminated(input), flags: 0, mode: 0);
         if (folder != Environment.CurrentDirectory)
             _ = AddChangeOfDirectory(actions, Terminated(folder));
         int error = Spawn(out id, arguments[0], actions, attributes, arguments, variables);
@@ -126,6 +140,9 @@ internal static class LinuxProcess
 
     [DllImport("libc", EntryPoint = "posix_spawn_file_actions_addchdir_np")]
     private static extern int AddChangeOfDirectory([In, Out] nint[] actions, byte[] path);
+
+    [DllImport("libc", EntryPoint = "posix_spawn_file_actions_addopen")]
+    private static extern int AddOpen([In, Out] nint[] actions, int descriptor, byte[] path, int flags, uint mode);
 
     [DllImport("libc", EntryPoint = "posix_spawn_file_actions_destroy")]
     private static extern int DestroyActions([In, Out] nint[] actions);

@@ -3,6 +3,7 @@ using Chorus.Client.CommandLine;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Topics;
 
@@ -15,19 +16,55 @@ internal sealed class ConsumerCommands(CommandContext context)
     public Command Create() => new(
         "consumer", "Shows and changes the offsets of consumers; replays dead letters.")
     {
-        List().AlsoCalled("ls", "show", "describe"), Reset(), Delete(), Replay(),
+        List().AlsoCalled("ls", "show", "describe"), Set(), Reset(), Delete(), Replay(),
     };
 
     private Command List()
     {
         Argument<string?> topic = CommandParts.Optional("TOPIC", "name of the topic (default: all topics)");
         Argument<string?> name = CommandParts.Optional("NAME", "name of the consumer (default: all consumers)");
-        return new Command("list", "Shows offset, lag and owner for each partition of each consumer.") { topic, name }
+        return new Command(
+            "list", "Shows offset, lag and owner for each partition of each consumer, and the jobs of shared ones.")
+        {
+            topic, name,
+        }
             .Does(
                 context, [], [new("Client consumer list orders", "LAG counts the messages that are not committed")],
                 (parsed, topics) => topics.ListConsumersAsync(
                     parsed.GetValue(topic),
                     parsed.GetValue(name) is { } only ? TopicWords.Name("consumer", only) : null));
+    }
+
+    private Command Set()
+    {
+        FlagOption<bool> shared = Flag.Switch("shared", "make it a work queue; required").WithoutVariable();
+        return new Command(
+            "set", "Makes a consumer a shared one, which continues at its offsets, and creates it if it is missing. "
+                + "Stop its processes first.")
+        {
+            _topic, _name,
+        }
+            .Does(
+                context, [shared],
+                [new("Client consumer set jobs mail -shared", "from now on the topic keeps its unfinished jobs")],
+                async (parsed, topics) =>
+                {
+                    if (!parsed.GetValue(shared))
+                        throw ChorusException.Usage("there is nothing to set", "Pass -shared");
+                    var share = new TopicStep
+                    {
+                        Kind = TopicStep.Types.Kind.Share,
+                        Topic = topics.Topic(parsed.GetRequiredValue(_topic)).Name,
+                        Consumer = NameOf(parsed),
+                        Converts = true,
+                    };
+                    bool isNew = await topics.FindConsumerAsync(share.Topic, share.Consumer).ConfigureAwait(false)
+                        is null;
+                    await topics.Cluster.Topics.ApplyAsync(share, topics.Stop).ConfigureAwait(false);
+                    if (isNew)
+                        topics.NoteNewConsumer(share.Topic, share.Consumer);
+                    return await topics.ListConsumersAsync(share.Topic, share.Consumer).ConfigureAwait(false);
+                });
     }
 
     private Command Reset()

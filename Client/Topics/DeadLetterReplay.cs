@@ -1,5 +1,3 @@
-using System.Security.Cryptography;
-using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -70,15 +68,6 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
         return ExitCodes.Ok;
     }
 
-    // Several consumers may share a topic for their letters, so each has a reader of its own.
-    private static string ReaderOf(string topic, string consumer)
-    {
-        string name = $"replay/{topic}/{consumer}";
-        return TopicRules.CheckName("consumer", name) is null
-            ? name
-            : $"replay/{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)))}";
-    }
-
     private string Summary() => $"replayed {_replayed} dead letter{(_replayed == 1 ? "" : "s")} to {TargetName}";
 
     private void Check(TopicDescription origin, TopicDescription? letters)
@@ -109,7 +98,7 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
     // Up to the ends that it has seen first, because a letter that fails again comes back.
     private async Task ReplayAsync(TopicDescription letters)
     {
-        string reader = ReaderOf(topic, consumer);
+        string reader = JobRules.ReplayerOf(topic, consumer);
         _readers.UnionWith(letters.Consumers.Select(one => one.Name));
         var options = new ConsumeOptions { StopAtEnd = true, OnGap = gap => topics.Warn($"warning: {gap.Message}") };
         await foreach ((List<StoredMessage> page, OwnedPartition owned) in
@@ -187,7 +176,7 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
     // The topic drops what all its consumers have committed. So the letters of another consumer need their reader now.
     private async Task KeepForAsync(LetterOrigin origin)
     {
-        string reader = ReaderOf(origin.Topic, origin.Consumer);
+        string reader = JobRules.ReplayerOf(origin.Topic, origin.Consumer);
         if (!_readers.Add(reader)
             || await topics.FindConsumerAsync(_source.Name, reader).ConfigureAwait(false) is not null)
             return;

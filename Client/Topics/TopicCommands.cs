@@ -142,9 +142,12 @@ internal sealed class TopicCommands(CommandContext context)
                 async (parsed, topics) =>
                 {
                     string name = parsed.GetRequiredValue(_topic);
-                    await topics.Topic(name)
-                        .TrimAsync(parsed.GetValue(before)!, parsed.GetValue(partition), topics.Stop)
+                    var trim = new TopicStep { Kind = TopicStep.Types.Kind.Trim };
+                    TopicResult[] results = await topics.Topic(name)
+                        .MoveAsync(trim, parsed.GetValue(before)!, parsed.GetValue(partition), topics.Stop)
                         .ConfigureAwait(false);
+                    if (results.Sum(result => (long)result.DroppedJobs) is > 0 and long jobs)
+                        topics.Warn($"note: removed {Plural.Grouped(jobs, "unfinished job")}");
                     return await topics.ShowAsync(name).ConfigureAwait(false);
                 });
     }

@@ -33,13 +33,13 @@ internal static class TopicViews
             table.Add($"{number}", $"{partition.First}", $"{partition.End}", Size(partition.Bytes));
         List<string> parts = [Topics([topic]), table.ToString()];
         if (topic.Consumers.Count > 0)
-            parts.Add(Consumers(topic.Consumers.Select(one => (topic, one))));
+            parts.Add(Consumers([.. topic.Consumers.Select(one => (topic, one))]));
         if (topic.Options.Compression is not null || KafkaRulesOf(topic).Any())
             parts.Add(Settings(topic));
         return string.Join("\n\n", parts);
     }
 
-    public static string Consumers(IEnumerable<(TopicDescription Topic, ConsumerDescription Consumer)> consumers)
+    public static string Consumers((TopicDescription Topic, ConsumerDescription Consumer)[] consumers)
     {
         TextTable table = new("TOPIC", "CONSUMER", "PARTITION", "OFFSET", "END", "LAG", "OWNER");
         foreach ((TopicDescription topic, ConsumerDescription consumer) in consumers)
@@ -50,10 +50,10 @@ internal static class TopicViews
                     topic.Name, consumer.Name, $"{number}",
                     consumer.Uncommitted[number] ? "-" : $"{consumer.Offsets[number]}", $"{partition.End}",
                     Units.Count(consumer.Lags[number]),
-                    consumer.Owners[number] ?? (consumer.Members > 0 ? "kafka" : "-"));
+                    consumer.Owners[number] ?? OwnerOf(consumer));
             }
         }
-        return table.ToString();
+        return consumers.Any(one => one.Consumer.Jobs is not null) ? $"{table}\n\n{Jobs(consumers)}" : table.ToString();
     }
 
     public static JsonObject Node(TopicDescription topic) => new()
@@ -88,7 +88,7 @@ internal static class TopicViews
         return node;
     }
 
-    public static JsonObject Node(TopicDescription topic, ConsumerDescription consumer) => new()
+    public static JsonObject Node(TopicDescription topic, ConsumerDescription consumer) => new JsonObject
     {
         ["topic"] = topic.Name,
         ["consumer"] = consumer.Name,
@@ -102,7 +102,7 @@ internal static class TopicViews
             ["lag"] = consumer.Lags[number],
             ["owner"] = consumer.Owners[number],
         })]),
-    };
+    }.WithJobs(consumer.Jobs);
 
     /// <summary>Where a message was published.</summary>
     public static JsonObject Place(string topic, TopicResult result) => new()
@@ -110,6 +110,36 @@ internal static class TopicViews
         ["topic"] = topic,
         ["partition"] = result.Partition,
         ["offset"] = result.HasOffset ? result.Offset : (ulong?)null,
+    };
+
+    private static string OwnerOf(ConsumerDescription consumer) => consumer switch
+    {
+        { Jobs: not null } => "shared",
+        { Members: > 0 } => "kafka",
+        _ => "-",
+    };
+
+    private static string Jobs((TopicDescription Topic, ConsumerDescription Consumer)[] consumers)
+    {
+        TextTable table = new("TOPIC", "CONSUMER", "WAITING", "RUNNING", "DELAYED", "DEAD", "OLDEST");
+        foreach ((TopicDescription topic, ConsumerDescription consumer) in consumers)
+        {
+            if (consumer.Jobs is not { } jobs)
+                continue;
+            table.Add(
+                topic.Name, consumer.Name, Units.Count(jobs.Waiting), Units.Count(jobs.Running),
+                Units.Count(jobs.Delayed), Units.Count(jobs.Dead),
+                consumer.Lag == 0 ? "-" : RoughAge(jobs.AgeOfOldest(DateTimeOffset.UtcNow)));
+        }
+        return table.ToString();
+    }
+
+    private static string RoughAge(TimeSpan age) => age switch
+    {
+        { TotalMinutes: < 2 } => $"{(int)age.TotalSeconds}s",
+        { TotalHours: < 2 } => $"{(int)age.TotalMinutes}m",
+        { TotalDays: < 2 } => $"{(int)age.TotalHours}h",
+        _ => $"{(int)age.TotalDays}d",
     };
 
     private static string Settings(TopicDescription topic)

@@ -27,8 +27,9 @@ internal readonly record struct PostedMessage(TopicMessage Message, int? Partiti
     /// <summary>Reads a message, also one that <c>Client subscribe</c> or the HTTP interface has printed.</summary>
     /// <param name="json">An object.</param>
     /// <param name="isHex">Whether <c>key</c> and <c>value</c> are hexadecimal.</param>
+    /// <param name="namesTopic">Whether the caller reads its field <c>topic</c>.</param>
     /// <exception cref="JsonFieldException">It is not a message.</exception>
-    public static PostedMessage Read(JsonElement json, bool isHex = false)
+    public static PostedMessage Read(JsonElement json, bool isHex = false, bool namesTopic = false)
     {
         var fields = new JsonFields(json, Fields);
         var message = new TopicMessage
@@ -47,7 +48,7 @@ internal readonly record struct PostedMessage(TopicMessage Message, int? Partiti
         // Beside an offset, topic and partition say where the message was read.
         if (fields["offset"] is not null)
             return new(message, null) { Origin = message.HasKey ? null : partition };
-        return fields["topic"] is null
+        return fields["topic"] is null || namesTopic
             ? new(message, partition)
             : throw JsonFields.Invalid("a message cannot choose its topic");
     }

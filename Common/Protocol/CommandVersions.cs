@@ -28,7 +28,7 @@ internal static class CommandVersions
     /// <summary>The highest that a leader appends without a switch.</summary>
     public const byte AlwaysEnabled = Kafka;
 
-    /// <summary>Kafka's settings of a topic, compressed batches, and producers whose history was lost.</summary>
+    /// <summary>Kafka's settings of a topic, compressed batches, work queues, and resumed producers.</summary>
     public const byte Settings = 5;
 
     /// <summary>The highest that this program knows.</summary>
@@ -71,6 +71,8 @@ internal static class CommandVersions
             TopicMutants.KafkaStepsInOldVersion ? Topics : Kafka,
         Kind.Configure or Kind.CreateConfigured or Kind.Resume => TopicMutants.SettingsInOldVersion ? Kafka : Settings,
         Kind.PublishCompressed or Kind.AppendCompressed => Settings,
+        Kind.Settle when TopicMutants.JobStepsInOldVersion => Topics,
+        Kind.Share or Kind.Take or Kind.Settle or Kind.Wake => Settings,
         _ => null,
     };
 

@@ -101,6 +101,9 @@ internal static class Permissions
             or "/topic/{topic}/consumer/{consumer}") => Rights.Read,
         ("PUT" or "DELETE", "/topic/{topic}" or "/topic/{topic}/consumer/{consumer}")
             or ("POST", "/topic/{topic}/messages") => Rights.Write,
+        ("POST", "/topic/{topic}/consumer/{consumer}/take" or "/topic/{topic}/consumer/{consumer}/ack"
+            or "/topic/{topic}/consumer/{consumer}/release" or "/topic/{topic}/consumer/{consumer}/extend"
+            or "/topic/{topic}/consumer/{consumer}/reject") => Rights.Write,
         ("POST", "/join") => Rights.Administer,
         _ => Rights.Unlisted,
     };

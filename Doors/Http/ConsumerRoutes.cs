@@ -12,12 +12,12 @@ namespace Chorus.Doors;
 internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, BodyBudget budget)
 {
     /// <summary>A consumer without its partitions.</summary>
-    public static JsonObject Summarize(TopicInfo topic, ConsumerInfo consumer) => new()
+    public static JsonObject Summarize(TopicInfo topic, ConsumerInfo consumer) => new JsonObject
     {
         ["consumer"] = consumer.Name,
         ["lag"] = consumer.Positions.Sum(position => TopicDescription.LagOf(topic, position)),
         ["members"] = TopicDescription.MembersOf(consumer),
-    };
+    }.WithJobs(consumer.Shared?.Jobs);
 
     public async Task GetAsync(HttpContext context)
     {

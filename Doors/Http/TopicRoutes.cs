@@ -34,6 +34,14 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         routes.MapMethods(Consumer, reads, guard.Wrap(consumers.GetAsync));
         routes.MapPut(Consumer, guard.Wrap(consumers.PutAsync));
         routes.MapDelete(Consumer, guard.Wrap(consumers.DeleteAsync));
+        var jobPages = new JobPages(requests);
+        var jobs = new SettleRoutes(requests, jobPages, guard.Budget);
+        var takes = new TakeRoute(requests, jobPages, guard, replica.Stop);
+        routes.MapPost(Consumer + "/take", guard.Wrap(takes.AnswerAsync));
+        routes.MapPost(Consumer + "/ack", guard.Wrap(jobs.AckAsync));
+        routes.MapPost(Consumer + "/release", guard.Wrap(jobs.ReleaseAsync));
+        routes.MapPost(Consumer + "/extend", guard.Wrap(jobs.ExtendAsync));
+        routes.MapPost(Consumer + "/reject", guard.Wrap(jobs.RejectAsync));
     }
 
     /// <summary>Applies steps, all or none.</summary>

@@ -90,8 +90,8 @@ internal static class KafkaGroupRequests
 
     /// <summary>Logs that a group was refused because Chorus' own members have its consumer.</summary>
     public static void WarnOfOwnMembers(this IKafkaGroupStore store, string group, string topic) => store.Warn(
-        $"consumer {group} of topic {topic} has members that use Chorus' own client, and Kafka's cannot share it; "
-        + "stop those first, or choose another group.id");
+        $"consumer {group} of topic {topic} is a work queue or has members that use Chorus' own client, so Kafka's "
+        + "cannot use it; stop those first, or choose another group.id");
 
     /// <summary>Reads a response. Every request may be repeated, so an unknown outcome is a retriable error.</summary>
     public static KafkaGroupReply ReplyOf(in ClientResult result) => result.IsAnswer

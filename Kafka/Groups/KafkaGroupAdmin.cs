@@ -155,7 +155,8 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
         if (await TryListAsync(call, topics, name).ConfigureAwait(false) is not { } all)
             return Error.CoordinatorNotAvailable;
         TopicInfo[] consumed = [.. all.Where(topic => KafkaCommits.ConsumerOf(topic, name) is not null)];
-        if (consumed.Any(topic => KafkaCommits.ConsumerOf(topic, name)!.Members.Count > 0))
+        if (consumed.Any(topic => KafkaCommits.ConsumerOf(topic, name)
+            is { Members.Count: > 0 } or { Shared: not null }))
             return Error.NonEmptyGroup;
         foreach (TopicInfo topic in consumed)
         {

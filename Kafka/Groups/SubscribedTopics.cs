@@ -33,7 +33,8 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
             return await RestartAsync(before!, cancellation).ConfigureAwait(false);
         foreach (string name in JoinedTopics.SubscriptionOf(step.Member))
         {
-            if (KafkaCommits.ConsumerOf(topics.GetValueOrDefault(name), group) is not { Members.Count: > 0 })
+            if (KafkaCommits.ConsumerOf(topics.GetValueOrDefault(name), group)
+                is not ({ Members.Count: > 0 } or { Shared: not null }))
                 continue;
             store.WarnOfOwnMembers(group, name);
             return Error.InconsistentGroupProtocol;

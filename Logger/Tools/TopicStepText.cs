@@ -86,6 +86,8 @@ internal static class TopicStepText
             ("partition", step.HasPartition ? step.Partition : null),
             ("from", step.Kind == Kind.Commit ? step.From : null),
             ("offset", step.HasOffset ? step.Offset : null),
+            ("jobs", step.Kind == Kind.Take ? step.Count : null),
+            ("receipts", step.Kind == Kind.Settle ? (ulong)step.Receipts.Count : null),
             ("partitions", step.Settings is { HasPartitions: true } ? step.Settings.Partitions : null),
             ("age_ms", step.Settings is { HasAgeMs: true } ? step.Settings.AgeMs : null),
             ("size", step.Settings is { HasBytes: true } ? step.Settings.Bytes : null),

@@ -11,8 +11,15 @@ internal static class MessageJson
     /// <summary>One line, with its line break. What a message does not have is left out.</summary>
     public static byte[] Of(StoredMessage stored) => KeyJson.Make(json =>
     {
-        TopicMessage message = TopicMessage.Parser.ParseFrom(stored.Bytes.Span);
         json.WriteStartObject();
+        WriteFields(json, stored);
+        json.WriteEndObject();
+    });
+
+    /// <summary>The same within an object that the caller has begun.</summary>
+    public static void WriteFields(Utf8JsonWriter json, StoredMessage stored)
+    {
+        TopicMessage message = TopicMessage.Parser.ParseFrom(stored.Bytes.Span);
         json.WriteNumber("partition", stored.Partition);
         json.WriteNumber("offset", stored.Offset);
         json.WriteString("time", KeyJson.TimeOf(DateTimeOffset.FromUnixTimeMilliseconds(stored.TimeMicros / 1_000)));
@@ -33,8 +40,7 @@ internal static class MessageJson
             }
             json.WriteEndArray();
         }
-        json.WriteEndObject();
-    });
+    }
 
     private static void Write(Utf8JsonWriter json, string name, ByteString? bytes)
     {

@@ -46,6 +46,9 @@ internal sealed class PartitionReader(
     /// <summary>The offsets that the last read has skipped with the consent of the caller; null if none.</summary>
     public (ulong From, ulong Until)? Gap { get; private set; }
 
+    /// <summary>The memory that the messages of the last read keep in use.</summary>
+    public int PageBytes { get; private set; }
+
     /// <summary>The next messages; none if there were none for a while, or an attempt has failed.</summary>
     /// <exception cref="ChorusClientException">Reading cannot continue.</exception>
     public async Task<List<StoredMessage>> ReadAsync(CancellationToken cancellation)
@@ -63,6 +66,7 @@ internal sealed class PartitionReader(
             return [];
         }
         List<StoredMessage> messages = [.. page.Messages(fetch)];
+        PageBytes = page.Bytes;
         _hasBacklog = page.Next < page.End && messages is [var first, .., var last]
             && page.End - page.Next > (ulong)(last.Offset - first.Offset);
         (_failingSinceMs, fetch.Offset) = (null, Math.Max(fetch.Offset, page.Next));

@@ -48,6 +48,9 @@ public class ReceivedMessage<T>
     /// <summary>Its number in the partition, from 0 and without gaps.</summary>
     public long Offset => _stored.Offset;
 
+    /// <summary>Which try of a hosted consumer this is, from 1. Always 1 for other readers.</summary>
+    public int Attempt { get; internal init; } = 1;
+
     /// <summary>When it was published, by the log's clock.</summary>
     public DateTimeOffset Published => DateTimeOffset.UnixEpoch.AddTicks(_stored.TimeMicros * 10);
 

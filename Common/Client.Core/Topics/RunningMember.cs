@@ -43,6 +43,12 @@ internal sealed class RunningMember
             partition.GiveUp();
             result = CommitResult.Of(error);
         }
+        return OutcomeOf(result, span);
+    }
+
+    /// <summary>Notes the result of a commit in its span, and throws its error.</summary>
+    public static CommitOutcome OutcomeOf(CommitResult result, Activity? span)
+    {
         if (result.Error is { } failure)
         {
             TracedRequests.Fail(span, failure.GetType().FullName);

@@ -131,7 +131,7 @@ public sealed class TopicClient
     /// <param name="partition">The only partition to trim; null for all.</param>
     /// <param name="cancellation">Ends the wait.</param>
     public ValueTask TrimAsync(TopicPosition before, int? partition = null, CancellationToken cancellation = default) =>
-        MoveAsync(new TopicStep { Kind = Kind.Trim }, before, partition, cancellation);
+        new(MoveAsync(new TopicStep { Kind = Kind.Trim }, before, partition, cancellation));
 
     /// <summary>Deletes the topic with its messages and consumers.</summary>
     /// <returns>Whether it existed.</returns>
@@ -145,7 +145,7 @@ public sealed class TopicClient
     /// <param name="cancellation">Ends the wait.</param>
     public ValueTask ResetConsumerAsync(
         string consumer, TopicPosition to, int? partition = null, CancellationToken cancellation = default) =>
-        MoveAsync(new TopicStep { Kind = Kind.Reset, Consumer = consumer }, to, partition, cancellation);
+        new(MoveAsync(new TopicStep { Kind = Kind.Reset, Consumer = consumer }, to, partition, cancellation));
 
     /// <summary>Deletes a consumer that has no running members.</summary>
     /// <returns>Whether it existed.</returns>
@@ -176,8 +176,10 @@ public sealed class TopicClient
         return reply.Failure == Failure.None || (reply.Failure == harmless ? false : throw TopicException.Of(reply));
     }
 
-    // All offsets are found before the first is changed, so a position that does not fit changes nothing.
-    private async ValueTask MoveAsync(TopicStep step, TopicPosition to, int? partition, CancellationToken cancellation)
+    /// <summary>Sends a TRIM or a RESET for each partition.</summary>
+    /// <remarks>All offsets are found first, so a position that does not fit changes nothing.</remarks>
+    internal async Task<TopicResult[]> MoveAsync(
+        TopicStep step, TopicPosition to, int? partition, CancellationToken cancellation)
     {
         var reading = new TopicReading(Requests, Name, new ReadOptions { StopAtEnd = true });
         TopicInfo topic = await reading.FindAsync(mayWait: false, cancellation).ConfigureAwait(false);
@@ -190,7 +192,7 @@ public sealed class TopicClient
             steps.Add(
                 new TopicStep(step) { Topic = Name, TopicId = topic.Id, Partition = (uint)number, Offset = offset });
         }
-        await Task.WhenAll(steps.Select(each => Requests.ApplyAsync(each, cancellation).AsTask()))
+        return await Task.WhenAll(steps.Select(each => Requests.ApplyAsync(each, cancellation).AsTask()))
             .ConfigureAwait(false);
     }
 

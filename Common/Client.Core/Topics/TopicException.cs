@@ -37,6 +37,9 @@ public enum TopicError
 
     /// <summary>The next messages are no longer kept: see <see cref="TopicGapException"/>.</summary>
     Gap,
+
+    /// <summary>The consumer is a shared one, and was used as an ordered one, or the reverse.</summary>
+    WrongKind,
 }
 
 /// <summary>An operation on a topic was refused, and has changed nothing.</summary>

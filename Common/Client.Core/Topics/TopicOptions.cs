@@ -103,6 +103,7 @@ public sealed record TopicDescription(
         [.. consumer.Positions.Select(position => position.Owner.Length > 0 ? position.Owner : null)],
         MembersOf(consumer), consumer.Positions.Sum(position => LagOf(topic, position)))
     {
+        Jobs = consumer.Shared?.Jobs,
         Lags = [.. consumer.Positions.Select(position => LagOf(topic, position))],
         Uncommitted = [.. consumer.Positions.Select(position => position.Kafka is { Uncommitted: true })],
     };
@@ -123,6 +124,9 @@ public sealed record PartitionDescription(long First, long End, long Bytes);
 public sealed record ConsumerDescription(
     string Name, IReadOnlyList<long> Offsets, IReadOnlyList<string?> Owners, int Members, long Lag)
 {
+    /// <summary>Its jobs; null unless it is a shared consumer.</summary>
+    internal JobCounts? Jobs { get; init; }
+
     /// <summary>The lag in each partition.</summary>
     internal IReadOnlyList<long> Lags { get; init; } = [];
 

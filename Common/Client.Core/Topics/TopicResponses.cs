@@ -21,6 +21,10 @@ internal static class TopicResponses
     public static TopicInfo[] ListOf(in ClientResult result) =>
         [.. TopicList.Parser.ParseFrom(Explain(result).EnsureAnswered().Payload.Span).Topics];
 
+    /// <summary>Reads the response to a TOPIC_FETCH that asks for jobs, and throws if it is a failure.</summary>
+    public static TopicPage PageOf(ClientResult result) =>
+        TopicPage.Parser.ParseFrom(Explain(result).EnsureAnswered().Payload.Span);
+
     /// <summary>
     /// Whether an error is due to the state of the cluster and not to the request: no leader, a full disk or topic, the
     /// memory quota. Waiting, or an operator, cures it.

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 
@@ -54,6 +55,6 @@ internal static class TopicStatus
             ["consumer"] = consumer.Consumer,
             ["lag"] = consumer.Lag,
             ["members"] = consumer.Members,
-        })]),
+        }.WithJobs(consumer.Jobs))]),
     };
 }

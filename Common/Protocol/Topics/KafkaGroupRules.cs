@@ -76,8 +76,12 @@ internal static class KafkaGroupRules
     /// The messages that any consumer has still to read in a partition. Kafka's may commit beyond the end, and until
     /// they commit, nobody knows where they begin.
     /// </summary>
-    public static ulong LagOf(TopicSettings topic, ConsumerPosition position, ulong first, ulong end) =>
-        position.Kafka is { Uncommitted: true } && !topic.UntilConsumed
+    public static ulong LagOf(TopicSettings topic, ConsumerPosition position, ulong first, ulong end)
+    {
+        if (position.HasUntaken)
+            return end - position.Untaken + position.OpenJobs;
+        return position.Kafka is { Uncommitted: true } && !topic.UntilConsumed
             ? 0
             : end - Math.Min(end, Math.Max(first, position.Offset));
+    }
 }

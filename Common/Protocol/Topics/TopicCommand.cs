@@ -15,6 +15,11 @@ internal static class TopicCommand
     public static bool HasSettings(in StoreCommand command) => command.Operation == Operation.TopicWrite
         && !FieldOf(FieldOf(command.TopicBody, TopicSteps.StepsFieldNumber), TopicStep.SettingsFieldNumber).IsEmpty;
 
+    /// <summary>Whether a command may change which messages its topic keeps. Allocates nothing.</summary>
+    public static bool ChangesRetention(in StoreCommand command) => HasSettings(command)
+        || (command.Operation == Operation.TopicWrite
+            && KindOf(FieldOf(command.TopicBody, TopicSteps.StepsFieldNumber)) == Kind.Share);
+
     /// <summary>Whether steps of a kind have one batch for one partition.</summary>
     public static bool IsPublish(this Kind kind) => kind is Kind.Publish or Kind.PublishCompressed;
 

@@ -99,6 +99,40 @@ internal static class TopicMutants
         CompressedDuplicatesKept = false,
         // A reader gets compressed batches without having asked for them.
         CompressedBatchesForAll = false,
+        // A receipt settles a job that was released or taken again.
+        StaleReceiptsSettle = false,
+        // A receipt from before a restore settles a job.
+        ReceiptsOutliveRestore = false,
+        // More partitions void the receipts of running jobs.
+        GrowthVoidsReceipts = false,
+        // Effects are applied although their acknowledgement fails.
+        EffectsWithoutAck = false,
+        // Open jobs are left out of snapshots.
+        JobsOutsideSnapshot = false,
+        // The offset of a shared consumer passes a job that waits for a retry.
+        FloorPassesRetries = false,
+        // A trim leaves the jobs whose messages it has removed.
+        JobsOutliveTrim = false,
+        // Retention removes unfinished jobs.
+        UnfinishedJobsTrimmed = false,
+        // An attempt whose lease has lapsed does not count.
+        CrashesUseNoAttempt = false,
+        // A worker acknowledges an exhausted job without a dead letter.
+        ExhaustedJobsVanish = false,
+        // A job counts as exhausted only right after its last try, so not if the tries were lowered.
+        ExhaustionMissed = false,
+        // A lease ends at its first deadline although it was extended.
+        ExtendedLeasesEnd = false,
+        // A WAKE ends all delays.
+        RetriesComeEarly = false,
+        // Leaders write a WAKE only for leases.
+        RetriesNeverCome = false,
+        // A transaction that settles jobs has the version that replicas of 0.3.0 know.
+        JobStepsInOldVersion = false,
+        // A worker without jobs keeps taking.
+        IdleWorkersTake = false,
+        // A queue at its limit of open jobs says that it has more.
+        FullQueuesOffer = false,
         // A group lets a slot move that has a topic.
         SlotsWithTopicsMove = false;
 }

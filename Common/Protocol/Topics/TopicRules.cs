@@ -30,6 +30,11 @@ internal static class TopicRules
             : $"the name of a {what} must have 1 to {TopicLimits.NameLengthMax} letters, digits or characters of "
                 + "._-:/{}, and must not begin with - . or /";
 
+    /// <summary>Checks the lease of a member or a job.</summary>
+    public static string? CheckLease(uint leaseMs) => leaseMs is < TopicLimits.LeaseMsMin or > TopicLimits.LeaseMsMax
+        ? $"the lease must be between {TopicLimits.LeaseMsMin} ms and one hour"
+        : null;
+
     /// <summary>The refusal of a GROW that adds no partition.</summary>
     public static string HasPartitionsText(string topic, int partitions) =>
         $"topic {topic} already has {Plural.Grouped(partitions, "partition")}, and their number can only be raised";
@@ -66,7 +71,8 @@ internal static class TopicRules
         }
         if (!isEdit && !Ascii.Equals(command.Key, steps.Steps[0].Topic))
             return "the key of a TOPIC_WRITE must be the topic of its first step";
-        return isEdit || steps.Steps.Count > 1 ? CheckTransaction(steps) : null;
+        return JobRules.CheckCombination(steps, isEdit)
+            ?? (isEdit || steps.Steps.Count > 1 ? CheckTransaction(steps) : null);
     }
 
     private static string? CheckTransaction(TopicSteps steps)
@@ -75,8 +81,9 @@ internal static class TopicRules
         HashSet<string> published = [];
         foreach (TopicStep step in steps.Steps)
         {
-            if (!(step.Kind.IsPublish() || step.Kind == Kind.Commit) || step.Producer.Length > 0)
-                return "a transaction can only commit, and publish without a producer";
+            bool isCombinable = step.Kind.IsPublish() || step.Kind is Kind.Commit or Kind.Settle or Kind.Take;
+            if (!isCombinable || step.Producer.Length > 0)
+                return "a transaction can only commit, settle and take jobs, and publish without a producer";
             if (step.Kind == Kind.Commit && !commits.Add((step.Topic, step.Consumer, step.Partition)))
                 return "a transaction can commit each partition of a consumer only once";
             if (step.Kind.IsPublish() && !published.Add(step.Topic) && step.HasOffset)
@@ -105,8 +112,8 @@ internal static class TopicRules
         Kind.Delete or Kind.Trim or Kind.Expire or Kind.NewProducer => null,
         Kind.Commit when !step.HasOffset || step.Offset < step.From => "a commit must not lower the offset; use reset",
         Kind.Commit or Kind.Reset or Kind.DeleteConsumer => CheckName("consumer", step.Consumer),
-        Kind.Join when step.LeaseMs is < TopicLimits.LeaseMsMin or > TopicLimits.LeaseMsMax =>
-            $"the lease must be between {TopicLimits.LeaseMsMin} ms and one hour",
+        Kind.Share or Kind.Take or Kind.Settle or Kind.Wake => JobRules.Check(step),
+        Kind.Join when CheckLease(step.LeaseMs) is { } error => error,
         Kind.Join or Kind.Leave => CheckName("consumer", step.Consumer) ?? CheckName("member", step.Member),
         _ => "the command has a topic step that this version does not know",
     };

@@ -85,7 +85,19 @@ public static class ReplicaMetrics
         {
             set.Add("chorus_consumer_lag_messages", one.Lag, ("topic", one.Topic), ("consumer", one.Consumer));
             set.Add("chorus_consumer_members", one.Members, ("topic", one.Topic), ("consumer", one.Consumer));
+            if (one.Jobs is { } jobs)
+                AddJobs(set, jobs, ("topic", one.Topic), ("consumer", one.Consumer));
         }
+    }
+
+    private static void AddJobs(MetricSet set, JobCounts jobs, (string, string) topic, (string, string) consumer)
+    {
+        set.Add("chorus_consumer_jobs", jobs.Waiting, topic, consumer, ("state", "waiting"));
+        set.Add("chorus_consumer_jobs", jobs.Running, topic, consumer, ("state", "running"));
+        set.Add("chorus_consumer_jobs", jobs.Delayed, topic, consumer, ("state", "delayed"));
+        set.Add("chorus_consumer_jobs", jobs.Dead, topic, consumer, ("state", "dead"));
+        TimeSpan age = jobs.AgeOfOldest(DateTimeOffset.UtcNow);
+        set.Add("chorus_consumer_oldest_job_seconds", age.TotalSeconds, topic, consumer);
     }
 
     private static void AddMembers(MetricSet set, Status leader)

@@ -137,6 +137,7 @@ internal sealed class StoreExtension : IReplicaExtension
     {
         _topicAdmission?.BeginDue(applied);
         _kafkaSessions?.BeginDue();
+        Topics?.BeginDue();
     }
 
     public bool IsOutdated(byte[] due) => new StoreCommand(due) is { Part: StorePart.KafkaGroups } command

@@ -76,6 +76,13 @@ internal enum Situation : byte
     SwitchedByFirstUse,
     CompressedBatchRead,
     CompressedDuplicateSkipped,
+    JobRetakenAfterLease,
+    JobSettledAfterLease,
+    SuspectTaken,
+    StaleEffectsRefused,
+    DeadLetterWritten,
+    ManyJobsOpen,
+    JobsTrimmedByOperator,
 
     // In sharded runs with topics.
     TopicRefusedInMovingSlot,

@@ -15,6 +15,7 @@ internal sealed record Arguments
           scripts/simulate --seeds 1..500 --mutant all
           scripts/simulate --seeds 1000001..1000300  seeds above a million run a sharded store of three groups
           scripts/simulate --seeds 2000001..2000300  above two million: a cluster with topics
+          scripts/simulate --seeds 2200001..2200300  the same, each with work queues
           scripts/simulate --seeds 3000001..3000100  above three million: a sharded store with topics
           scripts/simulate --seeds 4000001..4000100  above four million: Kafka's consumer groups in a sharded store
           scripts/simulate --seeds 5000001..5000100  above five million: Kafka's clients over deletions and restores

@@ -54,6 +54,9 @@ internal sealed class Plan
     /// <summary>Up to this one, every fourth seed with topics has Kafka's producers; after it, each has.</summary>
     public const ulong LastTopicSeedWithoutKafka = 2_100_000;
 
+    /// <summary>Up to this one, every eighth seed with topics has work queues; after it, each has.</summary>
+    public const ulong LastTopicSeedWithoutQueues = 2_200_000;
+
     /// <summary>Seeds after this one are runs of a sharded store with topics.</summary>
     public const ulong LastUnshardedTopicSeed = 3_000_000;
 
@@ -193,6 +196,9 @@ internal sealed class Plan
     /// <summary>Whether a run of a single cluster with topics uses the commands of versions 4 and 5.</summary>
     public static bool HasKafka(ulong seed) =>
         KindOf(seed) == RunKind.Topics && (seed % 4 == 3 || seed > LastTopicSeedWithoutKafka);
+
+    /// <summary>Whether it also has shared consumers.</summary>
+    public static bool HasQueues(ulong seed) => HasKafka(seed) && (seed % 8 == 7 || seed > LastTopicSeedWithoutQueues);
 
     /// <summary>What a seed runs.</summary>
     public static RunKind KindOf(ulong seed) => seed switch

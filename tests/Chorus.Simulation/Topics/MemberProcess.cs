@@ -4,7 +4,7 @@ using Chorus.Simulation.Checks;
 
 namespace Chorus.Simulation.Topics;
 
-/// <summary>One life of a process that runs the production member. It can be paused and killed.</summary>
+/// <summary>One life of a process that runs the production member or worker. It can be paused and killed.</summary>
 internal sealed class MemberProcess(TopicCaller caller) : IMemberHost
 {
     private long _pausedUntilMicros;

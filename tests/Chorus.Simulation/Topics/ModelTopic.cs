@@ -21,6 +21,9 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
     /// <summary>All batches, oldest first.</summary>
     public List<(int Partition, ulong End, int Bytes, long TimeMicros)> Batches { get; } = [];
 
+    /// <summary>Its shared consumers, by name.</summary>
+    public SortedDictionary<string, ModelQueue> Queues { get; } = new(StringComparer.Ordinal);
+
     /// <summary>The time of the newest message that the size limit has removed.</summary>
     public long DroppedMicros { get; set; }
 
@@ -31,7 +34,8 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
     {
         get
         {
-            if (settings is not { UntilConsumed: false, Bytes: > 0 } || Batches.Count == 0)
+            // Leaders do not trim within the files of a topic that has jobs.
+            if (settings is not { UntilConsumed: false, Bytes: > 0 } || Batches.Count == 0 || Queues.Count > 0)
                 return false;
             long[] kept = [.. Partitions.Select(partition => BytesFrom(partition, partition.First))];
             int batchBytes = Batches.Max(batch => batch.Bytes);

@@ -28,12 +28,16 @@ internal sealed class TopicLedger
     {
         (_log, _seen) = (log, seen);
         _versions = new VersionLedger(foundingVersion, seen);
+        Jobs = new JobLedger(log.Store, seen);
         log.Store.Topics.Sink = Files;
         log.Observer = Applied;
     }
 
     /// <summary>What the message files must hold.</summary>
     public FileLedger Files { get; } = new();
+
+    /// <summary>The jobs of shared consumers.</summary>
+    public JobLedger Jobs { get; }
 
     /// <summary>The topics that exist, by name.</summary>
     public IReadOnlyCollection<ModelTopic> Topics => _byName.Values;
@@ -143,8 +147,15 @@ internal sealed class TopicLedger
         _seen.NoteIf(reply.Failure == Failure.OutOfOrder, Situation.OvertakingBatchRefused);
         _seen.NoteIf(reply.Failure == Failure.Fenced, Situation.FormerOwnerFenced);
         _seen.NoteIf(applied.Code != Code.Ok && reply.Failure == Failure.None, Situation.ConditionOfKeyFailed);
+        _seen.NoteIf(reply.Failure == Failure.StaleReceipt, Situation.StaleEffectsRefused);
+        var command = new JobLedger.Command(index, timeMicros, steps.Steps.Any(step => step.Kind.IsPublish()));
         for (int i = 0; applied.Code == Code.Ok && i < steps.Steps.Count; i++)
-            Apply(steps.Steps[i], reply.Results[i], timeMicros);
+        {
+            TopicStep step = steps.Steps[i];
+            Apply(step, reply.Results[i], timeMicros);
+            if (step.Kind is Kind.Share or Kind.Take or Kind.Settle or Kind.Wake)
+                Jobs.Apply(Find(step.Topic)!, step, reply.Results[i], command);
+        }
         if (KvCommandView.IsEdit(applied.Command))
             CheckKey(KvCommand.Parser.ParseFrom(applied.Command), applied.Code, index);
         foreach (ModelTopic topic in Topics)
@@ -184,6 +195,7 @@ internal sealed class TopicLedger
                 _seen.Note(Situation.TrimmedByLeader);
                 break;
             case Kind.Trim:
+                _seen.NoteIf(result.DroppedJobs > 0, Situation.JobsTrimmedByOperator);
                 ModelPartition trimmed = topic.Partitions[step.Partition];
                 trimmed.Released = Math.Max(trimmed.Released, Math.Min(step.Offset, trimmed.End));
                 break;
@@ -292,6 +304,7 @@ internal sealed class TopicLedger
     {
         Topic actual = _log.Store.Topics.Find(topic.Name)
             ?? throw new Violation("only DELETE removes a topic", $"{topic.Name} is gone at {index}");
+        JobLedger.CheckFloors(topic, actual, index);
         foreach (Partition kept in actual.Partitions)
         {
             ModelPartition partition = topic.Partitions[kept.Number];
@@ -317,7 +330,8 @@ internal sealed class TopicLedger
         TopicSettings limits = topic.Settings;
         if (limits.UntilConsumed)
         {
-            return partition.Positions.Count > 0 && partition.Positions.Values.All(one => one.Offset >= first)
+            bool hasConsumers = partition.Positions.Count + topic.Queues.Count > 0;
+            return hasConsumers && partition.Positions.Values.All(one => one.Offset >= first)
                 ? Situation.TrimmedWhenConsumed
                 : null;
         }

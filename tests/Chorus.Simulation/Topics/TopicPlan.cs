@@ -38,6 +38,7 @@ internal sealed class TopicPlan(SeededRandom random)
         WriteMicros = _writeMicros,
         ReserveBytes = _reserveBytes,
         GraceMicros = _graceMicros,
+        LeaseGraceMicros = _graceMicros,
         ScrubStepMicros = _scrubStepMicros,
         ScrubPauseMicros = 1_000_000,
         FetchTimeoutMicros = _fetchTimeoutMicros,

@@ -11,6 +11,7 @@ namespace Chorus.Simulation.Topics;
 internal sealed class TopicWorkload
 {
     private const long PatienceMicros = 60_000_000;
+    private const long QuietMicros = 500_000;
 
     private readonly Cluster _cluster;
     private readonly TopicLedger _ledger;
@@ -21,6 +22,7 @@ internal sealed class TopicWorkload
     private readonly TopicMember[] _members;
     private readonly TopicReader[] _readers;
     private readonly MemberProgram[] _programs;
+    private readonly List<WorkerProgram> _workers = [];
     private readonly HashSet<(string Stream, ulong Offset)> _handledWithoutEffects = [];
 
     /// <param name="cluster">The cluster.</param>
@@ -59,6 +61,8 @@ internal sealed class TopicWorkload
         _readers[1].CheckEnds();
         new KafkaPipeline(new(cluster, "pipe")).Think();
         new SpreadingProducer(new(cluster, "spread"), cluster.Context.Random.Pick(topics)).Think();
+        if (Plan.HasQueues(seed))
+            StartWorkers(cluster.Context.Random.Pick([TopicOperator.Feed, TopicOperator.Feed, TopicOperator.Jobs]));
     }
 
     private IEnumerable<SimulatedNode> Replicas => _cluster.Nodes.Where(node => !node.IsRetired);
@@ -72,8 +76,10 @@ internal sealed class TopicWorkload
         Await(() => !_producers.All(producer => producer.IsIdle) ? "a publish is not acknowledged"
             : !_kafka.All(producer => producer.IsIdle) ? "a batch of Kafka is not acknowledged"
             : Positions().Any(one => one.Position.Offset < one.Partition.End) ? "a consumer lags"
+            : _ledger.Topics.Any(topic => topic.Queues.Values.Any(queue => !queue.IsEmpty)) ? "a job is not finished"
             : _faults.IsReplacing ? "members are replaced"
             : null);
+        StopWorkers();
         Array.ForEach(_members, member => member.IsStopped = true);
         Array.ForEach(_programs, program => program.Stop());
         foreach ((string effects, ModelPartition partition, ModelPosition position) in Positions())
@@ -108,6 +114,26 @@ internal sealed class TopicWorkload
             }
         }
         Await(unread.FirstOrDefault);
+    }
+
+    private void StartWorkers(string topic)
+    {
+        _workers.AddRange(Enumerable.Range(0, 3).Select(i => new WorkerProgram(new(_cluster, $"w{i}"), topic)));
+        _workers.ForEach(worker => worker.Start());
+        new CarelessWorker(new(_cluster, "script"), topic).Think();
+    }
+
+    private void StopWorkers()
+    {
+        (long Steps, long AtMicros) last = (0, long.MinValue / 2);
+        Await(() =>
+        {
+            long now = _cluster.Context.Events.Now;
+            if (last.Steps != _ledger.Jobs.StepCount)
+                last = (_ledger.Jobs.StepCount, now);
+            return now - last.AtMicros < QuietMicros ? "idle workers keep writing" : null;
+        });
+        _workers.ForEach(worker => worker.Stop());
     }
 
     private IEnumerable<(string Effects, ModelPartition Partition, ModelPosition Position)> Positions() =>

@@ -13,6 +13,8 @@ internal static class SettingsFormats
     // Given out before the cluster began.
     private const ulong Producer = 1_780_000_000_000_000ul << 11;
 
+    private const ulong TopicId = 0x00065bfeda62e900;
+
     /// <summary>From index 3 on. The last two follow the snapshot.</summary>
     public static byte[][] Commands() =>
         [CommandVersions.Enable(CommandVersions.Settings), .. Steps().Select(step => TopicCommand.Write(step))];
@@ -33,6 +35,16 @@ internal static class SettingsFormats
         },
         new() { Kind = Kind.Grow, Topic = "orders", Settings = new() { Partitions = 3 } },
         Resume(partition: 0, "a"),
+        Queue(Kind.Share),
+        new(Queue(Kind.Take)) { Count = 1, LeaseMs = 100 },
+        Queue(Kind.Wake),
+        new(Queue(Kind.Settle))
+        {
+            Receipts =
+            {
+                new JobReceipt { Epoch = TopicId, Index = 8, Action = JobReceipt.Types.Action.Release, AfterMs = 500 },
+            },
+        },
         new() { Kind = Kind.Configure, Topic = "orders", Settings = new() { Compression = Compression.Zstd } },
         new() { Kind = Kind.PublishCompressed, Topic = "orders", Partition = 2, Messages = Compressed() },
         new()
@@ -64,6 +76,8 @@ internal static class SettingsFormats
             .Messages[0].Value.Span);
         return ByteString.CopyFrom(output.WrittenSpan);
     }
+
+    private static TopicStep Queue(Kind kind) => new() { Kind = kind, Topic = "orders", Consumer = "mail" };
 
     private static DeclaredSetting Declared(string name, string value) => new() { Name = name, Value = value };
 

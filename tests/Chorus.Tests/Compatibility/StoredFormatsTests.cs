@@ -121,6 +121,7 @@ public sealed class StoredFormatsTests : IDisposable
         Assert.Equal(StoredFormats.Expected(5, Directory), $"{store.Digest:x16}");
         Assert.Equal(5, store.Topics.EnabledVersion);
         Topic topic = store.Topics.Find("orders")!;
+        Assert.Equal(1ul, topic.Consumers["mail"].Queue!.Describe().Delayed);
         Assert.Equal((1ul << 20, 3ul << 20), (topic.Settings.PartitionBytes, topic.Settings.Bytes));
         Assert.Equal(["flush.ms", "retention.bytes"], topic.Settings.Declared.Select(setting => setting.Name));
         Assert.Equal([1ul, 1, 2], topic.Partitions.Select(partition => partition.End));

@@ -43,6 +43,10 @@ internal sealed class MemberRequests(IMemberHost host, MemberOptions options, st
             result => Complete(result, found => TopicResponses.ListOf(found).FirstOrDefault(), done));
     }
 
+    /// <summary>Waits for a job of a shared consumer.</summary>
+    public void AwaitJobs(TopicFetch question, Callback<TopicPage> done) => host.Read(
+        TopicCommand.Fetch(options.Topic, question), result => Complete(result, TopicResponses.PageOf, done));
+
     /// <summary>The consumer in the description of its topic; null if it is not there.</summary>
     public ConsumerInfo? ConsumerIn(TopicInfo? topic) =>
         topic?.Consumers.FirstOrDefault(consumer => consumer.Name == options.Consumer);

@@ -48,8 +48,12 @@ internal sealed partial class ConsumerHealth(ConsumerRegistration registration, 
         Set(
             part, $"message {message.Offset} of partition {message.Partition} is being retried",
             isStalled: TopicResponses.IsOutage(error));
-        LogRetry(logger, error, _name, message.Offset, message.Partition, delay);
+        NoteRetry(message, delay, error);
     }
+
+    /// <summary>Only logs that.</summary>
+    public void NoteRetry(StoredMessage message, TimeSpan delay, Exception error) =>
+        LogRetry(logger, error, _name, message.Offset, message.Partition, delay);
 
     /// <summary>A dead letter is committed.</summary>
     public void GaveUp(StoredMessage message, string deadLetters, Exception error) =>
@@ -92,8 +96,8 @@ internal sealed partial class ConsumerHealth(ConsumerRegistration registration, 
         ILogger logger, Exception error, string name, long offset, int partition, string deadLetters);
 
     [LoggerMessage(3214, LogLevel.Error,
-        "{Name} has cancelled the handler of message {Offset} of partition {Partition} at its timeout. The partition "
-            + "waits until the handler ends")]
+        "{Name} has cancelled the handler of message {Offset} of partition {Partition} at its timeout. No other call "
+            + "takes its place until the handler ends")]
     private static partial void LogTimedOut(ILogger logger, string name, long offset, int partition);
 
     [LoggerMessage(3215, LogLevel.Error, "{Name} has a handler that returns before its work is done")]

@@ -10,16 +10,16 @@ internal interface IDelivery
     /// <summary>Throws if no handler can be made, which would turn every message into a dead letter.</summary>
     Task CheckHandlerAsync();
 
-    /// <summary>Returns when the message is handled or a dead letter, or its partition is lost.</summary>
+    /// <summary>Calls the handler, and commits the message if that succeeds.</summary>
+    /// <returns>Null unless the try has failed.</returns>
     /// <exception cref="OperationCanceledException">It is released, and the message will come again.</exception>
-    Task DeliverAsync(StoredMessage stored, OwnedPartition partition, CancellationToken released);
+    Task<FailedAttempt?> TryAsync(StoredMessage stored, int attempt, IMessageClaim claim, CancellationToken released);
 }
 
-/// <summary>Calls a handler for a message until it succeeds, or has had its tries.</summary>
+/// <summary>Makes one try at a message: decodes it, calls a handler, and commits the effects.</summary>
 internal sealed class Delivery<T, THandler>(ConsumerContext context, IServiceProvider services) : IDelivery
     where THandler : IMessageHandler<T>
 {
-    private const int DoublingsMax = 6;
     private const int ConflictsWithoutPause = 4;
     private const int ConflictsUntilWarning = 20;
     private const int ConflictPauseMsMax = 1_000;
@@ -33,40 +33,21 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
     }
 
     /// <inheritdoc/>
-    public async Task DeliverAsync(StoredMessage stored, OwnedPartition partition, CancellationToken released)
+    public async Task<FailedAttempt?> TryAsync(
+        StoredMessage stored, int attempt, IMessageClaim claim, CancellationToken released)
     {
-        try
-        {
-            for (int failures = 0, tries = 0; ; failures++)
-            {
-                var message = new ReceivedMessage<T>(context.Topic, stored);
-                using Activity? span = MessageTrace.StartProcess(context.Topic.Name, context.Name, message);
-                Exception? malformed = Decode(message);
-                if ((malformed ?? await TryAsync(message, stored, partition, released).ConfigureAwait(false))
-                    is not { } error)
-                    return;
-                TracedRequests.Fail(span, error.GetType().FullName);
-                // A handler that has met an outage of the cluster says nothing about its message.
-                if (malformed is not null || (!TopicResponses.IsOutage(error) && ++tries == context.Options.Tries))
-                {
-                    await DeadLetters.CommitAsync(context, stored, error, partition).ConfigureAwait(false);
-                    return;
-                }
-                span?.Stop();
-                TimeSpan delay = context.Options.RetryDelay * (1 << Math.Min(failures, DoublingsMax));
-                context.Health.Retries(partition, stored, delay, error);
-                await Task.Delay(delay, released).ConfigureAwait(false);
-                if (!partition.TryBegin((ulong)stored.Offset + 1))
-                    return;
-            }
-        }
-        finally
-        {
-            context.Health.Clear(partition);
-        }
+        var message = new ReceivedMessage<T>(context.Topic, stored) { Attempt = attempt };
+        using Activity? span = MessageTrace.StartProcess(context.Topic.Name, context.Name, message);
+        Exception? malformed = Decode(message);
+        if ((malformed ?? await TryAsync(message, stored, claim, released).ConfigureAwait(false)) is not { } error)
+            return null;
+        TracedRequests.Fail(span, error.GetType().FullName);
+        return error is RetryAfterException retry
+            ? new FailedAttempt(error, IsFinal: false) { Delay = retry.Delay }
+            : new FailedAttempt(error, IsFinal: malformed is not null || error is RejectMessageException);
     }
 
-    // Random, so that the partitions that race for a key fall out of step.
+    // Random, so that the handlers that race for a key fall out of step.
     private static TimeSpan PauseAfter(int conflicts)
     {
         if (conflicts <= ConflictsWithoutPause)
@@ -101,22 +82,22 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
 
     // One try; null if it has succeeded. Losing a race for a key is no failure, as long as the conditions change.
     private async Task<Exception?> TryAsync(
-        ReceivedMessage<T> message, StoredMessage stored, OwnedPartition partition, CancellationToken released)
+        ReceivedMessage<T> message, StoredMessage stored, IMessageClaim claim, CancellationToken released)
     {
         try
         {
             string? failed = null;
             for (int conflicts = 1; ; conflicts++)
             {
-                if (await HandleAndCommitAsync(message, stored, partition).ConfigureAwait(false) is not { } conditions)
+                if (await HandleAndCommitAsync(message, stored, claim).ConfigureAwait(false) is not { } conditions)
                     return null;
                 if (conditions == failed)
                     return new InvalidOperationException("a condition of the handler's effects does not hold");
                 failed = conditions;
                 if (conflicts >= ConflictsUntilWarning)
-                    context.Health.Waits(partition, "the conditions of its effects keep failing", isStalled: false);
+                    context.Health.Waits(claim, "the conditions of its effects keep failing", isStalled: false);
                 await Task.Delay(PauseAfter(conflicts), released).ConfigureAwait(false);
-                if (!partition.TryBegin((ulong)stored.Offset + 1))
+                if (!claim.TryBegin())
                     return null;
                 // The handler may have changed the value.
                 Decode(message);
@@ -125,7 +106,7 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
         // Missing JSON code is a fault of the program, which would turn every message into a dead letter.
         catch (Exception error) when (error.GetBaseException() is not MissingJsonTypeException)
         {
-            context.Aborted.ThrowIfCancellationRequested();
+            claim.Aborted.ThrowIfCancellationRequested();
             if (error is OperationCanceledException)
                 released.ThrowIfCancellationRequested();
             return error;
@@ -134,31 +115,30 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
 
     // Returns the conditions of the effects if they do not hold.
     private async Task<string?> HandleAndCommitAsync(
-        ReceivedMessage<T> message, StoredMessage stored, OwnedPartition partition)
+        ReceivedMessage<T> message, StoredMessage stored, IMessageClaim claim)
     {
         var call = new HandlerCall(context.Topic.Serializer, context.Health.LateEffect);
         await using ConfiguredAsyncDisposable ending = call.ConfigureAwait(false);
-        await CallAsync(call, message, stored, partition).ConfigureAwait(false);
+        await CallAsync(call, message, stored, claim).ConfigureAwait(false);
         CommitEffects effects = call.ToCommit();
-        ulong next = (ulong)stored.Offset + 1;
         if (effects.IsEmpty)
         {
-            partition.CommitLater(next);
+            claim.CommitLater();
             return null;
         }
-        CommitOutcome outcome =
-            await RunningMember.CommitAsync(partition, next, effects, context.Aborted).ConfigureAwait(false);
+        CommitOutcome outcome = await claim.CommitAsync(effects).ConfigureAwait(false);
         return outcome == CommitOutcome.ConditionFailed ? ConditionsOf(call.Effects) : null;
     }
 
     // A handler that ignores its token is awaited all the same, because the next call would overtake it.
-    private async Task CallAsync(HandlerCall call, ReceivedMessage<T> message, StoredMessage stored, object part)
+    private async Task CallAsync(
+        HandlerCall call, ReceivedMessage<T> message, StoredMessage stored, IMessageClaim claim)
     {
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(context.Aborted);
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(claim.Aborted);
         using CancellationTokenRegistration alarm = deadline.Token.Register(() =>
         {
-            if (!context.Aborted.IsCancellationRequested)
-                context.Health.TimedOut(part, stored);
+            if (!claim.Aborted.IsCancellationRequested)
+                context.Health.TimedOut(claim, stored);
         });
         deadline.CancelAfter(context.Options.Timeout);
         call.Begin();
@@ -181,7 +161,7 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
         if (deadline.IsCancellationRequested)
         {
             // The handler may have waited for the cluster. Then this throws the outage, which uses up no try.
-            await context.Requests.FindAsync(context.Topic.Name, false, context.Aborted).ConfigureAwait(false);
+            await context.Requests.FindAsync(context.Topic.Name, false, claim.Aborted).ConfigureAwait(false);
             throw new TimeoutException($"the handler has taken longer than its Timeout of {context.Options.Timeout}");
         }
         await publishes.ConfigureAwait(false);

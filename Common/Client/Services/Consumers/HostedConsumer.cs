@@ -3,7 +3,17 @@ using Microsoft.Extensions.Hosting;
 
 namespace Chorus.Common.Client;
 
-/// <summary>Runs <see cref="PartitionWorkers"/> as long as the host runs, and stops the host if they fail.</summary>
+/// <summary>Hands the messages of a hosted consumer to its handlers.</summary>
+internal interface IConsumerWorkers
+{
+    /// <summary>Returns when the consumer is stopped and has left. Throws if it cannot go on.</summary>
+    Task RunAsync();
+
+    /// <summary>Leaves the consumer once the messages in hand are committed, or the consumer is aborted.</summary>
+    Task LeaveAsync();
+}
+
+/// <summary>Runs <see cref="IConsumerWorkers"/> as long as the host runs, and stops the host if they fail.</summary>
 internal sealed class HostedConsumer(
     IServiceProvider services, ConsumerRegistration registration, Func<ConsumerContext, IDelivery> makeDelivery)
     : IHostedService, IDisposable
@@ -34,11 +44,13 @@ internal sealed class HostedConsumer(
             .FirstOrDefault(registration.ConflictsWith);
         if (rival is not null)
             Health.SharesMessages(rival);
-        var workers = new PartitionWorkers(context, delivery);
+        IConsumerWorkers workers = registration.Options.Shared
+            ? new SharedWorkers(context, delivery)
+            : new PartitionWorkers(context, delivery);
         Health.Set(workers, "it has not joined yet");
         // The host stops its services one after the other, and all must finish within one timeout.
         _lifetime?.ApplicationStopping.Register(_stop.Cancel);
-        _running = Task.Run(() => RunAsync(workers), CancellationToken.None);
+        _running = Task.Run(() => RunAsync(context, workers), CancellationToken.None);
     }
 
     /// <summary>Finishes the messages in hand, unless the token fires first.</summary>
@@ -64,10 +76,15 @@ internal sealed class HostedConsumer(
         _ = _abort.CancelAsync();
     }
 
-    private async Task RunAsync(PartitionWorkers workers)
+    private static ValueTask CheckDeadLettersAsync(ConsumerContext context) => DeadLetters.CheckAsync(
+        context.Requests, context.Topic.Name, context.Options.DeadLetterTopic!,
+        nameof(HostedConsumerOptions.DeadLetterTopic), context.Stopping);
+
+    private async Task RunAsync(ConsumerContext context, IConsumerWorkers workers)
     {
         try
         {
+            await context.PersistAsync(() => CheckDeadLettersAsync(context), context.Stopping).ConfigureAwait(false);
             await workers.RunAsync().ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (_stop.IsCancellationRequested)

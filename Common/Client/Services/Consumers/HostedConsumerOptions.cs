@@ -5,7 +5,18 @@ namespace Chorus.Common.Client;
 /// <summary>Settings of a hosted consumer.</summary>
 public sealed record HostedConsumerOptions
 {
+    internal const int DefaultConcurrency = 8;
+
     private static readonly TimeSpan LeaseMax = TimeSpan.FromMilliseconds(TopicLimits.LeaseMsMax);
+
+    /// <summary>
+    /// Whether the consumer is a work queue: any number of processes take single messages, in no order, and one that
+    /// fails or runs long holds up no other. Needs command version 5. Default false: each partition in order.
+    /// </summary>
+    public bool Shared { get; init; }
+
+    /// <summary>How many messages of a shared consumer this process handles at once, up to 1,024. Default 8.</summary>
+    public int? Concurrency { get; init; }
 
     /// <summary>How often the handler may fail before the message becomes a dead letter. Default 5.</summary>
     public int Tries { get; init; } = 5;
@@ -38,6 +49,10 @@ public sealed record HostedConsumerOptions
 
     internal void Validate()
     {
+        if (Concurrency is not null && !Shared)
+            throw new ArgumentException("Concurrency needs Shared = true, because it gives up the order");
+        ArgumentOutOfRangeException.ThrowIfLessThan(Concurrency ?? 1, 1, nameof(Concurrency));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(Concurrency ?? 1, JobRules.CountMax, nameof(Concurrency));
         ArgumentOutOfRangeException.ThrowIfLessThan(Tries, 1);
         ArgumentOutOfRangeException.ThrowIfLessThan(RetryDelay, TimeSpan.Zero);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(RetryDelay, TimeSpan.FromHours(1));

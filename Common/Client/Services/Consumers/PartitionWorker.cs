@@ -1,3 +1,5 @@
+using Chorus.Common.Protocol;
+
 namespace Chorus.Common.Client;
 
 /// <summary>Delivers the messages of one partition in order, until it is lost or the consumer stops.</summary>
@@ -79,15 +81,50 @@ internal sealed class PartitionWorker : IDisposable
             released.ThrowIfCancellationRequested();
             if (!_partition.TryBegin((ulong)message.Offset + 1))
                 return;
+            var claim = new PartitionClaim(_partition, message.Offset, _context.Aborted);
             try
             {
-                await _delivery.DeliverAsync(message, _partition, released).ConfigureAwait(false);
+                await DeliverAsync(message, claim, released).ConfigureAwait(false);
             }
             finally
             {
+                _context.Health.Clear(claim);
                 _partition.End();
             }
         }
+    }
+
+    // Returns when the message is handled or a dead letter, or its partition is lost.
+    private async Task DeliverAsync(StoredMessage message, PartitionClaim claim, CancellationToken released)
+    {
+        int attempt = 1;
+        for (int failures = 1; ; failures++)
+        {
+            if (await _delivery.TryAsync(message, attempt, claim, released).ConfigureAwait(false) is not { } failure)
+                return;
+            if (failure.IsFinal || (failure.Counts && attempt++ == _context.Options.Tries))
+            {
+                await GiveUpAsync(message, claim, failure).ConfigureAwait(false);
+                return;
+            }
+            TimeSpan delay = failure.Delay ?? WorkerOptions.DelayAfter(failures, _context.Options.RetryDelay);
+            _context.Health.Retries(claim, message, delay, failure.Error);
+            await Task.Delay(delay, released).ConfigureAwait(false);
+            if (!claim.TryBegin())
+                return;
+        }
+    }
+
+    // Publishes the message with the cause of its failure, and commits it, in one record.
+    private async Task GiveUpAsync(StoredMessage message, PartitionClaim claim, FailedAttempt failure)
+    {
+        string name = _context.Options.DeadLetterTopic!;
+        CancellationToken aborted = claim.Aborted;
+        await _context.PersistAsync(() => DeadLetters.CreateAsync(_context.Requests, name, aborted), aborted)
+            .ConfigureAwait(false);
+        TopicStep[] letters = DeadLetters.StepsOf(name, _context.Topic.Name, _context.Name, message, failure.Cause);
+        if (await claim.CommitAsync(new CommitEffects(null, letters)).ConfigureAwait(false) == CommitOutcome.Committed)
+            _context.Health.GaveUp(message, name, failure.Error);
     }
 
     private async ValueTask<List<StoredMessage>> ReadAsync(CancellationToken released)

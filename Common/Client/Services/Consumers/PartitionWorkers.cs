@@ -3,7 +3,7 @@ using System.Runtime.ExceptionServices;
 namespace Chorus.Common.Client;
 
 /// <summary>Runs a worker for each partition of a hosted consumer's member, and reports the member's health.</summary>
-internal sealed class PartitionWorkers(ConsumerContext context, IDelivery delivery)
+internal sealed class PartitionWorkers(ConsumerContext context, IDelivery delivery) : IConsumerWorkers
 {
     private readonly Dictionary<OwnedPartition, PartitionWorker> _workers = [];
     private readonly object _commitsPart = new();
@@ -22,10 +22,9 @@ internal sealed class PartitionWorkers(ConsumerContext context, IDelivery delive
     private Task? _left;
     private string _assigned = "";
 
-    /// <summary>Returns when the consumer is stopped and has left. Throws if it cannot go on.</summary>
+    /// <inheritdoc/>
     public async Task RunAsync()
     {
-        await context.PersistAsync(() => DeadLetters.CheckAsync(context), context.Stopping).ConfigureAwait(false);
         _member = new RunningMember(
             context.Requests.Client,
             new MemberOptions(context.Topic.Name, context.Name, context.Options.Lease)
@@ -55,7 +54,7 @@ internal sealed class PartitionWorkers(ConsumerContext context, IDelivery delive
         }
     }
 
-    /// <summary>Leaves the consumer once the messages in hand are committed, or the consumer is aborted.</summary>
+    /// <inheritdoc/>
     public Task LeaveAsync() => _left ??= _member?.LeaveAsync() ?? Task.CompletedTask;
 
     private void Follow(MembershipStatus status)

@@ -18,7 +18,7 @@ internal sealed class PendingTopicWrites
     {
         Forget(term, LogIndex.Zero);
         _writes.Enqueue((index, command.Length));
-        if (new StoreCommand(command) is var read && TopicCommand.HasSettings(read))
+        if (new StoreCommand(command) is var read && TopicCommand.ChangesRetention(read))
             _settings.Add((index, read.Key.ToArray()));
     }
 

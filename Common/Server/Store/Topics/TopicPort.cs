@@ -53,6 +53,9 @@ internal sealed record TopicPort
     /// <summary>How long the file of a trimmed extent stays for Loggers and backups that are copying it.</summary>
     public long GraceMicros { get; init; } = 30_000_000;
 
+    /// <summary>How long a new leader ends no lease of a job, so that the workers can renew theirs.</summary>
+    public long LeaseGraceMicros { get; init; } = 5_000_000;
+
     /// <summary>The pause before each extent that the scrub reads; it checks lengths every fourth time.</summary>
     public long ScrubStepMicros { get; init; } = 250_000;
 

@@ -36,7 +36,9 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     private readonly ExtentScrub _scrub;
     private readonly ExtentReplay? _replay;
     private readonly TopicReads _reads;
+    private readonly JobWaits _jobWaits;
     private readonly LogIndex _commitAtStart;
+    private (Term Term, long SinceMicros) _leadership;
     private VerifyFiles? _verifying;
     private long _hadRoomAtMicros;
     private long _publishWaitsUntilMicros;
@@ -70,6 +72,8 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         _outlines = new OutlineReads(port, state, _store, _disk);
         _store.Appended = _reads.Wake;
         OldPages = new OldPages(port.Storage, state, _store);
+        _jobWaits = new JobWaits(state, _responder, options.OutstandingRequestsMax, IsLagging, clock);
+        state.QueuesChanged = _jobWaits.Note;
     }
 
     /// <summary>For the other threads of this process.</summary>
@@ -162,7 +166,22 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     public void Fetch(in ReplyTarget target, in StoreCommand query)
     {
         lock (_state.Lock)
-            _reads.Take(target, query);
+        {
+            if (JobWaits.IsQuestion(query))
+                _jobWaits.Take(target, query);
+            else
+                _reads.Take(target, query);
+        }
+    }
+
+    /// <summary>This node leads, and the state is about to be asked for its due commands.</summary>
+    public void BeginDue()
+    {
+        long now = _clock.MonotonicMicros;
+        if (_leadership.Term != _node.Term)
+            _leadership = (_node.Term, now);
+        lock (_state.Lock)
+            _state.SparesLeases = now - _leadership.SinceMicros < _port.LeaseGraceMicros;
     }
 
     /// <summary>Whether a valid command about topics may go into the log; refuses it if not.</summary>
@@ -229,6 +248,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
                 if (IsLogShrinking || _store.IsFreeingSpace || !_store.IsShortOfSpace)
                     _hadRoomAtMicros = _clock.MonotonicMicros;
             }
+            _jobWaits.Work();
             _outlines.Work();
             _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex));
             HasWork = _reads.HasWork || _disk.HasResult;

@@ -25,7 +25,7 @@ internal static class TopicSummaries
         LimitBytes = (ulong)Math.Min(state.Topics.Sum(topic => (decimal)topic.Settings.Bytes), long.MaxValue),
         FreeBytes = (ulong)Math.Max(0, store.FreeBytes),
         Largest = { state.Topics.OrderByDescending(topic => topic.Bytes).Take(ListedMax).Select(UsageOf) },
-        Lags = { LagsOf(state).OrderByDescending(lag => lag.Lag).Take(ListedMax) },
+        Lags = { LagsOf(state).OrderByDescending(lag => lag.Lag + (lag.Jobs?.Dead ?? 0)).Take(ListedMax) },
     };
 
     private static TopicUsage UsageOf(Topic topic) => new()
@@ -46,5 +46,6 @@ internal static class TopicSummaries
             Lag = consumer.LagOf(state.IsArchived),
             Trimmed = consumer.Info.Kafka is null ? 0 : consumer.LagOf(true) - consumer.LagOf(false),
             Members = (uint)(consumer.Info.Members.Count + KafkaOffsets.MembersOf(state, consumer.Info)),
+            Jobs = consumer.Queue?.Describe(),
         };
 }

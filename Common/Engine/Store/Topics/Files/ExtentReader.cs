@@ -14,8 +14,9 @@ internal sealed class ExtentReader(IStorage storage)
     private const int PositionsMax = 16_384;
     private const int ReadBytesMin = 64 << 10;
 
-    // Where the last pages ended, so that a reader that continues there needs no search.
-    private readonly Dictionary<(ExtentKey, ulong), int> _positions = [];
+    // Where the last pages ended, by offset. A reader continues there, and the workers of a queue a little later.
+    private readonly Dictionary<ExtentKey, List<(ulong Offset, int Position)>> _positions = [];
+    private int _positionCount;
 
     /// <summary>Answers a peer. The bytes are not verified here: the receiver must do that anyway.</summary>
     public static ExtentPiece ReadPiece(IStorage storage, ExtentRead request) =>
@@ -65,7 +66,7 @@ internal sealed class ExtentReader(IStorage storage)
     /// <returns>False if it has met damage. Damage before the first batch of the page does not end the page.</returns>
     public bool TryFill(ExtentKey key, int bytes, PageBuilder page)
     {
-        ulong offset = _positions.TryGetValue((key, page.Next), out int position) ? page.Next : key.First;
+        (ulong offset, int position) = LastPositionUpTo(key, page.Next);
         bool isSound = true;
         for (int needed = 0; position < bytes && !page.IsFull;)
         {
@@ -86,10 +87,30 @@ internal sealed class ExtentReader(IStorage storage)
             if (isDamaged && !(offset < page.Next && TryPassDamage(key, bytes, page.Next, ref position, ref offset)))
                 return false;
         }
-        if (_positions.Count >= PositionsMax)
-            _positions.Clear();
-        _positions[(key, offset)] = position;
+        NotePosition(key, offset, position);
         return isSound;
+    }
+
+    private (ulong Offset, int Position) LastPositionUpTo(ExtentKey key, ulong offset) =>
+        _positions.TryGetValue(key, out List<(ulong Offset, int Position)>? known)
+        && known.CountWhile(offset, (one, limit) => one.Offset <= limit) is > 0 and int count
+            ? known[count - 1]
+            : (key.First, 0);
+
+    private void NotePosition(ExtentKey key, ulong offset, int position)
+    {
+        if (_positionCount >= PositionsMax)
+        {
+            _positions.Clear();
+            _positionCount = 0;
+        }
+        if (!_positions.TryGetValue(key, out List<(ulong Offset, int Position)>? known))
+            _positions[key] = known = [];
+        int before = known.CountWhile(offset, (one, limit) => one.Offset < limit);
+        if (before < known.Count && known[before].Offset == offset)
+            return;
+        known.Insert(before, (offset, position));
+        _positionCount++;
     }
 
     // Finds the next valid batch, unless that begins after the wanted offset: no message is ever skipped.

@@ -8,6 +8,17 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicEntry
     /// <summary>All of it. The members stand in the order in which they joined.</summary>
     public ConsumerInfo Info => info;
 
+    /// <summary>Its jobs; null unless it is a shared consumer.</summary>
+    public JobQueue? Queue { get; set; }
+
+    /// <summary>A copy for a query.</summary>
+    public ConsumerInfo Describe()
+    {
+        ConsumerInfo copy = info.Clone();
+        copy.Shared?.Jobs = Queue!.Describe();
+        return copy;
+    }
+
     /// <summary>Messages that are not committed, and can still be read.</summary>
     /// <param name="isArchived">See <see cref="TopicState.IsArchived"/>.</param>
     public ulong LagOf(bool isArchived)

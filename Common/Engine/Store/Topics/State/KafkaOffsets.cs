@@ -106,7 +106,7 @@ internal static class KafkaOffsets
         ConsumerInfo? consumer = topic.Consumers.GetValueOrDefault(commit.Group)?.Info;
         if (commit.Kind is Kind.Keep or Kind.Expire)
             return Error.None;
-        if (consumer is { Members.Count: > 0 })
+        if (consumer is { Members.Count: > 0 } or { Shared: not null })
         {
             // A member that is told that it is unknown would join again for ever.
             return commit.Kind == Kind.Forget ? Error.GroupSubscribedToTopic

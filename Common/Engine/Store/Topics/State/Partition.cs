@@ -24,6 +24,24 @@ internal sealed class Partition(Topic topic, int number) : TopicEntry
     /// <summary>In the order of their offsets, without gaps.</summary>
     public List<Extent> Extents { get; } = [];
 
+    /// <summary>The times of its messages since the topic has a shared consumer.</summary>
+    public PublishTimes Times => field ??= new();
+
+    /// <summary>When a message was published, or somewhat earlier; null if it is not yet.</summary>
+    public long? PublishedMicros(ulong offset) =>
+        Find(offset) is { } extent ? Math.Max(extent.FirstMicros, Times.NotAfter(offset)) : null;
+
+    /// <summary>Whether a shared consumer has not finished a job of its oldest extent.</summary>
+    public bool IsHeldByJobs()
+    {
+        foreach (JobQueue queue in topic.Queues)
+        {
+            if (Extents is [{ } oldest, ..] && queue.FloorOf(this) < oldest.End)
+                return !TopicMutants.UnfinishedJobsTrimmed;
+        }
+        return false;
+    }
+
     /// <summary>The first extent with a message at or after an offset and a time; null if there is none.</summary>
     public Extent? Find(ulong offset, long notBeforeMicros = 0)
     {

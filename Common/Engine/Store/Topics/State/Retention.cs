@@ -39,7 +39,7 @@ internal static class Retention
         Topic topic = partition.Topic;
         return topic.Settings.UntilConsumed
             ? (partition.Extents.Count > 1 || topic.Closes(oldest, timeMicros)) && partition.IsConsumed(oldest.End)
-            : topic.AgeMicros > 0 && timeMicros - oldest.LastMicros > topic.AgeMicros;
+            : topic.AgeMicros > 0 && timeMicros - oldest.LastMicros > topic.AgeMicros && !partition.IsHeldByJobs();
     }
 
     /// <summary>Removes the oldest extents until the topic is within its size limit.</summary>
@@ -59,7 +59,8 @@ internal static class Retention
         {
             Partition? oldest = topic.Partitions.Where(partition => MayGo(partition, timeMicros))
                 .MinBy(partition => partition.Extents[0].LastMicros);
-            if (oldest is null)
+            // Newer messages do not go in its place: the topic's other readers would lose them too early.
+            if (oldest is null || oldest.IsHeldByJobs())
                 return;
             // With large extents, what is older than this one may be nearly all that is left.
             if (!topic.Settings.UntilConsumed
@@ -70,7 +71,17 @@ internal static class Retention
     }
 
     /// <summary>Whether a topic refuses publishes until its consumers have caught up.</summary>
-    public static bool IsFull(Topic topic) => topic.Settings.UntilConsumed && IsAtLimit(topic);
+    public static bool IsFull(Topic topic)
+    {
+        if (topic.Settings.UntilConsumed)
+            return IsAtLimit(topic);
+        if (topic.Queues.Count == 0)
+            return false;
+        if (topic.Settings.HasPartitionBytes)
+            return topic.Partitions.Any(partition => IsOverOwnSize(partition) && partition.IsHeldByJobs());
+        return IsAtLimit(topic) && !IsInDoubt(topic) && topic.Partitions.Where(partition => partition.Extents.Count > 0)
+            .MinBy(partition => partition.Extents[0].LastMicros)!.IsHeldByJobs();
+    }
 
     /// <summary>Whether the rules of version 3 would keep much less than new settings allow.</summary>
     /// <param name="state">The state.</param>
@@ -95,13 +106,15 @@ internal static class Retention
         return topic is not null && IsCoarse(after) ? RulesNeed.Useful : RulesNeed.None;
     }
 
-    // As in Kafka, a file goes only if the rest of its partition still reaches the limit.
     private static void TrimToOwnSize(TopicState state, Partition partition, LogIndex index)
     {
-        long limit = (long)partition.Topic.Settings.PartitionBytes;
-        while (partition.Extents is [{ } oldest, ..] && partition.Bytes - oldest.Bytes >= limit)
-            state.Trim(partition, oldest.End, index);
+        while (IsOverOwnSize(partition) && !partition.IsHeldByJobs())
+            state.Trim(partition, partition.Extents[0].End, index);
     }
+
+    // As in Kafka, a file goes only if the rest of its partition still reaches the limit.
+    private static bool IsOverOwnSize(Partition partition) => partition.Extents is [{ } oldest, ..]
+        && partition.Bytes - oldest.Bytes >= (long)partition.Topic.Settings.PartitionBytes;
 
     private static bool IsCoarse(TopicSettings settings) =>
         (settings.Partitions * Topic.ExtentBytesMax(settings)) + TopicLimits.BatchBytesMax

@@ -40,6 +40,14 @@ internal sealed class Topic : TopicEntry
     /// <summary>The time of its last restore, which gave it that time as its id; 0: there was none.</summary>
     public long RestoredMicros => _restoredMicros ?? (Id == Files ? 0 : (long)Id);
 
+    /// <summary>What receipts refer to; a restore changes it, but more partitions do not.</summary>
+    public ulong Epoch => this switch
+    {
+        _ when TopicMutants.GrowthVoidsReceipts => Id,
+        { RestoredMicros: > 0 } when !TopicMutants.ReceiptsOutliveRestore => (ulong)RestoredMicros,
+        _ => Files,
+    };
+
     /// <summary>What its files are named by; it never changes.</summary>
     public ulong Files { get; }
 
@@ -51,6 +59,9 @@ internal sealed class Topic : TopicEntry
 
     /// <summary>The consumers, by name.</summary>
     public SortedDictionary<string, Consumer> Consumers { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>The jobs of its shared consumers.</summary>
+    public List<JobQueue> Queues { get; } = [];
 
     /// <summary>The length of all its extents.</summary>
     public long Bytes { get; set; }
@@ -111,7 +122,7 @@ internal sealed class Topic : TopicEntry
                 new PartitionInfo { First = partition.First, End = partition.End, Bytes = (ulong)partition.Bytes });
         }
         if (withConsumers)
-            info.Consumers.Add(Consumers.Values.Select(consumer => consumer.Info.Clone()));
+            info.Consumers.Add(Consumers.Values.Select(consumer => consumer.Describe()));
         return info;
     }
 

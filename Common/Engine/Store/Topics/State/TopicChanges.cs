@@ -40,8 +40,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 state.Delete(topic, index);
                 return result;
             case Kind.Trim:
-                foreach (Partition partition in Named(topic, step))
-                    state.Trim(partition, step.HasOffset ? step.Offset : partition.End, index);
+                Trim(topic, step, result);
                 break;
             case Kind.Expire:
                 Expire(topic);
@@ -49,10 +48,21 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             case Kind.DeleteConsumer:
                 state.Delete(topic, topic.Consumers[step.Consumer]);
                 break;
-            case Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset:
+            case Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.Share:
                 ChangeConsumer(topic, step, result);
                 break;
+            case Kind.Take:
+                QueueOf(topic, step).Take(step, index, timeMicros, result);
+                break;
+            case Kind.Settle:
+                QueueOf(topic, step).Settle(step, timeMicros, result);
+                break;
+            case Kind.Wake:
+                QueueOf(topic, step).Wake(timeMicros, step.SparesLeases);
+                break;
         }
+        if (topic.Queues.Count > 0)
+            state.QueuesChanged?.Invoke(topic);
         Retention.TrimToSize(state, topic, index, timeMicros);
         // A leader of 0.3.0 lets a lower size remove too much; the rest must not follow it.
         if (step.Kind == Kind.Set && !topic.KeepsOldestExtents)
@@ -73,6 +83,8 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
 
     private static Partition[] Named(Topic topic, TopicStep step) =>
         step.HasPartition ? [topic.Partitions[step.Partition]] : topic.Partitions;
+
+    private static JobQueue QueueOf(Topic topic, TopicStep step) => topic.Consumers[step.Consumer].Queue!;
 
     private static ReadOnlySpan<byte> Skip(ReadOnlySpan<byte> batch, int count, out BatchSummary summary)
     {
@@ -139,6 +151,16 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         }
     }
 
+    private void Trim(Topic topic, TopicStep step, TopicResult result)
+    {
+        foreach (Partition partition in Named(topic, step))
+        {
+            state.Trim(partition, step.HasOffset ? step.Offset : partition.End, index);
+            foreach (JobQueue queue in topic.Queues)
+                result.DroppedJobs += queue.DropTrimmed(partition);
+        }
+    }
+
     private void Expire(Topic topic)
     {
         foreach (Partition partition in topic.Partitions)
@@ -168,9 +190,12 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             consumer.Info.Positions[(int)step.Partition].Offset = step.Offset;
         foreach (Partition partition in isNew || step.Kind == Kind.Reset ? Named(topic, step) : [])
         {
-            consumer.Info.Positions[partition.Number].Offset =
-                step.HasOffset ? Math.Min(step.Offset, partition.End) : partition.First;
+            ulong offset = step.HasOffset ? Math.Min(step.Offset, partition.End) : partition.First;
+            consumer.Info.Positions[partition.Number].Offset = offset;
+            consumer.Queue?.Reset(partition, offset);
         }
+        if (step.Kind == Kind.Share && consumer.Queue is null)
+            state.Share(topic, consumer);
         if (step.Kind == Kind.Join)
         {
             if (Renew(consumer, step) | RemoveMembers(consumer, leaving: ""))

@@ -10,7 +10,10 @@ namespace Chorus.Common.KeyValue;
 internal sealed class TopicConditions(TopicState state, ISlots slots)
 {
     /// <summary>The reply for the first step that fails; null if all may take place.</summary>
-    public TopicReply? Check(TopicSteps steps, LogIndex index)
+    /// <param name="steps">The steps.</param>
+    /// <param name="index">The index of their command.</param>
+    /// <param name="isEdit">Whether the command also has keys.</param>
+    public TopicReply? Check(TopicSteps steps, LogIndex index, bool isEdit)
     {
         HashSet<string>? created = null;
         for (int i = 0; i < steps.Steps.Count; i++)
@@ -25,6 +28,8 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
                 failure = CheckNew(step, created ??= []);
             else
                 failure = Fail(Failure.NoTopic, $"there is no topic {step.Topic}");
+            if (failure is null && step.Kind == Kind.Settle && JobRules.HasEffects(steps, isEdit))
+                failure = CheckReceipts(step);
             if (failure is null)
                 continue;
             failure.Step = (uint)i;
@@ -40,7 +45,11 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         : (uint?)PartitionChoice.Of(
                 topic.Partitions.Length, TryGetFirstKey(step, out var key), key, step.Producer,
                 partitioner: topic.Settings.Partitioner)
-            ?? (uint)((index.Value * 0x9E3779B97F4A7C15 >> 32) % (ulong)topic.Partitions.Length);
+            ?? AnyPartition(topic, index.Value);
+
+    /// <summary>A partition that varies with a number.</summary>
+    public static uint AnyPartition(Topic topic, ulong number) =>
+        (uint)((number * 0x9E3779B97F4A7C15 >> 32) % (ulong)topic.Partitions.Length);
 
     /// <summary>What every result says.</summary>
     public static TopicResult ResultOf(Topic topic) =>
@@ -75,6 +84,44 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
 
     private static TopicReply NoPartition(TopicStep step, int partitions) => Fail(
         Failure.NoPartition, $"topic {step.Topic} has no partition {step.Partition}; the highest is {partitions - 1}");
+
+    private static TopicReply NoConsumer(TopicStep step) =>
+        Fail(Failure.NoConsumer, $"topic {step.Topic} has no consumer {step.Consumer}");
+
+    // By the epoch, a worker tells a deleted consumer from a new topic.
+    private static TopicReply NoQueue(Topic topic, TopicStep step) =>
+        new(NoConsumer(step)) { Results = { new TopicResult { TopicId = topic.Epoch } } };
+
+    // Whether the step fits a consumer that is ordered, or one that is shared.
+    private static TopicReply? CheckKind(Topic topic, TopicStep step)
+    {
+        if (!topic.Consumers.TryGetValue(step.Consumer, out Consumer? consumer))
+            return null;
+        return (step.Kind, consumer.Queue) switch
+        {
+            (Kind.Commit or Kind.Join, not null) => Fail(
+                Failure.WrongKind, $"consumer {step.Consumer} of topic {topic.Name} is a shared one; take its jobs "
+                    + "with Client work, HTTP or Shared = true, or choose another name"),
+            (Kind.Reset or Kind.DeleteConsumer, { HasLeases: true }) => Fail(
+                Failure.Fenced, $"consumer {step.Consumer} has running jobs; stop its workers, and wait for the lease "
+                    + "of any that has crashed"),
+            (Kind.Share, null) when step.Converts => CheckConversion(topic, consumer.Info),
+            (Kind.Share or Kind.Take or Kind.Settle or Kind.Wake, null) => Fail(
+                Failure.WrongKind, $"consumer {step.Consumer} of topic {topic.Name} is an ordered one; choose another "
+                    + $"name, or stop it and run: Client consumer set {topic.Name} {step.Consumer} -shared"),
+            _ => null,
+        };
+    }
+
+    // An ordered consumer can read trimmed messages from a Logger. A shared one would skip them.
+    private static TopicReply? CheckConversion(Topic topic, ConsumerInfo consumer)
+    {
+        ConsumerPosition? behind = consumer.Positions.FirstOrDefault(
+            one => one.Offset < topic.Partitions[one.Partition].First && one.Kafka is not { Uncommitted: true });
+        return behind is null ? null : WrongOffset(
+            behind.Offset, $"consumer {consumer.Name} has not consumed messages of partition {behind.Partition} that "
+                + "the replicas have trimmed; let it catch up, or reset it");
+    }
 
     private static TopicReply? CheckOrder(TopicStep step, ulong last, ulong end) =>
         last < step.After && !TopicMutants.BatchesInAnyOrder
@@ -123,7 +170,10 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
                 when !DeclaredSettings.Fit(DeclaredSettings.Merge(topic.Settings.Declared, step.Settings.Declared)) =>
                 Fail(Failure.Limit, DeclaredSettings.TooLongText),
             Kind.Grow => CheckGrowth(topic, (int)step.Settings.Partitions - topic.Partitions.Length),
-            Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.DeleteConsumer => CheckConsumer(topic, step),
+            Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.DeleteConsumer or Kind.Share =>
+                CheckKind(topic, step) ?? CheckConsumer(topic, step),
+            Kind.Take or Kind.Settle or Kind.Wake =>
+                topic.Consumers.ContainsKey(step.Consumer) ? CheckKind(topic, step) : NoQueue(topic, step),
             _ => null,
         };
     }
@@ -149,8 +199,8 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     private TopicReply? CheckConsumer(Topic topic, TopicStep step)
     {
         ConsumerInfo? consumer = topic.Consumers.GetValueOrDefault(step.Consumer)?.Info;
-        if (consumer is null && step.Kind is not (Kind.Join or Kind.Reset))
-            return Fail(Failure.NoConsumer, $"topic {topic.Name} has no consumer {step.Consumer}");
+        if (consumer is null && step.Kind is not (Kind.Join or Kind.Reset or Kind.Share))
+            return NoConsumer(step);
         if (consumer is null && (topic.Consumers.Count >= TopicLimits.ConsumersMax
             || state.PositionCount + topic.Partitions.Length > TopicLimits.PositionsMax))
         {
@@ -159,7 +209,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         }
         if (step.Kind != Kind.Leave && KafkaOffsets.MembersOf(state, consumer) > 0)
             return Fail(Failure.Fenced, KafkaGroupRules.RunningText(step.Consumer));
-        if (step.Kind is Kind.Join or Kind.Commit && consumer?.Kafka is not null
+        if (step.Kind is Kind.Join or Kind.Commit or Kind.Share && consumer?.Kafka is not null
             && state.KafkaGroups?.Serves(step.Consumer) == false)
         {
             return Fail(Failure.Fenced, $"consumer {step.Consumer} is a Kafka group of another shard, and may have "
@@ -173,7 +223,9 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             return Fail(Failure.Limit, $"a consumer can have {TopicLimits.MembersMax} members, and a cluster "
                 + $"{TopicLimits.AllMembersMax}; stop some");
         }
-        if (members > 0 && step is { Kind: Kind.Reset or Kind.DeleteConsumer } or { Kind: Kind.Commit, Generation: 0 })
+        bool needsNoMembers = step.Kind is Kind.Reset or Kind.DeleteConsumer or Kind.Share
+            || step is { Kind: Kind.Commit, Generation: 0 };
+        if (members > 0 && needsNoMembers)
         {
             return Fail(Failure.Fenced, $"consumer {step.Consumer} has running members; stop them, and wait for the "
                 + "lease of any that has crashed");
@@ -181,6 +233,17 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         return step.Kind == Kind.Commit
             ? CheckCommit(topic.Partitions[step.Partition], consumer!.Positions[(int)step.Partition], step)
             : null;
+    }
+
+    private TopicReply? CheckReceipts(TopicStep step)
+    {
+        JobQueue queue = state.Find(step.Topic)!.Consumers[step.Consumer].Queue!;
+        JobOutcome[] outcomes = [.. step.Receipts.Select(queue.Judge)];
+        if (outcomes.All(outcome => outcome == JobOutcome.Ok) || TopicMutants.EffectsWithoutAck)
+            return null;
+        TopicReply stale = Fail(Failure.StaleReceipt, "a job is finished already, or its lease is lost");
+        stale.Results.Add(new TopicResult { Outcomes = { outcomes } });
+        return stale;
     }
 
     private static TopicReply? CheckCommit(Partition partition, ConsumerPosition position, TopicStep step)

@@ -85,7 +85,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         {
             if (command.Version is >= CommandVersions.Retention and byte version)
                 _state.Adopt(version);
-            if (Conditions.Check(steps!, index) is { } failure)
+            if (Conditions.Check(steps!, index, command.IsTransaction) is { } failure)
             {
                 failure.WriteTo(response);
                 return Code.ConditionFailed;
@@ -133,7 +133,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         return Code.Ok;
     }
 
-    /// <summary>Adds the commands that remove old messages, and members whose lease has ended.</summary>
+    /// <summary>Adds the commands that remove old messages, and that end the leases and delays that are over.</summary>
     public void AddDue(long timeMicros, List<byte[]> commands)
     {
         if (_state.LastId == 0 || slots.IsUnbound)
@@ -146,6 +146,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
                 foreach (TopicStep step in DueSteps(topic, timeMicros))
                     commands.Add(slots.RouteOf(topic.Slot).AddTo(TopicCommand.Write(step)));
             }
+            AddWakes(timeMicros, commands);
         }
     }
 
@@ -178,6 +179,28 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         return isKnown ? Code.Ok : Code.BadRequest;
     }
 
+    // The most overdue first, so that no consumer starves.
+    private void AddWakes(long timeMicros, List<byte[]> commands)
+    {
+        if (_state.JobCount == 0)
+            return;
+        bool sparesLeases = _state.SparesLeases;
+        IEnumerable<JobQueue> due = _state.Topics.Where(IsServed).SelectMany(topic => topic.Queues)
+            .Where(queue => queue.DueMicros(sparesLeases) <= timeMicros)
+            .OrderBy(queue => queue.DueMicros(sparesLeases));
+        foreach (JobQueue queue in due.Take(DueCommandsMax))
+        {
+            var wake = new TopicStep
+            {
+                Kind = TopicStep.Types.Kind.Wake,
+                Topic = queue.Topic.Name,
+                Consumer = queue.Name,
+                SparesLeases = sparesLeases,
+            };
+            commands.Add(slots.RouteOf(queue.Topic.Slot).AddTo(TopicCommand.Write(wake)));
+        }
+    }
+
     private List<TopicStep> DueSteps(Topic topic, long timeMicros)
     {
         if (!RestoreGrace.Holds(topic, timeMicros))
@@ -206,7 +229,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         TopicInfo info = topic.Describe(query.Consumers && !isNamed);
         info.RestoredMicros = topic.RestoredMicros;
         if (topic.Consumers.TryGetValue(query.Consumer, out Consumer? named))
-            info.Consumers.Add(named.Info.Clone());
+            info.Consumers.Add(named.Describe());
         foreach (ConsumerInfo consumer in info.Consumers)
             KafkaOffsets.Describe(_state, consumer, withMetadata: isNamed);
         if (query.Search is { } search && search.Partition < topic.Partitions.Length)

@@ -83,6 +83,15 @@ internal sealed class TopicState
     /// <summary>Members of all consumers.</summary>
     public int MemberCount { get; set; }
 
+    /// <summary>Open jobs of all shared consumers.</summary>
+    public int JobCount { get; set; }
+
+    /// <summary>Hears of each change of a topic that has shared consumers.</summary>
+    public Action<Topic>? QueuesChanged { get; set; }
+
+    /// <summary>Whether this node has led too briefly to end the leases of jobs. Unknown to <c>Apply</c>.</summary>
+    public bool SparesLeases { get; set; }
+
     /// <summary>The length of the metadata of all offsets that Kafka's groups have committed.</summary>
     public long MetadataBytes { get; set; }
 
@@ -154,6 +163,8 @@ internal sealed class TopicState
                 Partition = (uint)partition.Number,
                 Kafka = consumer.Info.Kafka is null ? null : new KafkaPosition { Uncommitted = true },
             }));
+            foreach (Partition partition in added)
+                consumer.Queue?.Reset(partition, 0);
             consumer.Rebalance(index.Value);
             Digest.Change(consumer);
         }
@@ -228,13 +239,29 @@ internal sealed class TopicState
         PositionCount += info.Positions.Count;
         MemberCount += info.Members.Count;
         MetadataBytes += info.Positions.Sum(KafkaOffsets.MetadataBytesOf);
+        if (info.Shared is not null)
+            AddQueue(topic, consumer);
         Digest.Change(consumer);
         return consumer;
+    }
+
+    /// <summary>Makes an ordered consumer a shared one, which begins at its offsets.</summary>
+    public void Share(Topic topic, Consumer consumer)
+    {
+        consumer.Info.Shared = new SharedConsumer();
+        JobQueue queue = AddQueue(topic, consumer);
+        foreach (Partition partition in topic.Partitions)
+            queue.Reset(partition, queue.FloorOf(partition));
     }
 
     /// <summary>Removes a consumer.</summary>
     public void Delete(Topic topic, Consumer consumer)
     {
+        if (consumer.Queue is { } queue)
+        {
+            queue.Clear();
+            topic.Queues.Remove(queue);
+        }
         topic.Consumers.Remove(consumer.Info.Name);
         PositionCount -= consumer.Info.Positions.Count;
         MemberCount -= consumer.Info.Members.Count;
@@ -255,6 +282,8 @@ internal sealed class TopicState
         Sink?.Append(extent.Key, extent.Bytes, header, messages);
         if (KeepsOldestExtents)
             extent.NoteTimes(batch, timeMicros);
+        if (partition.Topic.Queues.Count > 0)
+            partition.Times.Note(partition.End, timeMicros);
         int length = header.Length + messages.Length;
         extent.End = partition.End += (ulong)batch.Count;
         (extent.Hash, extent.LastMicros) = (BatchFrame.AddToHash(extent.Hash, checksum), timeMicros);
@@ -284,7 +313,7 @@ internal sealed class TopicState
 
     /// <summary>
     /// Gives every topic a new id, for a restored cluster: it will use offsets again that readers may have seen.
-    /// Consumers keep their offsets and lose their members, which were clients of the old cluster.
+    /// Consumers keep their offsets and lose their members and leases, which were clients of the old cluster.
     /// </summary>
     public void Renumber(long timeMicros)
     {
@@ -295,6 +324,7 @@ internal sealed class TopicState
             foreach (Consumer consumer in topic.Consumers.Values)
             {
                 consumer.Info.Members.Clear();
+                consumer.Queue?.EndLeases();
                 consumer.Rebalance(generation: 0);
                 KafkaOffsets.BeginNewCluster(consumer.Info, timeMicros);
                 Digest.Change(consumer);
@@ -313,6 +343,11 @@ internal sealed class TopicState
             .. Topics.SelectMany(topic => topic.Consumers.Values), .. Producers.All,
         ];
         entries = entries.Concat(KafkaProducers.All);
+        if (!TopicMutants.JobsOutsideSnapshot)
+        {
+            entries = entries.Concat(
+                Topics.SelectMany(topic => topic.Consumers.Values).SelectMany(one => one.Queue?.Jobs ?? []));
+        }
         return [.. (_rules is null ? entries : entries.Prepend(_rules)).Select(one => one.ToRecord().ToByteArray())];
     }
 
@@ -325,6 +360,7 @@ internal sealed class TopicState
         KafkaProducers.Clear();
         Digest.Clear();
         Unread.Clear();
+        JobCount = 0;
         (_ids, _rules, PartitionCount, PositionCount, MemberCount, MetadataBytes) = (new IdCounter(), null, 0, 0, 0, 0);
     }
 
@@ -356,6 +392,8 @@ internal sealed class TopicState
             case { Consumer: { Info: { } info } record } when _byFiles.TryGetValue(record.Files, out Topic? topic):
                 Add(topic, info);
                 return info.Positions.Count == topic.Partitions.Length;
+            case { Job: { } job } when _byFiles.TryGetValue(job.Files, out Topic? topic):
+                return topic.Consumers.GetValueOrDefault(job.Consumer)?.Queue?.TryLoad(job) ?? false;
             case { Producer: { Sequences.Count: > 0 } producer }:
                 Producers.Load(producer);
                 return true;
@@ -385,6 +423,13 @@ internal sealed class TopicState
         foreach (Partition partition in topic.Partitions)
             Digest.Change(partition);
         return topic;
+    }
+
+    private JobQueue AddQueue(Topic topic, Consumer consumer)
+    {
+        consumer.Queue = new JobQueue(this, topic, consumer);
+        topic.Queues.Add(consumer.Queue);
+        return consumer.Queue;
     }
 
     // By the time, so that ids also differ between the groups of a sharded store.

@@ -7,7 +7,7 @@ namespace Chorus.Common.Client;
 /// <summary>Where a dead letter has failed.</summary>
 internal sealed record LetterOrigin(string Topic, string Consumer, uint Partition);
 
-/// <summary>The topic for the messages that a hosted consumer has given up.</summary>
+/// <summary>The topic for the messages that a consumer has given up.</summary>
 internal static class DeadLetters
 {
     private const int CauseLengthMax = 2_000;
@@ -34,45 +34,62 @@ internal static class DeadLetters
         return error is null ? name : throw new ArgumentException($"set a valid DeadLetterTopic: {error}");
     }
 
-    /// <summary>Throws at the start what would otherwise end the consumer at its first dead letter.</summary>
-    public static async ValueTask CheckAsync(ConsumerContext context)
+    /// <summary>Throws at the start what would otherwise hold a consumer up at its first dead letter.</summary>
+    /// <param name="requests">The cluster.</param>
+    /// <param name="topic">The consumer's topic.</param>
+    /// <param name="name">Its dead-letter topic.</param>
+    /// <param name="setting">What the user calls that.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    public static async ValueTask CheckAsync(
+        TopicRequests requests, string topic, string name, string setting, CancellationToken cancellation)
     {
-        (string topic, string name) = (context.Topic.Name, context.Options.DeadLetterTopic!);
         try
         {
-            await context.Requests.PollAsync(name, context.Stopping).ConfigureAwait(false);
+            await requests.PollAsync(name, cancellation).ConfigureAwait(false);
         }
         catch (ClientException error) when (error.Result is { IsDenied: true, IsKeyFault: false })
         {
             throw new InvalidOperationException(
-                $"it may not use {name}; set a DeadLetterTopic that its key allows. {error.Message}");
+                $"it may not use {name}; set a {setting} that its key allows. {error.Message}");
         }
-        if (AreInDifferentSlots(context.Requests.Client, name, topic))
-            throw new InvalidOperationException($"its DeadLetterTopic {name} needs the same {{tag}} as {topic}");
+        if (AreInDifferentSlots(requests.Client, name, topic))
+            throw new InvalidOperationException($"its {setting} {name} needs the same {{tag}} as {topic}");
     }
 
-    /// <summary>Publishes a message with the cause of its failure, and commits it, in one record.</summary>
-    public static async Task CommitAsync(
-        ConsumerContext context, StoredMessage stored, Exception error, OwnedPartition partition)
+    /// <summary>The header <c>chorus-error</c> for an exception.</summary>
+    public static string CauseOf(Exception error) =>
+        $"{error.GetType().Name}: {error.Message}" + (error.InnerException is { } inner ? $" ({inner.Message})" : "");
+
+    /// <summary>The same for a job that is handed out again after its last try.</summary>
+    public static string CauseOfExhaustion(int tries) =>
+        $"the job has had its {Plural.Grouped(tries, "attempt")}; its last worker has crashed, hung, or not said why";
+
+    /// <summary>Creates a dead-letter topic, unless it exists.</summary>
+    public static async ValueTask CreateAsync(TopicRequests requests, string name, CancellationToken cancellation)
     {
-        string name = context.Options.DeadLetterTopic!;
-        var topic = new TopicClient(context.Requests, name, context.Topic.Serializer);
-        await context.PersistAsync(() => topic.CreateAsync(Settings, context.Aborted), context.Aborted)
-            .ConfigureAwait(false);
-        TopicStep[] publishes = [.. LettersOf(context, stored, error).Select(letter => new TopicStep
+        if (await requests.PollAsync(name, cancellation).ConfigureAwait(false) is not null)
+            return;
+        var topic = new TopicClient(requests, name, JsonStateSerializer.Default);
+        await topic.CreateAsync(Settings, cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>The steps that publish a message with the cause of its failure.</summary>
+    /// <param name="name">The dead-letter topic.</param>
+    /// <param name="topic">The topic of the message.</param>
+    /// <param name="consumer">The consumer that gives it up.</param>
+    /// <param name="stored">The message.</param>
+    /// <param name="cause">Why.</param>
+    public static TopicStep[] StepsOf(string name, string topic, string consumer, StoredMessage stored, string cause) =>
+    [
+        .. LettersOf(topic, consumer, stored, cause).Select(letter => new TopicStep
         {
             Kind = TopicStep.Types.Kind.Publish,
             Topic = name,
             Partition = 0,
             KnowsPartitioner = letter.HasKey,
             Messages = new TopicMessages { Messages = { letter } }.ToByteString(),
-        })];
-        CommitOutcome outcome = await RunningMember
-            .CommitAsync(partition, (ulong)stored.Offset + 1, new CommitEffects(null, publishes), context.Aborted)
-            .ConfigureAwait(false);
-        if (outcome == CommitOutcome.Committed)
-            context.Health.GaveUp(stored, name, error);
-    }
+        }),
+    ];
 
     /// <summary>Removes the headers of a dead letter from a message.</summary>
     /// <returns>Where it has failed; null if it has no such headers.</returns>
@@ -100,15 +117,10 @@ internal static class DeadLetters
     private static int SlotOf(string topic) => ShardSlots.Of(Encoding.UTF8.GetBytes(topic));
 
     // A message that has no room for more headers stays as it is, and follows one that has only those.
-    private static TopicMessage[] LettersOf(ConsumerContext context, StoredMessage stored, Exception error)
+    private static TopicMessage[] LettersOf(string topic, string consumer, StoredMessage stored, string cause)
     {
-        string cause = $"{error.GetType().Name}: {error.Message}"
-            + (error.InnerException is { } inner ? $" ({inner.Message})" : "");
-        string[] values =
-        [
-            cause[..Math.Min(cause.Length, CauseLengthMax)], context.Topic.Name, context.Name, $"{stored.Partition}",
-            $"{stored.Offset}",
-        ];
+        string shortened = cause[..Math.Min(cause.Length, CauseLengthMax)];
+        string[] values = [shortened, topic, consumer, $"{stored.Partition}", $"{stored.Offset}"];
         TopicHeader[] headers = [.. HeaderNames.Zip(values, PublishOptions.HeaderOf)];
         TopicMessage original = TopicMessage.Parser.ParseFrom(stored.Bytes.Span);
         var letter = new TopicMessage(original) { Headers = { headers } };

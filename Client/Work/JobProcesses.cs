@@ -1,0 +1,156 @@
+using System.ComponentModel;
+using System.Diagnostics;
+using Chorus.Client.Commands;
+using Chorus.Client.Locks;
+
+namespace Chorus.Client.Work;
+
+/// <summary>
+/// Runs a user's command once for each job, several at a time. On Linux their processes do not outlive this one.
+/// Thread-safe.
+/// </summary>
+internal sealed class JobProcesses : IDisposable
+{
+    private const int NoSuchFile = 2;
+
+    private readonly Terminal _terminal;
+    private readonly string[] _words;
+    private readonly Lock _gate = new();
+    private readonly HashSet<int> _running = [];
+
+    // The mark of each command begins with this, by which the guard finds them all.
+    private readonly string _mark = $"CHORUS_WORK_{Guid.NewGuid():N}";
+    private readonly CommandGuard? _guard;
+    private long _startedCount;
+    private bool _isDisposed;
+
+    /// <summary>Checks that the program exists, so that a worker without jobs also notices a typing error.</summary>
+    public JobProcesses(Terminal terminal, string[] words)
+    {
+        _terminal = terminal;
+        _words = words;
+        if (!OperatingSystem.IsWindows() && !PlacesOf(words[0]).Any(File.Exists))
+            throw IRunningCommand.NotStarted(words[0], new Win32Exception(NoSuchFile));
+        try
+        {
+            _guard = OperatingSystem.IsLinux() ? new CommandGuard(_mark) : null;
+        }
+        catch (Win32Exception error)
+        {
+            throw IRunningCommand.NotStarted(CommandGuard.Shell, error);
+        }
+    }
+
+    /// <summary>Runs the command.</summary>
+    /// <param name="input">The file for its standard input.</param>
+    /// <param name="variables">Added to its environment.</param>
+    /// <param name="grace">The time between SIGTERM and SIGKILL.</param>
+    /// <param name="end">Ends it with all its processes.</param>
+    /// <returns>Its exit code; null if it was ended.</returns>
+    /// <exception cref="Common.Hosting.ChorusException">It cannot be started.</exception>
+    public async Task<int?> RunAsync(
+        string input, Dictionary<string, string> variables, TimeSpan grace, CancellationToken end)
+    {
+        try
+        {
+            return await (_guard is null ? RunPortableAsync(input, variables, end)
+                : RunGuardedAsync(input, variables, grace, end)).ConfigureAwait(false);
+        }
+        catch (Win32Exception error)
+        {
+            throw IRunningCommand.NotStarted(_words[0], error);
+        }
+    }
+
+    /// <summary>Kills the commands that still run. If none does, their background processes go on.</summary>
+    public void Dispose()
+    {
+        lock (_gate)
+        {
+            if (_running.Count == 0)
+                _guard?.Dismiss();
+            _guard?.Dispose();
+            _isDisposed = true;
+        }
+    }
+
+    private IEnumerable<string> PlacesOf(string program)
+    {
+        string path = Environment.GetEnvironmentVariable("PATH") ?? "/bin:/usr/bin";
+        string[] folders = program.Contains('/') ? [""] : path.Split(':');
+        return folders.Select(folder => Path.Combine(_terminal.Folder, folder, program));
+    }
+
+    private async Task<int?> RunGuardedAsync(
+        string input, Dictionary<string, string> variables, TimeSpan grace, CancellationToken end)
+    {
+        string mark = $"{_mark}_{Interlocked.Increment(ref _startedCount)}_";
+        variables[mark] = "1";
+        int id;
+        lock (_gate)
+        {
+            ObjectDisposedException.ThrowIf(_isDisposed, this);
+            id = LinuxProcess.Start(_words, _terminal.Folder, variables, input);
+            _running.Add(id);
+            _guard!.Watch(_running);
+        }
+        var processes = new CommandProcesses(id, mark);
+        Task<int> exit = Task.Factory.StartNew(
+            () => LinuxProcess.Wait(id, isOnlyChild: false), CancellationToken.None, TaskCreationOptions.LongRunning,
+            TaskScheduler.Default);
+        await ((Task)exit).WaitAsync(end).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        bool isEnded = !exit.IsCompleted;
+        if (isEnded)
+        {
+            processes.Send(LinuxProcess.Terminate);
+            await ((Task)exit).WaitAsync(grace, CancellationToken.None)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            processes.Kill();
+        }
+        int code = await exit.ConfigureAwait(false);
+        Forget(id);
+        return isEnded ? null : code;
+    }
+
+    private void Forget(int id)
+    {
+        lock (_gate)
+        {
+            _running.Remove(id);
+            if (!_isDisposed)
+                _guard!.Watch(_running);
+            if (!LinuxProcess.IsInit)
+                return;
+            foreach (int orphan in CommandProcesses.EndedChildren().Except(_running))
+                LinuxProcess.Reap(orphan);
+        }
+    }
+
+    private async Task<int?> RunPortableAsync(string input, Dictionary<string, string> variables, CancellationToken end)
+    {
+        string[] line = OperatingSystem.IsWindows() ? _words : [.. LinuxProcess.ThroughShell, .. _words];
+        var start = new ProcessStartInfo(line[0], line[1..])
+        {
+            WorkingDirectory = _terminal.Folder,
+            RedirectStandardInput = true,
+        };
+        foreach ((string name, string value) in variables)
+            start.Environment[name] = value;
+        using Process process = Process.Start(start)!;
+        Task feeding = FeedAsync(process.StandardInput.BaseStream, input, end);
+        await process.WaitForExitAsync(end).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        bool isEnded = !process.HasExited;
+        if (isEnded)
+            process.Kill(entireProcessTree: true);
+        // A command need not read its input.
+        await feeding.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return isEnded ? null : process.ExitCode;
+    }
+
+    private static async Task FeedAsync(Stream pipe, string input, CancellationToken end)
+    {
+        byte[] value = await File.ReadAllBytesAsync(input, CancellationToken.None).ConfigureAwait(false);
+        await using (pipe.ConfigureAwait(false))
+            await pipe.WriteAsync(value, end).ConfigureAwait(false);
+    }
+}

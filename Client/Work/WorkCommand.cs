@@ -1,0 +1,194 @@
+using System.CommandLine;
+using Chorus.Client.CommandLine;
+using Chorus.Client.Commands;
+using Chorus.Client.Topics;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Client.Work;
+
+/// <summary><c>work</c>.</summary>
+internal sealed class WorkCommand(CommandContext context)
+{
+    private const double HourSeconds = 3_600;
+
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan LeaveTime = TimeSpan.FromSeconds(2);
+
+    private readonly Argument<string> _topic = TopicCommandParts.TopicArgument();
+
+    private readonly ProgramArgument _command = new("COMMAND")
+    {
+        Description = "a program and its arguments, after --",
+        Arity = ArgumentArity.OneOrMore,
+        RareFlags =
+        [
+            "-servers", "-consumer", "-parallel", "-tries", "-retry-delay", "-time-limit", "-lease", "-dead-letters",
+            "-stop-at-end", "-keyring", "-zmq",
+        ],
+    };
+
+    private readonly FlagOption<string?> _consumer = Flag.Value<string?>(
+        "consumer", "NAME", "the shared consumer; it is created if it is missing",
+        text => TopicWords.Name("consumer", text), null, null).WithoutVariable().AsRequired();
+
+    private readonly FlagOption<int> _parallel =
+        Flag.Integer("parallel", "N", "commands that run at once", 1, 1, JobRules.CountMax).WithoutVariable();
+
+    private readonly FlagOption<int> _tries = Flag.Integer(
+        "tries", "N", "attempts before a job becomes a dead letter", WorkerOptions.DefaultTries, 1, int.MaxValue)
+        .WithoutVariable();
+
+    private readonly FlagOption<double> _retryDelay = Flag.Seconds(
+        "retry-delay", "the delay after the first failure; it doubles with each, up to 64 times this",
+        WorkerOptions.DefaultRetryDelay.TotalSeconds, 0, HourSeconds).WithoutVariable();
+
+    private readonly FlagOption<double> _timeLimit = Flag.Seconds(
+        "time-limit", "ends a command that runs longer, which fails its attempt", HourSeconds, 0.001, 24 * HourSeconds)
+        .WithoutVariable();
+
+    private readonly FlagOption<double> _lease = Flag.Seconds(
+        "lease", "how long a job waits for a worker that has crashed", WorkerOptions.DefaultLease.TotalSeconds,
+        TopicLimits.LeaseMsMin / 1_000.0, TopicLimits.LeaseMsMax / 1_000.0).WithoutVariable();
+
+    private readonly FlagOption<string?> _deadLetters = Flag.Value<string?>(
+        "dead-letters", "TOPIC", "gets the jobs that are given up (default: {TOPIC}.NAME.dead)",
+        text => TopicWords.Name("topic", text), null, null).WithoutVariable();
+
+    private readonly FlagOption<bool> _stopAtEnd =
+        Flag.Switch("stop-at-end", "stop when the consumer has no unfinished job").WithoutVariable();
+
+    public Command Create()
+    {
+        Command command = new Command(
+            "work", "Runs a command for each job of a work queue, with the value on standard input. Exit code 0 "
+                + "finishes the job, 65 makes it a dead letter, and any other retries it. Lines as for txn that the "
+                + "command appends to the file $CHORUS_EFFECTS are applied with the acknowledgement, exactly once. "
+                + "SIGTERM lets the running commands finish.")
+        {
+            _topic, _command,
+        }
+            .WithFlags(
+            [
+                .. context.ClusterFlags, _consumer, _parallel, _tries, _retryDelay, _timeLimit, _lease, _deadLetters,
+                _stopAtEnd,
+            ])
+            .WithExamples(
+                new("Client work jobs -consumer mail -parallel 4 -- ./send.sh", "start as many of these as you like"),
+                new("Client work jobs -consumer mail -stop-at-end -- cat", "work off the backlog"));
+        // Not Does: SIGTERM is the usual end of a worker, and its exit code is then 0.
+        command.SetAction((parsed, stop) => TopicErrors.GuardAsync(RunAsync(parsed, stop)));
+        return command;
+    }
+
+    private static async Task CheckDeadLettersAsync(
+        TopicOperations topics, string topic, string deadLetters, CommandHandler handler)
+    {
+        while (true)
+        {
+            try
+            {
+                await DeadLetters
+                    .CheckAsync(topics.Cluster.Topics, topic, deadLetters, "-dead-letters topic", topics.Stop)
+                    .ConfigureAwait(false);
+                return;
+            }
+            catch (InvalidOperationException error)
+            {
+                throw ChorusException.Failed("dead_letters", $"the worker cannot start: {error.Message}");
+            }
+            catch (ChorusClientException error) when (TopicResponses.IsOutage(error))
+            {
+                handler.Report(awaitsTopic: false, error);
+            }
+            await Task.Delay(Pause, topics.Stop).ConfigureAwait(false);
+        }
+    }
+
+    private static async Task AwaitEndAsync(TopicOperations topics, WorkerOptions options)
+    {
+        for (; ; await Task.Delay(Pause, topics.Stop).ConfigureAwait(false))
+        {
+            try
+            {
+                if (await topics.FindConsumerAsync(options.Topic, options.Consumer).ConfigureAwait(false)
+                    is { Jobs: not null, Lag: 0 })
+                    return;
+            }
+            catch (ChorusClientException error) when (TopicResponses.IsOutage(error))
+            {
+                // The worker reports it.
+            }
+        }
+    }
+
+    private static async Task WorkAsync(
+        TopicOperations topics, WorkerOptions options, JobRunner runner, bool stopsAtEnd)
+    {
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(topics.Stop);
+        using var abort = new CancellationTokenSource();
+        Task running = runner.RunAsync(stop.Token, abort.Token);
+        try
+        {
+            if (stopsAtEnd)
+            {
+                Task end = AwaitEndAsync(topics with { Stop = stop.Token }, options);
+                await Task.WhenAny(running, end).ConfigureAwait(false);
+                await stop.CancelAsync().ConfigureAwait(false);
+                if (end.IsFaulted)
+                    await end.ConfigureAwait(false);
+            }
+            await running.ConfigureAwait(false);
+        }
+        finally
+        {
+            await abort.CancelAsync().ConfigureAwait(false);
+            await runner.LeaveAsync().WaitAsync(LeaveTime, CancellationToken.None)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    private async Task<int> RunAsync(ParseResult parsed, CancellationToken stop)
+    {
+        string[] words = parsed.GetRequiredValue(_command);
+        if (words[0].Length == 0)
+            throw ChorusException.Usage("the command must not be empty");
+        string topic = TopicWords.Name("topic", parsed.GetRequiredValue(_topic));
+        var options = new WorkerOptions(topic, parsed.GetValue(_consumer)!)
+        {
+            Concurrency = parsed.GetValue(_parallel),
+            Tries = parsed.GetValue(_tries),
+            RetryDelay = TimeSpan.FromSeconds(parsed.GetValue(_retryDelay)),
+            Timeout = TimeSpan.FromSeconds(parsed.GetValue(_timeLimit)),
+            Lease = TimeSpan.FromSeconds(parsed.GetValue(_lease)),
+        };
+        string deadLetters =
+            parsed.GetValue(_deadLetters) ?? DeadLetters.DefaultNameOf(options.Topic, options.Consumer);
+        if (deadLetters == options.Topic || TopicRules.CheckName("topic", deadLetters) is not null)
+            throw ChorusException.Usage($"{deadLetters} cannot take the dead letters", "Name a topic in -dead-letters");
+
+        using var processes = new JobProcesses(context.Terminal, words);
+        // The jobs in hand are still settled after a signal.
+        await using ClusterAccess cluster = context.Open(parsed, CancellationToken.None);
+        var topics = new TopicOperations(
+            context.Terminal, cluster, context.AnswerFor(parsed), context.KeyTextFor(parsed), stop);
+        DirectoryInfo folder = Directory.CreateTempSubdirectory("chorus-work-");
+        try
+        {
+            var handler = new CommandHandler(topics, options, deadLetters, processes, folder.FullName);
+            await CheckDeadLettersAsync(topics, options.Topic, deadLetters, handler).ConfigureAwait(false);
+            var runner = new JobRunner(topics.Cluster.Topics, options, deadLetters, handler);
+            await WorkAsync(topics, options, runner, parsed.GetValue(_stopAtEnd)).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (stop.IsCancellationRequested)
+        {
+            // It has not begun to work.
+        }
+        finally
+        {
+            folder.Delete(recursive: true);
+        }
+        return ExitCodes.Ok;
+    }
+}

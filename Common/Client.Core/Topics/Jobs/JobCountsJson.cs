@@ -1,0 +1,24 @@
+using System.Text.Json.Nodes;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>The jobs of a shared consumer, the same in the status, over HTTP and on the command line.</summary>
+internal static class JobCountsJson
+{
+    /// <summary>Adds the field <c>jobs</c> to a consumer, if it is a shared one.</summary>
+    public static JsonObject WithJobs(this JsonObject consumer, JobCounts? jobs)
+    {
+        if (jobs is null)
+            return consumer;
+        consumer["jobs"] = new JsonObject
+        {
+            ["waiting"] = jobs.Waiting,
+            ["running"] = jobs.Running,
+            ["delayed"] = jobs.Delayed,
+            ["dead"] = jobs.Dead,
+            ["oldest_seconds"] = (long)jobs.AgeOfOldest(DateTimeOffset.UtcNow).TotalSeconds,
+        };
+        return consumer;
+    }
+}

@@ -1,0 +1,96 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// Fetches the messages of jobs. It keeps the last pages, because a fetch returns whole batches, and the next jobs are
+/// mostly in the same ones. Thread-safe.
+/// </summary>
+internal sealed class JobPages(TopicRequests requests)
+{
+    private const int KeptBytesMax = 8 << 20;
+    private const int KeptPagesMax = 512;
+    private const int PageBytesMax = 256 << 10;
+    private const int MessageOverheadBytes = 64;
+    private const int FetchesMax = 3;
+
+    // For a replica that has not applied the publish yet.
+    private const uint WaitMs = 250;
+
+    // Only an operator's trim passes a job, and that also finishes it.
+    private static readonly ReadOptions Options = new() { OnGap = static _ => { } };
+
+    private readonly Lock _lock = new();
+    private readonly List<Page> _pages = [];
+    private long _bytes;
+
+    /// <summary>The message of a job; null if it is no longer kept.</summary>
+    /// <param name="name">The name of its topic.</param>
+    /// <param name="topic">The result of the step that has named the job.</param>
+    /// <param name="job">The job.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    /// <exception cref="ChorusClientException">No server has delivered it.</exception>
+    public async ValueTask<StoredMessage?> ReadAsync(
+        string name, TopicResult topic, TakenJob job, CancellationToken cancellation)
+    {
+        JobReceipt place = job.Receipt;
+        if (Find(name, topic.TopicId, place) is { } kept)
+            return kept;
+        // The neighbours of a retry are mostly finished, so it gets only its own batch.
+        long pageBytes = job.Attempt > 1 ? 1 : Math.Min(PageBytesMax, KeptBytesMax / 2 / topic.Partitions);
+        var fetch = new TopicFetch
+        {
+            TopicId = topic.TopicId,
+            Partition = place.Partition,
+            Offset = place.Offset,
+            BytesMax = (uint)pageBytes,
+            WaitMs = WaitMs,
+        };
+        var reader = new PartitionReader(name, new TopicSources(requests.Client, name), fetch, Options);
+        for (int fetches = 0; fetches < FetchesMax; fetches++)
+        {
+            List<StoredMessage> messages = await reader.ReadAsync(cancellation).ConfigureAwait(false);
+            if (reader.Gap is not null)
+                return null;
+            if (messages.Count == 0)
+                continue;
+            Keep(new Page(name, messages, reader.PageBytes + (messages.Count * MessageOverheadBytes)));
+            return messages[0];
+        }
+        throw new TopicException(
+            TopicError.Unavailable, $"topic {name} cannot be read: {reader.Failure ?? "the server lags"}");
+    }
+
+    private StoredMessage? Find(string name, ulong topicId, JobReceipt place)
+    {
+        lock (_lock)
+        {
+            for (int i = _pages.Count - 1; i >= 0; i--)
+            {
+                List<StoredMessage> messages = _pages[i].Messages;
+                StoredMessage first = messages[0];
+                long at = (long)place.Offset - first.Offset;
+                if (at >= 0 && at < messages.Count && first.Partition == place.Partition && first.TopicId == topicId
+                    && _pages[i].Topic == name)
+                    return messages[(int)at];
+            }
+            return null;
+        }
+    }
+
+    private void Keep(Page page)
+    {
+        lock (_lock)
+        {
+            _pages.Add(page);
+            _bytes += page.Bytes;
+            while (_pages.Count > KeptPagesMax || (_bytes > KeptBytesMax && _pages.Count > 1))
+            {
+                _bytes -= _pages[0].Bytes;
+                _pages.RemoveAt(0);
+            }
+        }
+    }
+
+    private sealed record Page(string Topic, List<StoredMessage> Messages, int Bytes);
+}

@@ -1,0 +1,251 @@
+using System.Diagnostics;
+using System.Runtime.ExceptionServices;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>Why an attempt at a message has failed.</summary>
+/// <param name="Error">The exception.</param>
+/// <param name="IsFinal">Whether the message becomes a dead letter without more tries.</param>
+internal sealed record FailedAttempt(Exception Error, bool IsFinal)
+{
+    /// <summary>What its dead letter says.</summary>
+    public string Cause { get; init; } = DeadLetters.CauseOf(Error);
+
+    /// <summary>The delay that the handler has asked for; null for the usual one.</summary>
+    public TimeSpan? Delay { get; init; }
+
+    /// <summary>False after an outage of the cluster, which says nothing about the message.</summary>
+    public bool Counts { get; init; } = !TopicResponses.IsOutage(Error);
+}
+
+/// <summary>What a <see cref="JobRunner"/> runs, and where it reports. Called on the thread pool.</summary>
+internal interface IJobHandler
+{
+    /// <summary>Makes one attempt, and acknowledges or commits the job if that succeeds.</summary>
+    /// <returns>Null unless it has failed. A job that is then still in hand comes again at once.</returns>
+    /// <remarks>Any exception but a cancellation ends the runner, and uses no attempt.</remarks>
+    Task<FailedAttempt?> HandleAsync(StoredMessage message, HeldJob job);
+
+    /// <summary>A job will come again.</summary>
+    void Retries(StoredMessage message, TimeSpan delay, FailedAttempt failure);
+
+    /// <summary>A job has become a dead letter.</summary>
+    void GaveUp(StoredMessage message, FailedAttempt failure);
+
+    /// <summary>What the runner waits for has changed.</summary>
+    /// <param name="awaitsTopic">Whether the topic does not exist.</param>
+    /// <param name="outage">Why requests are repeated; null if none is.</param>
+    void Report(bool awaitsTopic, ChorusClientException? outage);
+}
+
+/// <summary>
+/// A <see cref="JobWorker"/> in a real process. It fetches each job's message, runs a handler on the thread pool, and
+/// turns failures into retries and dead letters.
+/// </summary>
+internal sealed class JobRunner
+{
+    private const uint WaitMsMax = 1_000;
+
+    // The time of a test cluster passes only during requests. With these, it passes about as fast as real time.
+    private const uint PollMs = 20;
+
+    // After a failure of the cluster, or of the dead-letter topic.
+    private static readonly TimeSpan OutageDelay = TimeSpan.FromSeconds(1);
+
+    private readonly TopicRequests _requests;
+    private readonly WorkerOptions _options;
+    private readonly string _deadLetters;
+    private readonly IJobHandler _handler;
+    private readonly JobPages _pages;
+    private readonly JobWorker _worker;
+    private readonly Lock _lock = new();
+    private readonly TaskCompletionSource _left = NewSignal();
+    private TaskCompletionSource _changed = NewSignal();
+    private WorkerStatus _status;
+    private ChorusClientException? _readOutage;
+    private Exception? _failure;
+
+    /// <summary>Makes a runner.</summary>
+    /// <param name="requests">The cluster.</param>
+    /// <param name="options">The worker's settings.</param>
+    /// <param name="deadLetters">The name of the dead-letter topic.</param>
+    /// <param name="handler">Runs the jobs.</param>
+    public JobRunner(TopicRequests requests, WorkerOptions options, string deadLetters, IJobHandler handler)
+    {
+        _requests = requests;
+        _options = requests.Client is RoutedClient
+            ? options with { WaitMs = (uint)Math.Clamp(requests.Timeout.TotalMilliseconds / 8, 1, WaitMsMax) }
+            : options with { WaitMs = PollMs, PollPauseMs = PollMs };
+        _deadLetters = deadLetters;
+        _handler = handler;
+        _pages = new JobPages(requests);
+        _worker = new JobWorker(new MemberHost(requests.Client), _options, OnTaken, OnChanged);
+    }
+
+    /// <summary>Acknowledges a job in one record with effects, and waits for the outcome.</summary>
+    /// <exception cref="ChorusClientException">The effects were refused.</exception>
+    public static async ValueTask<CommitOutcome> CommitAsync(
+        HeldJob job, CommitEffects effects, string deadLetters = "")
+    {
+        using Activity? span = TracedRequests.Start("commit");
+        var done = new TaskCompletionSource<CommitResult>(TaskCreationOptions.RunContinuationsAsynchronously);
+        job.Commit(effects, deadLetters, done.SetResult);
+        return RunningMember.OutcomeOf(await done.Task.ConfigureAwait(false), span);
+    }
+
+    /// <summary>Works until it is stopped, and has settled its jobs. Throws at once if it cannot go on.</summary>
+    /// <param name="stopping">After this, no job begins.</param>
+    /// <param name="aborted">After this, the running jobs are given back, too.</param>
+    public async Task RunAsync(CancellationToken stopping, CancellationToken aborted)
+    {
+        stopping.Register(_worker.Leave);
+        aborted.Register(_worker.Abort);
+        _worker.Start();
+        while (true)
+        {
+            WorkerStatus status;
+            Task changed;
+            lock (_lock)
+            {
+                status = _status;
+                _changed = NewSignal();
+                changed = _changed.Task;
+            }
+            if ((_failure ?? status.Failure) is { } failure)
+                ExceptionDispatchInfo.Throw(failure);
+            if (status.HasLeft)
+                return;
+            _handler.Report(status.AwaitsTopic, status.Outage ?? _readOutage);
+            await changed.ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Takes no more jobs, and ends when those in hand are settled or aborted.</summary>
+    public Task LeaveAsync()
+    {
+        _worker.Leave();
+        return _left.Task;
+    }
+
+    private static TaskCompletionSource NewSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    // Without the caller's context: a job must not inherit the trace of the one whose place it takes.
+    private static void Start(Func<Task> work) =>
+        ThreadPool.UnsafeQueueUserWorkItem(static start => _ = start(), work, preferLocal: false);
+
+    private void OnChanged(WorkerStatus status)
+    {
+        Note(() => _status = status);
+        if (status.HasLeft)
+            _left.TrySetResult();
+    }
+
+    private void Note(Action change)
+    {
+        lock (_lock)
+        {
+            change();
+            _changed.TrySetResult();
+        }
+    }
+
+    private void OnTaken(HeldJob[] jobs) => Start(async () =>
+    {
+        foreach (HeldJob job in jobs)
+            await GuardAsync(job, () => ReadAndStartAsync(job)).ConfigureAwait(false);
+    });
+
+    // Whatever happens to an attempt, its job must not stay in hand.
+    private async Task GuardAsync(HeldJob job, Func<Task> step)
+    {
+        try
+        {
+            await step().ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            if (error is not OperationCanceledException)
+            {
+                Note(() => _failure ??= error);
+                _worker.Leave();
+            }
+            job.Release(TimeSpan.Zero, usesAttempt: false);
+        }
+    }
+
+    private async Task ReadAndStartAsync(HeldJob job)
+    {
+        ChorusClientException? outage = null;
+        try
+        {
+            if (await _pages.ReadAsync(_options.Topic, job.Topic, job.Taken, job.Lost).ConfigureAwait(false)
+                is { } message)
+                Start(() => GuardAsync(job, () => RunAsync(message, job)));
+            else
+                job.Release(OutageDelay, usesAttempt: false);
+        }
+        catch (TopicException error) when (error.Error == TopicError.NoTopic)
+        {
+            // The topic has got more partitions, and with them a new id, or it is gone.
+            job.Release(TimeSpan.Zero, usesAttempt: false);
+        }
+        catch (ChorusClientException error) when (TopicResponses.IsOutage(error))
+        {
+            outage = error;
+            job.Release(OutageDelay, usesAttempt: false);
+        }
+        if (outage != _readOutage)
+            Note(() => _readOutage = outage);
+    }
+
+    private async Task RunAsync(StoredMessage message, HeldJob job)
+    {
+        FailedAttempt? failure = null;
+        if (job.IsExhausted)
+        {
+            string cause = DeadLetters.CauseOfExhaustion(_options.Tries);
+            failure = new FailedAttempt(new ChorusClientException(cause), IsFinal: true) { Cause = cause };
+        }
+        else if (job.TryBegin())
+            failure = await _handler.HandleAsync(message, job).ConfigureAwait(false);
+
+        if (failure is null || job.Lost.IsCancellationRequested)
+            job.Release(TimeSpan.Zero, usesAttempt: false);
+        else if (failure.IsFinal || (failure.Counts && job.IsLastTry))
+            await GiveUpAsync(message, job, failure).ConfigureAwait(false);
+        else
+            Retry(message, job, failure);
+    }
+
+    private void Retry(StoredMessage message, HeldJob job, FailedAttempt failure)
+    {
+        TimeSpan delay = failure.Delay ?? WorkerOptions.DelayAfter(job.Attempt, _options.RetryDelay);
+        if (!failure.Counts && delay < OutageDelay)
+            delay = OutageDelay;
+        job.Release(delay, usesAttempt: failure.Counts);
+        _handler.Retries(message, delay, failure);
+    }
+
+    private async Task GiveUpAsync(StoredMessage message, HeldJob job, FailedAttempt failure)
+    {
+        TopicStep[] letters =
+            DeadLetters.StepsOf(_deadLetters, _options.Topic, _options.Consumer, message, failure.Cause);
+        try
+        {
+            await DeadLetters.CreateAsync(_requests, _deadLetters, job.Lost).ConfigureAwait(false);
+            if (await CommitAsync(job, new CommitEffects(null, letters), _deadLetters).ConfigureAwait(false)
+                == CommitOutcome.Committed)
+                _handler.GaveUp(message, failure);
+        }
+        catch (ChorusClientException error)
+        {
+            // The attempt counts, so that the handler does not run again, and the delay grows.
+            Retry(message, job, new FailedAttempt(error, IsFinal: false)
+            {
+                Counts = true,
+                Delay = WorkerOptions.DelayAfter(job.Attempt, OutageDelay),
+            });
+        }
+    }
+}

@@ -1,0 +1,100 @@
+using Chorus.Common.Protocol;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// The acknowledgement of a job with effects. It is repeated for as long as an outage lasts, which is safe because the
+/// first that is applied voids the receipt. Needs the worker's lock.
+/// </summary>
+internal sealed class JobCommit(
+    JobWorker worker, HeldJob job, CommitEffects effects, string deadLetters, Action<CommitResult> done)
+{
+    private const long PauseMs = 200;
+
+    // Each refusal by a topic takes a record.
+    private const long RefusedPauseMs = 1_000;
+
+    private bool _mayBeApplied;
+    private bool _hasWaited;
+
+    public void Send()
+    {
+        job.BeganMs = null;
+        if (job.Lost.IsCancellationRequested)
+        {
+            End(new CommitResult(CommitOutcome.Fenced));
+            return;
+        }
+        TopicStep ack = worker.SettleStep([job.ReceiptFor(JobAction.Ack, TimeSpan.Zero)]);
+        ack.DeadLetters = deadLetters;
+        List<TopicStep> steps = [ack, .. effects.Publishes];
+        TopicStep? take = steps.Count < TopicLimits.StepsMax ? worker.BeginTake(freedPlaces: 1) : null;
+        if (take is not null)
+            steps.Add(take);
+        long sentMs = worker.Requests.NowMs;
+        byte[] command = effects.Edit is { } edit ? TopicCommand.Write(edit, steps) : TopicCommand.Write(steps);
+        worker.Requests.Write(command, (reply, error) =>
+        {
+            OnReply(reply, error);
+            worker.EndTake(take, sentMs, reply);
+        });
+    }
+
+    private void OnReply(TopicReply? reply, ChorusClientException? error)
+    {
+        if (error is not null)
+        {
+            OnError(error);
+            return;
+        }
+        switch (reply)
+        {
+            case { Failure: Failure.None }:
+            case { Failure: Failure.StaleReceipt, Results: [{ Outcomes: [JobOutcome.Settled] }] } when _mayBeApplied:
+                End(new CommitResult(CommitOutcome.Committed));
+                break;
+            case null or { Failure: Failure.WrongOffset }:
+                End(new CommitResult(CommitOutcome.ConditionFailed));
+                break;
+            case { Step: 0 }:
+                End(new CommitResult(CommitOutcome.Fenced));
+                break;
+            default:
+                OnError(TopicException.Of(reply));
+                break;
+        }
+    }
+
+    private void OnError(ChorusClientException error)
+    {
+        _mayBeApplied |= error is WriteOutcomeUnknownException;
+        if (!IsWorthWaiting(error))
+        {
+            End(CommitResult.Of(error));
+            return;
+        }
+        _hasWaited = true;
+        worker.CommitOutage = error;
+        worker.Requests.After(error is TopicException ? RefusedPauseMs : PauseMs, Send);
+    }
+
+    // Effects wait for a full topic, so that their handler does not run again. Other jobs do not need what a dead
+    // letter or a denied key waits for, and so they get its place.
+    private bool IsWorthWaiting(ChorusClientException error) => TopicResponses.IsOutage(error) && error switch
+    {
+        TopicException => deadLetters.Length == 0 && !worker.IsLeaving,
+        ClientException { Result: { IsDenied: true, IsKeyFault: false } } => false,
+        _ => true,
+    };
+
+    private void End(CommitResult result)
+    {
+        if (_hasWaited)
+            worker.CommitOutage = null;
+        if (result is { Error: null, Outcome: not CommitOutcome.ConditionFailed })
+            worker.Remove(job);
+        done(result);
+    }
+}

@@ -1,0 +1,62 @@
+using Chorus.Common.Protocol;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
+
+namespace Chorus.Common.Client;
+
+/// <summary>Renews the leases of a worker's jobs, after a third of their time. Needs the worker's lock.</summary>
+/// <param name="worker">The worker.</param>
+/// <param name="held">Its jobs.</param>
+internal sealed class JobRenewals(JobWorker worker, IReadOnlyCollection<HeldJob> held)
+{
+    // A new leader spares leases only for some seconds, however long they are.
+    private const long LookMsMax = 500;
+
+    private bool _isRunning;
+
+    private long LeaseMs => (long)worker.Options.Lease.TotalMilliseconds;
+
+    /// <summary>Goes on for as long as the worker has jobs.</summary>
+    public void Start()
+    {
+        if (_isRunning || held.Count == 0)
+            return;
+        _isRunning = true;
+        worker.Requests.After(Math.Min(LeaseMs / 8, LookMsMax), Renew);
+    }
+
+    private void Continue()
+    {
+        _isRunning = false;
+        Start();
+    }
+
+    // A handler that ignores its timeout loses the job to another worker.
+    private bool IsDue(HeldJob job, long nowMs) =>
+        nowMs - job.LeasedMs >= LeaseMs / 3 && !job.Lost.IsCancellationRequested
+        && (job.BeganMs is not { } began || nowMs - began < worker.Options.Timeout.TotalMilliseconds);
+
+    private void Renew()
+    {
+        long nowMs = worker.Requests.NowMs;
+        HeldJob[] due = [.. held.Where(job => IsDue(job, nowMs)).Take(JobRules.CountMax)];
+        if (due.Length == 0)
+        {
+            Continue();
+            return;
+        }
+        TopicStep extend = worker.SettleStep(due.Select(job => job.ReceiptFor(JobAction.Extend, worker.Options.Lease)));
+        worker.Requests.Write(TopicCommand.Write(extend), (reply, error) =>
+        {
+            worker.Outage = error;
+            for (int i = 0; reply is not null && i < due.Length; i++)
+            {
+                if (reply.Failure == Failure.None && reply.Results[0].Outcomes[i] == JobOutcome.Ok)
+                    due[i].LeasedMs = nowMs;
+                else
+                    due[i].Lose();
+            }
+            Continue();
+        });
+    }
+}

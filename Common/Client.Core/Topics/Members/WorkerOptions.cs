@@ -1,0 +1,46 @@
+namespace Chorus.Common.Client;
+
+/// <summary>How one process works for a shared consumer.</summary>
+/// <param name="Topic">The topic.</param>
+/// <param name="Consumer">The name of the consumer.</param>
+internal sealed record WorkerOptions(string Topic, string Consumer)
+{
+    /// <summary>The default of <see cref="Tries"/>.</summary>
+    public const int DefaultTries = 5;
+
+    private const int DoublingsMax = 6;
+
+    /// <summary>The default of <see cref="Lease"/>.</summary>
+    public static TimeSpan DefaultLease { get; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>The default of <see cref="RetryDelay"/>.</summary>
+    public static TimeSpan DefaultRetryDelay { get; } = TimeSpan.FromSeconds(1);
+
+    /// <summary>How many jobs it holds at a time.</summary>
+    public int Concurrency { get; init; } = 1;
+
+    /// <summary>After this many attempts a job is a dead letter.</summary>
+    public int Tries { get; init; } = DefaultTries;
+
+    /// <summary>The delay after the first failure.</summary>
+    public TimeSpan RetryDelay { get; init; } = DefaultRetryDelay;
+
+    /// <summary>How long a job waits for a process that has crashed.</summary>
+    public TimeSpan Lease { get; init; } = DefaultLease;
+
+    /// <summary>How long the lease of a running job is renewed.</summary>
+    public TimeSpan Timeout { get; init; } = TimeSpan.FromMinutes(1);
+
+    /// <inheritdoc cref="MemberOptions.BeginsAtEnd"/>
+    public bool BeginsAtEnd { get; init; }
+
+    /// <summary>How long the server keeps a question for jobs.</summary>
+    public uint WaitMs { get; init; } = 500;
+
+    /// <summary>The pause between two such questions.</summary>
+    public long PollPauseMs { get; init; }
+
+    /// <summary>The delay before a retry. It doubles with each failure, up to 64 times the first.</summary>
+    public static TimeSpan DelayAfter(long failures, TimeSpan first) =>
+        first * (1 << (int)Math.Clamp(failures - 1, 0, DoublingsMax));
+}

@@ -1,0 +1,60 @@
+namespace Chorus.Common.Client;
+
+/// <summary>Runs the jobs of a hosted consumer that is shared, and reports its health.</summary>
+internal sealed class SharedWorkers : IConsumerWorkers, IJobHandler
+{
+    private readonly ConsumerContext _context;
+    private readonly IDelivery _delivery;
+    private readonly JobRunner _runner;
+
+    public SharedWorkers(ConsumerContext context, IDelivery delivery)
+    {
+        _context = context;
+        _delivery = delivery;
+        HostedConsumerOptions options = context.Options;
+        var worker = new WorkerOptions(context.Topic.Name, context.Name)
+        {
+            Concurrency = options.Concurrency ?? HostedConsumerOptions.DefaultConcurrency,
+            Tries = options.Tries,
+            RetryDelay = options.RetryDelay,
+            Lease = options.Lease,
+            Timeout = options.Timeout,
+            BeginsAtEnd = options.BeginsAtEnd,
+        };
+        _runner = new JobRunner(context.Requests, worker, options.DeadLetterTopic!, this);
+    }
+
+    public Task RunAsync() => _runner.RunAsync(_context.Stopping, _context.Aborted);
+
+    public Task LeaveAsync() => _runner.LeaveAsync();
+
+    public async Task<FailedAttempt?> HandleAsync(StoredMessage message, HeldJob job)
+    {
+        var claim = new JobClaim(job);
+        try
+        {
+            return await _delivery.TryAsync(message, job.Attempt, claim, _context.Stopping).ConfigureAwait(false);
+        }
+        finally
+        {
+            _context.Health.Clear(claim);
+        }
+    }
+
+    // The job is no longer with this process, so it does not affect its health.
+    public void Retries(StoredMessage message, TimeSpan delay, FailedAttempt failure) =>
+        _context.Health.NoteRetry(message, delay, failure.Error);
+
+    public void GaveUp(StoredMessage message, FailedAttempt failure) =>
+        _context.Health.GaveUp(message, _context.Options.DeadLetterTopic!, failure.Error);
+
+    public void Report(bool awaitsTopic, ChorusClientException? outage)
+    {
+        if (outage is not null)
+            _context.Health.Waits(this, outage.Message);
+        else if (awaitsTopic)
+            _context.Health.Waits(this, "the topic does not exist yet", isStalled: false);
+        else
+            _context.Health.Clear(this);
+    }
+}

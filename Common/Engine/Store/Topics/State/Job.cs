@@ -1,0 +1,22 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.KeyValue;
+
+/// <summary>A message that a shared consumer has handed out, and that is not finished.</summary>
+internal sealed class Job(TopicRecord.Types.Job info) : TopicEntry
+{
+    /// <summary>Orders the jobs of a consumer by their deadlines.</summary>
+    public static IComparer<Job> ByDeadline { get; } = Comparer<Job>.Create(Compare);
+
+    /// <summary>All of it.</summary>
+    public TopicRecord.Types.Job Info => info;
+
+    /// <summary>See <see cref="TakenJob.Suspect"/>.</summary>
+    public bool IsSuspect => info.Lapses >= 2;
+
+    /// <inheritdoc/>
+    public override TopicRecord ToRecord() => new() { Job = info };
+
+    private static int Compare(Job one, Job other) => (one.Info.DueMicros, one.Info.Partition, one.Info.Offset)
+        .CompareTo((other.Info.DueMicros, other.Info.Partition, other.Info.Offset));
+}

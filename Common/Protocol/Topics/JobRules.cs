@@ -1,0 +1,83 @@
+using System.Security.Cryptography;
+using System.Text;
+using Action = Chorus.Common.Protocol.JobReceipt.Types.Action;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>The limits of shared consumers, and what makes their steps valid. A check returns the error.</summary>
+internal static class JobRules
+{
+    /// <summary>Most jobs of a TAKE, and most receipts of a SETTLE.</summary>
+    public const int CountMax = 1024;
+
+    /// <summary>Most jobs of a consumer that are taken and not finished. At that, it hands out only retries.</summary>
+#if CHORUS_SIMULATION
+    public const int OpenJobsMax = 12;
+#else
+    public const int OpenJobsMax = 16_384;
+#endif
+
+    /// <summary>The same for a cluster.</summary>
+    public const int AllOpenJobsMax = 262_144;
+
+    /// <summary>Longest delay of a retry, seven days.</summary>
+    public const int DelayMsMax = 7 * 86_400_000;
+
+    /// <summary>Checks a SHARE, TAKE, SETTLE or WAKE.</summary>
+    public static string? Check(TopicStep step) => TopicRules.CheckName("consumer", step.Consumer) ?? step.Kind switch
+    {
+        Kind.Take when step.Count is 0 or > CountMax => $"a TAKE must ask for 1 to {CountMax} jobs",
+        Kind.Take => TopicRules.CheckLease(step.LeaseMs),
+        Kind.Settle when step.Receipts.Count is 0 or > CountMax => $"a SETTLE must have 1 to {CountMax} receipts",
+        Kind.Settle => step.Receipts.Select(Check).FirstOrDefault(error => error is not null),
+        _ => null,
+    };
+
+    /// <summary>Checks how the steps of a command are combined.</summary>
+    /// <param name="steps">Each is valid.</param>
+    /// <param name="isEdit">Whether the command also has keys.</param>
+    public static string? CheckCombination(TopicSteps steps, bool isEdit)
+    {
+        for (int i = 0; i < steps.Steps.Count; i++)
+        {
+            // All receipts are checked first, so no step may void one that a later step uses for its effects.
+            TopicStep step = steps.Steps[i];
+            if (step.Kind == Kind.Take && i + 1 < steps.Steps.Count)
+                return "a TAKE must be the last step";
+            if (step.Kind != Kind.Settle)
+                continue;
+            if (HasEffects(steps, isEdit) && step.Receipts.Any(receipt => receipt.Action != Action.Ack))
+                return "only acknowledgements can have effects";
+            if (step.DeadLetters.Length > 0
+                && !steps.Steps.Any(other => other.Kind.IsPublish() && other.Topic == step.DeadLetters))
+                return "dead_letters must name a topic to which the command publishes";
+        }
+        return null;
+    }
+
+    /// <summary>Whether a command does more than settle and take jobs.</summary>
+    public static bool HasEffects(TopicSteps steps, bool isEdit) =>
+        isEdit || steps.Steps.Any(step => step.Kind is not (Kind.Settle or Kind.Take));
+
+    /// <summary>The consumer of a dead-letter topic that records how far the letters of another are replayed.</summary>
+    public static string ReplayerOf(string topic, string consumer)
+    {
+        string name = $"replay/{topic}/{consumer}";
+        return TopicRules.CheckName("consumer", name) is null
+            ? name
+            : $"replay/{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)))}";
+    }
+
+    /// <summary>The age of the oldest unfinished job; zero if there is none.</summary>
+    public static TimeSpan AgeOfOldest(this JobCounts jobs, DateTimeOffset now) => TimeSpan.FromMilliseconds(
+        jobs.OldestMicros == 0 ? 0 : Math.Max(0, now.ToUnixTimeMilliseconds() - (jobs.OldestMicros / 1_000)));
+
+    private static string? Check(JobReceipt receipt) => receipt.Action switch
+    {
+        Action.Ack => null,
+        Action.Release or Action.Refund => receipt.AfterMs <= DelayMsMax ? null : "a delay can be up to seven days",
+        Action.Extend => TopicRules.CheckLease(receipt.AfterMs),
+        _ => "a receipt has an action that this version does not know",
+    };
+}

@@ -1,0 +1,70 @@
+using System.Text;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Web;
+using Microsoft.AspNetCore.Http;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Doors;
+
+/// <summary>The shared consumer that a request names. No write is cancelled when the client goes away.</summary>
+internal sealed class DoorQueue(HttpContext context, TopicRequests requests, JobPages pages)
+{
+    public string Topic { get; } = TopicRequest.TopicOf(context);
+
+    public string Consumer { get; } = TopicRequest.NameOf(context, "consumer");
+
+    public TopicStep StepOf(Kind kind) => new() { Kind = kind, Topic = Topic, Consumer = Consumer };
+
+    /// <summary>The dead-letter topic, if the caller may write to it in one record with this topic.</summary>
+    public string DeadLettersOf(TakeSettings settings)
+    {
+        const string Cure = "Name another topic with ?dead_letters= in the take";
+        string name =
+            settings.DeadLetters.Length > 0 ? settings.DeadLetters : DeadLetters.DefaultNameOf(Topic, Consumer);
+        if ((name == Topic ? "it is the topic itself" : TopicRules.CheckName("topic", name)) is { } error)
+            throw new ProblemException(Problem.BadRequest($"the dead-letter topic is not valid: {error}", Cure));
+        if (DeadLetters.AreInDifferentSlots(requests.Client, name, Topic))
+            throw new ProblemException(Problem.BadRequest($"{name} needs the same {{tag}} as {Topic}", Cure));
+        try
+        {
+            DataGuard.Permit(context, Encoding.ASCII.GetBytes(name));
+        }
+        catch (ProblemException denied)
+        {
+            throw new ProblemException(
+                denied.Problem with { Detail = $"this token may not use the dead-letter topic {name}", Cure = Cure });
+        }
+        return name;
+    }
+
+    /// <summary>Settles jobs. With effects, nothing is changed unless all outcomes are OK.</summary>
+    public async Task<TopicResult> SettleAsync(
+        IEnumerable<JobReceipt> receipts, KeyEdit[]? edits = null, TopicStep[]? publishes = null,
+        string deadLetters = "")
+    {
+        TopicStep settle = StepOf(Kind.Settle);
+        settle.Receipts.Add(receipts);
+        settle.DeadLetters = deadLetters;
+        (TopicReply? reply, ClientResult result) =
+            await requests.TransactAsync(edits ?? [], [settle, .. publishes ?? []], default).ConfigureAwait(false);
+        return reply is { Failure: Failure.None or Failure.StaleReceipt }
+            ? reply.Results[0]
+            : throw new ProblemException(reply is null ? Problem.Of(result) : TopicProblems.Of(reply));
+    }
+
+    /// <summary>The message of a job; null if an operator has trimmed it.</summary>
+    public ValueTask<StoredMessage?> ReadAsync(TopicResult topic, TakenJob job) =>
+        pages.ReadAsync(Topic, topic, job, CancellationToken.None);
+
+    /// <summary>Makes a job a dead letter, in one record with its acknowledgement.</summary>
+    public async Task<JobOutcome> GiveUpAsync(PostedReceipt receipt, StoredMessage message, string cause)
+    {
+        string name = DeadLettersOf(receipt.Settings);
+        await DeadLetters.CreateAsync(requests, name, CancellationToken.None).ConfigureAwait(false);
+        TopicStep[] letters = DeadLetters.StepsOf(name, Topic, Consumer, message, cause);
+        return (await SettleAsync([receipt.For(JobAction.Ack)], null, letters, name).ConfigureAwait(false)).Outcomes[0];
+    }
+}

@@ -1,0 +1,85 @@
+using System.Text;
+using System.Text.Json;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Web;
+using Google.Protobuf;
+using Microsoft.AspNetCore.Http;
+
+namespace Chorus.Doors;
+
+/// <summary>Reads the effects of an acknowledgement, if the caller may use their keys and topics.</summary>
+internal static class PostedEffects
+{
+    /// <summary>The fields <c>set</c> and <c>delete</c>.</summary>
+    public static KeyEdit[] EditsOf(HttpContext context, JsonFields fields)
+    {
+        const string SetRule = "set must be an object of strings";
+        const string DeleteRule = "delete must be an array of keys";
+        List<KeyEdit> edits = [];
+        if (fields["set"] is { } pairs)
+        {
+            if (pairs.ValueKind != JsonValueKind.Object)
+                throw JsonFields.Invalid(SetRule);
+            foreach (JsonProperty pair in pairs.EnumerateObject())
+                Add(new KeyEdit(Encoding.UTF8.GetBytes(pair.Name)) { Value = BytesOf(pair.Value, SetRule) });
+        }
+        foreach (JsonElement key in ItemsOf(fields["delete"], DeleteRule))
+            Add(new KeyEdit(BytesOf(key, DeleteRule), KvEdit.Delete));
+        return [.. edits];
+
+        void Add(KeyEdit edit)
+        {
+            if (edit.Key.IsEmpty)
+                throw JsonFields.Invalid("a key must not be empty");
+            if (edits.Count == KvEditView.StepsMax)
+                throw JsonFields.Invalid($"an acknowledgement can write up to {KvEditView.StepsMax} keys");
+            DataGuard.Permit(context, edit.Key.Span);
+            edits.Add(edit);
+        }
+    }
+
+    /// <summary>The field <c>publish</c>.</summary>
+    public static TopicStep[] PublishesOf(HttpContext context, JsonFields fields)
+    {
+        JsonElement[] items = [.. ItemsOf(fields["publish"], "publish must be an array").Take(TopicLimits.StepsMax)];
+        return items.Length < TopicLimits.StepsMax
+            ? [.. items.Select(item => PublishOf(context, item))]
+            : throw JsonFields.Invalid($"an acknowledgement can publish up to {TopicLimits.StepsMax - 1} messages");
+    }
+
+    /// <summary>The items of a field that must be an array, if it is there.</summary>
+    public static IEnumerable<JsonElement> ItemsOf(JsonElement? field, string rule) => field switch
+    {
+        null => [],
+        { ValueKind: JsonValueKind.Array } array => array.EnumerateArray(),
+        _ => throw JsonFields.Invalid(rule),
+    };
+
+    private static byte[] BytesOf(JsonElement text, string rule) => text.ValueKind == JsonValueKind.String
+        ? Encoding.UTF8.GetBytes(text.GetString()!)
+        : throw JsonFields.Invalid(rule);
+
+    private static TopicStep PublishOf(HttpContext context, JsonElement item)
+    {
+        PostedMessage posted = PostedMessage.Read(item, namesTopic: true);
+        if (!item.TryGetProperty("topic", out JsonElement name) || name.ValueKind != JsonValueKind.String)
+            throw JsonFields.Invalid("each message of publish must name its topic");
+        string topic = name.GetString()!;
+        if (TopicRules.CheckName("topic", topic) is { } error)
+            throw JsonFields.Invalid(error);
+        DataGuard.Permit(context, Encoding.ASCII.GetBytes(topic));
+        var step = new TopicStep
+        {
+            Kind = TopicStep.Types.Kind.Publish,
+            Topic = topic,
+            Messages = new TopicMessages { Messages = { posted.Message } }.ToByteString(),
+        };
+        if (posted.Partition is { } partition)
+        {
+            step.Partition = (uint)partition;
+            step.KnowsPartitioner = posted.Message.HasKey;
+        }
+        return step;
+    }
+}

@@ -1,0 +1,135 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Web;
+using Microsoft.AspNetCore.Http;
+using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
+
+namespace Chorus.Doors;
+
+/// <summary><c>POST /topic/NAME/consumer/NAME/ack</c>, <c>release</c>, <c>extend</c> and <c>reject</c>.</summary>
+internal sealed class SettleRoutes(TopicRequests requests, JobPages pages, BodyBudget budget)
+{
+    private const string NoCause = "the worker has given no reason";
+
+    public async Task AckAsync(HttpContext context)
+    {
+        Settlement request = await ReadAsync(context, "set", "delete", "publish").ConfigureAwait(false);
+        KeyEdit[] edits = PostedEffects.EditsOf(context, request.Fields);
+        TopicStep[] publishes = PostedEffects.PublishesOf(context, request.Fields);
+        TopicResult result = await request.Queue
+            .SettleAsync(request.Receipts.Select(one => one.For(JobAction.Ack)), edits, publishes)
+            .ConfigureAwait(false);
+        // With effects, one finished job keeps the others from being acknowledged.
+        bool isRefused = edits.Length + publishes.Length > 0 && result.Outcomes.Distinct().Count() > 1;
+        await RespondAsync(context, result.Outcomes, needsOpenJobs: isRefused).ConfigureAwait(false);
+    }
+
+    public async Task ExtendAsync(HttpContext context)
+    {
+        Settlement request = await ReadAsync(context, "lease").ConfigureAwait(false);
+        TimeSpan? lease = JobTimes.LeaseOf(JobTimes.TextOf(request.Fields, "lease"));
+        TopicResult result = await request.Queue.SettleAsync(request.Receipts.Select(one => Extension(one, lease)))
+            .ConfigureAwait(false);
+        await RespondAsync(context, result.Outcomes, needsOpenJobs: true).ConfigureAwait(false);
+    }
+
+    public async Task ReleaseAsync(HttpContext context)
+    {
+        Settlement request = await ReadAsync(context, "delay", "error").ConfigureAwait(false);
+        TimeSpan? delay = JobTimes.DelayOf(JobTimes.TextOf(request.Fields, "delay"));
+        string cause = request.Fields.Text("error") ?? NoCause;
+        Dictionary<PostedReceipt, JobOutcome> outcomes = [];
+        foreach (PostedReceipt last in request.Receipts.Where(one => one.Job.Attempt >= one.Settings.Tries))
+        {
+            try
+            {
+                outcomes[last] = await GiveUpAsync(request.Queue, last, cause).ConfigureAwait(false);
+            }
+            catch (Exception error) when (Problem.Of(error) is not null)
+            {
+                // It is released as the others are, and its next take tries the dead letter again.
+            }
+        }
+        PostedReceipt[] rest = [.. request.Receipts.Where(one => !outcomes.ContainsKey(one))];
+        if (rest.Length > 0)
+        {
+            TopicResult result = await request.Queue
+                .SettleAsync(rest.Select(one => one.For(JobAction.Release, delay ?? JobTimes.DelayAfter(one))))
+                .ConfigureAwait(false);
+            foreach ((PostedReceipt receipt, JobOutcome outcome) in rest.Zip(result.Outcomes))
+                outcomes.TryAdd(receipt, outcome);
+        }
+        await RespondAsync(context, [.. request.Receipts.Select(one => outcomes[one])], needsOpenJobs: false)
+            .ConfigureAwait(false);
+    }
+
+    public async Task RejectAsync(HttpContext context)
+    {
+        Settlement request = await ReadAsync(context, "error").ConfigureAwait(false);
+        string cause = request.Fields.Text("error") ?? NoCause;
+        List<JobOutcome> outcomes = [];
+        foreach (PostedReceipt receipt in request.Receipts)
+            outcomes.Add(await GiveUpAsync(request.Queue, receipt, cause).ConfigureAwait(false));
+        await RespondAsync(context, outcomes, needsOpenJobs: false).ConfigureAwait(false);
+    }
+
+    private static JobReceipt Extension(PostedReceipt receipt, TimeSpan? lease) =>
+        receipt.For(JobAction.Extend, lease ?? TimeSpan.FromMilliseconds(receipt.Settings.LeaseMs));
+
+    // The extension tells whether the job is still this caller's, before its message is looked for.
+    private static async Task<JobOutcome> GiveUpAsync(DoorQueue queue, PostedReceipt receipt, string cause)
+    {
+        TopicResult extended = await queue.SettleAsync([Extension(receipt, null)]).ConfigureAwait(false);
+        if (extended.Outcomes[0] != JobOutcome.Ok)
+            return extended.Outcomes[0];
+        return await queue.ReadAsync(extended, receipt.Job).ConfigureAwait(false) is { } message
+            ? await queue.GiveUpAsync(receipt, message, cause).ConfigureAwait(false)
+            : JobOutcome.Settled;
+    }
+
+    private static string NameOf(JobOutcome outcome) => JsonNamingPolicy.SnakeCaseLower.ConvertName($"{outcome}");
+
+    // A job that is finished is no error for a caller that wants it finished, so that a request can be repeated.
+    private Task RespondAsync(HttpContext context, IList<JobOutcome> outcomes, bool needsOpenJobs)
+    {
+        var json = new JsonObject { ["outcomes"] = new JsonArray([.. outcomes.Select(one => (JsonNode)NameOf(one))]) };
+        Problem? problem = null;
+        if (outcomes.Contains(JobOutcome.LeaseLost))
+        {
+            problem = new Problem(
+                StatusCodes.Status409Conflict, NameOf(JobOutcome.LeaseLost), "Lease lost",
+                "a job was released or taken again, so its receipt is void; no effects were applied",
+                "Drop the job. Extend the leases of long jobs, or take them with a longer lease");
+        }
+        else if (needsOpenJobs && outcomes.Contains(JobOutcome.Settled))
+        {
+            problem = new Problem(
+                StatusCodes.Status409Conflict, NameOf(JobOutcome.Settled), "Job finished",
+                "a job is finished already; no effects were applied", "Leave its receipt out");
+        }
+        return problem is null
+            ? TopicRoutes.RespondAsync(context, budget, json)
+            : throw new ProblemException(problem with { Fields = json });
+    }
+
+    private async Task<Settlement> ReadAsync(HttpContext context, params string[] known)
+    {
+        var queue = new DoorQueue(context, requests, pages);
+        if (context.Request.Query.Keys.Any(name => name != "_"))
+            throw JsonFields.Invalid("this request has no parameters; put its fields into the body");
+        byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
+        var fields = new JsonFields(JsonFields.Parse(body), ["receipts", .. known]);
+        string rule = $"receipts must be an array of 1 to {JobRules.CountMax} receipts";
+        JsonElement[] texts = [.. PostedEffects.ItemsOf(fields["receipts"], rule).Take(JobRules.CountMax + 1)];
+        if (texts.Length is 0 or > JobRules.CountMax)
+            throw JsonFields.Invalid(rule);
+        return new Settlement(queue, fields, [.. texts.Select(Parse)]);
+
+        PostedReceipt Parse(JsonElement text) => PostedReceipt.Parse(
+            text.ValueKind == JsonValueKind.String ? text.GetString() : null, queue.Topic, queue.Consumer);
+    }
+
+    private sealed record Settlement(DoorQueue Queue, JsonFields Fields, PostedReceipt[] Receipts);
+}

@@ -1,0 +1,212 @@
+using System.Diagnostics;
+using System.Text.Json;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Web;
+using Microsoft.AspNetCore.Http;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
+
+namespace Chorus.Doors;
+
+/// <summary><c>POST /topic/NAME/consumer/NAME/take</c>: leases jobs, and waits for them without writing.</summary>
+internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuard guard, CancellationToken stopping)
+{
+    private const int ResponseBytesMax = 4 << 20;
+    private const int QuestionMsMax = 1_000;
+
+    private static readonly TimeSpan WaitMax = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan LaggingPause = TimeSpan.FromMilliseconds(200);
+
+    public async Task AnswerAsync(HttpContext context)
+    {
+        var queue = new DoorQueue(context, requests, pages);
+        TopicRequest.AllowOnly(context, "limit", "wait", "lease", "tries", "dead_letters");
+        IQueryCollection query = context.Request.Query;
+        TimeSpan wait = JobTimes.Parse("wait", query["wait"].FirstOrDefault(), TimeSpan.Zero, WaitMax) ?? default;
+        TimeSpan lease = JobTimes.LeaseOf(query["lease"].FirstOrDefault()) ?? WorkerOptions.DefaultLease;
+        var settings = new TakeSettings(
+            (int)(TopicRequest.IntegerOf(context, "tries", 1, int.MaxValue) ?? WorkerOptions.DefaultTries),
+            (uint)lease.TotalMilliseconds, query["dead_letters"].FirstOrDefault() ?? "");
+        queue.DeadLettersOf(settings);
+        TopicStep take = queue.StepOf(Kind.Take);
+        take.Count = (uint)(TopicRequest.IntegerOf(context, "limit", 1, JobRules.CountMax) ?? 1);
+        take.LeaseMs = settings.LeaseMs;
+        take.TakesSuspect = true;
+        if (wait == TimeSpan.Zero)
+            await RespondAsync(context, queue, take, settings, wait).ConfigureAwait(false);
+        else
+            await guard.StreamAsync(() => RespondAsync(context, queue, take, settings, wait)).ConfigureAwait(false);
+    }
+
+    private static byte[] JsonOf(DoorQueue queue, List<Job> jobs) => KeyJson.Make(json =>
+    {
+        json.WriteStartObject();
+        json.WriteStartArray("messages");
+        foreach (Job job in jobs)
+            Write(json, queue, job);
+        json.WriteEndArray();
+        json.WriteEndObject();
+    });
+
+    private static void Write(Utf8JsonWriter json, DoorQueue queue, Job job)
+    {
+        json.WriteStartObject();
+        MessageJson.WriteFields(json, job.Message);
+        json.WriteNumber("attempt", job.Receipt.Job.Attempt);
+        json.WriteString("receipt", job.Receipt.Format(queue.Topic, queue.Consumer));
+        json.WriteEndObject();
+    }
+
+    // If this fails too, the leases run out.
+    private static async Task GiveBackAsync(DoorQueue queue, List<JobReceipt> receipts)
+    {
+        if (receipts.Count > 0)
+            await ((Task)queue.SettleAsync(receipts)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    // Jobs that have had their tries become dead letters here. Those that cannot be delivered are given back.
+    private static async Task<List<Job>> PrepareAsync(DoorQueue queue, TopicResult taken, TakeSettings settings)
+    {
+        List<Job> jobs = [];
+        List<JobReceipt> back = [];
+        ChorusClientException? unreadable = null;
+        long bytes = 0;
+        foreach (PostedReceipt receipt in taken.Jobs.Select(job => new PostedReceipt(job, settings)))
+        {
+            if (bytes >= ResponseBytesMax || unreadable is not null)
+            {
+                back.Add(receipt.For(JobAction.Refund));
+                continue;
+            }
+            StoredMessage? message = null;
+            try
+            {
+                message = await queue.ReadAsync(taken, receipt.Job).ConfigureAwait(false);
+            }
+            catch (ChorusClientException error)
+            {
+                unreadable = error;
+            }
+            if (message is null)
+                back.Add(receipt.For(JobAction.Refund, WorkerOptions.DefaultRetryDelay));
+            else if (receipt.Job.Attempt <= settings.Tries)
+            {
+                jobs.Add(new Job(receipt, message.Value));
+                bytes += message.Value.Bytes.Length;
+            }
+            else if (!await TryGiveUpAsync(queue, receipt, message.Value).ConfigureAwait(false))
+                back.Add(receipt.For(JobAction.Release, JobTimes.DelayAfter(receipt)));
+        }
+        await GiveBackAsync(queue, back).ConfigureAwait(false);
+        return jobs.Count > 0 || unreadable is null ? jobs : throw unreadable;
+    }
+
+    // A full dead-letter topic must not hold up the other jobs.
+    private static async Task<bool> TryGiveUpAsync(DoorQueue queue, PostedReceipt receipt, StoredMessage message)
+    {
+        try
+        {
+            string cause = DeadLetters.CauseOfExhaustion(receipt.Settings.Tries);
+            await queue.GiveUpAsync(receipt, message, cause).ConfigureAwait(false);
+            return true;
+        }
+        catch (Exception error) when (Problem.Of(error) is not null)
+        {
+            return false;
+        }
+    }
+
+    private async Task RespondAsync(
+        HttpContext context, DoorQueue queue, TopicStep take, TakeSettings settings, TimeSpan wait)
+    {
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
+        List<Job> jobs = [];
+        byte[] body;
+        try
+        {
+            jobs = await TakeAsync(queue, take, settings, wait, stop.Token).ConfigureAwait(false);
+            context.RequestAborted.ThrowIfCancellationRequested();
+            body = JsonOf(queue, jobs);
+            guard.Budget.Hold(context, body.Length);
+        }
+        catch (Exception error) when (error is OperationCanceledException or ProblemException)
+        {
+            await GiveBackAsync(queue, [.. jobs.Select(job => job.Receipt.For(JobAction.Refund))])
+                .ConfigureAwait(false);
+            if (error is ProblemException)
+                throw;
+            throw TopicProblems.Unavailable("this server is stopping");
+        }
+        context.Response.ContentType = "application/json; charset=utf-8";
+        context.Response.ContentLength = body.Length;
+        await context.Response.Body.WriteAsync(body, context.RequestAborted).ConfigureAwait(false);
+    }
+
+    private async Task<List<Job>> TakeAsync(
+        DoorQueue queue, TopicStep take, TakeSettings settings, TimeSpan wait, CancellationToken stop)
+    {
+        long start = Stopwatch.GetTimestamp();
+        TimeSpan Left() => wait - Stopwatch.GetElapsedTime(start);
+        for (bool isCurrent = false; ;)
+        {
+            TopicPage answer = await AskAsync(take, isCurrent ? Left() : TimeSpan.Zero, stop).ConfigureAwait(false);
+            bool isBehind = answer.State != PageState.Ok || answer.Lagging;
+            bool mayHaveJobs = answer.HasJobs || !answer.HasHasJobs;
+            if (isBehind || !(mayHaveJobs || isCurrent))
+            {
+                // Any replica answers the question. After this read it has all that the caller has published.
+                _ = await requests.FindAsync(queue.Topic, false, stop).ConfigureAwait(false)
+                    ?? throw TopicProblems.NoTopic(queue.Topic);
+                if (!isCurrent)
+                {
+                    isCurrent = true;
+                    continue;
+                }
+            }
+            if (mayHaveJobs || isBehind)
+            {
+                TopicResult taken = await LeaseAsync(queue, take).ConfigureAwait(false);
+                if (await PrepareAsync(queue, taken, settings).ConfigureAwait(false) is { Count: > 0 } jobs)
+                    return jobs;
+                if (taken.Jobs.Count > 0)
+                    continue;
+            }
+            if (Left() <= TimeSpan.Zero)
+                return [];
+            if (isBehind)
+                await Task.Delay(LaggingPause, stop).ConfigureAwait(false);
+        }
+    }
+
+    private async Task<TopicPage> AskAsync(TopicStep take, TimeSpan wait, CancellationToken stop)
+    {
+        double longestMs = Math.Min(QuestionMsMax, requests.Timeout.TotalMilliseconds / 8);
+        var question = new TopicFetch
+        {
+            Consumer = take.Consumer,
+            Count = take.Count,
+            TakesSuspect = take.TakesSuspect,
+            WaitMs = (uint)Math.Ceiling(Math.Clamp(wait.TotalMilliseconds, 0, longestMs)),
+        };
+        ClientResult result =
+            await requests.Client.ReadAsync(TopicCommand.Fetch(take.Topic, question), stop).ConfigureAwait(false);
+        stop.ThrowIfCancellationRequested();
+        return TopicResponses.PageOf(result);
+    }
+
+    private async Task<TopicResult> LeaseAsync(DoorQueue queue, TopicStep take)
+    {
+        TopicReply reply = await requests.TryAsync(take, default).ConfigureAwait(false);
+        if (reply.Failure == Failure.None)
+            return reply.Results[0];
+        if (reply.Failure != Failure.NoConsumer)
+            throw new ProblemException(TopicProblems.Of(reply));
+        await TopicRoutes.ApplyAsync(requests, queue.StepOf(Kind.Share)).ConfigureAwait(false);
+        return (await TopicRoutes.ApplyAsync(requests, take).ConfigureAwait(false))[0];
+    }
+
+    private sealed record Job(PostedReceipt Receipt, StoredMessage Message);
+}

@@ -1,0 +1,170 @@
+using System.Buffers;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Chorus.Simulation.Checks;
+using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Simulation.Topics;
+
+/// <summary>Checks the steps of shared consumers against a model that remembers finished jobs, too.</summary>
+/// <param name="store">The state after the last command.</param>
+/// <param name="seen">Counts situations.</param>
+internal sealed class JobLedger(KvStateMachine store, Situations seen)
+{
+    private const ulong RestoreEvery = 8;
+
+    /// <summary>The jobs that a worker has done without effects.</summary>
+    public HashSet<(string Stream, ulong Offset)> Handled { get; } = [];
+
+    /// <summary>How many steps of shared consumers were applied.</summary>
+    public long StepCount { get; private set; }
+
+    /// <summary>A step of a shared consumer has succeeded.</summary>
+    public void Apply(ModelTopic topic, TopicStep step, TopicResult result, Command command)
+    {
+        StepCount++;
+        if (step.Kind == Kind.Share)
+            topic.Queues.TryAdd(step.Consumer, new ModelQueue(topic));
+        else if (step.Kind == Kind.Take)
+            Take(topic.Queues[step.Consumer], step, result, command);
+        else if (step.Kind == Kind.Settle)
+            Settle(topic, step, result, command);
+    }
+
+    /// <summary>After each command: a consumer stands at its oldest unfinished job, and that is still there.</summary>
+    public static void CheckFloors(ModelTopic topic, Topic actual, ulong index)
+    {
+        foreach ((string consumer, ModelQueue queue) in topic.Queues)
+        {
+            foreach (Partition partition in actual.Partitions)
+            {
+                ulong floor = queue.FloorOf(partition.Number);
+                string where = $"{consumer} in partition {partition.Number} of {topic.Name} at {index}";
+                if (partition.First > floor)
+                    throw new Violation("retention keeps unfinished jobs", $"job {floor} of {where} is gone");
+                if (actual.Consumers[consumer].Queue!.FloorOf(partition) is var stored && stored != floor)
+                    throw new Violation("the floor is the oldest unfinished job", $"{where}: {stored}, not {floor}");
+            }
+        }
+    }
+
+    private void Take(ModelQueue queue, TopicStep step, TopicResult result, Command command)
+    {
+        if (result.HasMore && result.Jobs.Count < step.Count)
+            throw new Violation("a queue offers only what it hands out", $"{step} gets {result}");
+        if (result.Jobs.Count(job => job.Suspect) > (step.TakesSuspect ? 1 : 0))
+            throw new Violation("a worker gets one suspect", $"{step} gets {result}");
+        foreach (TakenJob taken in result.Jobs)
+        {
+            JobReceipt receipt = taken.Receipt;
+            ModelJob job = queue.JobOf(receipt);
+            if (queue.IsFinished(receipt))
+                throw new Violation("a finished job never comes again", $"{taken} at {command.Index}");
+            if (command.TimeMicros < job.DueMicros)
+                throw new Violation("no job comes before its lease or its delay has ended", $"{taken}");
+            if (taken.Attempt != ++job.Attempts)
+                throw new Violation("each take is an attempt", $"{taken} should be attempt {job.Attempts}");
+            seen.NoteIf(job.Receipt != 0, Situation.JobRetakenAfterLease);
+            seen.NoteIf(taken.Suspect, Situation.SuspectTaken);
+            job.Receipt = receipt.Index;
+            job.DueMicros = command.TimeMicros + (step.LeaseMs * 1_000L);
+        }
+        seen.NoteIf(store.Topics.JobCount >= JobRules.OpenJobsMax && !result.HasMore, Situation.ManyJobsOpen);
+        if (result.Jobs.Count > 0 && command.Index % RestoreEvery == 0)
+            CheckRestore(step, result, command);
+    }
+
+    // A restored cluster uses the same indexes again.
+    private void CheckRestore(TopicStep take, TopicResult result, Command command)
+    {
+        var restored = new KvStateMachine();
+        foreach (byte[] record in store.Topics.Encode())
+            restored.Topics.TryLoad(record);
+        restored.Topics.Renumber(command.TimeMicros);
+        byte[] again = TopicCommand.Write(new TopicStep(take) { Count = JobRules.CountMax });
+        restored.Apply(new LogIndex(command.Index), command.TimeMicros, again, new ArrayBufferWriter<byte>());
+        JobQueue queue = restored.Topics.Find(take.Topic)!.Consumers[take.Consumer].Queue!;
+        if (result.Jobs.FirstOrDefault(job => queue.Judge(job.Receipt) == JobOutcome.Ok) is { } valid)
+            throw new Violation("a restore voids receipts", $"{valid} outlives one");
+    }
+
+    private void Settle(ModelTopic topic, TopicStep step, TopicResult result, Command command)
+    {
+        ModelQueue queue = topic.Queues[step.Consumer];
+        foreach ((JobReceipt receipt, JobOutcome outcome) in step.Receipts.Zip(result.Outcomes))
+        {
+            bool isValid = queue.Knows(receipt) && !queue.IsFinished(receipt)
+                && queue.JobOf(receipt).Receipt == receipt.Index;
+            if (isValid != (outcome == JobOutcome.Ok))
+                throw new Violation("only the last receipt settles a job", $"{receipt} gets {outcome}");
+            if (!isValid && command.HasEffects)
+                throw new Violation("effects need their acknowledgement", $"{receipt} gets {outcome}");
+            if (!isValid)
+                continue;
+            ModelJob job = queue.JobOf(receipt);
+            seen.NoteIf(command.TimeMicros > job.DueMicros, Situation.JobSettledAfterLease);
+            seen.NoteIf(step.DeadLetters.Length > 0, Situation.DeadLetterWritten);
+            string stream = TopicMember.EffectsOf(topic, step.Consumer, (int)receipt.Partition);
+            if (receipt.Action == JobAction.Ack && !command.HasEffects && !Handled.Contains((stream, receipt.Offset)))
+                throw new Violation("a job is done or a dead letter", $"{receipt} of {stream} is neither");
+            job.DueMicros = command.TimeMicros + (receipt.AfterMs * 1_000L);
+            job.IsDone = receipt.Action == JobAction.Ack;
+            if (receipt.Action is JobAction.Release or JobAction.Refund)
+                job.Receipt = 0;
+            if (receipt.Action == JobAction.Refund)
+                job.Attempts--;
+        }
+    }
+
+    /// <summary>The command of a step.</summary>
+    internal readonly record struct Command(ulong Index, long TimeMicros, bool HasEffects);
+}
+
+/// <summary>A shared consumer of a <see cref="ModelTopic"/>, from the messages that the topic has now.</summary>
+internal sealed class ModelQueue(ModelTopic topic)
+{
+    private readonly Dictionary<(int Partition, ulong Offset), ModelJob> _jobs = [];
+
+    private readonly Dictionary<int, ulong> _floors =
+        topic.Partitions.Index().ToDictionary(one => one.Index, one => one.Item.First);
+
+    /// <summary>Whether it has no unfinished job.</summary>
+    public bool IsEmpty => topic.Partitions.Index().All(one => FloorOf(one.Index) == one.Item.End);
+
+    /// <summary>The oldest job that is neither acknowledged, nor trimmed by the operator.</summary>
+    public ulong FloorOf(int partition)
+    {
+        ulong floor = Math.Max(_floors.GetValueOrDefault(partition), topic.Partitions[partition].Released);
+        while (_jobs.GetValueOrDefault((partition, floor)) is { IsDone: true })
+            floor++;
+        return _floors[partition] = floor;
+    }
+
+    /// <summary>Whether the job of a receipt was taken. It may be of an earlier topic with this name.</summary>
+    public bool Knows(JobReceipt receipt) => _jobs.ContainsKey(((int)receipt.Partition, receipt.Offset));
+
+    public bool IsFinished(JobReceipt receipt) =>
+        receipt.Offset < FloorOf((int)receipt.Partition) || JobOf(receipt).IsDone;
+
+    public ModelJob JobOf(JobReceipt receipt)
+    {
+        (int, ulong) place = ((int)receipt.Partition, receipt.Offset);
+        return _jobs.TryGetValue(place, out ModelJob? job) ? job : _jobs[place] = new ModelJob();
+    }
+}
+
+/// <summary>A job of a <see cref="ModelQueue"/> that was taken.</summary>
+internal sealed class ModelJob
+{
+    public uint Attempts { get; set; }
+
+    /// <summary>The index in its valid receipt; 0: it has none.</summary>
+    public ulong Receipt { get; set; }
+
+    /// <summary>It must not be handed out before this time.</summary>
+    public long DueMicros { get; set; }
+
+    public bool IsDone { get; set; }
+}

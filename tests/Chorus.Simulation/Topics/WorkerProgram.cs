@@ -1,0 +1,177 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Simulation.Checks;
+using Google.Protobuf;
+
+namespace Chorus.Simulation.Topics;
+
+/// <summary>
+/// A program on the production worker. It is paused, killed, stopped and aborted, and then started again. Some jobs
+/// always fail, some crash it, and a third have no effects.
+/// </summary>
+/// <param name="caller">Its connection.</param>
+/// <param name="topic">The topic of its jobs.</param>
+internal sealed class WorkerProgram(TopicCaller caller, string topic)
+{
+    /// <summary>The consumer of all these programs.</summary>
+    public const string Consumer = "queue";
+
+    private readonly WorkerOptions _options = new(topic, Consumer)
+    {
+        Concurrency = caller.Random.Pick([1, 4, 8]),
+        Tries = caller.Random.Pick([1, 2, 4]),
+        RetryDelay = TimeSpan.FromMilliseconds(caller.Random.Pick([0, 30, 200])),
+        Lease = TimeSpan.FromMilliseconds(caller.Random.Pick([150, 400])),
+        Timeout = TimeSpan.FromMilliseconds(600),
+        WaitMs = 200,
+    };
+
+    private MemberProcess _process = null!;
+    private JobWorker _worker = null!;
+    private bool _isStopped;
+
+    /// <summary>The publish that is the effect of a job, or its dead letter. The ledger allows only one.</summary>
+    public static TopicStep EffectOf(string stream, JobReceipt job, string target = "effects") => new()
+    {
+        Kind = TopicStep.Types.Kind.Publish,
+        Topic = target,
+        Messages = new TopicMessages { Messages = { TopicLedger.MessageOf(stream, (long)job.Offset + 1, 0) } }
+            .ToByteString(),
+    };
+
+    /// <summary>Starts it, and its faults.</summary>
+    public void Start()
+    {
+        Restart();
+        caller.After(700_000, Disturb);
+    }
+
+    /// <summary>Ends it for good.</summary>
+    public void Stop()
+    {
+        _isStopped = true;
+        _process.HasEnded = true;
+    }
+
+    private void Restart()
+    {
+        if (_isStopped)
+            return;
+        var process = new MemberProcess(caller);
+        _process = process;
+        _worker = new JobWorker(
+            process, _options, jobs => Array.ForEach(jobs, job => Later(process, 500, () => Run(process, job))),
+            status => Later(process, 100, () => Follow(process, status)));
+        _worker.Start();
+    }
+
+    private void Disturb()
+    {
+        if (!caller.IsRunning)
+            return;
+        caller.After(800_000, Disturb);
+        JobWorker worker = _worker;
+        switch (caller.Random.Next(5))
+        {
+            case 0:
+                End(_process);
+                break;
+            case 1:
+                _process.Run(worker.Leave);
+                break;
+            case 2:
+                _process.Run(worker.Abort);
+                break;
+            default:
+                _process.Pause(caller.Random.Between(50_000, 900_000));
+                break;
+        }
+    }
+
+    private void End(MemberProcess process)
+    {
+        if (process.HasEnded)
+            return;
+        process.HasEnded = true;
+        caller.After(50_000, Restart);
+    }
+
+    private void Later(MemberProcess process, double meanMicros, Action action) =>
+        caller.After(meanMicros, () => process.Run(action));
+
+    private bool IsFaulty(double chance) => caller.IsRunning && caller.Random.Chance(chance);
+
+    private string StreamOf(HeldJob job) =>
+        TopicMember.EffectsOf(caller.Ledger.Find(job.Topic.TopicId), Consumer, (int)job.Taken.Receipt.Partition);
+
+    private void Follow(MemberProcess process, WorkerStatus status)
+    {
+        if (status.Failure is { } failure)
+            throw new Violation("a worker survives faults", $"{caller.Name}: {failure.Message}");
+        if (status.HasLeft)
+            End(process);
+    }
+
+    private void Run(MemberProcess process, HeldJob job)
+    {
+        if (job.IsExhausted)
+            GiveUp(process, job);
+        else if (job.Attempt > _options.Tries)
+            throw new Violation("a job has only its tries", $"{caller.Name} begins {job.Taken}");
+        else if (!job.TryBegin())
+            job.Release(TimeSpan.Zero, usesAttempt: false);
+        else
+            Later(process, IsFaulty(0.05) ? 500_000 : 500, () => Finish(process, job));
+    }
+
+    private void Finish(MemberProcess process, HeldJob job)
+    {
+        ulong offset = job.Taken.Receipt.Offset;
+        if (offset % 53 == 20 && caller.IsRunning)
+            End(process);
+        else if (offset % 11 == 5 || IsFaulty(0.1))
+            Fail(process, job);
+        else if (offset % 3 == 0)
+        {
+            caller.Ledger.Jobs.Handled.Add((StreamOf(job), offset));
+            job.Acknowledge();
+        }
+        else
+            Commit(process, job, EffectsOf(job), deadLetters: "");
+    }
+
+    private CommitEffects EffectsOf(HeldJob job)
+    {
+        TopicStep publish = EffectOf(StreamOf(job), job.Taken.Receipt);
+        // A partition that does not exist has the effects refused, and a wrong offset fails as a condition.
+        if (IsFaulty(0.03))
+            publish.Partition = 9;
+        else if (IsFaulty(0.03))
+            publish.Offset = uint.MaxValue;
+        var edit = new KvCommand
+        {
+            Operation = KvCommand.Types.Operation.Edit,
+            Key = ByteString.CopyFromUtf8($"t/{Consumer}"),
+            Value = ByteString.CopyFromUtf8($"{caller.Name} {job.Taken.Receipt.Offset}"),
+        };
+        return new CommitEffects(caller.Random.Chance(0.5) ? edit : null, [publish]);
+    }
+
+    private void Fail(MemberProcess process, HeldJob job)
+    {
+        if (job.IsLastTry)
+            GiveUp(process, job);
+        else
+            job.Release(WorkerOptions.DelayAfter(job.Attempt, _options.RetryDelay), usesAttempt: true);
+    }
+
+    private void GiveUp(MemberProcess process, HeldJob job) =>
+        Commit(process, job, new CommitEffects(null, [EffectOf(StreamOf(job), job.Taken.Receipt, "dead")]), "dead");
+
+    private void Commit(MemberProcess process, HeldJob job, CommitEffects effects, string deadLetters) =>
+        job.Commit(effects, deadLetters, result => Later(process, 100, () =>
+        {
+            if (result.Error is not null || result.Outcome == CommitOutcome.ConditionFailed)
+                job.Release(_options.RetryDelay, usesAttempt: true);
+        }));
+}

@@ -1,0 +1,149 @@
+using System.Text.Json.Nodes;
+using Chorus.Tests.Doors;
+
+namespace Chorus.Tests.Queues;
+
+/// <summary>Work queues by HTTP, at a running replica. Each test has a topic of its own.</summary>
+[Collection(DoorServers.Collection)]
+public sealed class JobRouteTests(DoorServers servers)
+{
+    private readonly string _topic = $"jobs-{Guid.NewGuid():N}";
+
+    [Fact]
+    public async Task An_acknowledgement_has_its_effects_once_even_if_it_is_repeated()
+    {
+        await PublishAsync("a", "b");
+        JsonNode[] jobs = await TakeAsync("limit=5");
+        Assert.Equal(["a 1", "b 1"], jobs.Select(job => $"{job["value"]} {job["attempt"]}"));
+        string effects = $$"""
+            "set": {"{{_topic}}": "yes"}, "delete": ["none"], "publish": [{"topic": "{{_topic}}.out", "value": "7"}]
+            """;
+
+        Assert.Equal("ok", OutcomesOf(await SettleAsync("ack", [jobs[0]], effects)));
+        Assert.Equal("settled", OutcomesOf(await SettleAsync("ack", [jobs[0]], effects)));
+        Assert.Equal("settled ok", OutcomesOf(await SettleAsync("ack", jobs, effects, 409)));
+        Assert.Equal("settled ok", OutcomesOf(await SettleAsync("ack", jobs)));
+
+        Assert.Contains("yes", await servers.Http.GetStringAsync($"key/{_topic}"));
+        Assert.Equal(1, (int)(await GetAsync($"{_topic}.out"))["messages"]!);
+        Assert.Empty(await TakeAsync());
+    }
+
+    [Fact]
+    public async Task A_late_acknowledgement_counts_unless_the_job_was_taken_again()
+    {
+        await PublishAsync("a", "b", "c");
+        JsonNode[] late = await TakeAsync("limit=3&lease=2");
+        await SettleAsync("extend", [late[2]], """ "lease": "1h" """);
+        await SettleAsync("extend", late[..2], """ "lease": 0.1 """);
+
+        JsonNode again = Assert.Single(await TakeAsync("wait=30"));
+
+        Assert.Equal("a 2", $"{again["value"]} {again["attempt"]}");
+        JsonNode lost = await SettleAsync("ack", [late[0]], $$""" "set": {"{{_topic}}": "no"} """, 409);
+        Assert.Equal("lease_lost", (string?)lost["code"]);
+        Assert.Equal("lease_lost ok ok", OutcomesOf(await SettleAsync("ack", late, status: 409)));
+        Assert.Equal("settled", (string?)(await SettleAsync("extend", [late[1]], status: 409))["code"]);
+        Assert.False((await servers.Http.GetAsync($"key/{_topic}")).IsSuccessStatusCode);
+    }
+
+    [Fact]
+    public async Task Released_rejected_and_exhausted_jobs_end_as_dead_letters_with_their_causes()
+    {
+        await PublishAsync("failing", "rejected", "exhausted", "later");
+        JsonNode[] jobs = await TakeAsync("limit=4&tries=2&lease=60");
+        await SettleAsync("reject", [jobs[1]], """ "error": "malformed" """);
+        await SettleAsync("release", [jobs[3]], """ "delay": 3600 """);
+        await SettleAsync("release", [jobs[0]], """ "delay": 0 """);
+        await SettleAsync("release", await TakeAsync("tries=2"), """ "error": "no tea" """);
+        await SettleAsync("release", [jobs[2]], """ "delay": 0 """);
+
+        Assert.Empty(await TakeAsync("tries=1"));
+
+        JsonArray letters = (await GetAsync($"%7B{_topic}%7D.c.dead/messages"))["messages"]!.AsArray();
+        Assert.Equal(
+            ["rejected: malformed", "failing: no tea", "exhausted: the job has had its 1 attempt"],
+            letters.Select(one => $"{one!["value"]}: {one["headers"]![0]!["value"]}".Split(';')[0]));
+        JsonNode counts = (await GetAsync($"{_topic}/consumer/c"))["jobs"]!;
+        Assert.Equal((0, 1, 3), ((int)counts["waiting"]!, (int)counts["delayed"]!, (int)counts["dead"]!));
+    }
+
+    [Fact]
+    public async Task One_job_wakes_one_of_many_waiting_workers()
+    {
+        await PublishAsync("first");
+        await SettleAsync("ack", await TakeAsync());
+        List<Task<JsonNode[]>> takes = [.. Enumerable.Range(0, 20).Select(_ => TakeAsync("wait=60&lease=600"))];
+
+        await PublishAsync("only");
+
+        Task<JsonNode[]> woken = await Task.WhenAny(takes);
+        Assert.Equal("only", (string?)Assert.Single(await woken)["value"]);
+        takes.Remove(woken);
+        await PublishAsync([.. takes.Select((_, i) => $"{i}")]);
+        Assert.Equal(19, (await Task.WhenAll(takes)).DistinctBy(jobs => (string?)jobs.Single()["value"]).Count());
+    }
+
+    [Fact]
+    public async Task A_response_is_limited_in_size_and_the_rest_keep_their_attempts()
+    {
+        for (int i = 0; i < 6; i++)
+            await PublishAsync(new string('x', 900_000));
+
+        Assert.Equal(5, (await TakeAsync("limit=6")).Length);
+        Assert.Equal(1, (int)Assert.Single(await TakeAsync("limit=6"))["attempt"]!);
+    }
+
+    [Fact]
+    public async Task A_bad_request_gets_a_clear_error_and_changes_nothing()
+    {
+        Assert.Equal("no_topic", (string?)(await PostAsync("consumer/c/take?wait=30", "", 404))["code"]);
+        await PublishAsync("a");
+        JsonNode job = Assert.Single(await TakeAsync("lease=600"));
+        string receipt = (string)job["receipt"]!;
+        foreach (string bad in (string[])["", "é", receipt[1..], receipt[..^4], $"B{receipt}", new('A', 9_999)])
+        {
+            JsonNode problem = await PostAsync("consumer/c/ack", $$"""{"receipts": ["{{receipt}}", "{{bad}}"]}""", 400);
+            Assert.Equal("bad_receipt", (string?)problem["code"]);
+        }
+        await PostAsync("consumer/other/ack", $$"""{"receipts": ["{{receipt}}"]}""", 400);
+        foreach (string body in (string[])["", "{", """{"receipts": []}""", """{"receipts": [1]}"""])
+            await PostAsync("consumer/c/ack", body, 400);
+        foreach (string effects in (string[])[""" "set": {"a": 1}""", """ "set": {"": ""}""", """ "publish": [{}]"""])
+            await SettleAsync("ack", [job], effects, 400);
+        await SettleAsync("release", [job], """ "delay": -1 """, 400);
+        foreach (string query in (string[])["limit=0", "limit=1025", "lease=0", "wait=61", "dead_letters=-", "max=1"])
+            await PostAsync($"consumer/c/take?{query}", "", 400);
+        (await servers.Http.PutAsync($"topic/{_topic}/consumer/ordered", null)).EnsureSuccessStatusCode();
+        Assert.Contains("-shared", (string?)(await PostAsync("consumer/ordered/take", "", 409))["detail"]);
+
+        Assert.Equal("ok", OutcomesOf(await SettleAsync("ack", [job])));
+    }
+
+    private static string OutcomesOf(JsonNode response) => string.Join(' ', response["outcomes"]!.AsArray());
+
+    private Task<JsonNode> PublishAsync(params string[] values) =>
+        PostAsync("messages?batch", string.Join('\n', values.Select(value => $$"""{"value": "{{value}}"}""")));
+
+    private async Task<JsonNode[]> TakeAsync(string query = "") =>
+        [.. (await PostAsync($"consumer/c/take?{query}", ""))["messages"]!.AsArray().OfType<JsonNode>()];
+
+    private Task<JsonNode> SettleAsync(string action, JsonNode[] jobs, string fields = "", int status = 200)
+    {
+        JsonNode body = JsonNode.Parse($"{{{fields}}}")!;
+        body["receipts"] = new JsonArray([.. jobs.Select(job => job["receipt"]!.DeepClone())]);
+        return PostAsync($"consumer/c/{action}", body.ToJsonString(), status);
+    }
+
+    private async Task<JsonNode> GetAsync(string path) =>
+        JsonNode.Parse(await servers.Http.GetStringAsync($"topic/{path}"))!;
+
+    private async Task<JsonNode> PostAsync(string path, string body, int status = 200)
+    {
+        using HttpResponseMessage response =
+            await servers.Http.PostAsync($"topic/{_topic}/{path}", new StringContent(body));
+        string text = await response.Content.ReadAsStringAsync();
+        Assert.True((int)response.StatusCode == status, $"{path}: {response.StatusCode} {text}");
+        return JsonNode.Parse(text)!;
+    }
+}

@@ -1,0 +1,282 @@
+using System.Buffers;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Google.Protobuf;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Tests.Queues;
+
+/// <summary>What the simulator does not reach of shared consumers: limits, long times, and the older steps.</summary>
+public sealed class JobStateTests
+{
+    private const long Second = 1_000_000;
+
+    private readonly KvStateMachine _store = new();
+    private ulong _index;
+    private long _timeMicros = 1_750_000_000_000_000;
+
+    private Topic Jobs => _store.Topics.Find("t")!;
+
+    private JobCounts Counts => Jobs.Consumers["c"].Queue!.Describe();
+
+    [Fact]
+    public void At_the_limit_of_open_jobs_only_retries_are_handed_out()
+    {
+        Publish(JobRules.OpenJobsMax + 10);
+        Write(Step(Kind.Share));
+        TakenJob[] open = [.. Enumerable.Range(0, 17).SelectMany(_ => Take(JobRules.CountMax))];
+        Assert.Equal(JobRules.OpenJobsMax, open.Length);
+
+        Settle(open[7], JobAction.Release);
+        Settle(open[8], JobAction.Ack);
+
+        Assert.Equal([7ul, JobRules.OpenJobsMax], Take(5).Select(job => job.Receipt.Offset));
+        Assert.Equal((9ul, (ulong)JobRules.OpenJobsMax), (Counts.Waiting, Counts.Running));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void One_unfinished_job_holds_retention_and_then_fills_the_topic(bool limitsPartitions)
+    {
+        TopicSettings settings = limitsPartitions ? new() { PartitionBytes = 1 << 20 } : new() { Bytes = 1 << 20 };
+        settings.AgeMs = 1_000;
+        Write(new TopicStep { Kind = Kind.CreateConfigured, Topic = "t", Settings = settings });
+        Write(Step(Kind.Share));
+        Publish(1);
+        TakenJob stuck = Take(1)[0];
+        int published = 0;
+        for (; published < 100 && Publish(1, 30_000).Failure == Failure.None; published++)
+            Settle(Take(1)[0], JobAction.Ack);
+        Assert.InRange(published, 30, 45);
+        _timeMicros += 60 * Second;
+        Assert.Equal([Kind.Wake], Due().Select(step => step.Kind));
+
+        Assert.Equal(JobOutcome.Ok, Settle(stuck, JobAction.Ack));
+
+        Assert.Equal([Kind.Expire], Due().Select(step => step.Kind));
+        Assert.Equal(Failure.None, Publish(1).Failure);
+    }
+
+    [Fact]
+    public void A_trim_says_how_many_jobs_it_has_dropped()
+    {
+        Publish(10);
+        Write(Step(Kind.Share));
+        TakenJob[] taken = Take(3);
+        Settle(taken[1], JobAction.Ack);
+
+        Assert.Equal(4ul, Write(new TopicStep { Kind = Kind.Trim, Topic = "t", Offset = 5 }).Results[0].DroppedJobs);
+
+        Assert.Equal(JobOutcome.Settled, Settle(taken[0], JobAction.Ack));
+        Assert.Equal(5ul, Take(1)[0].Receipt.Offset);
+    }
+
+    [Fact]
+    public void The_steps_of_ordered_consumers_leave_jobs_alone()
+    {
+        Publish(3);
+        Write(Step(Kind.Share));
+        TakenJob job = Take(1)[0];
+        var commit = new KafkaCommit
+        {
+            Kind = KafkaCommit.Types.Kind.Store,
+            Group = "c",
+            Caller = new() { Generation = -1 },
+            Offsets = { new KafkaOffset { Offset = 2 } },
+        };
+        var kafka = new KvCommand
+        {
+            Operation = KvCommand.Types.Operation.KafkaCommit,
+            Key = ByteString.CopyFromUtf8("t"),
+            Topic = commit.ToByteString(),
+        };
+
+        Assert.Equal(Code.ConditionFailed, Apply(kafka.ToByteArray(), new()));
+        Assert.Equal(Failure.WrongKind, Write(new TopicStep(Step(Kind.Join)) { Member = "m" }).Failure);
+        Assert.Equal(Failure.WrongKind, Write(new TopicStep(Step(Kind.Commit)) { Offset = 1 }).Failure);
+        Assert.Equal(Failure.Fenced, Write(Step(Kind.Reset)).Failure);
+        Assert.Equal(Failure.Fenced, Write(Step(Kind.DeleteConsumer)).Failure);
+
+        Settle(job, JobAction.Release, afterMs: 60_000);
+        Assert.Equal(Failure.None, Write(Step(Kind.Reset)).Failure);
+        Assert.Equal((0ul, 1u), Take(1).Select(one => (one.Receipt.Offset, one.Attempt)).Single());
+    }
+
+    [Fact]
+    public void An_ordered_consumer_becomes_shared_only_on_request_and_if_it_would_skip_nothing()
+    {
+        Publish(5);
+        Write(new TopicStep(Step(Kind.Reset)) { Offset = 1 });
+        Write(new TopicStep { Kind = Kind.Trim, Topic = "t", Offset = 2 });
+        var convert = new TopicStep(Step(Kind.Share)) { Converts = true };
+
+        Assert.Contains("consumer set t c -shared", Write(Step(Kind.Share)).Message);
+        Assert.Equal(Failure.WrongOffset, Write(convert).Failure);
+        Write(new TopicStep(Step(Kind.Reset)) { Offset = 3 });
+        Write(new TopicStep(Step(Kind.Join)) { Member = "m" });
+        Assert.Equal(Failure.Fenced, Write(convert).Failure);
+        Write(new TopicStep(Step(Kind.Leave)) { Member = "m" });
+        Assert.Equal(Failure.None, Write(convert).Failure);
+
+        Assert.Equal([3ul, 4], Take(9).Select(job => job.Receipt.Offset));
+    }
+
+    [Fact]
+    public void A_restore_voids_receipts_and_keeps_attempts()
+    {
+        Publish(1);
+        Write(Step(Kind.Share));
+        TakenJob before = Take(1)[0];
+
+        _store.BeginNewCluster(new LogIndex(--_index), _timeMicros += Second);
+
+        TakenJob after = Take(1)[0];
+        Assert.Equal((before.Receipt.Index, 2u), (after.Receipt.Index, after.Attempt));
+        Assert.Equal(JobOutcome.LeaseLost, Settle(before, JobAction.Ack));
+    }
+
+    [Fact]
+    public void A_new_leader_ends_delays_but_no_leases()
+    {
+        Publish(2);
+        Write(Step(Kind.Share));
+        Settle(Take(2)[0], JobAction.Release, afterMs: 500);
+        _timeMicros += 60 * Second;
+        _store.Topics.SparesLeases = true;
+
+        Write(Assert.Single(Due()));
+
+        Assert.Empty(Due());
+        Assert.Equal((1ul, 1ul, 0ul), (Counts.Waiting, Counts.Running, Counts.Delayed));
+    }
+
+    [Fact]
+    public void Jobs_whose_leases_have_lapsed_twice_are_handed_out_one_at_a_time()
+    {
+        Publish(4);
+        Write(Step(Kind.Share));
+        for (int crash = 0; crash < 2; crash++)
+        {
+            Assert.Equal(3, Take(3).Length);
+            _timeMicros += 60 * Second;
+            Write(Assert.Single(Due()));
+        }
+
+        Assert.Equal([true, false], Take(9).Select(job => job.Suspect));
+    }
+
+    [Fact]
+    public void The_age_of_the_oldest_job_does_not_depend_on_the_age_of_its_file()
+    {
+        Publish(1);
+        Write(Step(Kind.Share));
+        long start = _timeMicros;
+        for (int i = 0; i < 3_000; i++)
+        {
+            _timeMicros += 10 * Second;
+            Publish(1);
+        }
+
+        foreach (uint offset in (uint[])[0, 1_000, 2_900, 3_000])
+        {
+            Write(new TopicStep(Step(Kind.Reset)) { Offset = offset });
+            long age = _timeMicros - start - (offset * 10 * Second);
+            Assert.InRange(_timeMicros - Counts.OldestMicros, age - Second, (age * 1.15) + Second);
+        }
+    }
+
+    [Fact]
+    public void Effects_go_only_with_acknowledgements_and_before_a_take()
+    {
+        var release = new TopicStep(Step(Kind.Settle)) { Receipts = { new JobReceipt { Action = JobAction.Release } } };
+        var ack = new TopicStep(Step(Kind.Settle)) { Receipts = { new JobReceipt() } };
+        TopicStep[][] invalid =
+        [
+            [release, PublishStep(1, 0)], [Step(Kind.Take), ack], [ack, Step(Kind.Wake)], [Step(Kind.Settle)],
+            [new(ack) { DeadLetters = "other" }], [new(Step(Kind.Take)) { Count = JobRules.CountMax + 1 }],
+            [new(Step(Kind.Settle)) { Receipts = { new JobReceipt { Action = JobAction.Extend } } }],
+        ];
+
+        Assert.All(invalid, steps => Assert.Equal(Code.BadRequest, _store.Validate(TopicCommand.Write(steps), out _)));
+        Assert.Equal(CommandVersions.Settings, _store.VersionOf(TopicCommand.Write(PublishStep(1, 0), ack)));
+    }
+
+    [Fact]
+    public void Arbitrary_commands_leave_a_state_that_its_snapshot_restores()
+    {
+        Kind[] kinds =
+        [
+            Kind.Publish, Kind.Publish, Kind.Share, Kind.Take, Kind.Take, Kind.Take, Kind.Settle, Kind.Settle,
+            Kind.Settle, Kind.Wake, Kind.Reset, Kind.Trim, Kind.Grow, Kind.DeleteConsumer, Kind.Expire,
+        ];
+        var random = new Random(1);
+        List<JobReceipt> receipts = [new()];
+        for (int i = 1; i <= 3_000; i++)
+        {
+            var step = new TopicStep(PublishStep(3, 1)) { Offset = (ulong)random.Next(i / 10), Converts = true };
+            step.MergeFrom(Step(kinds[random.Next(kinds.Length)]));
+            step.Count = 3;
+            step.Settings = new() { Partitions = (uint)random.Next(5) };
+            step.Receipts.Add(new JobReceipt(receipts[^random.Next(1, Math.Min(9, receipts.Count + 1))])
+            {
+                Action = (JobAction)random.Next(4),
+                AfterMs = (uint)random.Next(3) * 500,
+            });
+            if (step.Kind == Kind.Publish)
+                step.ClearOffset();
+            byte[] command = TopicCommand.Write(step);
+            if (i % 5 == 0)
+                command[random.Next(command.Length)] = (byte)random.Next(256);
+            _timeMicros += random.Next(500_000);
+            var response = new ArrayBufferWriter<byte>();
+            if (Apply(command, response) == Code.Ok && TopicReply.Parser.ParseOrNull(response.WrittenSpan) is { } reply)
+                receipts.AddRange(reply.Results.SelectMany(result => result.Jobs).Select(job => job.Receipt));
+            if (i % 100 != 0)
+                continue;
+            var restored = new TopicState();
+            Assert.All(_store.Topics.Encode(), record => Assert.True(restored.TryLoad(record)));
+            Assert.Equal(_store.Topics.Digest.Value, restored.Digest.Value);
+            Assert.Equal(_store.Topics.JobCount, restored.JobCount);
+        }
+
+        Assert.InRange(receipts.Count, 300, 3_000);
+    }
+
+    private static TopicStep Step(Kind kind) =>
+        new() { Kind = kind, Topic = "t", Consumer = "c", Count = 1, LeaseMs = 10_000, TakesSuspect = true };
+
+    private static TopicStep PublishStep(int count, int bytes)
+    {
+        var message = new TopicMessage { Value = ByteString.CopyFrom(new byte[bytes]) };
+        var messages = new TopicMessages { Messages = { Enumerable.Repeat(message, count) } };
+        return new TopicStep { Kind = Kind.Publish, Topic = "t", Messages = messages.ToByteString() };
+    }
+
+    private TopicReply Publish(int count, int bytes = 0) => Write(PublishStep(count, bytes));
+
+    private TakenJob[] Take(uint count) => [.. Write(new TopicStep(Step(Kind.Take)) { Count = count }).Results[0].Jobs];
+
+    private JobOutcome Settle(TakenJob job, JobAction action, uint afterMs = 0)
+    {
+        TopicStep settle = Step(Kind.Settle);
+        settle.Receipts.Add(new JobReceipt(job.Receipt) { Action = action, AfterMs = afterMs });
+        return Write(settle).Results[0].Outcomes[0];
+    }
+
+    private TopicStep[] Due() =>
+        [.. _store.Due(_timeMicros).Select(command => new StoreCommand(command).ReadTopicSteps()!.Steps[0])];
+
+    private TopicReply Write(TopicStep step)
+    {
+        var response = new ArrayBufferWriter<byte>();
+        Assert.True(Apply(TopicCommand.Write(step), response) is Code.Ok or Code.ConditionFailed);
+        return TopicReply.Parser.ParseFrom(response.WrittenSpan);
+    }
+
+    private Code Apply(byte[] command, ArrayBufferWriter<byte> response) =>
+        _store.Apply(new LogIndex(++_index), ++_timeMicros, command, response);
+}

@@ -1,0 +1,315 @@
+using System.Collections.Concurrent;
+using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Testing;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+
+namespace Chorus.Tests.Queues;
+
+/// <summary>Shared hosted consumers with careless handlers, against replicas in memory.</summary>
+public sealed class SharedConsumerTests : IAsyncLifetime
+{
+    private const string Dead = "{jobs}.c.dead";
+
+    private static readonly HostedConsumerOptions Quick = new() { Shared = true, Tries = 3, RetryDelay = default };
+
+    private readonly List<IHost> _hosts = [];
+    private readonly ConcurrentQueue<(int Job, int Attempt)> _calls = [];
+    private readonly TaskCompletionSource _gate = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private ChorusTestCluster _cluster = null!;
+    private KeyValueStore _store = null!;
+
+    private delegate Task Script(ReceivedMessage<int> message, KeyValueTransaction effects, CancellationToken token);
+
+    private TopicClient Jobs => _store.Topic("jobs");
+
+    public async Task InitializeAsync()
+    {
+        _cluster = await ChorusTestCluster.StartAsync(3, () => new KvStateMachine());
+        _store = new KeyValueStore(_cluster.Client);
+    }
+
+    public async Task DisposeAsync()
+    {
+        _gate.TrySetResult();
+        _hosts.ForEach(host => host.Dispose());
+        await _cluster.DisposeAsync();
+    }
+
+    [Theory]
+    [InlineData(TopicCompression.None)]
+    [InlineData(TopicCompression.Zstd)]
+    public async Task Workers_share_one_partition_and_a_slow_job_holds_up_no_other(TopicCompression compression)
+    {
+        await Jobs.CreateAsync(new TopicOptions { Compression = compression });
+        Script script = async (message, effects, _) =>
+        {
+            if (message.Value == 0)
+                await _gate.Task;
+            effects.Publish("done", message.Value);
+        };
+        await StartAsync(script);
+        await StartAsync(script);
+
+        await PublishAsync(100);
+
+        await UntilAsync(consumer => consumer is { Lag: 1, Offsets: [0] });
+        _gate.SetResult();
+        await UntilAsync(consumer => consumer is { Lag: 0, Offsets: [100] });
+        Assert.Equal(Enumerable.Range(0, 100), (await ReadAsync("done")).Select(one => one.Value).Order());
+        Assert.Equal(100, _calls.Count);
+    }
+
+    [Fact]
+    public async Task A_worker_waits_for_its_topic_and_writes_nothing_while_it_is_idle()
+    {
+        await StartAsync((_, _, _) => Task.CompletedTask);
+        await PublishAsync(1);
+        await UntilAsync(consumer => consumer.Lag == 0);
+        ulong before = await _store.SetAsync("k", 1);
+
+        DateTimeOffset start = _cluster.Now;
+        Waiting.Poll(() => _cluster.Now - start > TimeSpan.FromMilliseconds(150), "the worker has asked for jobs");
+
+        Assert.Equal(before + 1, await _store.SetAsync("k", 2));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Failures_are_retried_or_rejected_and_end_as_dead_letters_without_effects(bool isShared)
+    {
+        await PublishAsync(3);
+        await Jobs.PublishAsync("no number");
+
+        await StartAsync(
+            (message, effects, _) =>
+            {
+                effects.Publish("done", message.Value);
+                return (message.Value, message.Attempt) switch
+                {
+                    (0, _) => throw new IOException("no tea"),
+                    (1, _) => throw new RejectMessageException("no such dish"),
+                    (2, 1) => throw new RetryAfterException(TimeSpan.FromMilliseconds(1)),
+                    _ => Task.CompletedTask,
+                };
+            },
+            Quick with { Shared = isShared });
+
+        await UntilAsync(consumer => consumer.Lag == 0);
+        Assert.Equal([(0, 1), (0, 2), (0, 3), (1, 1), (2, 1), (2, 2)], _calls.Order());
+        Assert.Equal(2, Assert.Single(await ReadAsync("done")).Value);
+        Assert.Equal(
+            ["IOException", "RejectMessageException", "ValueFormatException"],
+            (await ReadAsync(Dead)).Select(letter => letter.Headers["chorus-error"].Split(':')[0]).Order());
+    }
+
+    [Fact]
+    public async Task A_job_waits_for_the_delay_that_its_handler_has_asked_for()
+    {
+        await PublishAsync(1);
+        await StartAsync((message, _, _) =>
+            message.Attempt == 1 ? throw new RetryAfterException(TimeSpan.FromHours(1)) : Task.CompletedTask);
+        await UntilAsync(consumer => consumer.Jobs!.Delayed == 1);
+
+        _cluster.Advance(TimeSpan.FromMinutes(59));
+        await UntilAsync(consumer => consumer.Jobs!.Delayed == 1);
+        _cluster.Advance(TimeSpan.FromMinutes(1));
+
+        await UntilAsync(consumer => consumer.Lag == 0);
+        Assert.Equal([(0, 1), (0, 2)], _calls);
+    }
+
+    [Fact]
+    public async Task A_job_that_crashes_its_workers_becomes_a_dead_letter_without_another_call()
+    {
+        await PublishAsync(1);
+        await Jobs.Requests.ApplyAsync(Step(TopicStep.Types.Kind.Share), default);
+        for (int crash = 0; crash < Quick.Tries; crash++)
+        {
+            Assert.Single((await Jobs.Requests.ApplyAsync(Step(TopicStep.Types.Kind.Take), default)).Jobs);
+            _cluster.Advance(TimeSpan.FromSeconds(crash == 0 ? 6 : 1));
+        }
+
+        await StartAsync((_, _, _) => Task.CompletedTask);
+
+        await UntilAsync(consumer => consumer is { Lag: 0, Jobs.Dead: 1 });
+        Assert.Contains("3 attempts", Assert.Single(await ReadAsync(Dead)).Headers["chorus-error"]);
+        Assert.Empty(_calls);
+    }
+
+    [Fact]
+    public async Task A_job_keeps_its_lease_and_its_attempt_over_a_change_of_leader()
+    {
+        await PublishAsync(1);
+        await StartAsync(
+            async (_, effects, _) =>
+            {
+                await _gate.Task;
+                effects.Set("done", 1);
+            },
+            Quick with { Lease = TimeSpan.FromMinutes(1) });
+        await UntilAsync(consumer => consumer.Jobs!.Running == 1);
+
+        _cluster.Kill(_cluster.Leader!);
+        _cluster.Advance(TimeSpan.FromSeconds(8));
+        _gate.SetResult();
+
+        await UntilAsync(consumer => consumer.Lag == 0);
+        Assert.Equal([(0, 1)], _calls);
+        Assert.Equal(1, await _store.GetAsync<int?>("done"));
+    }
+
+    [Fact]
+    public async Task A_handler_that_ignores_its_timeout_loses_the_job_and_its_effects()
+    {
+        await PublishAsync(1);
+        HostedConsumerOptions options =
+            Quick with { Lease = TimeSpan.FromMilliseconds(300), Timeout = TimeSpan.FromMilliseconds(50) };
+        IHost host = await StartAsync(
+            async (message, effects, _) =>
+            {
+                if (message.Attempt == 1)
+                    await _gate.Task;
+                effects.Publish("done", message.Attempt);
+            },
+            options with { Tries = 100 });
+
+        await UntilAsync(consumer => consumer.Lag == 0);
+        _gate.SetResult();
+        await host.StopAsync();
+
+        Assert.NotEqual(1, Assert.Single(await ReadAsync("done")).Value);
+    }
+
+    [Fact]
+    public async Task A_host_that_runs_out_of_time_to_stop_gives_its_jobs_back_with_their_attempts()
+    {
+        await PublishAsync(2);
+        IHost host = await StartAsync((_, _, token) => _gate.Task.WaitAsync(token));
+        Waiting.Until(() => _calls.Count == 2, "both jobs run");
+
+        await host.StopAsync(new CancellationToken(canceled: true));
+
+        await UntilAsync(consumer => consumer.Jobs is { Waiting: 2, Running: 0 });
+        await StartAsync((_, _, _) => Task.CompletedTask);
+        await UntilAsync(consumer => consumer.Lag == 0);
+        Assert.All(_calls, call => Assert.Equal(1, call.Attempt));
+    }
+
+    [Theory]
+    [InlineData(Dead)]
+    [InlineData("done")]
+    public async Task A_full_topic_holds_up_only_the_jobs_that_need_it_and_uses_no_tries(string full)
+    {
+        await _store.Topic(full).CreateAsync(new TopicOptions { Bytes = 1 << 20, UntilConsumed = true });
+        await _store.PublishAsync(full, new byte[600_000]);
+        await _store.PublishAsync(full, new byte[600_000]);
+        await PublishAsync(5);
+
+        await StartAsync(
+            (message, effects, _) =>
+            {
+                if (message.Value == 0)
+                    effects.Publish("done", 0);
+                return message.Value == 0 && full == Dead ? throw new IOException() : Task.CompletedTask;
+            },
+            Quick with { Tries = 1, Concurrency = full == Dead ? 1 : 2 });
+
+        await UntilAsync(consumer => consumer.Lag == 1);
+        await _store.Topic(full).TrimAsync(TopicPosition.End);
+        await UntilAsync(consumer => consumer.Lag == 0);
+        Assert.Equal(5, _calls.Count);
+        Assert.Equal(3, (await _store.Topic(full).DescribeAsync())!.Partitions[0].End);
+    }
+
+    [Theory]
+    [InlineData(true, "consumer set jobs c -shared")]
+    [InlineData(false, "is a shared one")]
+    public async Task A_consumer_of_the_other_kind_ends_the_host(bool isShared, string cure)
+    {
+        await PublishAsync(1);
+        await Jobs.Requests.ApplyAsync(
+            Step(isShared ? TopicStep.Types.Kind.Reset : TopicStep.Types.Kind.Share), default);
+
+        IHost host = await StartAsync((_, _, _) => Task.CompletedTask, Quick with { Shared = isShared });
+
+        Assert.Contains(cure, await FailureOfAsync(host));
+        Assert.Throws<ArgumentException>(() => new ServiceCollection()
+            .AddChorusConsumer<int, Handler>("jobs", "c", new() { Concurrency = 4 }));
+    }
+
+    [Fact]
+    public async Task A_worker_whose_consumer_is_deleted_ends_instead_of_running_all_jobs_again()
+    {
+        await PublishAsync(2);
+        IHost host = await StartAsync((_, _, _) => Task.CompletedTask);
+        await UntilAsync(consumer => consumer.Lag == 0);
+
+        await Jobs.DeleteConsumerAsync("c");
+
+        Assert.Contains("was deleted", await FailureOfAsync(host));
+        Assert.Equal(2, _calls.Count);
+    }
+
+    [Fact]
+    public async Task A_worker_goes_on_when_its_topic_grows_or_is_replaced()
+    {
+        await PublishAsync(1);
+        await StartAsync((_, _, _) => _gate.Task);
+        await UntilAsync(consumer => consumer.Jobs!.Running == 1);
+
+        await Jobs.ConfigureAsync(new TopicOptions { Partitions = 3 });
+        _gate.SetResult();
+        await using var other = new KeyValueStore(_cluster.Client);
+        await other.Topic("jobs").PublishAsync(1, new() { Partition = 2 });
+        await UntilAsync(consumer => consumer.Lag == 0);
+        await Jobs.DeleteAsync();
+        await new KeyValueStore(_cluster.Client).PublishAsync("jobs", 2);
+        await UntilAsync(consumer => consumer.Lag == 0);
+
+        Assert.Equal([(0, 1), (1, 1), (2, 1)], _calls.Order());
+    }
+
+    private static TopicStep Step(TopicStep.Types.Kind kind) =>
+        new() { Kind = kind, Topic = "jobs", Consumer = "c", Count = 1, LeaseMs = 100, TakesSuspect = true };
+
+    private static async Task<string> FailureOfAsync(IHost host)
+    {
+        var failure = await Assert.ThrowsAsync<ChorusClientException>(
+            () => host.WaitForShutdownAsync().WaitAsync(Waiting.Patience));
+        Environment.ExitCode = 0;
+        return failure.Message;
+    }
+
+    private async Task<IHost> StartAsync(Script script, HostedConsumerOptions? options = null)
+    {
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddSingleton(script).AddSingleton(_calls)
+            .AddChorusClient(_cluster.Client).AddChorusConsumer<int, Handler>("jobs", "c", options ?? Quick);
+        _hosts.Add(builder.Build());
+        await _hosts[^1].StartAsync();
+        return _hosts[^1];
+    }
+
+    private Task<PublishResult[]> PublishAsync(int count) =>
+        Task.WhenAll(Enumerable.Range(0, count).Select(number => Jobs.PublishAsync(number)));
+
+    private Task UntilAsync(Func<ConsumerDescription, bool> holds) => Waiting.UntilAsync(
+        async () => await Jobs.DescribeAsync() is { Consumers: [var consumer] } && holds(consumer), "the consumer");
+
+    private Task<List<ReceivedMessage<int>>> ReadAsync(string topic) =>
+        _store.Topic(topic).ReadAsync<int>(TopicPosition.At(0), new() { StopAtEnd = true }).ToListAsync().AsTask();
+
+    private sealed class Handler(Script script, ConcurrentQueue<(int, int)> calls) : IMessageHandler<int>
+    {
+        public Task HandleAsync(
+            ReceivedMessage<int> message, KeyValueTransaction effects, CancellationToken cancellation)
+        {
+            calls.Enqueue((message.Value, message.Attempt));
+            return script(message, effects, cancellation);
+        }
+    }
+}

@@ -1,0 +1,135 @@
+using System.Diagnostics;
+using System.Text.Json.Nodes;
+using Chorus.Common.Hosting;
+using Chorus.Tests.Shards;
+using Chorus.Tests.Topics;
+
+namespace Chorus.Tests.Queues;
+
+/// <summary><c>Client work</c>, against one replica that all tests share.</summary>
+public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFixture<TopicCommandTests.Server>
+{
+    private RunningStore Store => server.Store;
+
+    [LinuxFact]
+    public void Exit_codes_decide_and_dead_letters_come_back_with_a_replay()
+    {
+        const string Script = """
+            job=$(cat); echo "publish codes.done $job$CHORUS_JOB_KEY$CHORUS_JOB_ATTEMPT" >> "$CHORUS_EFFECTS"
+            [ -e mended ] && exit 0
+            case $job$CHORUS_JOB_ATTEMPT in
+              bad*) exit 65 ;; fails*|flaky1) exit 1 ;; typo*) echo sett a b >> "$CHORUS_EFFECTS" ;;
+            esac
+            """;
+        foreach (string job in (string[])["good", "bad", "fails", "flaky", "typo"])
+            Store.Run("publish", "codes", job, "-key", "/");
+        string[] words = ["-parallel", "3", "-tries", "2", "-retry-delay", "0", "--", "sh", "-c", Script];
+
+        Assert.Equal(ExitCodes.Ok, Work("codes", words));
+
+        Assert.Contains("job 1 of partition 0 is now a dead letter", Store.Program.Error);
+        Assert.Contains("'sett a b' is neither", Store.Program.Error);
+        Assert.Equal(["flaky/2", "good/1"], Values("codes.done"));
+        Assert.Matches(@"DEAD +OLDEST\ncodes +c +0 +0 +0 +3 +-", Store.Run("consumer", "list", "codes"));
+        File.WriteAllText(Path.Combine(Store.Program.Folder, "mended"), "");
+        Store.Run("consumer", "replay", "codes", "c");
+        Assert.Equal(ExitCodes.Ok, Work("codes", words));
+        Assert.Equal(["bad/1", "fails/1", "flaky/2", "good/1", "typo/1"], Values("codes.done"));
+        Assert.Equal(0, (int)Jobs("codes")["dead"]!);
+    }
+
+    [LinuxFact]
+    public void A_program_that_cannot_be_started_is_an_error_and_uses_no_attempt()
+    {
+        Store.Run("publish", "missing", "job");
+        File.WriteAllText(Path.Combine(Store.Program.Folder, "not-executable"), "");
+
+        Assert.Equal(127, Work("missing", "--", "no-such-program"));
+        Assert.Equal(127, Work("missing", "--", "./not-executable"));
+
+        Assert.Equal(ExitCodes.Ok, Work("missing", "-tries", "1", "--", "true"));
+        Assert.Equal(0, (int)Jobs("missing")["dead"]!);
+    }
+
+    [LinuxFact]
+    public void A_command_runs_past_its_lease_but_not_past_its_time_limit()
+    {
+        Store.Run("publish", "long", "job");
+
+        Work("long", "-lease", "0.5", "-time-limit", "1.5", "-tries", "1", "--", "sh", "-c", "sleep 99 & wait");
+
+        Assert.Contains("is now a dead letter in {long}.c.dead: the command has run past", Store.Program.Error);
+    }
+
+    [LinuxFact]
+    public void An_ordered_consumer_is_refused_until_it_is_converted()
+    {
+        Store.Run("publish", "ordered", "0");
+        Store.Run("publish", "ordered", "1");
+        Store.Run("subscribe", "ordered", "-consumer", "c", "-count", "1");
+
+        Assert.Equal(ExitCodes.Failed, Work("ordered", "--", "true"));
+        Assert.Contains("Client consumer set ordered c -shared", Store.Program.Error);
+        Store.Run("consumer", "set", "ordered", "c", "-shared");
+
+        Assert.Equal(1, (int)Jobs("ordered")["waiting"]!);
+        Store.Run("topic", "trim", "ordered", "-before", "end");
+        Assert.Contains("removed 1 unfinished job", Store.Program.Error);
+    }
+
+    [LinuxFact]
+    [Trait("Run", "long")]
+    public async Task SIGTERM_lets_a_command_finish_and_SIGKILL_ends_it_too()
+    {
+        const string Script = "echo $$ > \"pid$(cat)\"; until [ -e go ]; do sleep 0.05; done; rm go";
+        Store.Run("publish", "signals", "0");
+        Store.Run("publish", "signals", "1");
+
+        using Process stopped = Start("signals", Script);
+        Waiting.Poll(() => Read("pid0").Length > 0, "the first job runs");
+        await Process.Start("kill", ["-TERM", $"{stopped.Id}"]).WaitForExitAsync();
+        Assert.False(stopped.WaitForExit(500));
+        File.WriteAllText(Path.Combine(Store.Program.Folder, "go"), "");
+        await stopped.WaitForExitAsync().WaitAsync(Waiting.Patience);
+        Assert.Equal((0, 1), (stopped.ExitCode, (int)Jobs("signals")["waiting"]!));
+
+        using Process killed = Start("signals", Script);
+        Waiting.Poll(() => Read("pid1").Length > 0, "the second job runs");
+        killed.Kill();
+        Waiting.Poll(() => Read($"/proc/{Read("pid1")}/cmdline").Length == 0, "its command is gone");
+    }
+
+    private string Read(string name)
+    {
+        try
+        {
+            return File.ReadAllText(Path.Combine(Store.Program.Folder, name)).Trim();
+        }
+        catch (IOException)
+        {
+            return "";
+        }
+    }
+
+    private Process Start(string topic, string script)
+    {
+        string[] words =
+        [
+            Path.Combine(AppContext.BaseDirectory, "Client.dll"), "work", topic, "-consumer", "c", "-servers",
+            Store.Home.ClientAddress, "--", "sh", "-c", script,
+        ];
+        return Process.Start(new ProcessStartInfo(Environment.ProcessPath!, words)
+        {
+            WorkingDirectory = Store.Program.Folder,
+            Environment = { ["TMPDIR"] = Store.Program.Folder },
+        })!;
+    }
+
+    private int Work(string topic, params string[] words) => Store.Program.Run(
+        ["work", topic, "-consumer", "c", "-stop-at-end", "-servers", Store.Home.ClientAddress, .. words]);
+
+    private JsonNode Jobs(string topic) => JsonNode.Parse(Store.Run("consumer", "list", topic, "-o", "json"))!["jobs"]!;
+
+    private string[] Values(string topic) =>
+        [.. Store.Run("subscribe", topic, "-stop-at-end").Split('\n', StringSplitOptions.RemoveEmptyEntries).Order()];
+}
