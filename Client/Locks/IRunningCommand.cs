@@ -9,6 +9,7 @@ namespace Chorus.Client.Locks;
 internal interface IRunningCommand : IDisposable
 {
     private const int NotStartedExitCode = 127;
+    private const int PermissionDenied = 13;
 
     /// <summary>Starts it with one more environment variable, unless a signal has come first.</summary>
     /// <exception cref="ChorusException">The program cannot be started.</exception>
@@ -23,5 +24,7 @@ internal interface IRunningCommand : IDisposable
     static ChorusException NotStarted(string program, Win32Exception error) => new(
         NotStartedExitCode, "not_started",
         $"cannot run {KeyText.Printable(program)}: {Marshal.GetPInvokeErrorMessage(error.NativeErrorCode)}",
-        "Name a program in PATH, or its path as in ./deploy.sh; write sh -c '...' for a line of the shell");
+        error.NativeErrorCode == PermissionDenied && !OperatingSystem.IsWindows()
+            ? "Name a file that this user may execute; chmod +x makes a script executable"
+            : "Name a program in PATH, or its path as in ./deploy.sh; write sh -c '...' for a line of the shell");
 }
