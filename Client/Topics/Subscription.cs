@@ -71,7 +71,9 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
     private void NoteWait(string cause)
     {
         long nowMs = Environment.TickCount64;
-        if (nowMs >= Interlocked.Exchange(ref _nextWaitNoticeMs, nowMs + WaitNoticePauseMs))
+        long dueMs = Volatile.Read(ref _nextWaitNoticeMs);
+        if (nowMs >= dueMs
+            && Interlocked.CompareExchange(ref _nextWaitNoticeMs, nowMs + WaitNoticePauseMs, dueMs) == dueMs)
             topics.Warn($"waiting for topic {topic.Name}: {cause}");
     }
 

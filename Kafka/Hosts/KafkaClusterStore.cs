@@ -66,10 +66,12 @@ internal sealed class KafkaClusterStore(
         byte[] query = TopicCommand.Query(topic, new TopicQuery { Search = search });
         ClientResult result = await requests.Client.ReadAsync(query, cancellation).ConfigureAwait(false);
         TopicList list = TopicList.Parser.ParseFrom(result.EnsureAnswered().Payload.Span);
-        OffsetRange? kept = list.Topics.FirstOrDefault()?.Found;
+        TopicInfo? info = list.Topics.FirstOrDefault();
+        OffsetRange? kept = info?.Found;
         if (history is null || !search.HasTimeMs)
             return kept;
         // This comes second, so that it covers what was trimmed before the first search.
-        return await history.SearchAsync(topic, search, cancellation).ConfigureAwait(false) ?? kept;
+        ulong firstKept = info?.Partitions.ElementAtOrDefault((int)search.Partition)?.First ?? 0;
+        return await history.SearchAsync(topic, search, firstKept, cancellation).ConfigureAwait(false) ?? kept;
     }
 }

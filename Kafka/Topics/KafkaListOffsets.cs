@@ -19,13 +19,14 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
         List<ListOffsetsResponse.Topic> responses = [];
         foreach ((FoundTopic topic, ListOffsetsRequest.Topic asked) in found.Zip(request.Topics))
         {
-            List<ListOffsetsResponse.Partition> partitions = [];
-            foreach (ListOffsetsRequest.Partition partition in asked.Partitions)
-            {
-                partitions.Add(seen.Add((asked.Name, partition.PartitionIndex))
+            async Task<ListOffsetsResponse.Partition> AnswerOnceAsync(ListOffsetsRequest.Partition partition) =>
+                seen.Add((asked.Name, partition.PartitionIndex))
                     ? await AnswerAsync(call, topic, partition).ConfigureAwait(false)
-                    : new(partition.PartitionIndex, KafkaError.InvalidRequest));
-            }
+                    : new(partition.PartitionIndex, KafkaError.InvalidRequest);
+
+            List<ListOffsetsResponse.Partition> partitions = [];
+            foreach (ListOffsetsRequest.Partition[] some in asked.Partitions.Chunk(ITopicPages.PartitionsAtOnce))
+                partitions.AddRange(await Task.WhenAll(some.Select(AnswerOnceAsync)).ConfigureAwait(false));
             responses.Add(new(asked.Name, [.. partitions]));
         }
         return new([.. responses]);
@@ -154,14 +155,18 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
     {
         Place best = await SearchAsync(call, topic, partition, keptMs).ConfigureAwait(false);
         long highestMs = long.MaxValue;
-        for (long stepMs = 1; best != Nowhere && best.TimeMs < highestMs; stepMs = ((highestMs - best.TimeMs) / 2) + 1)
+        // Usually the replicas keep the highest time, and the first search shows that.
+        long stepMs = 1;
+        while (best != Nowhere && best.TimeMs < highestMs)
         {
             long timeMs = best.TimeMs + stepMs;
             Place later = await SearchAsync(call, topic, partition, timeMs).ConfigureAwait(false);
-            if (later.TimeMs >= timeMs)
+            // A message that is newer than the request does not count, or a live topic would need all steps.
+            if (later.TimeMs >= timeMs && later.Offset < (long)topic.Partitions[partition].End)
                 best = later;
             else
                 highestMs = timeMs - 1;
+            stepMs = ((highestMs - best.TimeMs) / 2) + 1;
         }
         return best;
     }

@@ -64,7 +64,12 @@ internal sealed class HistoryPages(TopicRequests requests, ILogger logger) : ITo
     /// The trimmed messages among which a search for a producer's time must look; null if there are none. The range
     /// begins with the first file that has a message of that time or a later one.
     /// </summary>
-    public async ValueTask<OffsetRange?> SearchAsync(string topic, TimeSearch search, CancellationToken cancellation)
+    /// <param name="topic">The topic.</param>
+    /// <param name="search">The search.</param>
+    /// <param name="firstKept">The offset from which the replicas have searched.</param>
+    /// <param name="cancellation">The client has gone.</param>
+    public async ValueTask<OffsetRange?> SearchAsync(
+        string topic, TimeSearch search, ulong firstKept, CancellationToken cancellation)
     {
         var fetch = new TopicFetch
         {
@@ -84,7 +89,8 @@ internal sealed class HistoryPages(TopicRequests requests, ILogger logger) : ITo
             }
             fetch.Offset = page.State == PageState.Trimmed ? page.First : page.Next;
         }
-        return null;
+        // A replica that has not applied the trim yet would leave the messages before it out of both searches.
+        return fetch.Offset >= firstKept ? null : throw TopicProblems.Unavailable("this replica is behind");
     }
 
     // "kept" is the page in which a replica says that the offset is trimmed.

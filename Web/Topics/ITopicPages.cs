@@ -9,6 +9,9 @@ namespace Chorus.Web;
 /// </summary>
 internal interface ITopicPages
 {
+    /// <summary>How many partitions a request looks up at a time. Each may need a listing of a bucket.</summary>
+    const int PartitionsAtOnce = 8;
+
     /// <summary>Whether a reader may know offsets that <see cref="FindAsync"/> does not show yet.</summary>
     bool MayLag { get; }
 

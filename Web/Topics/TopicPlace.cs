@@ -64,7 +64,11 @@ internal sealed record TopicPlace
                 TopicProblems.Of(Failure.NoPartition, $"topic {name} has no partition {partition}"));
         }
         var found = new TopicCursor(topic.Id, partition, new ulong[partition is null ? count : 1]);
-        for (int i = 0; i < found.Offsets.Length; i++)
+        foreach (int[] places in Enumerable.Range(0, found.Offsets.Length).Chunk(ITopicPages.PartitionsAtOnce))
+            await Task.WhenAll(places.Select(FindOffsetAsync)).ConfigureAwait(false);
+        return found;
+
+        async Task FindOffsetAsync(int i)
         {
             int number = found.PartitionAt(i);
             PartitionInfo range = topic.Partitions[number];
@@ -79,7 +83,6 @@ internal sealed record TopicPlace
                     : count > 1 ? "Each partition has its own offsets: name one, or use a cursor" : ""));
             }
         }
-        return found;
     }
 
     // In a URL the plus sign of a zone arrives as a space.
