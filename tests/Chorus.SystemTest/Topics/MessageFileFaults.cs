@@ -138,7 +138,8 @@ internal sealed class MessageFileFaults(Run run, Programs programs, Cluster clus
         string filler = Path.Combine(node.Disk, "filler");
         await using (FileStream file = File.Create(filler))
         {
-            while (new DriveInfo(node.Disk).TotalFreeSpace > 220 << 20)
+            // Measured once, or a slow filler would also take the room that the node makes meanwhile.
+            for (long left = new DriveInfo(node.Disk).TotalFreeSpace - (220 << 20); left > 0; left -= 4 << 20)
                 await file.WriteAsync(new byte[4 << 20]);
         }
         await run.UntilAsync($"{node.Name} has cut its log", () => new DriveInfo(node.Disk).TotalFreeSpace > 256 << 20);

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Text.Json.Nodes;
+using Chorus.Client.Topics;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Wire;
@@ -92,6 +93,17 @@ public sealed class KafkaCompressionTests(KafkaServer server) : IDisposable
         await CreateAsync(new() { ["message.timestamp.before.max.ms"] = "500000" });
 
         Assert.All(Produce("zstd"), error => Assert.Equal(ErrorCode.InvalidTimestamp, error));
+    }
+
+    [Fact]
+    public async Task Topic_show_has_the_compression_and_the_settings_for_times()
+    {
+        await CreateAsync(new() { ["message.timestamp.type"] = "LogAppendTime", ["segment.ms"] = "1" });
+        var topic = (await _store.Topic(_topic).DescribeAsync())!;
+
+        Assert.Matches("compression +producer\nmessage.timestamp.type +LogAppendTime$", TopicViews.Details(topic));
+        Assert.Equal(
+            """{"message.timestamp.type":"LogAppendTime"}""", TopicViews.Node(topic)["kafka_settings"]!.ToJsonString());
     }
 
     [Fact]

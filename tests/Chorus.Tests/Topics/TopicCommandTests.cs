@@ -57,6 +57,19 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
     }
 
     [Fact]
+    public void A_compressed_topic_skips_repeated_lines_and_its_compression_can_be_switched_off()
+    {
+        Assert.EndsWith("compression  zstd\n", Store.Run("topic", "create", "packed", "-compression", "zstd"));
+        Assert.Equal(0, WithInput(Lines(0, 2_000), "publish", "packed", "-producer", "p"));
+        Assert.Equal(0, WithInput(Lines(0, 3_000), "publish", "packed", "-producer", "p"));
+
+        Assert.Equal(Lines(0, 3_000), Store.Run("subscribe", "packed", "-stop-at-end"));
+        Assert.Equal(ExitCodes.Failed, Store.TryRun("topic", "create", "packed", "-compression", "none"));
+        Assert.Equal("zstd", (string?)Json("topic", "set", "packed", "-age", "1d")[0]["compression"]);
+        Assert.Equal("none", (string?)Json("topic", "set", "packed", "-compression", "none")[0]["compression"]);
+    }
+
+    [Fact]
     public void What_subscribe_prints_is_published_with_its_keys_headers_and_times()
     {
         Store.Run("topic", "create", "source", "-partitions", "4");
@@ -265,6 +278,7 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
     [InlineData("subscribe", "t", "-consumer", "c", "-partition", "0")]
     [InlineData("topic", "create", "t", "-age", "7")]
     [InlineData("topic", "create", "t", "-size", "1K")]
+    [InlineData("topic", "create", "t", "-compression", "gzip")]
     [InlineData("topic", "set", "t")]
     [InlineData("topic", "trim", "t")]
     [InlineData("consumer", "reset", "t", "c")]
