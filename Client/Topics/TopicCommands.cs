@@ -78,8 +78,8 @@ internal sealed class TopicCommands(CommandContext context)
                     TopicOptions options = OptionsOf(parsed);
                     if (!await topics.Topic(name).CreateAsync(options, topics.Stop).ConfigureAwait(false))
                     {
-                        TopicOptions actual = (await topics.DescribeAsync(name).ConfigureAwait(false)).Options;
-                        if (!Fits(options, actual with { Compression = actual.Compression ?? TopicCompression.None }))
+                        TopicDescription actual = await topics.DescribeAsync(name).ConfigureAwait(false);
+                        if (!Fits(options, actual.Options with { Compression = actual.Compression }))
                         {
                             throw ChorusException.Failed(
                                 "exists", $"topic {name} already exists with other settings",

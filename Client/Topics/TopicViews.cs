@@ -34,7 +34,8 @@ internal static class TopicViews
         List<string> parts = [Topics([topic]), table.ToString()];
         if (topic.Consumers.Count > 0)
             parts.Add(Consumers([.. topic.Consumers.Select(one => (topic, one))]));
-        if (topic.Options.Compression is not null || KafkaRulesOf(topic).Any())
+        bool hasCompression = topic.Options.Compression is not null || topic.Compression != TopicCompression.None;
+        if (hasCompression || KafkaRulesOf(topic).Any())
             parts.Add(Settings(topic));
         return string.Join("\n\n", parts);
     }
@@ -151,8 +152,7 @@ internal static class TopicViews
         return table.ToString();
     }
 
-    private static string CompressionOf(TopicDescription topic) =>
-        CompressionNames.Of((Compression)(topic.Options.Compression ?? TopicCompression.None));
+    private static string CompressionOf(TopicDescription topic) => CompressionNames.Of((Compression)topic.Compression);
 
     // Kafka's settings that have an effect, and no column of their own.
     private static IEnumerable<DeclaredSetting> KafkaRulesOf(TopicDescription topic) => topic.Declared.Where(

@@ -150,7 +150,7 @@ internal static class Permissions
             return caller.Check(needed = carrier | OfCommand(command.Operation));
         }
         needed |= OfCommand(command.Operation);
-        // Nothing verifies such a batch after the member that has made the step.
+        // The leader trusts a member to have verified such a batch.
         if (TopicCommand.HasCompressed(command))
             needed |= Rights.Member;
         bool isCovered = caller.Covers(command.Key) && CoversTopics(caller, command);

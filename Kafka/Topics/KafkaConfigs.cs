@@ -206,6 +206,8 @@ internal static class KafkaConfigs
             _ when value is null => null,
             _ when isNumber && NumberOf(value) is null => $"{name} must be a number, or -1 for no limit",
             Cleanup when value != "delete" => $"Chorus does not compact topics, so {name} must be delete",
+            CompressionType when value is not ("uncompressed" or "producer" or "gzip" or "snappy" or "lz4" or "zstd") =>
+                $"{name} must be uncompressed, producer, gzip, snappy, lz4 or zstd",
             ProduceRules.TimeType when value is not ("CreateTime" or ProduceRules.LogAppendTime) =>
                 $"{name} must be CreateTime or LogAppendTime",
             ProduceRules.BatchSize when NumberOf(value) > BatchSizeMax =>

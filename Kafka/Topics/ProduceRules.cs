@@ -40,7 +40,10 @@ internal sealed class ProduceRules
         settings.Declared.FirstOrDefault(setting => setting.Name == name)?.Value;
 
     /// <summary>Puts the compressed form of a batch in place of its messages, if the topic keeps that.</summary>
-    /// <remarks>The leader compresses the plain batches of a topic that wants zstd.</remarks>
+    /// <remarks>
+    /// It empties that form, so a second call changes nothing. The leader compresses the plain batches of a topic that
+    /// wants zstd.
+    /// </remarks>
     public void ChooseForm(ProducedBatch batch)
     {
         using PooledBuffer? compressed = batch.Compressed;

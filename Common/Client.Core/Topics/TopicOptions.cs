@@ -45,8 +45,10 @@ public sealed record TopicOptions
         Age = TimeSpan.FromMilliseconds((long)settings.AgeMs),
         Bytes = (long)settings.Bytes,
         UntilConsumed = settings.UntilConsumed,
-        // Otherwise a program that copies these options would need command version 5.
-        Compression = settings.HasCompression ? (TopicCompression)settings.Compression : null,
+        // Programs for 0.4.0 compare and copy these options, so the default must not show.
+        Compression = settings is { HasCompression: true, Compression: not Protocol.Compression.Producer }
+            ? (TopicCompression)settings.Compression
+            : null,
     };
 
     internal TopicSettings ToSettings()
@@ -69,13 +71,16 @@ public sealed record TopicOptions
 /// <summary>What a topic holds, at one index of the log.</summary>
 /// <param name="Name">Its name.</param>
 /// <param name="Id">Never used again, and different after a restore.</param>
-/// <param name="Options">Its settings. Only the compression can be null: of a topic that has never had one.</param>
+/// <param name="Options">Its settings. None is null, except a compression that is the default.</param>
 /// <param name="Partitions">Its partitions, by number.</param>
 /// <param name="Consumers">Its consumers, by name.</param>
 public sealed record TopicDescription(
     string Name, ulong Id, TopicOptions Options, IReadOnlyList<PartitionDescription> Partitions,
     IReadOnlyList<ConsumerDescription> Consumers)
 {
+    /// <summary>How it stores new messages.</summary>
+    public TopicCompression Compression { get; init; }
+
     /// <summary>What Kafka's clients have set.</summary>
     internal IReadOnlyList<DeclaredSetting> Declared { get; init; } = [];
 
@@ -84,6 +89,7 @@ public sealed record TopicDescription(
         [.. info.Partitions.Select(one => new PartitionDescription((long)one.First, (long)one.End, (long)one.Bytes))],
         [.. info.Consumers.Select(consumer => Of(consumer, info))])
     {
+        Compression = (TopicCompression)info.Settings.Compression,
         Declared = info.Settings.Declared,
     };
 

@@ -20,8 +20,8 @@ internal enum BatchCodec : byte
 internal static class BatchCodecs
 {
     private const int XerialHeaderBytes = 16;
+    private const int Lz4HeaderBytes = 7;
     private const int Lz4FlagsAt = 4;
-    private const int Lz4IndependentBlocks = 0x20;
 
     // One thread of the leader compresses for all topics, so speed counts most.
     private const int ZstdLevel = 1;
@@ -33,7 +33,11 @@ internal static class BatchCodecs
     private static ZstdSharp.Compressor? _zstdCompressor;
 
     // Java frames its snappy blocks; librdkafka sends a bare one.
-    private static ReadOnlySpan<byte> XerialMagic => [0x82, (byte)'S', (byte)'N', (byte)'A', (byte)'P', (byte)'P'];
+    private static ReadOnlySpan<byte> XerialMagic =>
+        [0x82, (byte)'S', (byte)'N', (byte)'A', (byte)'P', (byte)'P', (byte)'Y', 0];
+
+    // The end of a member without content, which is its checksum and size, and the beginning of the next.
+    private static ReadOnlySpan<byte> EmptyGzipMemberEnd => [0, 0, 0, 0, 0, 0, 0, 0, 0x1F, 0x8B, 0x08];
 
     /// <summary>Decompresses records. It never allocates by a size that the input names.</summary>
     /// <param name="codec">One of the four.</param>
@@ -60,19 +64,42 @@ internal static class BatchCodecs
     }
 
     /// <summary>
-    /// Whether Kafka's consumers can decompress what <see cref="Decompress"/> has. It overlooks a gzip stream without
-    /// its end, and reads lz4 blocks that depend on each other.
+    /// Whether Kafka's consumers get the same from an input that <see cref="Decompress"/> has read. Our libraries
+    /// accept more than theirs, such as several frames, or a stream without its end.
     /// </summary>
     public static bool IsPortable(BatchCodec codec, ReadOnlySpan<byte> input, int plainBytes) => codec switch
     {
-        BatchCodec.Gzip => BinaryPrimitives.ReadInt32LittleEndian(input[^sizeof(int)..]) == plainBytes,
-        BatchCodec.Lz4 => (input[Lz4FlagsAt] & Lz4IndependentBlocks) != 0,
+        // The size in the trailer is that of the last member, so all others are empty.
+        BatchCodec.Gzip => BinaryPrimitives.ReadInt32LittleEndian(input[^sizeof(int)..]) == plainBytes
+            && input.IndexOf(EmptyGzipMemberEnd) < 0,
+        BatchCodec.Lz4 => IsOneLz4Frame(input),
         _ => true,
     };
 
     /// <summary>Compresses with zstd; false if the output is too short.</summary>
     public static bool TryCompress(ReadOnlySpan<byte> input, Span<byte> output, out int length) =>
         (_zstdCompressor ??= new(ZstdLevel)).TryWrap(input, output, out length);
+
+    // Of blocks that do not depend on each other, and with nothing behind it.
+    private static bool IsOneLz4Frame(ReadOnlySpan<byte> input)
+    {
+        const int IndependentBlocks = 0x20, BlockChecksums = 0x10, ContentSize = 0x08, ContentChecksum = 0x04;
+        const int Dictionary = 0x01;
+        int flags = input[Lz4FlagsAt];
+        if ((flags & (IndependentBlocks | Dictionary)) != IndependentBlocks)
+            return false;
+        long at = Lz4HeaderBytes + ((flags & ContentSize) != 0 ? sizeof(long) : 0);
+        while (at + sizeof(int) <= input.Length)
+        {
+            // The highest bit marks a block that is not compressed.
+            int blockBytes = BinaryPrimitives.ReadInt32LittleEndian(input[(int)at..]) & int.MaxValue;
+            at += sizeof(int);
+            if (blockBytes == 0)
+                return at + ((flags & ContentChecksum) != 0 ? sizeof(int) : 0) == input.Length;
+            at += (long)blockBytes + ((flags & BlockChecksums) != 0 ? sizeof(int) : 0);
+        }
+        return false;
+    }
 
     private static MemoryStream StreamOf(ReadOnlyMemory<byte> input) =>
         MemoryMarshal.TryGetArray(input, out ArraySegment<byte> array)

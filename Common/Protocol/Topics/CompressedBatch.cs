@@ -116,24 +116,23 @@ internal readonly ref struct CompressedBatch(ReadOnlySpan<byte> bytes)
         var batch = new CompressedBatch(stored.Span);
         if (!batch.IsValid)
             throw Damaged();
-        byte[] records = ArrayPool<byte>.Shared.Rent(batch.PlainBytes + 1);
-        try
-        {
-            int length = BatchCodecs.Decompress(
-                batch.Codec, stored[HeaderBytes..batch.Length], records.AsSpan(0, batch.PlainBytes + 1));
-            if (length < 0 || length > batch.PlainBytes)
-                throw Damaged();
-            var messages = new ArrayBufferWriter<byte>(batch.PlainBytes);
-            var decoder = new RecordDecoder(batch.BaseTimeMs, ignoresTimes: batch.Times == BatchTimes.Ignored);
-            if (decoder.Decode(records.AsSpan(0, length), batch.Count, messages).Fault != RecordsFault.None)
-                throw Damaged();
-            int keptBytes = MessageBatch.Skip(messages.WrittenSpan, batch.Skipped).Length;
-            return messages.WrittenMemory[^keptBytes..];
-        }
-        finally
-        {
-            ArrayPool<byte>.Shared.Return(records);
-        }
+        var messages = new ArrayBufferWriter<byte>(batch.PlainBytes);
+        if (Decode(stored, messages).Fault != RecordsFault.None)
+            throw Damaged();
+        int keptBytes = MessageBatch.Skip(messages.WrittenSpan, batch.Skipped).Length;
+        return messages.WrittenMemory[^keptBytes..];
+    }
+
+    /// <summary>Whether a valid batch is what Kafka's port would have made of its records.</summary>
+    /// <param name="stored">Begins with the batch.</param>
+    /// <param name="messages">Gets its messages.</param>
+    public static bool Verify(ReadOnlyMemory<byte> stored, IBufferWriter<byte> messages)
+    {
+        var batch = new CompressedBatch(stored.Span);
+        DecodedRecords decoded = Decode(stored, messages);
+        return decoded is { Fault: RecordsFault.None, IsRegular: true } && batch.Skipped == 0
+            && decoded.PlainBytes <= batch.PlainBytes && decoded.HighestOwnTimeMs == batch.HighestTimeMs
+            && (decoded.Times == batch.Times || batch.Times == BatchTimes.Ignored);
     }
 
     /// <summary>A copy of a valid batch whose first messages are duplicates.</summary>
@@ -142,6 +141,27 @@ internal readonly ref struct CompressedBatch(ReadOnlySpan<byte> bytes)
         byte[] copy = _bytes[..Length].ToArray();
         WriteInt32LittleEndian(copy.AsSpan(SkippedAt), Skipped + count);
         return copy;
+    }
+
+    private static DecodedRecords Decode(ReadOnlyMemory<byte> stored, IBufferWriter<byte> messages)
+    {
+        var batch = new CompressedBatch(stored.Span);
+        byte[] records = ArrayPool<byte>.Shared.Rent(batch.PlainBytes + 1);
+        try
+        {
+            int length = BatchCodecs.Decompress(
+                batch.Codec, stored[HeaderBytes..batch.Length], records.AsSpan(0, batch.PlainBytes + 1));
+            if (length < 0 || length > batch.PlainBytes)
+                return new(RecordsFault.Malformed);
+            var decoder = new RecordDecoder(batch.BaseTimeMs, ignoresTimes: batch.Times == BatchTimes.Ignored);
+            DecodedRecords decoded = decoder.Decode(records.AsSpan(0, length), batch.Count, messages);
+            bool isRegular = decoded.IsRegular && BatchCodecs.IsPortable(batch.Codec, batch.Records, length);
+            return decoded with { IsRegular = isRegular };
+        }
+        finally
+        {
+            ArrayPool<byte>.Shared.Return(records);
+        }
     }
 
     private static InvalidDataException Damaged() => new("a compressed batch cannot be decompressed");

@@ -34,6 +34,23 @@ internal static class StepCompression
         return output.WrittenCount < command.Length ? output.WrittenSpan.ToArray() : command;
     }
 
+    /// <summary>Whether the compressed batches of a valid command are as Kafka's port sends them.</summary>
+    /// <param name="command">The command.</param>
+    /// <param name="scratch">Used for the messages of one batch at a time.</param>
+    public static bool Verify(byte[] command, ArrayBufferWriter<byte> scratch)
+    {
+        // Only the leader makes a PUBLISH_COMPRESSED, and only that can be part of a transaction.
+        if (new StoreCommand(command).ReadTopicSteps() is not { Steps: [{ } step] } || !step.Kind.IsAppend())
+            return false;
+        for (ReadOnlyMemory<byte> rest = step.Messages.Memory; !rest.IsEmpty; rest = rest[LengthOfFirst(rest.Span)..])
+        {
+            scratch.ResetWrittenCount();
+            if (CompressedBatch.Begins(rest.Span) && !CompressedBatch.Verify(rest, scratch))
+                return false;
+        }
+        return true;
+    }
+
     /// <summary>The messages of a step as a serialized <see cref="TopicMessages"/>.</summary>
     /// <exception cref="InvalidDataException">A batch cannot be decompressed.</exception>
     public static ReadOnlyMemory<byte> Expand(TopicStep step)
@@ -43,9 +60,7 @@ internal static class StepCompression
         var output = new ArrayBufferWriter<byte>();
         for (ReadOnlyMemory<byte> rest = step.Messages.Memory; !rest.IsEmpty;)
         {
-            int length = new CompressedBatch(rest.Span) is { IsValid: true } compressed
-                ? compressed.Length
-                : MessageBatch.Measure(rest.Span).Length;
+            int length = LengthOfFirst(rest.Span);
             if (length == 0)
                 throw new InvalidDataException("a step has something other than batches");
             output.Write(CompressedBatch.Expand(rest[..length]).Span);
@@ -71,6 +86,10 @@ internal static class StepCompression
         return isShorter;
     }
 
+    // Of a compressed batch, or of all messages up to the next one.
+    private static int LengthOfFirst(ReadOnlySpan<byte> batches) =>
+        new CompressedBatch(batches) is { IsValid: true } first ? first.Length : MessageBatch.Measure(batches).Length;
+
     private static void CompressPublish(TopicStep step)
     {
         ReadOnlySpan<byte> messages = step.Messages.Span;
@@ -93,7 +112,7 @@ internal static class StepCompression
         {
             for (int left = (int)batch.Count; left > 0;)
             {
-                BatchSummary part = MessageBatch.Measure(rest, left, TopicLimits.BatchBytesMax);
+                BatchSummary part = MessageBatch.Measure(rest, left, TopicLimits.AppendedPartBytes);
                 if (TryCompress(rest[..part.Length], output))
                     step.Kind = Kind.AppendCompressed;
                 else

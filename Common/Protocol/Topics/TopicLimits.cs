@@ -12,6 +12,9 @@ internal static class TopicLimits
     /// <summary>Most bytes of the messages of an APPEND, which is stored as several batches.</summary>
     public const int AppendBytesMax = 4 << 20;
 
+    /// <summary>Kafka's plain batches are stored in parts of this size, since a fetch reads whole ones.</summary>
+    public const int AppendedPartBytes = 256 << 10;
+
     /// <summary>Most of Kafka's batches in an APPEND.</summary>
     public const int AppendBatchesMax = 1024;
 

@@ -11,9 +11,6 @@ internal static class TopicRules
     /// <summary>The advice while a change of members waits for the voters to verify their messages.</summary>
     public const string VerifyingCure = "Repeat the request; the verification goes on meanwhile";
 
-    // Kafka's plain batches are stored in parts of this size, since a fetch reads whole ones.
-    private const int AppendedBytes = 256 << 10;
-
     private static readonly string BadAppendText =
         $"an APPEND must divide valid messages among 1 to {TopicLimits.AppendBatchesMax} batches";
 
@@ -149,7 +146,7 @@ internal static class TopicRules
                 return BadAppendText;
             for (int left = (int)step.Batches[i].Count; left > 0;)
             {
-                BatchSummary part = Measure(step.Kind, rest, left, AppendedBytes);
+                BatchSummary part = Measure(step.Kind, rest, left, TopicLimits.AppendedPartBytes);
                 if (part.Count == 0 || part.Count > left)
                     return BadAppendText;
                 if (part.Length > TopicLimits.BatchBytesMax)

@@ -93,7 +93,15 @@ public sealed class KafkaCodecTests
         for (int cut = 1; cut <= 12; cut++)
             Assert.False(Read(Seal(batch[..^cut])).IsKept, $"without {cut} bytes");
         Assert.False(Read(Seal([.. batch, 1, 2, 3])).IsKept);
+        if (codec is 1 or 3)
+            Assert.False(Read(Seal([.. batch[..RecordBatch.HeaderBytes], .. EmptyFrame(), .. Body()])).IsKept);
         Assert.Equal((KafkaError.MessageTooLarge, false), Read(Encode(Zeros(count: 43), codec)));
+
+        byte[] Body() => batch[RecordBatch.HeaderBytes..];
+
+        // Consumers read only the first frame.
+        byte[] EmptyFrame() =>
+            Convert.FromHexString(codec == 1 ? "1F8B080000000000000303000000000000000000" : "04224D1860408200000000");
 
         static TopicMessages Zeros(int count) => new()
         {

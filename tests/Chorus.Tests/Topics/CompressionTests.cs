@@ -120,6 +120,7 @@ public sealed class CompressionTests : IDisposable
             Leader.Send(Write(Publish("t", 1))),
             Leader.Send(new Request { Read = ByteString.CopyFrom(TopicCommand.Fetch("t", new TopicFetch())) }),
         ];
+        Assert.Equal(Code.Ok, Leader.Ask(Replica.ResourceWorld.Set("beside", 1)).Code);
         _world.Cluster.Run(100);
         Assert.DoesNotContain(requests, Leader.Answers.ContainsKey);
 
@@ -165,18 +166,53 @@ public sealed class CompressionTests : IDisposable
     }
 
     [Fact]
-    public void A_reader_gets_an_error_and_no_gap_if_a_member_has_stored_what_cannot_be_decompressed()
+    public void Without_keys_the_leader_refuses_a_batch_that_is_not_what_its_header_says()
     {
         CreateCompressed();
+        byte[] sound = Compress(Publish("t", 500).Messages.ToByteArray());
+        // The times, the duplicates, the decompressed size, the highest time, and the records.
+        int[] places = [1, 12, 17, 28, CompressedBatch.HeaderBytes];
+        foreach (int place in places)
+        {
+            byte[] changed = [.. sound];
+            changed[place] ^= 1;
+            Assert.Equal(Code.BadRequest, Append(changed, Kind.AppendCompressed));
+        }
+
+        Assert.Equal(Code.BadRequest, Append(sound, Kind.PublishCompressed));
+        Assert.Equal(Code.Ok, Append(sound, Kind.AppendCompressed));
+        Assert.Equal(1ul, Describe("t").Partitions[0].End);
+
+        Code Append(byte[] batch, Kind kind) => _world.Cluster.Ask(Write(new TopicStep
+        {
+            Kind = kind,
+            Topic = "t",
+            Messages = ByteString.CopyFrom(batch),
+            Batches = { new KafkaBatch { Count = 1 } },
+        })).Code;
+    }
+
+    [Fact]
+    public void A_reader_gets_an_error_and_no_gap_if_a_member_has_stored_what_cannot_be_decompressed()
+    {
         byte[] stored = Compress(Publish("t", 500).Messages.ToByteArray());
         stored[CompressedBatch.HeaderBytes] ^= 1;
-        _world.Do(new TopicStep { Kind = Kind.PublishCompressed, Topic = "t", Messages = ByteString.CopyFrom(stored) });
+        byte[] frame = [.. new byte[BatchFrame.HeaderBytes], .. stored];
+        BatchFrame.WriteHeader(frame, new ExtentKey(1, 0, 0), offset: 0, count: 1, timeMicros: 1, stored);
 
-        TopicPage plain = TopicPage.Parser.ParseFrom(Read(TopicCommand.Fetch("t", new TopicFetch())));
-        var page = new FetchedPage(Read(FetchedPage.Query("t", new TopicFetch())).Memory);
+        TopicPage plain = TopicPage.Parser.ParseFrom(PageOf(takesCompressed: false));
+        var page = new FetchedPage(PageOf(takesCompressed: true));
 
         Assert.Equal((PageState.Unavailable, 0ul, 0), (plain.State, plain.Next, plain.Batches.Count));
         Assert.Throws<TopicException>(() => page.Messages(new TopicFetch()).ToList());
+
+        byte[] PageOf(bool takesCompressed)
+        {
+            var builder = new PageBuilder();
+            builder.Begin(new TopicFetch { TakesCompressed = takesCompressed });
+            builder.TryAdd(new BatchFrame(frame));
+            return builder.Finish(new TopicPage()).ToArray();
+        }
     }
 
     [Fact]

@@ -174,7 +174,7 @@ internal sealed class TopicReads(
         });
     }
 
-    // The thread of the files takes over the page from the cache, because decompressing would keep the loop.
+    // The thread of the files takes over the page from the cache, because decompressing would block the loop.
     private void Expand(Read read, Partition partition, bool mayUseDisk)
     {
         if (!mayUseDisk)

@@ -67,7 +67,7 @@ internal sealed class PageBuilder
         return true;
     }
 
-    /// <summary>Decompresses what the reader cannot take. A thread that must not be kept has another do this.</summary>
+    /// <summary>Decompresses what the reader cannot take. The loop leaves this to another thread.</summary>
     /// <returns>False if a batch cannot be decompressed; the page then ends before it.</returns>
     public bool TryExpand()
     {
