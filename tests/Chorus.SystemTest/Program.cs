@@ -8,6 +8,12 @@ if (args is ["hold", _])
     return await StarvedHolder.RunAsync(servers: args[1]);
 if (args is ["block", _])
     return await BlockingHandler.RunAsync(servers: args[1]);
+if (args is ["work", _])
+    return await HostedWorker.RunAsync(servers: args[1]);
+if (args is ["work-starved", _])
+    return await StarvedWorker.RunAsync(servers: args[1]);
+if (args is ["work-by-http", _, _, _])
+    return await HttpWorker.RunAsync(servers: args[1], pem: args[2], token: args[3]);
 
 // scripts/system-test checks the arguments: ROOT FOLDER SEED SECONDS FAULTS PYTHON KIND [SETTING=VALUE...].
 var run = new Run(
@@ -18,6 +24,7 @@ var run = new Run(
     IsSharded = args[6] is "sharded" or "kafka-sharded",
     HasKafka = args[6] is "kafka" or "kafka-sharded",
     HasTopics = args[6] == "topics",
+    HasQueues = args[6] == "queues",
     HasBucket = args[6] == "bucket",
     IsIsolationOnly = args[6] == "isolation",
     IsStarvationOnly = args[6] == "starvation",

@@ -47,6 +47,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether <see cref="KafkaScenario"/> runs.</summary>
     public bool HasKafka { get; init; }
 
+    /// <summary>Whether <see cref="QueueScenario"/> runs.</summary>
+    public bool HasQueues { get; init; }
+
     /// <summary>Whether <see cref="BucketScenario"/> runs.</summary>
     public bool HasBucket { get; init; }
 

@@ -69,6 +69,9 @@ internal sealed class Programs(Run run) : IDisposable
         };
         if (Directory.Exists(KeyFolder))
             start.Environment[Keyring.FolderVariable] = KeyFolder;
+        // A worker that is killed leaves its temporary files.
+        if (run.HasQueues)
+            start.Environment["TMPDIR"] = run.Folder;
         if (heapBytes > 0)
             start.Environment["DOTNET_GCHeapHardLimit"] = $"0x{heapBytes:x}";
         if (ClockAhead > TimeSpan.Zero)

@@ -1,0 +1,161 @@
+using Chorus.Common.Client;
+
+namespace Chorus.SystemTest;
+
+/// <summary>
+/// Workers of all three kinds share a consumer, while they and the leaders are killed and frozen. Each job must have
+/// its effects once, or be a dead letter once.
+/// </summary>
+internal sealed class QueueScenario(Run run, Programs programs, Cluster cluster)
+{
+    private const int BatchJobs = 20;
+    private const long LagMax = 300;
+    private const int KilledCode = 128 + 9;
+
+    // Longer than a lease.
+    private const int FreezeMs = 3_000;
+
+    private readonly Random _random = run.RandomFor("queues");
+    private int _published;
+    private volatile bool _isPublishing = true;
+    private volatile bool _isSupervising = true;
+
+    public async Task PlayAsync()
+    {
+        await cluster.StartAsync();
+        await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
+        await StarveAsync(store);
+        TopicClient topic = store.Topic(QueueJob.Topic);
+        await topic.CreateAsync(new TopicOptions { Partitions = 2, Compression = TopicCompression.Zstd });
+        Worker[] workers = MakeWorkers();
+        Task supervising = run.AllAsync(workers.Select(SuperviseAsync));
+        Task publishing = run.Spawn("the jobs", () => PublishAsync(topic));
+        do
+        {
+            foreach (Worker worker in workers)
+                await DisturbAsync(worker.Process, store);
+            run.Count("rounds of faults of workers and leaders");
+        }
+        while (run.Now < run.Time);
+        _isPublishing = false;
+        await run.AllAsync(publishing);
+        await run.UntilAsync("all jobs are finished", async () => await LagAsync(topic) == 0);
+        _isSupervising = false;
+        await supervising;
+        await VerifyAsync(store);
+        await cluster.EqualAsync();
+    }
+
+    private static async Task<long?> LagAsync(TopicClient topic) =>
+        (await topic.DescribeAsync())?.Consumers is [var consumer] ? consumer.Lag : null;
+
+    private static Task<List<ReceivedMessage<int>>> ReadAsync(KeyValueStore store, string topic) =>
+        store.Topic(topic).ReadAsync<int>(TopicPosition.At(0), new() { StopAtEnd = true }).ToListAsync().AsTask();
+
+    private Server Process(string name) => new(run, programs, name, Environment.ProcessPath!, 0);
+
+    private Worker[] MakeWorkers()
+    {
+        string self = typeof(QueueScenario).Assembly.Location;
+        string ports = string.Join(',', cluster.Nodes.Select(node => node.Http));
+        string[] key = programs.Keys is null ? [] : ["-as", "limited"];
+        string[] work =
+        [
+            "work", QueueJob.Topic, "-consumer", QueueJob.Consumer, "-parallel", "4", "-tries", $"{QueueJob.Tries}",
+            "-retry-delay", "0.01", "-lease", $"{QueueJob.LeaseSeconds}", "-dead-letters", QueueJob.Dead, "-servers",
+            cluster.Servers, .. key, "--", "sh", "-c", QueueJob.Script,
+        ];
+        return
+        [
+            new(Process("hosted"), [self, "work", cluster.Servers]),
+            new(Process("http"), [self, "work-by-http", ports, PortAccess.Pem, PortAccess.Token ?? ""]),
+            new(new Server(run, programs, "shell", "Client", 0), work),
+        ];
+    }
+
+    private async Task StarveAsync(KeyValueStore store)
+    {
+        run.Say("a worker uses up its thread pool");
+        TopicClient topic = store.Topic(StarvedWorker.Topic);
+        await Task.WhenAll(Enumerable.Range(0, StarvedWorker.Jobs).Select(number => topic.PublishAsync(number)));
+        Server worker = Process("starved");
+        worker.Start([typeof(QueueScenario).Assembly.Location, "work-starved", cluster.Servers]);
+        await run.UntilAsync("its jobs are finished", async () => await LagAsync(topic) == 0);
+        await worker.StopAsync();
+        string attempts = (await worker.Text).Replace("\n", "");
+        Run.Expect(attempts == new string('1', StarvedWorker.Jobs), $"a starved worker has the attempts {attempts}");
+    }
+
+    private async Task SuperviseAsync(Worker worker)
+    {
+        Server process = worker.Process;
+        process.Start(worker.Arguments, mayExit: true);
+        for (; _isSupervising; await run.PauseAsync(100))
+        {
+            if (process.IsRunning)
+                continue;
+            Run.Expect(process.ExitCode == KilledCode, $"{process.Name} ends by itself:\n{process.Tail()}", Run.Failed);
+            run.Count("workers that were killed or crashed");
+            process.Start(worker.Arguments, mayExit: true);
+        }
+        await process.KillAsync();
+    }
+
+    private async Task DisturbAsync(Server worker, KeyValueStore store)
+    {
+        run.Say($"the {worker.Name} worker and the leader are frozen and killed");
+        await ProgressAsync(store);
+        worker.Freeze();
+        await cluster.FreezeLeaderAsync(_random.Next(FreezeMs));
+        await run.PauseAsync(FreezeMs);
+        worker.Thaw();
+        await cluster.HealthyAsync();
+        await ProgressAsync(store);
+        await worker.KillAsync();
+        await cluster.FailOverAsync();
+        await cluster.HealthyAsync();
+    }
+
+    private async Task ProgressAsync(KeyValueStore store)
+    {
+        async Task<long> DoneAsync() => (await store.Topic(QueueJob.Done).DescribeAsync())?.Partitions[0].End ?? 0;
+        long before = await DoneAsync();
+        await run.UntilAsync("jobs are done", async () => await DoneAsync() > before + (3 * BatchJobs));
+    }
+
+    private async Task PublishAsync(TopicClient topic)
+    {
+        for (; _isPublishing; await run.PauseAsync(200))
+        {
+            if (await LagAsync(topic) > LagMax)
+                continue;
+            await Task.WhenAll(Enumerable.Range(_published, BatchJobs).Select(number => topic.PublishAsync(number)));
+            _published += BatchJobs;
+        }
+    }
+
+    private async Task VerifyAsync(KeyValueStore store)
+    {
+        List<ReceivedMessage<int>> done = await ReadAsync(store, QueueJob.Done);
+        ILookup<int, ReceivedMessage<int>> effects = done.ToLookup(one => one.Value);
+        ILookup<int, ReceivedMessage<int>> letters = (await ReadAsync(store, QueueJob.Dead)).ToLookup(one => one.Value);
+        Dictionary<string, string> keys = await store.ListAsync<string>($"{QueueJob.Done}/").ToDictionaryAsync();
+        for (int number = 0; number < _published; number++)
+        {
+            (int Effects, int Letters) found = (effects[number].Count(), letters[number].Count());
+            Run.Expect(
+                found is (0, 1) || (found is (1, 0) && !QueueJob.NeverSucceeds(number)),
+                $"job {number} has had its effects {found.Effects} times, and has {found.Letters} dead letters");
+            string? writer = keys.GetValueOrDefault($"{QueueJob.Done}/{number}");
+            Run.Expect(writer == effects[number].SingleOrDefault()?.Key, $"the key of job {number} is {writer}");
+        }
+        string[] shares = [.. done.CountBy(one => one.Key!).Select(share => $"{share.Value} by {share.Key}")];
+        Run.Expect(shares.Length == 3, $"a kind of worker has done no job: {string.Join(", ", shares)}", Run.Failed);
+        int unlucky = letters.Count(letter => !QueueJob.NeverSucceeds(letter.Key));
+        run.Say(
+            $"  of {_published} jobs, {done.Count} had their effects once ({string.Join(", ", shares)}), and "
+                + $"{letters.Count} are dead letters, {unlucky} of them through faults");
+    }
+
+    private sealed record Worker(Server Process, string[] Arguments);
+}
