@@ -1,12 +1,14 @@
 using System.Diagnostics;
 using Chorus.Common.Client;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 
 namespace Chorus.Bench.Topics;
 
 /// <summary>A topic of Chorus; or its keys, for comparison.</summary>
 /// <param name="servers">Client addresses, separated by commas.</param>
 /// <param name="kind"><c>chorus</c>; <c>shared</c>: one store for all; <c>named</c> producers; <c>keys</c>.</param>
-internal sealed class ChorusBroker(string servers, string kind) : IBroker
+internal sealed class ChorusBroker(string servers, string kind) : IQueueBroker
 {
     private const string Topic = "bench";
 
@@ -49,5 +51,37 @@ internal sealed class ChorusBroker(string servers, string kind) : IBroker
             await topic.ReadAsync<byte[]>(TopicPosition.At(offset), new ReadOptions { StopAtEnd = true }).CountAsync();
     }
 
+    public async Task WorkAsync(int handlers, bool fromStart, Action handle, CancellationToken stop)
+    {
+        var options = new HostedConsumerOptions { Concurrency = handlers, BeginsAtEnd = !fromStart };
+        using IHost host = await StartWorkersAsync(1, options, handle);
+        await host.WaitForShutdownAsync(stop);
+    }
+
+    /// <summary>Starts workers of a new shared consumer. With the kind <c>keys</c>, each job writes a key.</summary>
+    public async Task<IHost> StartWorkersAsync(int count, HostedConsumerOptions options, Action handle)
+    {
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddChorusClient(servers).AddSingleton(new Handler(handle, writesKey: kind == "keys"));
+        string consumer = $"{Guid.NewGuid():N}";
+        for (int i = 0; i < count; i++)
+            builder.Services.AddChorusConsumer<byte[], Handler>(Topic, consumer, options with { Shared = true });
+        IHost host = builder.Build();
+        await host.StartAsync();
+        return host;
+    }
+
     public ValueTask DisposeAsync() => _client.DisposeAsync();
+
+    private sealed class Handler(Action handle, bool writesKey) : IMessageHandler<byte[]>
+    {
+        public Task HandleAsync(
+            ReceivedMessage<byte[]> message, KeyValueTransaction effects, CancellationToken cancellation)
+        {
+            handle();
+            if (writesKey)
+                effects.Set(Keys[message.Offset % Keys.Length], "done");
+            return Task.CompletedTask;
+        }
+    }
 }

@@ -5,7 +5,7 @@ using NATS.Client.JetStream.Models;
 namespace Chorus.Bench.Topics;
 
 /// <summary>A stream of JetStream with three replicas in files, through a connection to its leader.</summary>
-internal sealed class NatsBroker(NatsConnection connection) : IBroker
+internal sealed class NatsBroker(NatsConnection connection) : IQueueBroker
 {
     private const string Name = "bench";
 
@@ -46,6 +46,31 @@ internal sealed class NatsBroker(NatsConnection connection) : IBroker
         });
         await foreach (var message in consumer.ConsumeAsync<byte[]>(opts: new NatsJSConsumeOpts { MaxMsgs = 5_000 }))
             yield return message.Data!.Length;
+    }
+
+    // The client fetches ahead, as it does by default. The consumer has the three replicas of its stream.
+    public async Task WorkAsync(int handlers, bool fromStart, Action handle, CancellationToken stop)
+    {
+        var config = new ConsumerConfig($"{Guid.NewGuid():N}")
+        {
+            DeliverPolicy = fromStart ? ConsumerConfigDeliverPolicy.All : ConsumerConfigDeliverPolicy.New,
+            MaxAckPending = 16_384,
+        };
+        INatsJSConsumer consumer = await _jetStream.CreateOrUpdateConsumerAsync(Name, config, stop);
+        var parallel = new ParallelOptions { MaxDegreeOfParallelism = handlers, CancellationToken = stop };
+        try
+        {
+            await Parallel.ForEachAsync(consumer.ConsumeAsync<byte[]>(cancellationToken: stop), parallel, (job, _) =>
+            {
+                handle();
+                return job.AckAsync(new AckOpts { DoubleAck = true }, CancellationToken.None);
+            });
+        }
+        catch (OperationCanceledException) when (stop.IsCancellationRequested)
+        {
+            // The measurement is over.
+        }
+        await _jetStream.DeleteConsumerAsync(Name, config.Name!, CancellationToken.None);
     }
 
     public ValueTask DisposeAsync() => connection.DisposeAsync();

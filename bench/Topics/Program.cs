@@ -2,6 +2,8 @@
 // TopicsBench BROKER SERVERS publish|pipeline|latency|fill|replay|warm-replay|idle BYTES AMOUNT.
 // AMOUNT is a number of messages for fill and replays, of consumers for idle, and seconds otherwise.
 // It prints one number. Idle consumers then stay until standard input ends.
+// The modes for work queues print JSON: work BYTES SECONDS HANDLERS BACKLOG, and work-latency BYTES SECONDS.
+// idle-workers is as idle.
 using System.Diagnostics;
 using System.Globalization;
 using Chorus.Bench.Topics;
@@ -19,9 +21,21 @@ await using IBroker broker = args[0] switch
 byte[] value = new byte[int.Parse(args[3], CultureInfo.InvariantCulture)];
 Random.Shared.NextBytes(value);
 int amount = int.Parse(args[4], CultureInfo.InvariantCulture);
-if (args[2] == "idle")
+if (args[2] is "work" or "work-latency")
 {
-    ((KafkaBroker)broker).AddIdleConsumers(amount);
+    var queue = new QueueBench((IQueueBroker)broker, TimeSpan.FromSeconds(amount));
+    int[] sizes = [.. args[5..].Select(text => int.Parse(text, CultureInfo.InvariantCulture))];
+    Console.WriteLine(await (args[2] == "work"
+        ? queue.MeasureRateAsync(handlers: sizes[0], backlog: sizes[1])
+        : queue.MeasureLatencyAsync(value)));
+    return;
+}
+if (args[2] is "idle" or "idle-workers")
+{
+    if (args[2] == "idle")
+        ((KafkaBroker)broker).AddIdleConsumers(amount);
+    else
+        await ((ChorusBroker)broker).StartWorkersAsync(amount, new() { BeginsAtEnd = true }, () => { });
     Console.WriteLine(amount);
     await Console.In.ReadToEndAsync();
     return;
