@@ -62,7 +62,7 @@ internal sealed class CommandHandler(
     public void Retries(StoredMessage message, TimeSpan delay, FailedAttempt failure) => topics.Warn(
         $"warning: {NameOf(message)} comes again "
             + (delay == TimeSpan.Zero ? "at once" : $"in {TopicWords.AgeText(delay)}")
-            + $": {failure.Error.Message}");
+            + $": {failure.Cause}");
 
     public void GaveUp(StoredMessage message, FailedAttempt failure) =>
         topics.Warn($"warning: {NameOf(message)} is now a dead letter in {deadLetters}: {failure.Cause}");
@@ -123,10 +123,7 @@ internal sealed class CommandHandler(
         catch (Exception error)
             when (error is ChorusException or ChorusClientException or IOException or UnauthorizedAccessException)
         {
-            return Failure($"its effects were refused: {error.Message}") with
-            {
-                Counts = !TopicResponses.IsOutage(error),
-            };
+            return new FailedAttempt(error, IsFinal: false) { Cause = $"its effects were refused: {error.Message}" };
         }
     }
 

@@ -38,6 +38,10 @@ internal static class TopicResponses
         _ => error is not null && IsOutage(error.InnerException),
     };
 
+    /// <summary>Whether the caller's role or prefixes do not allow a request.</summary>
+    public static bool IsDenial(Exception error) =>
+        error is ClientException { Result: { IsDenied: true, IsKeyFault: false } };
+
     // Older servers, and DiskStorage, only say that they do not know the operation.
     private static ClientResult Explain(in ClientResult result) =>
         result is { Code: Code.BadRequest, Message: KvCommandView.UnknownOperation }

@@ -50,9 +50,12 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
         settle.DeadLetters = deadLetters;
         (TopicReply? reply, ClientResult result) =
             await requests.TransactAsync(edits ?? [], [settle, .. publishes ?? []], default).ConfigureAwait(false);
-        return reply is { Failure: Failure.None or Failure.StaleReceipt }
-            ? reply.Results[0]
-            : throw new ProblemException(reply is null ? Problem.Of(result) : TopicProblems.Of(reply));
+        if (reply is { Failure: Failure.None or Failure.StaleReceipt })
+            return reply.Results[0];
+        Problem problem = reply is null ? Problem.Of(result) : TopicProblems.Of(reply);
+        if (reply is { Failure: Failure.Full })
+            problem = problem with { Cure = "Extend the job and try again, or release it with \"refund\": true" };
+        throw new ProblemException(problem);
     }
 
     /// <summary>The message of a job; null if an operator has trimmed it.</summary>

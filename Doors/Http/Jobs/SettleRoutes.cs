@@ -37,11 +37,13 @@ internal sealed class SettleRoutes(TopicRequests requests, JobPages pages, BodyB
 
     public async Task ReleaseAsync(HttpContext context)
     {
-        Settlement request = await ReadAsync(context, "delay", "error").ConfigureAwait(false);
+        Settlement request = await ReadAsync(context, "delay", "error", "refund").ConfigureAwait(false);
         TimeSpan? delay = JobTimes.DelayOf(JobTimes.TextOf(request.Fields, "delay"));
         string cause = request.Fields.Text("error") ?? NoCause;
+        bool refunds = request.Fields.Boolean("refund") ?? false;
+        JobAction action = refunds ? JobAction.Refund : JobAction.Release;
         Dictionary<PostedReceipt, JobOutcome> outcomes = [];
-        foreach (PostedReceipt last in request.Receipts.Where(one => one.Job.Attempt >= one.Settings.Tries))
+        foreach (PostedReceipt last in request.Receipts.Where(one => !refunds && one.Job.Attempt >= one.Settings.Tries))
         {
             try
             {
@@ -56,10 +58,10 @@ internal sealed class SettleRoutes(TopicRequests requests, JobPages pages, BodyB
         if (rest.Length > 0)
         {
             TopicResult result = await request.Queue
-                .SettleAsync(rest.Select(one => one.For(JobAction.Release, delay ?? JobTimes.DelayAfter(one))))
+                .SettleAsync(rest.Select(one => one.For(action, delay ?? JobTimes.DelayAfter(one))))
                 .ConfigureAwait(false);
             foreach ((PostedReceipt receipt, JobOutcome outcome) in rest.Zip(result.Outcomes))
-                outcomes.TryAdd(receipt, outcome);
+                outcomes[receipt] = outcome;
         }
         await RespondAsync(context, [.. request.Receipts.Select(one => outcomes[one])], needsOpenJobs: false)
             .ConfigureAwait(false);
@@ -125,7 +127,10 @@ internal sealed class SettleRoutes(TopicRequests requests, JobPages pages, BodyB
         JsonElement[] texts = [.. PostedEffects.ItemsOf(fields["receipts"], rule).Take(JobRules.CountMax + 1)];
         if (texts.Length is 0 or > JobRules.CountMax)
             throw JsonFields.Invalid(rule);
-        return new Settlement(queue, fields, [.. texts.Select(Parse)]);
+        PostedReceipt[] receipts = [.. texts.Select(Parse)];
+        if (receipts.DistinctBy(one => one.Job.Receipt).Count() < receipts.Length)
+            throw JsonFields.Invalid("a receipt is given twice");
+        return new Settlement(queue, fields, receipts);
 
         PostedReceipt Parse(JsonElement text) => PostedReceipt.Parse(
             text.ValueKind == JsonValueKind.String ? text.GetString() : null, queue.Topic, queue.Consumer);

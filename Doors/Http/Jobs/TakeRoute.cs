@@ -17,6 +17,9 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     private const int ResponseBytesMax = 4 << 20;
     private const int QuestionMsMax = 1_000;
 
+    // How many takes may follow the end of the wait because those before have brought only dead letters.
+    private const int LateTakesMax = 16;
+
     private static readonly TimeSpan WaitMax = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan LaggingPause = TimeSpan.FromMilliseconds(200);
 
@@ -150,6 +153,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     {
         long start = Stopwatch.GetTimestamp();
         TimeSpan Left() => wait - Stopwatch.GetElapsedTime(start);
+        int lateTakes = 0;
         for (bool isCurrent = false; ;)
         {
             TopicPage answer = await AskAsync(take, isCurrent ? Left() : TimeSpan.Zero, stop).ConfigureAwait(false);
@@ -171,7 +175,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
                 TopicResult taken = await LeaseAsync(queue, take).ConfigureAwait(false);
                 if (await PrepareAsync(queue, taken, settings).ConfigureAwait(false) is { Count: > 0 } jobs)
                     return jobs;
-                if (taken.Jobs.Count > 0)
+                if (taken.Jobs.Count > 0 && (Left() > TimeSpan.Zero || ++lateTakes < LateTakesMax))
                     continue;
             }
             if (Left() <= TimeSpan.Zero)

@@ -55,6 +55,7 @@ public sealed class JobRouteTests(DoorServers servers)
         await SettleAsync("reject", [jobs[1]], """ "error": "malformed" """);
         await SettleAsync("release", [jobs[3]], """ "delay": 3600 """);
         await SettleAsync("release", [jobs[0]], """ "delay": 0 """);
+        await SettleAsync("release", await TakeAsync("tries=2"), """ "delay": 0, "refund": true """);
         await SettleAsync("release", await TakeAsync("tries=2"), """ "error": "no tea" """);
         await SettleAsync("release", [jobs[2]], """ "delay": 0 """);
 
@@ -111,6 +112,7 @@ public sealed class JobRouteTests(DoorServers servers)
             await PostAsync("consumer/c/ack", body, 400);
         foreach (string effects in (string[])[""" "set": {"a": 1}""", """ "set": {"": ""}""", """ "publish": [{}]"""])
             await SettleAsync("ack", [job], effects, 400);
+        await SettleAsync("ack", [job, job], """ "set": {"a": "1"} """, 400);
         await SettleAsync("release", [job], """ "delay": -1 """, 400);
         foreach (string query in (string[])["limit=0", "limit=1025", "lease=0", "wait=61", "dead_letters=-", "max=1"])
             await PostAsync($"consumer/c/take?{query}", "", 400);

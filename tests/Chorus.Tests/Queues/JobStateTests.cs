@@ -62,6 +62,19 @@ public sealed class JobStateTests
     }
 
     [Fact]
+    public void A_job_can_publish_to_its_own_topic_when_that_is_full()
+    {
+        Write(new TopicStep { Kind = Kind.Create, Topic = "t", Settings = new() { Bytes = 1 << 20 } });
+        Write(Step(Kind.Share));
+        Assert.Contains(Enumerable.Range(0, 9), _ => Publish(1, 300_000).Failure == Failure.Full);
+        var ack = new TopicStep(Step(Kind.Settle)) { Receipts = { Take(1)[0].Receipt } };
+        byte[] command = TopicCommand.Write(PublishStep(1, 300_000), ack);
+
+        Assert.Equal(Code.Ok, Apply(command, new()));
+        Assert.Equal(Code.ConditionFailed, Apply(command, new()));
+    }
+
+    [Fact]
     public void A_trim_says_how_many_jobs_it_has_dropped()
     {
         Publish(10);

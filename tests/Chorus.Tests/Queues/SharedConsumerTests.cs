@@ -107,6 +107,18 @@ public sealed class SharedConsumerTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_job_that_is_denied_a_key_uses_up_its_tries()
+    {
+        await PublishAsync(1);
+        var denial = new ClientResult(Code.Refused, RefusalReason.Denied.ToArray(), 0, "outside the prefixes", "");
+
+        await StartAsync((_, _, _) => throw new ClientException(denial));
+
+        await UntilAsync(consumer => consumer is { Lag: 0, Jobs.Dead: 1 });
+        Assert.Equal([(0, 1), (0, 2), (0, 3)], _calls);
+    }
+
+    [Fact]
     public async Task A_job_waits_for_the_delay_that_its_handler_has_asked_for()
     {
         await PublishAsync(1);

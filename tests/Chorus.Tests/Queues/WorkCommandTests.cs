@@ -99,6 +99,28 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
         Waiting.Poll(() => Read($"/proc/{Read("pid1")}/cmdline").Length == 0, "its command is gone");
     }
 
+    [LinuxFact]
+    [Trait("Run", "long")]
+    public void In_a_sharded_store_effects_need_the_slot_of_their_topic()
+    {
+        const string Script = "echo \"set $(cat) done\" >> \"$CHORUS_EFFECTS\"";
+        using var sharded = new RunningStore();
+        sharded.Init();
+        sharded.Join("b");
+        sharded.Wait();
+        string topic = ShardedTopicTests.TopicIn(1023);
+        sharded.Run("publish", topic, $"{{{topic}}}/near");
+        sharded.Run("publish", topic, "far");
+        string[] work =
+            ["work", topic, "-consumer", "c", "-tries", "1", "-stop-at-end", "-servers", sharded.Home.ClientAddress];
+
+        Assert.Equal(ExitCodes.Ok, sharded.Program.Run([.. work, "--", "sh", "-c", Script]));
+
+        Assert.Matches("job 1 of partition 0 is now a dead letter.*slot", sharded.Program.Error);
+        Assert.Equal("done", sharded.Run("get", $"{{{topic}}}/near").Trim());
+        Assert.Equal(ExitCodes.Failed, sharded.Program.Run([.. work, "-dead-letters", "far", "--", "true"]));
+    }
+
     private string Read(string name)
     {
         try

@@ -210,6 +210,10 @@ internal sealed class JobRunner
         else if (job.TryBegin())
             failure = await _handler.HandleAsync(message, job).ConfigureAwait(false);
 
+        // A denial concerns the keys of this job. Without a limit, its outside work would be repeated for ever.
+        if (failure is not null && TopicResponses.IsDenial(failure.Error))
+            failure = failure with { Counts = true };
+
         if (failure is null || job.Lost.IsCancellationRequested)
             job.Release(TimeSpan.Zero, usesAttempt: false);
         else if (failure.IsFinal || (failure.Counts && job.IsLastTry))
@@ -240,9 +244,10 @@ internal sealed class JobRunner
         }
         catch (ChorusClientException error)
         {
-            // The attempt counts, so that the handler does not run again, and the delay grows.
+            // The attempt counts, so that the delay grows. Only a rejected job that has tries left runs again.
             Retry(message, job, new FailedAttempt(error, IsFinal: false)
             {
+                Cause = $"its dead letter was refused: {error.Message}",
                 Counts = true,
                 Delay = WorkerOptions.DelayAfter(job.Attempt, OutageDelay),
             });

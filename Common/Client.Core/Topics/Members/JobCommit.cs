@@ -85,8 +85,7 @@ internal sealed class JobCommit(
     private bool IsWorthWaiting(ChorusClientException error) => TopicResponses.IsOutage(error) && error switch
     {
         TopicException => deadLetters.Length == 0 && !worker.IsLeaving,
-        ClientException { Result: { IsDenied: true, IsKeyFault: false } } => false,
-        _ => true,
+        _ => !TopicResponses.IsDenial(error),
     };
 
     private void End(CommitResult result)

@@ -30,7 +30,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
                 failure = Fail(Failure.NoTopic, $"there is no topic {step.Topic}");
             if (failure is null && step.Kind == Kind.Settle && JobRules.HasEffects(steps, isEdit))
                 failure = CheckReceipts(step);
-            if (failure is null)
+            if (failure is null || (failure.Failure == Failure.Full && SettlesJobOf(step.Topic, steps)))
                 continue;
             failure.Step = (uint)i;
             return failure;
@@ -54,6 +54,10 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     /// <summary>What every result says.</summary>
     public static TopicResult ResultOf(Topic topic) =>
         new() { TopicId = topic.Id, Partitions = topic.Settings.Partitions, Partitioner = topic.Settings.Partitioner };
+
+    // Only acknowledgements make room in a topic that jobs have filled, so theirs must not wait for room in it.
+    private static bool SettlesJobOf(string topic, TopicSteps steps) =>
+        steps.Steps.Any(step => step.Kind == Kind.Settle && step.Topic == topic);
 
     private static bool IsCreation(TopicStep step) =>
         step.Kind is Kind.Create or Kind.CreateWithPartitioner or Kind.CreateConfigured;
