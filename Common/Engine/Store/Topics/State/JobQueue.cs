@@ -298,8 +298,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     private void Move(Job job, JobState next, long dueMicros)
     {
         SetOf(job).Remove(job);
-        job.Info.State = next;
-        job.Info.DueMicros = dueMicros;
+        job.MoveTo(next, dueMicros);
         SetOf(job).Add(job);
         state.Digest.Change(job);
     }

@@ -1,5 +1,3 @@
-using Google.Protobuf;
-
 namespace Chorus.Common.KeyValue;
 
 /// <summary>The sum of the hashes of all entries. One is hashed when the sum is needed, not at each change.</summary>
@@ -54,7 +52,7 @@ internal sealed class TopicDigest
             if (entry.IsRemoved)
                 continue;
             _sum -= entry.DigestTerm;
-            _sum += entry.DigestTerm = KvDigest.OfEntry(default, entry.ToRecord().ToByteArray());
+            _sum += entry.DigestTerm = KvDigest.OfEntry(default, entry.Encode());
         }
         _changed.Clear();
     }

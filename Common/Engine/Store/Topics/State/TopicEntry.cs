@@ -1,4 +1,5 @@
 using Chorus.Common.Protocol;
+using Google.Protobuf;
 
 namespace Chorus.Common.KeyValue;
 
@@ -16,4 +17,7 @@ internal abstract class TopicEntry
 
     /// <summary>All of it.</summary>
     public abstract TopicRecord ToRecord();
+
+    /// <summary>Its record as bytes, which the caller must not change.</summary>
+    public virtual byte[] Encode() => ToRecord().ToByteArray();
 }

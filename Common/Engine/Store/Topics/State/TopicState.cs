@@ -1,6 +1,5 @@
 using Chorus.Common.Protocol;
 using Chorus.Raft;
-using Google.Protobuf;
 using Body = Chorus.Common.Protocol.TopicRecord.BodyOneofCase;
 
 namespace Chorus.Common.KeyValue;
@@ -348,7 +347,7 @@ internal sealed class TopicState
             entries = entries.Concat(
                 Topics.SelectMany(topic => topic.Consumers.Values).SelectMany(one => one.Queue?.Jobs ?? []));
         }
-        return [.. (_rules is null ? entries : entries.Prepend(_rules)).Select(one => one.ToRecord().ToByteArray())];
+        return [.. (_rules is null ? entries : entries.Prepend(_rules)).Select(one => one.Encode())];
     }
 
     /// <summary>Forgets everything, before a snapshot is loaded.</summary>
