@@ -50,7 +50,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
                 .ConfigureAwait(false);
         }
         else if (stored is null)
-            await TopicRoutes.ApplyAsync(requests, template).ConfigureAwait(false);
+            await CreateAsync(topic, template, context.RequestAborted).ConfigureAwait(false);
         if (stored is null)
             context.Response.StatusCode = StatusCodes.Status201Created;
         await TopicRoutes.RespondAsync(context, budget, await DescribeAsync(context).ConfigureAwait(false))
@@ -79,6 +79,23 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         .. cursor.Offsets.Select(
             (offset, i) => new TopicStep(template) { Partition = (uint)cursor.PartitionAt(i), Offset = offset }),
     ];
+
+    // With -history, the oldest messages may be at a Logger, which the store does not know.
+    private async Task CreateAsync(TopicInfo topic, TopicStep reset, CancellationToken cancellation)
+    {
+        TopicCursor start =
+            await TopicPlace.Start.FindAsync(pages, topic.Name, topic, null, cancellation).ConfigureAwait(false);
+        if (!start.Offsets.Zip(topic.Partitions).Any(one => one.First < one.Second.First))
+        {
+            await TopicRoutes.ApplyAsync(requests, reset).ConfigureAwait(false);
+            return;
+        }
+        // All partitions begin at the lowest offset first, so that a failure in between skips nothing.
+        ulong lowest = start.Offsets.Min();
+        await TopicRoutes.ApplyAsync(requests, new TopicStep(reset) { Offset = lowest }).ConfigureAwait(false);
+        IEnumerable<TopicStep> later = StepsTo(start, reset).Where(step => step.Offset > lowest);
+        await Task.WhenAll(later.Select(step => TopicRoutes.ApplyAsync(requests, step))).ConfigureAwait(false);
+    }
 
     private async Task<JsonObject> DescribeAsync(HttpContext context)
     {

@@ -63,6 +63,9 @@ public sealed class HistoryTests : IDisposable
         Assert.Equal("abcd", await ReadAsync("from=start"));
         Assert.Equal("bcd", await ReadAsync("from=1"));
         Assert.Equal("abcd", await ReadAsync("from=1h"));
+        using HttpResponseMessage created = await _server.Http.PutAsync($"topic/{Name}/consumer/new", null);
+        JsonNode consumer = JsonNode.Parse(await created.Content.ReadAsStringAsync())!;
+        Assert.Equal("abcd", await ReadAsync($"from={consumer["cursor"]}"));
     }
 
     [Fact]
