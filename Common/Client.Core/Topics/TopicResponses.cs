@@ -40,7 +40,8 @@ internal static class TopicResponses
 
     /// <summary>Whether the caller's role or prefixes do not allow a request.</summary>
     public static bool IsDenial(Exception error) =>
-        error is ClientException { Result: { IsDenied: true, IsKeyFault: false } };
+        error is ClientException { Result: { IsDenied: true, IsKeyFault: false } }
+        || (error.InnerException is { } inner && IsDenial(inner));
 
     // Older servers, and DiskStorage, only say that they do not know the operation.
     private static ClientResult Explain(in ClientResult result) =>
