@@ -44,6 +44,9 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         if (to is not null)
         {
             TopicCursor after = await FindAsync(to).ConfigureAwait(false);
+            // The other partitions of a new consumer begin at their oldest message.
+            if (stored is null && from is null && partition is not null)
+                await CreateAsync(topic, template, context.RequestAborted).ConfigureAwait(false);
             await (from is null
                 ? Task.WhenAll(StepsTo(after, template).Select(step => TopicRoutes.ApplyAsync(requests, step)))
                 : CommitAsync(await FindAsync(from).ConfigureAwait(false), after, template, stored))
@@ -85,7 +88,11 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
     {
         TopicCursor start =
             await TopicPlace.Start.FindAsync(pages, topic.Name, topic, null, cancellation).ConfigureAwait(false);
-        if (!start.Offsets.Zip(topic.Partitions).Any(one => one.First < one.Second.First))
+        // The Loggers may have taken seconds, and a consumer that was created meanwhile must keep its offsets.
+        TopicInfo now = await TopicRoutes.FindAsync(requests, topic.Name, cancellation).ConfigureAwait(false);
+        if (now.Consumers.Any(one => one.Name == reset.Consumer))
+            return;
+        if (pages is not HistoryPages)
         {
             await TopicRoutes.ApplyAsync(requests, reset).ConfigureAwait(false);
             return;

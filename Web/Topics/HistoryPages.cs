@@ -85,7 +85,8 @@ internal sealed class HistoryPages(TopicRequests requests, ILogger logger) : ITo
             if (page.HasMessages)
             {
                 ulong from = (ulong)page.Messages(fetch).First().Offset;
-                return from < kept.First ? new OffsetRange { From = from, Until = kept.First } : null;
+                ulong until = Math.Max(kept.First, firstKept);
+                return from < until ? new OffsetRange { From = from, Until = until } : null;
             }
             fetch.Offset = page.State == PageState.Trimmed ? page.First : page.Next;
         }

@@ -94,6 +94,22 @@ public sealed class HistoryTests : IDisposable
     }
 
     [Fact]
+    public async Task A_consumer_that_is_created_by_a_reset_of_one_partition_skips_nothing_in_the_others()
+    {
+        await StartAsync("-history");
+        StartLogger();
+        await Topic.CreateAsync(new TopicOptions { Partitions = 2 });
+        await PublishAsync(0, "a", "b");
+        await TrimWhenArchivedAsync(1);
+        using var body = new StringContent("""{"to":"start","partition":1}""");
+
+        using HttpResponseMessage reset = await _server.Http.PutAsync($"topic/{Name}/consumer/new", body);
+
+        JsonNode consumer = JsonNode.Parse(await reset.Content.ReadAsStringAsync())!;
+        Assert.Equal("ab", await ReadAsync($"from={consumer["cursor"]}"));
+    }
+
+    [Fact]
     public async Task More_partitions_between_the_responses_of_a_replica_and_a_logger_are_no_gap()
     {
         await StartAsync("-history");
