@@ -187,14 +187,15 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
     }
 
     // A log that ends before the newest snapshot is discarded when it is opened, and with it the states of earlier
-    // runs. Its last segment moves last, so the next run completes a move that was interrupted.
+    // runs. Its last segment moves last, so the next run completes a move that was interrupted. A run that ended
+    // at its snapshot has left no log.
     private void KeepEarlierRecord(NodeDirectory directory, LogIndex snapshot)
     {
-        LogExtent log = LogFolder.Open(options.Directory).Extent;
-        if (log.Limit.Index == LogIndex.Zero || log.Limit.Index >= snapshot)
+        LogIndex end = LogFolder.Open(options.Directory).Extent.Limit.Index;
+        string[] snapshots =
+            [.. SnapshotStore.Indexes(directory.Storage).Where(index => index < snapshot).Select(SnapshotNames.Of)];
+        if (end >= snapshot || (end == LogIndex.Zero && snapshots.Length == 0))
             return;
-        IEnumerable<string> snapshots =
-            SnapshotStore.Indexes(directory.Storage).Where(index => index < snapshot).Select(SnapshotNames.Of);
         IEnumerable<string> segments = directory.Storage.List()
             .Where(name => SegmentHeader.TryParseName(name, out _)).Order(StringComparer.Ordinal);
         RecordArchive.Move(directory.Files, snapshot.Next, [.. snapshots, .. segments]);

@@ -57,15 +57,23 @@ public sealed class BackupTests : IDisposable
         await WriteAsync(restored, 40, 41);
     }
 
-    [Fact]
-    public async Task A_log_that_was_cut_is_backed_up_from_a_snapshot_and_so_is_what_was_missed()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_log_that_was_cut_is_backed_up_from_a_snapshot_and_so_is_what_was_missed(bool endsAtSnapshot)
     {
         using RunningReplica a = Start("a", onDisk: false, snapshots: Often);
-        await FillUntilCutAsync(a, 1);
-        await WriteAsync(a, 0, 1);
+        if (endsAtSnapshot)
+            await WriteUntilSnapshotAsync(a);
+        else
+        {
+            await FillUntilCutAsync(a, 1);
+            await WriteAsync(a, 0, 1);
+        }
         BackupResult first = BackUp(a);
         Assert.True(first.IsEqual);
         Assert.True(first.FetchedSnapshot > LogIndex.Zero);
+        Assert.True(!endsAtSnapshot || first.FetchedSnapshot == first.Last);
         await FillUntilCutAsync(a, 4);
         BackupResult second = BackUp(a);
         Assert.True(second.IsEqual);
@@ -265,7 +273,17 @@ public sealed class BackupTests : IDisposable
         id, Folder(id), join, slots: onDisk ? new SlotGeometry(64, 32 << 10) : null, snapshots: snapshots,
         segmentBytes: 400_000, endpoints: endpoints);
 
-    private BackupResult BackUp(RunningReplica source)
+    // The last of these writes makes the first snapshot due.
+    private async Task WriteUntilSnapshotAsync(RunningReplica replica)
+    {
+        await WriteAsync(replica, 0, (int)(Often.EveryBytes / Value.Length));
+        int probes = 0;
+        Waiting.Poll(
+            () => BackUp(replica, $"probe{probes++}") is var probe && probe.FetchedSnapshot == probe.Last,
+            "the replica serves a snapshot of its last write");
+    }
+
+    private BackupResult BackUp(RunningReplica source, string folder = "backup")
     {
         using var context = new ZmqContext();
         return new BackupRun(
@@ -273,7 +291,7 @@ public sealed class BackupTests : IDisposable
             {
                 Sources = [source.Transfer],
                 Servers = [source.Client],
-                Directory = Folder("backup"),
+                Directory = Folder(folder),
             },
             default).Run(context);
     }
