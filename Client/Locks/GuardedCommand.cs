@@ -51,9 +51,9 @@ internal sealed class GuardedCommand(Terminal terminal) : IRunningCommand
             {
                 throw IRunningCommand.NotStarted(_guard is null ? CommandGuard.Shell : words[0], error);
             }
-            _guard.Watch([_id]);
-            // The command has missed what was sent to the group until now.
+            // The command may have missed what was sent to the group until now. Twice is better than never.
             _guard.ForgetSignals();
+            _guard.Watch([_id]);
             _processes = new CommandProcesses(_id, mark);
             _exit = Task.Factory.StartNew(
                 () => LinuxProcess.Wait(_id), CancellationToken.None, TaskCreationOptions.LongRunning,

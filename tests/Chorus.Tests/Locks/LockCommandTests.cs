@@ -95,6 +95,7 @@ public sealed class LockCommandTests : IDisposable
     [LinuxFact]
     public void A_signal_arrives_once_and_the_lock_outlasts_the_cleaning_up()
     {
+        const string Script = "trap 'echo yes > started' USR1; /bin/sh tool & wait; wait";
         File.WriteAllText(Path.Combine(_servers.Program.Folder, "tool"), """
             PATH=/usr/bin:/bin
             trap 'echo signal >> said' TERM
@@ -103,8 +104,8 @@ public sealed class LockCommandTests : IDisposable
             """);
         foreach (string target in (string[])["", "-"])
         {
-            using Process client = StartInSession("/bin/sh", "-c", "/bin/sh tool; true");
-            Waiting.Poll(() => Read("ready") != "", "the command runs");
+            using Process client = StartInSession("/bin/sh", "-c", Script);
+            AwaitStart(client);
             Process.Start("/bin/sh", ["-c", $"kill -TERM {target}{client.Id}"]).WaitForExit();
             while (client.StandardError.ReadLine() is { } line && !line.StartsWith("keeping", StringComparison.Ordinal))
                 continue;
@@ -114,7 +115,7 @@ public sealed class LockCommandTests : IDisposable
             File.WriteAllText(Path.Combine(_servers.Program.Folder, "finish"), "");
             Assert.True(client.WaitForExit(Waiting.Patience));
             Assert.Equal(128 + 15, client.ExitCode);
-            foreach (string name in (string[])["ready", "said", "finish"])
+            foreach (string name in (string[])["ready", "started", "said", "finish"])
                 File.Delete(Path.Combine(_servers.Program.Folder, name));
         }
     }
@@ -227,6 +228,15 @@ public sealed class LockCommandTests : IDisposable
         {
             return "";
         }
+    }
+
+    // While Client starts the command, it cannot tell whether a signal for the group came too early for that, and
+    // passes it on to be safe. It passes on SIGUSR1 only after the start.
+    private void AwaitStart(Process client)
+    {
+        Waiting.Poll(() => Read("ready") != "", "the command runs");
+        Process.Start("/bin/sh", ["-c", $"kill -USR1 {client.Id}"]).WaitForExit();
+        Waiting.Poll(() => Read("started") != "", "Client has completed the start");
     }
 
     private Process StartInSession(params string[] command)
