@@ -134,7 +134,11 @@ internal sealed class CommandHandler(
             return CommitEffects.None;
         if (info.Length > EffectsBytesMax)
             throw new IOException($"the file has more than {EffectsBytesMax >> 20} MiB");
-        string[] lines = ByteText.Decode(await File.ReadAllBytesAsync(file).ConfigureAwait(false)).Split('\n');
+        byte[] bytes = await File.ReadAllBytesAsync(file).ConfigureAwait(false);
+        using var input = new ByteLineReader(new MemoryStream(bytes));
+        List<string> lines = [];
+        while (input.ReadLine() is { } line)
+            lines.Add(line);
         if (lines.All(line => line.Trim() is "" or ['#', ..]))
             return CommitEffects.None;
         var reader = new TransactionReader(topics.Text);

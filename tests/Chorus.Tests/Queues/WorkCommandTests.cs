@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
 using Chorus.Tests.Shards;
@@ -36,6 +37,23 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
         Assert.Equal(ExitCodes.Ok, Work("codes", words));
         Assert.Equal(["bad/1", "fails/1", "flaky/2", "good/1", "typo/1"], Values("codes.done"));
         Assert.Equal(0, (int)Jobs("codes")["dead"]!);
+    }
+
+    [LinuxFact]
+    public void Effects_may_be_written_as_Windows_writes_text()
+    {
+        foreach (Encoding encoding in (Encoding[])[Encoding.UTF8, Encoding.Unicode])
+        {
+            string name = encoding.WebName;
+            string lines = $"set {name}/a é\r\n\r\nset {name}/b yes\r\n";
+            File.WriteAllText(Path.Combine(Store.Program.Folder, name), lines, encoding);
+            Store.Run("publish", "windows", name);
+
+            Work("windows", "-tries", "1", "--", "sh", "-c", "cat \"$(cat)\" >> \"$CHORUS_EFFECTS\"");
+
+            Assert.Equal("", Store.Program.Error);
+            Assert.Equal(("é\n", "yes\n"), (Store.Run("get", $"{name}/a"), Store.Run("get", $"{name}/b")));
+        }
     }
 
     [LinuxFact]
