@@ -106,13 +106,16 @@ public sealed class SharedConsumerTests : IAsyncLifetime
             (await ReadAsync(Dead)).Select(letter => letter.Headers["chorus-error"].Split(':')[0]).Order());
     }
 
-    [Fact]
-    public async Task A_job_that_is_denied_a_key_uses_up_its_tries()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_job_that_is_denied_a_key_uses_up_its_tries(bool blocks)
     {
         await PublishAsync(1);
         var denial = new ClientResult(Code.Refused, RefusalReason.Denied.ToArray(), 0, "outside the prefixes", "");
+        var error = new ClientException(denial);
 
-        await StartAsync((_, _, _) => throw new ClientException(denial));
+        await StartAsync((_, _, _) => throw (blocks ? new AggregateException(error) : error));
 
         await UntilAsync(consumer => consumer is { Lag: 0, Jobs.Dead: 1 });
         Assert.Equal([(0, 1), (0, 2), (0, 3)], _calls);
