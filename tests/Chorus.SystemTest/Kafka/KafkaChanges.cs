@@ -196,10 +196,13 @@ internal sealed class KafkaChanges : IAsyncDisposable
         {
             int number;
             Task delivery;
+            // A returning producer is judged by the times of its messages, so its clock moves with the servers'.
+            var time = new Timestamp(DateTime.UtcNow + _programs.ClockAhead);
             lock (producer)
             {
                 number = _next++;
-                delivery = producer.ProduceAsync(new TopicPartition(Topic, partition), new() { Value = $"{number}" });
+                delivery = producer.ProduceAsync(
+                    new TopicPartition(Topic, partition), new() { Value = $"{number}", Timestamp = time });
             }
             try
             {
