@@ -124,11 +124,13 @@ internal static class KafkaConfigs
     };
 
     // Chorus itself compresses only with zstd, which a consumer that expects another codec may lack.
-    private static Compression CompressionOf(string? value) => value switch
+    // Null if the value is unknown. Kafka refuses "none" and capitals, but 0.4.0 did not.
+    private static Compression? CompressionOf(string? value) => value?.ToLowerInvariant() switch
     {
-        "uncompressed" => Compression.None,
+        "uncompressed" or "none" => Compression.None,
         "zstd" => Compression.Zstd,
-        _ => Compression.Producer,
+        null or "producer" or "gzip" or "snappy" or "lz4" => Compression.Producer,
+        _ => null,
     };
 
     // Null if the value is not a number, or is less than -1.
@@ -185,7 +187,7 @@ internal static class KafkaConfigs
         // A topic from before command version 5 is at its default already.
         if (values.TryGetValue(CompressionType, out string? compression)
             && (compression is not null || present.HasCompression))
-            full.Compression = CompressionOf(compression);
+            full.Compression = CompressionOf(compression) ?? Compression.Producer;
         if (PartitionBytesOf(values.GetValueOrDefault(Size)) is { } bytes)
         {
             full.ClearBytes();
@@ -206,7 +208,7 @@ internal static class KafkaConfigs
             _ when value is null => null,
             _ when isNumber && NumberOf(value) is null => $"{name} must be a number, or -1 for no limit",
             Cleanup when value != "delete" => $"Chorus does not compact topics, so {name} must be delete",
-            CompressionType when value is not ("uncompressed" or "producer" or "gzip" or "snappy" or "lz4" or "zstd") =>
+            CompressionType when CompressionOf(value) is null =>
                 $"{name} must be uncompressed, producer, gzip, snappy, lz4 or zstd",
             ProduceRules.TimeType when value is not ("CreateTime" or ProduceRules.LogAppendTime) =>
                 $"{name} must be CreateTime or LogAppendTime",

@@ -39,6 +39,7 @@ public sealed class KafkaCompressionTests(KafkaServer server) : IDisposable
     [InlineData("zstd", "none", BatchCodec.Zstd)]
     [InlineData("zstd", "lz4", BatchCodec.Zstd)]
     [InlineData("uncompressed", "zstd", BatchCodec.None)]
+    [InlineData("NONE", "zstd", BatchCodec.None)]
     internal async Task Every_reader_gets_the_same_messages_from_the_middle_of_a_batch(
         string setting, string sent, BatchCodec stored)
     {
