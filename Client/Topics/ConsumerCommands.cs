@@ -81,7 +81,7 @@ internal sealed class ConsumerCommands(CommandContext context)
             .Does(
                 context, [to, partition],
                 [
-                    new("Client consumer reset orders billing -to start", "consume everything again"),
+                    new("Client consumer reset orders billing -to start", "consume again what is kept"),
                     new("Client consumer reset orders billing -to 42 -partition 3", "one partition"),
                 ],
                 async (parsed, topics) =>

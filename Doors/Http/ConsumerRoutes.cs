@@ -41,19 +41,22 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         ConsumerInfo? stored = topic.Consumers.FirstOrDefault(one => one.Name == consumer);
         TopicConditions.Of(context).Check(stored is not null);
         var template = new TopicStep { Kind = Kind.Reset, Topic = name, TopicId = topic.Id, Consumer = consumer };
-        if (to is not null)
+        TopicCursor? after = to is null ? null : await FindAsync(to).ConfigureAwait(false);
+        if (stored is null && from is null && pages is HistoryPages)
         {
-            TopicCursor after = await FindAsync(to).ConfigureAwait(false);
-            // The other partitions of a new consumer begin at their oldest message.
-            if (stored is null && from is null && partition is not null)
-                await CreateAsync(topic, template, context.RequestAborted).ConfigureAwait(false);
+            TopicCursor start = after is { Only: null } ? after : await TopicPlace.Start
+                .FindAsync(pages, name, topic, null, context.RequestAborted).ConfigureAwait(false);
+            await CreateAtAsync(start, template, context.RequestAborted).ConfigureAwait(false);
+        }
+        else if (stored is null && after is null)
+            await TopicRoutes.ApplyAsync(requests, template).ConfigureAwait(false);
+        if (after is not null)
+        {
             await (from is null
                 ? Task.WhenAll(StepsTo(after, template).Select(step => TopicRoutes.ApplyAsync(requests, step)))
                 : CommitAsync(await FindAsync(from).ConfigureAwait(false), after, template, stored))
                 .ConfigureAwait(false);
         }
-        else if (stored is null)
-            await CreateAsync(topic, template, context.RequestAborted).ConfigureAwait(false);
         if (stored is null)
             context.Response.StatusCode = StatusCodes.Status201Created;
         await TopicRoutes.RespondAsync(context, budget, await DescribeAsync(context).ConfigureAwait(false))
@@ -83,20 +86,13 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
             (offset, i) => new TopicStep(template) { Partition = (uint)cursor.PartitionAt(i), Offset = offset }),
     ];
 
-    // With -history, the oldest messages may be at a Logger, which the store does not know.
-    private async Task CreateAsync(TopicInfo topic, TopicStep reset, CancellationToken cancellation)
+    // The store would begin each partition at its own oldest message, and skip those that only a Logger has.
+    private async Task CreateAtAsync(TopicCursor start, TopicStep reset, CancellationToken cancellation)
     {
-        TopicCursor start =
-            await TopicPlace.Start.FindAsync(pages, topic.Name, topic, null, cancellation).ConfigureAwait(false);
         // The Loggers may have taken seconds, and a consumer that was created meanwhile must keep its offsets.
-        TopicInfo now = await TopicRoutes.FindAsync(requests, topic.Name, cancellation).ConfigureAwait(false);
+        TopicInfo now = await TopicRoutes.FindAsync(requests, reset.Topic, cancellation).ConfigureAwait(false);
         if (now.Consumers.Any(one => one.Name == reset.Consumer))
             return;
-        if (pages is not HistoryPages)
-        {
-            await TopicRoutes.ApplyAsync(requests, reset).ConfigureAwait(false);
-            return;
-        }
         // All partitions begin at the lowest offset first, so that a failure in between skips nothing.
         ulong lowest = start.Offsets.Min();
         await TopicRoutes.ApplyAsync(requests, new TopicStep(reset) { Offset = lowest }).ConfigureAwait(false);

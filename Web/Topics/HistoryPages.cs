@@ -91,7 +91,7 @@ internal sealed class HistoryPages(TopicRequests requests, ILogger logger) : ITo
             fetch.Offset = page.State == PageState.Trimmed ? page.First : page.Next;
         }
         // A replica that has not applied the trim yet would leave the messages before it out of both searches.
-        return fetch.Offset >= firstKept ? null : throw TopicProblems.Unavailable("this replica is behind");
+        return fetch.Offset >= firstKept ? null : throw Unavailable(topic, "this replica is behind");
     }
 
     // "kept" is the page in which a replica says that the offset is trimmed.

@@ -98,7 +98,8 @@ internal sealed record TopicPlace
         {
             TopicId = topic.Id,
             Partition = (uint)partition,
-            Offset = topic.Partitions[partition].First,
+            // With -history, the search begins before the first message of the replicas.
+            Offset = pages is HistoryPages ? 0 : topic.Partitions[partition].First,
             NotBeforeMicros = NotBeforeMicros,
             BytesMax = 1,
         };

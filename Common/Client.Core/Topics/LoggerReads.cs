@@ -42,10 +42,7 @@ internal sealed class LoggerReads(TopicSources sources)
                 answer = answer with { IsDownloading = true };
             isUnknown |= page is { State: PageState.NoTopic };
         }
-        // A Logger forgets the id of a topic that gets more partitions, but keeps its messages.
-        if (isUnknown && answer.Obstacle is null && !await IsTrimmedAsync(fetch, cancellation).ConfigureAwait(false))
-            return answer with { Obstacle = "the topic may have just changed" };
-        return answer;
+        return isUnknown ? await ConfirmAsync(answer, fetch, cancellation).ConfigureAwait(false) : answer;
     }
 
     /// <summary>Finds the first offset that any server has of a partition, without reading messages.</summary>
@@ -56,6 +53,7 @@ internal sealed class LoggerReads(TopicSources sources)
         string[]? loggers = await sources.LoggersAsync(cancellation).ConfigureAwait(false);
         var answer = new LoggerAnswer { GoneUntil = trimmedUntil, Obstacle = ObstacleOf(loggers) };
         var probe = new TopicFetch(fetch) { Offset = TopicLimits.RangeOffset };
+        bool isUnknown = false;
         foreach (string logger in loggers ?? [])
         {
             FetchedPage? page = await Ask(logger, probe, cancellation).ConfigureAwait(false);
@@ -69,8 +67,9 @@ internal sealed class LoggerReads(TopicSources sources)
                 answer = answer with { IsDownloading = true };
             if (answer.GoneUntil == 0)
                 return new LoggerAnswer();
+            isUnknown |= page is { State: PageState.NoTopic };
         }
-        return answer;
+        return isUnknown ? await ConfirmAsync(answer, fetch, cancellation).ConfigureAwait(false) : answer;
     }
 
     /// <summary>Whether all trimmed messages are older than the time in a fetch, so that no Logger is needed.</summary>
@@ -98,10 +97,15 @@ internal sealed class LoggerReads(TopicSources sources)
         _ => $"the Logger at {logger} is catching up",
     };
 
-    private async ValueTask<bool> IsTrimmedAsync(TopicFetch fetch, CancellationToken cancellation)
+    // A Logger forgets the id of a topic that gets more partitions, but keeps its messages.
+    private async ValueTask<LoggerAnswer> ConfirmAsync(
+        LoggerAnswer answer, TopicFetch fetch, CancellationToken cancellation)
     {
+        if (answer.Obstacle is not null)
+            return answer;
         ClientResult result = await sources.FetchAsync(fetch, cancellation).ConfigureAwait(false);
-        return result.IsOk && new FetchedPage(result.Payload).State == PageState.Trimmed;
+        bool isTrimmed = result.IsOk && new FetchedPage(result.Payload).State == PageState.Trimmed;
+        return isTrimmed ? answer : answer with { Obstacle = "the topic may have just changed" };
     }
 
     private string? ObstacleOf(string[]? loggers) => loggers switch

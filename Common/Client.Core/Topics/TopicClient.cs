@@ -140,7 +140,10 @@ public sealed class TopicClient
 
     /// <summary>Sets the offsets of a consumer that has no running members, and creates it if it is missing.</summary>
     /// <param name="consumer">Its name.</param>
-    /// <param name="to">The next message to consume; the beginning is the oldest that the replicas keep.</param>
+    /// <param name="to">
+    /// The next message to consume. The beginning and times reach back to a Logger only if the replicas run with
+    /// <c>-history</c>.
+    /// </param>
     /// <param name="partition">The only partition to change; null for all.</param>
     /// <param name="cancellation">Ends the wait.</param>
     public ValueTask ResetConsumerAsync(
@@ -183,12 +186,20 @@ public sealed class TopicClient
     {
         var reading = new TopicReading(Requests, Name, new ReadOptions { StopAtEnd = true });
         TopicInfo topic = await reading.FindAsync(mayWait: false, cancellation).ConfigureAwait(false);
+        bool reachesLoggers = step.Kind == Kind.Reset && to.IsBeginning
+            && topic.Partitions.Any(range => range.First > 0)
+            && await reading.HasHistoryAsync(cancellation).ConfigureAwait(false);
         List<TopicStep> steps = [];
         foreach (int number in partition is { } one ? [one] : Enumerable.Range(0, topic.Partitions.Count))
         {
             ulong offset = reading.OffsetOf(topic, number, to);
             if (to.IsBeginning)
-                offset = await FindFirstAsync(reading, topic, number, to, cancellation).ConfigureAwait(false);
+            {
+                PartitionInfo range = topic.Partitions[number];
+                PartitionReader reader = reading.ReaderOf(topic, number, reachesLoggers ? 0 : range.First, to);
+                ulong until = to.NotBeforeMicros > 0 ? range.End : range.First;
+                offset = await FindFirstAsync(reader, until, cancellation).ConfigureAwait(false);
+            }
             steps.Add(
                 new TopicStep(step) { Topic = Name, TopicId = topic.Id, Partition = (uint)number, Offset = offset });
         }
@@ -197,10 +208,9 @@ public sealed class TopicClient
     }
 
     private static async ValueTask<ulong> FindFirstAsync(
-        TopicReading reading, TopicInfo topic, int partition, TopicPosition from, CancellationToken cancellation)
+        PartitionReader reader, ulong until, CancellationToken cancellation)
     {
-        PartitionReader reader = reading.ReaderOf(topic, partition, topic.Partitions[partition].First, from);
-        while (from.NotBeforeMicros > 0 && reader.Next < topic.Partitions[partition].End)
+        while (reader.Next < until)
         {
             if (await reader.ReadAsync(cancellation).ConfigureAwait(false) is [var first, ..])
                 return (ulong)first.Offset;

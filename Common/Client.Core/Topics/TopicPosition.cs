@@ -87,7 +87,9 @@ public sealed record ReadOptions : DeliveryOptions
 /// <summary>How a topic is consumed.</summary>
 public sealed record ConsumeOptions : DeliveryOptions
 {
-    /// <summary>Whether a new consumer begins at the end, instead of at the oldest message. Default false.</summary>
+    /// <summary>
+    /// Whether a new consumer begins at the end, instead of at the oldest message of the replicas. Default false.
+    /// </summary>
     public bool BeginsAtEnd { get; init; }
 
     /// <summary>How long after a crash this member keeps its partitions: 100 ms to an hour. Default 10 s.</summary>

@@ -32,6 +32,10 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         }
     }
 
+    /// <summary>Whether the replicas run with <c>-history</c>; true if unknown, so that nothing is skipped.</summary>
+    public async ValueTask<bool> HasHistoryAsync(CancellationToken cancellation) =>
+        await _sources.LoggersAsync(cancellation).ConfigureAwait(false) is null || _sources.ExpectsLogger;
+
     /// <summary>Makes the reader of a partition; without a position, that of a consumer.</summary>
     public PartitionReader ReaderOf(TopicInfo topic, int partition, ulong offset, TopicPosition? from = null) => new(
         name, _sources,

@@ -8,8 +8,10 @@ using Chorus.Common.Protocol;
 using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Kafka;
 using Chorus.Tests.Log;
+using Chorus.Web;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Topics;
 
@@ -26,6 +28,8 @@ public sealed class HistoryTests : IDisposable
     private KeyValueStore _store = null!;
     private LoggerCluster _log0 = null!;
     private RunningLogger? _logger;
+
+    private static DateTimeOffset AnHourAgo => DateTimeOffset.UtcNow.AddHours(-1);
 
     private KafkaClients Clients => new($"127.0.0.1:{_kafkaPort}", ("fetch.error.backoff.ms", "20"));
 
@@ -63,9 +67,54 @@ public sealed class HistoryTests : IDisposable
         Assert.Equal("abcd", await ReadAsync("from=start"));
         Assert.Equal("bcd", await ReadAsync("from=1"));
         Assert.Equal("abcd", await ReadAsync("from=1h"));
-        using HttpResponseMessage created = await _server.Http.PutAsync($"topic/{Name}/consumer/new", null);
-        JsonNode consumer = JsonNode.Parse(await created.Content.ReadAsStringAsync())!;
-        Assert.Equal("abcd", await ReadAsync($"from={consumer["cursor"]}"));
+    }
+
+    [Fact]
+    public async Task A_consumer_that_is_created_or_reset_gets_the_trimmed_messages_of_every_partition()
+    {
+        await StartAsync("-history");
+        StartLogger();
+        await Topic.CreateAsync(new TopicOptions { Partitions = 2 });
+        await PublishAsync(0, "a", "b");
+        await TrimWhenArchivedAsync(1);
+
+        string[] bodies = ["", """{"to":"start"}""", """{"to":"1h"}""", """{"to":"start","partition":1}"""];
+        foreach ((int number, string body) in bodies.Index())
+        {
+            using var content = new StringContent(body);
+            using HttpResponseMessage put = await _server.Http.PutAsync($"topic/{Name}/consumer/c{number}", content);
+            JsonNode consumer = JsonNode.Parse(await put.Content.ReadAsStringAsync())!;
+            Assert.Equal((body, "ab"), (body, await ReadAsync($"from={consumer["cursor"]}")));
+        }
+        foreach (TopicPosition to in (TopicPosition[])[TopicPosition.Beginning, TopicPosition.At(AnHourAgo)])
+        {
+            await Topic.ResetConsumerAsync("library", to);
+            Assert.Equal("a", (await Topic.ConsumeAsync<string>("library").FirstAsync()).Value);
+        }
+    }
+
+    [Fact]
+    public async Task A_search_by_time_at_a_replica_that_lacks_a_trim_leaves_nothing_out()
+    {
+        await StartAsync("-history");
+        StartLogger();
+        await Topic.CreateAsync(new TopicOptions { Bytes = 4 << 20 });
+        using (IProducer<string?, string?> producer = Clients.Producer())
+        {
+            // Each message gets its own file.
+            foreach (long timeMs in (long[])[1_000, 2_000, 3_000, 4_000, 5_000])
+                await producer.ProduceAsync(First, new() { Value = new('x', 300_000), Timestamp = TimeOf(timeMs) });
+        }
+        await TrimWhenArchivedAsync(2);
+        var pages = new HistoryPages(Topic.Requests, NullLogger.Instance);
+        Task<OffsetRange?> SearchAsync(long timeMs, ulong firstKept) =>
+            pages.SearchAsync(Name, new TimeSearch { TimeMs = timeMs }, firstKept, default).AsTask();
+
+        Assert.Null(await SearchAsync(4_000, firstKept: 2));
+        // The other replicas have trimmed up to offset 4.
+        Assert.Equal(new OffsetRange { From = 1, Until = 4 }, await SearchAsync(2_000, firstKept: 4));
+        ProblemException error = await Assert.ThrowsAsync<ProblemException>(() => SearchAsync(4_000, firstKept: 4));
+        Assert.Contains("this replica is behind", error.Message);
     }
 
     [Fact]
@@ -94,22 +143,6 @@ public sealed class HistoryTests : IDisposable
     }
 
     [Fact]
-    public async Task A_consumer_that_is_created_by_a_reset_of_one_partition_skips_nothing_in_the_others()
-    {
-        await StartAsync("-history");
-        StartLogger();
-        await Topic.CreateAsync(new TopicOptions { Partitions = 2 });
-        await PublishAsync(0, "a", "b");
-        await TrimWhenArchivedAsync(1);
-        using var body = new StringContent("""{"to":"start","partition":1}""");
-
-        using HttpResponseMessage reset = await _server.Http.PutAsync($"topic/{Name}/consumer/new", body);
-
-        JsonNode consumer = JsonNode.Parse(await reset.Content.ReadAsStringAsync())!;
-        Assert.Equal("ab", await ReadAsync($"from={consumer["cursor"]}"));
-    }
-
-    [Fact]
     public async Task More_partitions_between_the_responses_of_a_replica_and_a_logger_are_no_gap()
     {
         await StartAsync("-history");
@@ -122,10 +155,10 @@ public sealed class HistoryTests : IDisposable
             await admin.CreatePartitionsAsync([new() { Topic = Name, IncreaseTo = 2 }]);
         Waiting.Poll(() => _logger.View.DescribeTopic(Name)!.Partitions.Count == 2, "the Logger has the new id");
 
-        LoggerAnswer answer =
-            await new LoggerReads(new TopicSources(Topic.Requests.Client, Name)).FetchAsync(fetch, 1, default);
+        var loggers = new LoggerReads(new TopicSources(Topic.Requests.Client, Name));
 
-        Assert.Equal("the topic may have just changed", answer.Obstacle);
+        Assert.Equal("the topic may have just changed", (await loggers.FetchAsync(fetch, 1, default)).Obstacle);
+        Assert.Equal("the topic may have just changed", (await loggers.FindFirstAsync(fetch, 1, default)).Obstacle);
     }
 
     [Fact]
@@ -204,6 +237,8 @@ public sealed class HistoryTests : IDisposable
                 && finding.Message.StartsWith("Kafka group billing will skip 2 messages", StringComparison.Ordinal)),
             "the doctor names the group");
         Assert.Equal("d", await ReadAsync("from=start"));
+        await Topic.ResetConsumerAsync("library", TopicPosition.Beginning);
+        Assert.Equal("d", (await Topic.ConsumeAsync<string>("library").FirstAsync()).Value);
     }
 
     [Fact]
