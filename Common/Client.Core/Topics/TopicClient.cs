@@ -203,8 +203,23 @@ public sealed class TopicClient
             steps.Add(
                 new TopicStep(step) { Topic = Name, TopicId = topic.Id, Partition = (uint)number, Offset = offset });
         }
+        if (step.Kind == Kind.Reset && steps.Count > 1
+            && steps.Exists(each => each.Offset < topic.Partitions[(int)each.Partition].First))
+            await CreateBeforeAsync(steps, cancellation).ConfigureAwait(false);
         return await Task.WhenAll(steps.Select(each => Requests.ApplyAsync(each, cancellation).AsTask()))
             .ConfigureAwait(false);
+    }
+
+    // The first reset would create the consumer at the replicas' oldest messages of the other partitions. If the other
+    // resets then failed, it would skip what only a Logger has.
+    private async Task CreateBeforeAsync(List<TopicStep> resets, CancellationToken cancellation)
+    {
+        TopicInfo? topic = await Requests.FindAsync(Name, withConsumers: true, cancellation).ConfigureAwait(false);
+        if (topic is null || topic.Consumers.Any(consumer => consumer.Name == resets[0].Consumer))
+            return;
+        var create = new TopicStep(resets.MinBy(reset => reset.Offset)!);
+        create.ClearPartition();
+        await Requests.ApplyAsync(create, cancellation).ConfigureAwait(false);
     }
 
     private static async ValueTask<ulong> FindFirstAsync(

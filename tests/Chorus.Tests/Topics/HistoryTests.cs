@@ -8,6 +8,7 @@ using Chorus.Common.Protocol;
 using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Kafka;
 using Chorus.Tests.Log;
+using Chorus.Tests.LoggerProgram;
 using Chorus.Web;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
@@ -91,6 +92,26 @@ public sealed class HistoryTests : IDisposable
             await Topic.ResetConsumerAsync("library", to);
             Assert.Equal("a", (await Topic.ConsumeAsync<string>("library").FirstAsync()).Value);
         }
+    }
+
+    [Fact]
+    public async Task A_reset_that_is_interrupted_after_its_first_write_leaves_a_consumer_that_skips_nothing()
+    {
+        await StartAsync("-history");
+        StartLogger();
+        await Topic.CreateAsync(new TopicOptions { Partitions = 2 });
+        await PublishAsync(0, "a", "b");
+        await TrimWhenArchivedAsync(1);
+
+        await Topic.ResetConsumerAsync("new", TopicPosition.Beginning);
+
+        string? first = null;
+        Waiting.Poll(
+            () => (first = ToolRun.Of("dump", _folder.Path).Output.Split('\n')
+                .FirstOrDefault(line => line.Contains("\"reset\"", StringComparison.Ordinal))) is not null,
+            "the Logger has the first reset");
+        JsonNode step = JsonNode.Parse(first!)!["topic_steps"]![0]!;
+        Assert.Equal((null, 0), (step["partition"], (int)step["offset"]!));
     }
 
     [Fact]
