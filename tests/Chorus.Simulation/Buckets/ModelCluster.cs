@@ -50,25 +50,7 @@ internal sealed class ModelCluster
     /// <summary>Commits a command. Topics are small, so that they are soon trimmed.</summary>
     public void Write(SeededRandom random, long timeMicros)
     {
-        var step = new TopicStep { Topic = random.Chance(0.8) ? "busy" : "quiet" };
-        if (_store.Topics.Find(step.Topic) is not { } topic)
-        {
-            step.Kind = Kind.Create;
-            step.Settings = new TopicSettings { Partitions = 2, Bytes = 12_000 };
-        }
-        else if (random.Chance(0.01))
-        {
-            step.Kind = Kind.Delete;
-            step.TopicId = topic.Id;
-        }
-        else
-        {
-            var message = new TopicMessage { Value = ByteString.CopyFromUtf8($"{random.NextBits()}".PadLeft(400)) };
-            step.Kind = Kind.Publish;
-            step.Partition = (uint)random.Next(2);
-            step.Messages = new TopicMessages { Messages = { message } }.ToByteString();
-        }
-        byte[] command = TopicCommand.Write(step);
+        byte[] command = Records.Count == 0 ? CommandVersions.Enable(CommandVersions.Newest) : NextCommand(random);
         byte[] record = new byte[RecordHeader.SizeBytes + command.Length];
         RecordCodec.Encode(record, Last.Index.Next, new Term(1), Last.Chain, timeMicros, RecordKind.Command, command);
         Commit(record);
@@ -115,6 +97,30 @@ internal sealed class ModelCluster
             writer.Finish(entries.Digest);
         }
         return SnapshotReader.Verify(storage, SnapshotNames.Of(Last.Index));
+    }
+
+    private byte[] NextCommand(SeededRandom random)
+    {
+        var step = new TopicStep { Topic = random.Chance(0.8) ? "busy" : "quiet" };
+        if (_store.Topics.Find(step.Topic) is not { } topic)
+        {
+            step.Kind = Kind.Create;
+            step.Settings = new TopicSettings { Partitions = 2, Bytes = 12_000 };
+        }
+        else if (random.Chance(0.01))
+        {
+            step.Kind = Kind.Delete;
+            step.TopicId = topic.Id;
+        }
+        else
+        {
+            var message = new TopicMessage { Value = ByteString.CopyFromUtf8($"{random.NextBits()}".PadLeft(400)) };
+            step.Kind = Kind.Publish;
+            step.Partition = (uint)random.Next(2);
+            step.Messages = new TopicMessages { Messages = { message } }.ToByteString();
+        }
+        byte[] command = TopicCommand.Write(step);
+        return Records.Count % 4 == 0 ? StepCompression.Compress(command, [step.Topic]) : command;
     }
 
     private void Commit(byte[] record)

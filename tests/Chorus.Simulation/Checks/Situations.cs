@@ -76,6 +76,7 @@ internal enum Situation : byte
     SwitchedByFirstUse,
     CompressedBatchRead,
     CompressedDuplicateSkipped,
+    CompressedFileRepaired,
     JobRetakenAfterLease,
     JobSettledAfterLease,
     SuspectTaken,

@@ -1,5 +1,6 @@
 using System.Buffers;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
@@ -20,6 +21,7 @@ internal sealed class FileLedger : IMessageSink
             _files[key.FileName] = file = new Content();
         file.Bytes.Write(header);
         file.Bytes.Write(messages);
+        file.HasCompressed |= CompressedBatch.Begins(messages);
         _grown.Add(file);
     }
 
@@ -48,6 +50,9 @@ internal sealed class FileLedger : IMessageSink
     public bool IsWritten(SimulatedStorage storage, string name, int bytes) => _files[name] is var file
         && (file.TrimmedAt > 0 || (storage.Find(name, isDurable: false) is { } image
             && image.Cold().AsSpan().StartsWith(file.Bytes.WrittenSpan[..bytes])));
+
+    /// <summary>Whether a file is kept, and has a compressed batch.</summary>
+    public bool KeepsCompressed(string name) => _files[name] is { TrimmedAt: 0, HasCompressed: true };
 
     /// <summary>How the files of a node differ from the extents that are kept; null if they do not.</summary>
     public string? DifferenceOf(SimulatedNode node)
@@ -105,6 +110,8 @@ internal sealed class FileLedger : IMessageSink
 
         /// <summary>The command that removed it; 0: it is kept.</summary>
         public ulong TrimmedAt { get; set; }
+
+        public bool HasCompressed { get; set; }
 
         public bool IsDurable(SimulatedStorage storage, string name, int bytes) =>
             storage.Find(name, isDurable: true) is { } image && image.Durable.StartsWith(Bytes.WrittenSpan[..bytes]);

@@ -168,8 +168,11 @@ internal sealed class MessageFaults
         {
             foreach ((string name, int bytes) in node.DamagedMessages)
             {
-                if (_context.Topics!.Files.IsSafe(node.Messages!, name, bytes))
-                    node.DamagedMessages.Remove(name);
+                FileLedger files = _context.Topics!.Files;
+                if (!files.IsSafe(node.Messages!, name, bytes))
+                    continue;
+                node.DamagedMessages.Remove(name);
+                _context.Invariants.Situations.NoteIf(files.KeepsCompressed(name), Situation.CompressedFileRepaired);
             }
         }
     }
