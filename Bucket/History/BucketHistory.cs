@@ -148,9 +148,9 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
             throw BucketErrors.Damaged(folder.Location, wanted.Key, "is damaged");
         }
         bool wasDamaged = Damaged.Remove(extent);
-        // The retention of another Logger has deleted it. If there is a longer object, the listing of the gap finds it.
+        // If there is a longer object, the listing of the gap finds it.
         if (!isSound)
-            Stored!.Remove(wanted);
+            Stored!.NoteMissing(wanted);
         else if (wasDamaged)
             Stored!.Add(extent);
         return isSound;

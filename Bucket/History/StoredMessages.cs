@@ -31,12 +31,16 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
     private HashSet<string> _catalog = [];
     private volatile Ancestor[] _ancestors = [];
     private volatile bool _isListed;
+    private volatile bool _isStale;
 
     /// <summary>The cluster's folder.</summary>
     public IBucket Folder { get; } = BucketFolder.Of(root, clusterId);
 
     /// <summary>Whether it knows what the bucket has.</summary>
     public bool IsListed => _isListed;
+
+    /// <summary>Whether an object was found missing since the last <see cref="Take"/>.</summary>
+    public bool IsStale => _isStale;
 
     /// <summary>Downloads that run at the same time while the names of topics are read.</summary>
     public int CallsMax { get; init; } = CatalogCallsMax;
@@ -65,6 +69,7 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
         lock (_lock)
             _partitions = partitions;
         _isListed = true;
+        _isStale = false;
     }
 
     /// <summary>Lists the objects for a range of offsets again, also the inherited ones, and notes them.</summary>
@@ -175,6 +180,13 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
             else if (extents[at].Object.Bytes <= added.Object.Bytes)
                 extents[at] = added;
         }
+    }
+
+    /// <summary>Forgets an object that an operator or another Logger has deleted. A base may need it.</summary>
+    public void NoteMissing(ExtentObject extent)
+    {
+        Remove(extent);
+        _isStale = true;
     }
 
     /// <summary>Forgets an object that is deleted.</summary>

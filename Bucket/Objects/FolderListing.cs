@@ -1,3 +1,5 @@
+using Chorus.Common.KeyValue;
+
 namespace Chorus.Bucket;
 
 /// <summary>
@@ -7,6 +9,7 @@ internal sealed class FolderListing
 {
     private readonly IBucket _folder;
     private readonly Dictionary<BaseObject, List<ExtentObject>?> _lists = [];
+    private ILookup<ExtentKey, ExtentObject>? _byExtent;
 
     /// <summary>Lists bases, snapshots and messages.</summary>
     public FolderListing(IBucket folder)
@@ -71,6 +74,16 @@ internal sealed class FolderListing
         if (!_lists.TryGetValue(one, out List<ExtentObject>? extents))
             _lists[one] = extents = one.ReadExtents(_folder);
         return extents;
+    }
+
+    /// <summary>An object that a base needs, or else a longer one of its extent; null if there is neither.</summary>
+    public ExtentObject? SourceOf(ExtentObject needed)
+    {
+        if (Extents.Contains(needed))
+            return needed;
+        _byExtent ??= Extents.ToLookup(one => one.Extent);
+        return _byExtent[needed.Extent].Where(one => one.Bytes > needed.Bytes && Extents.Contains(one))
+            .Cast<ExtentObject?>().FirstOrDefault();
     }
 
     /// <summary>The key of an object that a base needs and that is missing; null if it is complete.</summary>

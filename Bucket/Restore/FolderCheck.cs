@@ -93,7 +93,7 @@ internal sealed class FolderCheck
             read(download);
             return true;
         }
-        catch (ChorusException) when (download.DamagedKey is { } key)
+        catch (ChorusException) when (download.DamagedKeys is [var key])
         {
             Exclude(key, "is damaged, or does not fit the objects that belong to it");
             return false;

@@ -25,8 +25,8 @@ internal sealed class PlanDownload(IBucket folder, RestorePlan plan, ParallelCal
     // Memory that a process touches for the first time costs about as much as downloading its content.
     private readonly ArrayPool<byte> _buffers = ArrayPool<byte>.Create(PooledBytesMax, PooledCountMax);
 
-    /// <summary>The object that was missing or damaged, after a call has failed for that reason.</summary>
-    public string? DamagedKey { get; private set; }
+    /// <summary>The objects that were missing or damaged, after a call has failed for that reason.</summary>
+    public List<string> DamagedKeys { get; } = [];
 
     /// <summary>Downloads the snapshot.</summary>
     /// <param name="directory">Gets it under its usual name; null: it is only verified.</param>
@@ -50,11 +50,12 @@ internal sealed class PlanDownload(IBucket folder, RestorePlan plan, ParallelCal
     }
 
     /// <summary>Downloads the messages of the base into a folder of message files.</summary>
+    /// <remarks>It goes on after a damaged object, so that one attempt finds them all.</remarks>
     /// <exception cref="ChorusException">It failed.</exception>
     public void GetMessages(IStorage messages)
     {
-        foreach ((ExtentObject extent, Memory<byte> bytes) in
-            Read(plan.Extents, one => new(one.Key, one.Bytes), (one, into) => one.TryRead(folder, into)))
+        foreach ((ExtentObject extent, Memory<byte> bytes) in Read(
+            plan.Extents, one => new(one.Key, one.Bytes), (one, into) => one.TryRead(folder, into), goesOn: true))
         {
             using IStorageFile file = messages.CreateAnew(extent.Extent.FileName);
             file.Write(0, bytes.Span);
@@ -80,7 +81,7 @@ internal sealed class PlanDownload(IBucket folder, RestorePlan plan, ParallelCal
 
     // The bytes of an object are valid until the next one is asked for.
     private IEnumerable<(T Item, Memory<byte> Bytes)> Read<T>(
-        IEnumerable<T> items, Func<T, ListedObject> describe, Func<T, Memory<byte>, bool> tryRead)
+        IEnumerable<T> items, Func<T, ListedObject> describe, Func<T, Memory<byte>, bool> tryRead, bool goesOn = false)
     {
         byte[]? Download(T item)
         {
@@ -93,16 +94,26 @@ internal sealed class PlanDownload(IBucket folder, RestorePlan plan, ParallelCal
         {
             (string key, long length) = describe(item);
             if (buffer is null)
-                throw Damaged(key);
+            {
+                DamagedKeys.Add(key);
+                if (goesOn)
+                    continue;
+                break;
+            }
             yield return (item, buffer.AsMemory(0, (int)length));
             _buffers.Return(buffer);
             progress(length);
         }
+        if (DamagedKeys is [var first, .. var others])
+        {
+            string more = others.Count > 0 ? $", like {others.Count} more" : "";
+            throw BucketErrors.Damaged(folder.Location, first, $"is missing or damaged{more}");
+        }
     }
 
-    private ChorusException Damaged(string key, string what = "is missing or damaged")
+    private ChorusException Damaged(string key, string what)
     {
-        DamagedKey = key;
+        DamagedKeys.Add(key);
         return BucketErrors.Damaged(folder.Location, key, what);
     }
 }

@@ -5,7 +5,7 @@ namespace Chorus.Bucket;
 
 /// <summary>The objects from which a state is rebuilt.</summary>
 /// <param name="Base">Where it begins.</param>
-/// <param name="Extents">The messages of that base.</param>
+/// <param name="Extents">The messages of that base; an object may have later ones too.</param>
 /// <param name="Log">The log after the base, in order; objects may overlap.</param>
 internal sealed record RestorePlan(BaseObject Base, IReadOnlyList<ExtentObject> Extents, IReadOnlyList<LogObject> Log)
 {
@@ -44,7 +44,7 @@ internal sealed class RestorePlanner(string location, FolderListing listing, boo
         List<RestorePlan> ranges = [];
         foreach (BaseObject one in listing.Bases)
         {
-            if ((ranges.Count > 0 && one.Index <= ranges[^1].Last) || listing.FindLack(one) is not null)
+            if ((ranges.Count > 0 && one.Index <= ranges[^1].Last) || !IsUsable(one))
                 continue;
             if (PlanFrom(one, _ => false) is { Last: > 0 } range)
                 ranges.Add(range);
@@ -77,11 +77,14 @@ internal sealed class RestorePlanner(string location, FolderListing listing, boo
     private RestorePlan? Find(
         Func<BaseObject, bool> isEarly, Func<LogObject, bool> isLast, Func<RestorePlan, bool> fits)
     {
-        IEnumerable<BaseObject> bases = listing.CompleteBases(isEarly).Take(1);
+        IEnumerable<BaseObject> bases = Enumerable.Reverse(listing.Bases).Where(isEarly).Where(IsUsable).Take(1);
         if (allowsMissing)
             bases = bases.Concat(listing.CompleteBases(isEarly, withMessages: false).Take(1));
         return bases.Select(one => PlanFrom(one, isLast)).FirstOrDefault(plan => plan.Last > 0 && fits(plan));
     }
+
+    private bool IsUsable(BaseObject one) => listing.FindLack(one, withMessages: false) is null
+        && listing.ExtentsOf(one)!.TrueForAll(extent => listing.SourceOf(extent) is not null);
 
     // Of the objects that have the next record, it takes the one that reaches furthest.
     private RestorePlan PlanFrom(BaseObject one, Func<LogObject, bool> isLast)
@@ -99,8 +102,7 @@ internal sealed class RestorePlanner(string location, FolderListing listing, boo
             log.Add(best);
             reached = best.Last;
         }
-        List<ExtentObject> extents = listing.ExtentsOf(one)!;
-        return new RestorePlan(one, allowsMissing ? extents.FindAll(listing.Extents.Contains) : extents, log);
+        return new RestorePlan(one, [.. listing.ExtentsOf(one)!.Select(listing.SourceOf).OfType<ExtentObject>()], log);
     }
 
     private ChorusException NotThere(string what)

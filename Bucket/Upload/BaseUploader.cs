@@ -194,8 +194,8 @@ internal sealed class BaseUploader(
     // Gives each extent its highest time, which is a part of its key.
     private bool TryUploadMessages(List<ExtentInfo> needed)
     {
-        IEnumerable<ExtentInfo> missing = needed.Where(extent => !TryFindStored(extent));
-        foreach ((ExtentInfo extent, bool isStored) in _calls.Run(missing, extent => extent.Bytes, TryUploadCopy))
+        foreach ((ExtentInfo extent, bool isStored) in
+            _calls.Run(needed, extent => extent.Bytes, extent => TryFindStored(extent) || TryUploadCopy(extent)))
         {
             if (isStored || TryStore(extent, source.FetchExtent(ExtentPrefix.Of(extent))))
                 continue;
@@ -213,6 +213,12 @@ internal sealed class BaseUploader(
     {
         if (stored.FindOwn(ExtentKey.Of(extent)) is not { } found || !found.Content.Is(extent))
             return false;
+        // The last listing may be a day old.
+        if (folder.LengthOf(found.Key) != found.Bytes)
+        {
+            stored.NoteMissing(found);
+            return false;
+        }
         extent.HighestTimeMs = found.HighestTimeMs;
         return true;
     }

@@ -54,7 +54,7 @@ internal sealed class FolderKeeper
         if (!_log.IsCompared || !_archive.IsLoaded)
             return false;
         ulong gap = _log.BaseNeededFrom;
-        if (_listing is null && (_clock.MonotonicMicros >= _listAtMicros || gap > _comparedGap))
+        if (_listing is null && (_clock.MonotonicMicros >= _listAtMicros || gap > _comparedGap || _stored.IsStale))
             List();
         if (_listing is { } listing && !TryTake(listing, gap))
             return false;

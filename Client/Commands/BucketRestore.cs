@@ -57,6 +57,9 @@ internal sealed class BucketRestore : IDisposable
     /// <summary>The cluster's folder in the bucket.</summary>
     public string Location => _folder.Location;
 
+    /// <summary>Whether the bucket had later writes than those downloaded, in a damaged object.</summary>
+    public bool HasLostWrites { get; private set; }
+
     /// <summary>Downloads. Objects that turn out to be damaged are replaced by others, if the bucket has any.</summary>
     /// <param name="to">The state that is wanted; null: the newest.</param>
     /// <param name="data">The data directory that is to be made.</param>
@@ -73,13 +76,13 @@ internal sealed class BucketRestore : IDisposable
         };
         // Such an object is left out of the log, which then seems to end earlier.
         foreach (string key in _listing.WrongLengths.Where(key => to is null && LogObject.Parse(key)?.Last > plan.Last))
+        {
             _terminal.Error.WriteLine($"warning: {Location}{key} has the wrong length, so its newer writes are lost");
+            HasLostWrites = true;
+        }
         NodeDirectory directory = _directory = OpenDirectory(data);
         directory.SetCluster(_cluster.Id, _cluster.ReadStateBase(_root));
-        HashSet<string> damaged = [];
-        // With -allow-missing, any number of damaged objects may be left out.
-        bool MayGoOnWithout(string key) => damaged.Add(key) && (allowsMissing || damaged.Count < AttemptsMax);
-        while (true)
+        for (int attempt = 1; ; attempt++)
         {
             _terminal.Error.WriteLine(
                 $"downloading {DownloadProgress.TextOf(plan.Bytes)} from {Location} to "
@@ -91,10 +94,11 @@ internal sealed class BucketRestore : IDisposable
                 Write(download, plan.Base, directory);
                 return directory.Storage.Location;
             }
-            catch (ChorusException error) when (download.DamagedKey is { } key && MayGoOnWithout(key))
+            catch (ChorusException error)
+                when (download.DamagedKeys.Count > 0 && (allowsMissing || attempt < AttemptsMax))
             {
                 _terminal.Error.WriteLine($"warning: {error.Message}");
-                _listing.Exclude(key);
+                download.DamagedKeys.ForEach(_listing.Exclude);
                 plan = Replan(planner, to, plan);
                 Empty(directory);
             }

@@ -157,7 +157,7 @@ internal sealed class RestoreCommands(CommandContext context)
     private string DataOf(ParseResult parsed)
     {
         string data = Path.Combine(context.Terminal.Folder, parsed.GetRequiredValue(_data)!);
-        DataDirectoryWriter.RefuseUsed(data, "-data");
+        RestoredDirectory.RefuseUsed(data);
         return data;
     }
 
@@ -193,9 +193,10 @@ internal sealed class RestoreCommands(CommandContext context)
                 $"warning: topic {topic.Name} loses its messages older than {age} at {GraceEnd(state)}, or sooner if "
                     + $"it grows much. To keep them, run Client topic set {topic.Name} -age none");
         }
+        bool isComplete = state.Warning is null && messages.Lack is null && bucket is not { HasLostWrites: true };
         answer.Tell(
             Text(state, digest, part, founder, data, clusterId, parsed.GetValue(_inherit)),
-            () => ShardPart.AddTo(part, Node(state, digest, founder, clusterId)));
+            () => ShardPart.AddTo(part, Node(state, digest, founder, clusterId, isComplete)));
         return ExitCodes.Ok;
     }
 
@@ -300,7 +301,8 @@ internal sealed class RestoreCommands(CommandContext context)
                 + $"digest {digest:x16}\n{made}");
     }
 
-    private static JsonObject Node(ReplayedState state, ulong digest, Member founder, Guid? clusterId) =>
+    private static JsonObject Node(
+        ReplayedState state, ulong digest, Member founder, Guid? clusterId, bool isComplete) =>
         new()
         {
             ["from_cluster"] = state.ClusterId.ToString(),
@@ -308,7 +310,7 @@ internal sealed class RestoreCommands(CommandContext context)
             ["snapshot"] = state.Snapshot.Value,
             ["records"] = state.Records,
             ["left_out"] = state.LeftOut,
-            ["complete"] = state.Warning is null && state.Messages?.Lack is null,
+            ["complete"] = isComplete,
             ["keys"] = state.Store.Count,
             ["topics"] = state.Store.Topics.Topics.Count,
             ["messages"] = state.Messages?.Count,

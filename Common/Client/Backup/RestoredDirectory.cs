@@ -30,12 +30,10 @@ public static class RestoredDirectory
     /// <exception cref="ChorusException">There is something, messages are missing, or writing fails.</exception>
     public static Guid Create(string path, Member founder, ReplayedState state)
     {
-        DataDirectoryWriter.RefuseUsed(path, "-data");
+        RefuseUsed(path);
         string full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
-        // An existing directory may be a mount point, which cannot be replaced, in a folder that is not writable.
         bool isInPlace = Directory.Exists(full);
-        string unfinished = isInPlace ? Path.Combine(full, "restore" + UnfinishedSuffix) : full + UnfinishedSuffix;
-        DataDirectoryWriter.RefuseUsed(unfinished, "-data");
+        string unfinished = UnfinishedOf(full);
         state.Messages?.Check();
         state.Store.BeginNewCluster(state.Last.Index, state.RestoredAtMicros);
         // The programs around a restored cluster are those of the original.
@@ -70,6 +68,19 @@ public static class RestoredDirectory
         new PosixStorage(Path.GetDirectoryName(full)!).SyncDirectory();
         return clusterId;
     }
+
+    /// <summary>Refuses a path that <see cref="Create"/> would refuse, before the long work that precedes it.</summary>
+    /// <exception cref="ChorusException">It has files, or an interrupted restore has left some beside it.</exception>
+    internal static void RefuseUsed(string path)
+    {
+        DataDirectoryWriter.RefuseUsed(path, "-data");
+        string full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
+        DataDirectoryWriter.RefuseUsed(UnfinishedOf(full), "-data");
+    }
+
+    // An existing directory may be a mount point, which cannot be replaced, in a folder that is not writable.
+    private static string UnfinishedOf(string full) =>
+        Directory.Exists(full) ? Path.Combine(full, "restore" + UnfinishedSuffix) : full + UnfinishedSuffix;
 
     // The identity moves last: without it, a node refuses the directory.
     private static void MoveUp(string unfinished, string target)

@@ -51,7 +51,7 @@ internal sealed class BucketRun : IClock
 
     public long UnixMicros => (1_900_000_000 * Second) + MonotonicMicros;
 
-    public UploadOptions Options { get; }
+    public UploadOptions Options { get; init; }
 
     public SimulatedBucket Bucket { get; } = new();
 
@@ -103,6 +103,23 @@ internal sealed class BucketRun : IClock
         for (; MonotonicMicros < seconds * Second; MonotonicMicros += Second)
         {
             logger.Record();
+            logger.UploadLog();
+            logger.Keep();
+        }
+    }
+
+    /// <summary>Runs a Logger, without faults, while the cluster commits ten commands a second.</summary>
+    public void RunCalmly(int seconds)
+    {
+        _isCalm = true;
+        UploadingLogger logger = _loggers[0];
+        logger.Start();
+        for (int round = 0; round < 10 * seconds; round++)
+        {
+            MonotonicMicros += Second / 10;
+            Cluster.Write(_random, UnixMicros);
+            logger.Record();
+            logger.Archive();
             logger.UploadLog();
             logger.Keep();
         }

@@ -3,6 +3,7 @@ using Chorus.Bucket;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
@@ -134,6 +135,10 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
     public void CheckEnd() =>
         Restore(new RestorePlanner(Folder.Location, new FolderListing(Folder)).ToEnd, history.Last.Index.Value);
 
+    /// <summary>Checks that the state at an index can be restored.</summary>
+    public void CheckRestore(ulong index) =>
+        Restore(() => new RestorePlanner(Folder.Location, new FolderListing(Folder)).ToIndex(index), index);
+
     private static IEnumerable<ulong> Indexes(ulong from, ulong until) =>
         Enumerable.Range((int)from, (int)(until - from)).Select(index => (ulong)index);
 
@@ -162,6 +167,8 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
         {
             if (!ExtentReader.Verify(messages, extent.Key, extent.Bytes).Is(extent.Describe()))
                 throw new Violation(promise, $"index {index} lacks {extent.Key.FileName}");
+            if (CompressedBatch.Begins(new BatchFrame(messages.ReadAll(extent.Key.FileName).ToArray()).Messages))
+                Count("compressed restore");
         }
         Count("restore");
     }

@@ -22,7 +22,7 @@ public sealed class BucketRunTests
             new HashSet<string>
             {
                 "put log", "put topics", "put bases", "delete log", "delete topics", "delete bases", "log cut",
-                "messages removed", "restore", "other history", "old messages withheld",
+                "messages removed", "restore", "other history", "old messages withheld", "compressed restore",
             },
             happened);
     }
@@ -35,6 +35,49 @@ public sealed class BucketRunTests
         run.RunWithLostMessages(seconds: 1_800);
 
         Assert.InRange(run.Cluster.Snapshots, 3, 12);
+    }
+
+    [Fact]
+    public void A_base_does_not_rely_on_objects_that_were_deleted_since_the_listing()
+    {
+        // A busy cluster gets a base every two seconds, and a listing every 48.
+        var run = new BucketRun(seed: 1)
+        {
+            Options = new() { EveryMicros = 100_000, BaseMicros = 48_000_000, BaseLogBytes = 1, CallsMax = 1 },
+        };
+        run.RunCalmly(seconds: 10);
+        IBucket folder = run.Watch.Folder;
+        var before = new FolderListing(folder);
+        foreach (ExtentObject extent in before.ExtentsOf(before.Bases[^1])!)
+            folder.Delete(extent.Key);
+
+        run.RunCalmly(seconds: 4);
+
+        var after = new FolderListing(folder);
+        Assert.True(after.Bases.Count > before.Bases.Count);
+        Assert.All(after.Bases.Skip(before.Bases.Count), one => Assert.Null(after.FindLack(one)));
+    }
+
+    [Fact]
+    public void A_restore_takes_the_beginning_of_a_longer_object_for_a_missing_one()
+    {
+        var run = new BucketRun(seed: 1)
+        {
+            Options = new() { EveryMicros = 100_000, BaseMicros = 5_000_000, CallsMax = 1 },
+        };
+        run.RunCalmly(seconds: 20);
+        IBucket folder = run.Watch.Folder;
+        var listing = new FolderListing(folder);
+        ExtentObject grown = listing.Bases.SelectMany(one => listing.ExtentsOf(one)!)
+            .First(needed => listing.Extents.Any(one => one.Extent == needed.Extent && one.Bytes > needed.Bytes));
+        BaseObject only = listing.Bases.First(one => listing.ExtentsOf(one)!.Contains(grown));
+        foreach (BaseObject other in listing.Bases.Where(one => one != only))
+            folder.Delete(other.Key);
+
+        folder.Delete(grown.Key);
+
+        run.Watch.CheckRestore(only.Index);
+        Assert.Contains(new FolderCheck(folder).Finish(), range => range.Base == only);
     }
 
     [Fact]

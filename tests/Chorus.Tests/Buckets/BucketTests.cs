@@ -143,7 +143,9 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         string lastKey = Listing()!.Log[^1].Key;
         byte[] whole = folder.Get(lastKey)!;
         folder.Put(lastKey, whole.AsMemory(..^1));
-        Assert.Contains("has the wrong length", Restore(ExitCodes.Ok, ["-dry-run"]).Error);
+        ProgramRun shortened = Restore(ExitCodes.Ok, ["-dry-run", "-o", "json"]);
+        Assert.Contains("has the wrong length", shortened.Error);
+        Assert.False(JsonElement.Parse(shortened.Out).GetProperty("complete").GetBoolean());
         folder.Put(lastKey, whole);
 
         folder.Delete(Listing()!.Log.First(records => records.First > early.AppliedIndex).Key);
@@ -191,7 +193,18 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         Assert.Equal(5, damaged.Length);
         Damage(damaged);
 
-        Assert.Contains("lacks", Restore(ExitCodes.Ok, ["-allow-missing"]).Error);
+        string messages = Restore(ExitCodes.Ok, ["-allow-missing"]).Error;
+
+        Assert.Contains("lacks", messages);
+        Assert.Equal(2, messages.Split('\n').Count(line => line.StartsWith("downloading", StringComparison.Ordinal)));
+    }
+
+    [Fact]
+    public void What_an_interrupted_restore_has_left_is_refused_before_the_download()
+    {
+        Directory.CreateDirectory(Path.Combine(Folder("b.unfinished"), "topics"));
+
+        Assert.Contains("b.unfinished", Restore(ExitCodes.Failed, []).Error);
     }
 
     [Fact]

@@ -118,6 +118,7 @@ public sealed class OldReadTests : IDisposable
 
         Assert.Equal("gap to 3", Read(0));
         Assert.Empty(_history.Damaged.Locations);
+        Assert.True(_history.Stored!.IsStale);
     }
 
     [Fact]
