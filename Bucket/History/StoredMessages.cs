@@ -31,16 +31,13 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
     private HashSet<string> _catalog = [];
     private volatile Ancestor[] _ancestors = [];
     private volatile bool _isListed;
-    private volatile bool _isStale;
+    private bool _isStale;
 
     /// <summary>The cluster's folder.</summary>
     public IBucket Folder { get; } = BucketFolder.Of(root, clusterId);
 
     /// <summary>Whether it knows what the bucket has.</summary>
     public bool IsListed => _isListed;
-
-    /// <summary>Whether an object was found missing since the last <see cref="Take"/>.</summary>
-    public bool IsStale => _isStale;
 
     /// <summary>Downloads that run at the same time while the names of topics are read.</summary>
     public int CallsMax { get; init; } = CatalogCallsMax;
@@ -69,7 +66,6 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
         lock (_lock)
             _partitions = partitions;
         _isListed = true;
-        _isStale = false;
     }
 
     /// <summary>Lists the objects for a range of offsets again, also the inherited ones, and notes them.</summary>
@@ -186,8 +182,11 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
     public void NoteMissing(ExtentObject extent)
     {
         Remove(extent);
-        _isStale = true;
+        Volatile.Write(ref _isStale, true);
     }
+
+    /// <summary>Whether an object was found missing since the last call.</summary>
+    public bool TakeStale() => Interlocked.Exchange(ref _isStale, false);
 
     /// <summary>Forgets an object that is deleted.</summary>
     public void Remove(ExtentObject extent)

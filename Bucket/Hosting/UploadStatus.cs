@@ -88,7 +88,7 @@ internal sealed record UploadStatus
 
     private string? DamageTrouble() => DamagedObjects is [var first, ..]
         ? $"readers wait at {Plural.Of(DamagedObjects.Length, "damaged object")}, such as {first}. Put a good copy "
-            + "back, or delete it to make it a gap"
+            + "back, or delete it and restart the Logger"
         : null;
 
     private string? ReadTrouble()

@@ -53,8 +53,10 @@ internal sealed class FolderKeeper
     {
         if (!_log.IsCompared || !_archive.IsLoaded)
             return false;
+        if (_listing is null && _stored.TakeStale())
+            _listAtMicros = long.MinValue;
         ulong gap = _log.BaseNeededFrom;
-        if (_listing is null && (_clock.MonotonicMicros >= _listAtMicros || gap > _comparedGap || _stored.IsStale))
+        if (_listing is null && (_clock.MonotonicMicros >= _listAtMicros || gap > _comparedGap))
             List();
         if (_listing is { } listing && !TryTake(listing, gap))
             return false;

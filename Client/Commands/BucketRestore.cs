@@ -75,7 +75,8 @@ internal sealed class BucketRestore : IDisposable
             _ => planner.ToTime(to.TimeMicros),
         };
         // Such an object is left out of the log, which then seems to end earlier.
-        foreach (string key in _listing.WrongLengths.Where(key => to is null && LogObject.Parse(key)?.Last > plan.Last))
+        bool wantsMore = to is null || (to.Index is null && plan.LastMicros < to.TimeMicros);
+        foreach (string key in _listing.WrongLengths.Where(key => wantsMore && LogObject.Parse(key)?.Last > plan.Last))
         {
             _terminal.Error.WriteLine($"warning: {Location}{key} has the wrong length, so its newer writes are lost");
             HasLostWrites = true;

@@ -146,6 +146,8 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         ProgramRun shortened = Restore(ExitCodes.Ok, ["-dry-run", "-o", "json"]);
         Assert.Contains("has the wrong length", shortened.Error);
         Assert.False(JsonElement.Parse(shortened.Out).GetProperty("complete").GetBoolean());
+        string now = $"{DateTimeOffset.UtcNow:O}";
+        Assert.Contains("has the wrong length", Restore(ExitCodes.Ok, ["-dry-run", "-to", now]).Error);
         folder.Put(lastKey, whole);
 
         folder.Delete(Listing()!.Log.First(records => records.First > early.AppliedIndex).Key);

@@ -118,7 +118,9 @@ public sealed class OldReadTests : IDisposable
 
         Assert.Equal("gap to 3", Read(0));
         Assert.Empty(_history.Damaged.Locations);
-        Assert.True(_history.Stored!.IsStale);
+        // A listing that was under way may still have had the object.
+        List();
+        Assert.True(_history.Stored!.TakeStale());
     }
 
     [Fact]
