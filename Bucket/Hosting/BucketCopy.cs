@@ -140,8 +140,8 @@ internal sealed class BucketCopy : IRemoteCopy
         bool hasMore = _logThread.Failure is null;
         while (hasMore)
             hasMore = _logThread.TryRun(() => UploadLog(isLast: true));
-        if (_log is { LagMicros: > 0 } log)
-            _logger.UploadUnfinished(_source.Name, log.Uploaded);
+        if (_log is { LagMicros: > 0 } || (_log is null && _source.View.Extent is not null))
+            _logger.UploadUnfinished(_source.Name, _log?.Uploaded ?? 0);
     }
 
     private bool Keep(TopicArchive archive)

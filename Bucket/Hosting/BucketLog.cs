@@ -5,6 +5,9 @@ namespace Chorus.Bucket;
 /// <summary>What a Logger logs about its bucket. Event ids 4440 to 4459.</summary>
 internal static partial class BucketLog
 {
+    /// <summary>The words by which the launch tool knows <see cref="UploadUnfinished"/>.</summary>
+    public const string Unfinished = "stops with its log uploaded only up to index";
+
     [LoggerMessage(4440, LogLevel.Information, "{Name} uploads to {Location}")]
     public static partial void UploadBegins(this ILogger logger, string name, string location);
 
@@ -20,8 +23,7 @@ internal static partial class BucketLog
     [LoggerMessage(4444, LogLevel.Warning, "{Name} cannot read old messages from its bucket: {Why}")]
     public static partial void DownloadFails(this ILogger logger, string name, string why);
 
-    [LoggerMessage(4445, LogLevel.Warning,
-        "{Name} stops with its log uploaded only up to index {Index}; the next start uploads the rest")]
+    [LoggerMessage(4445, LogLevel.Warning, "{Name} " + Unfinished + " {Index}; the next start uploads the rest")]
     public static partial void UploadUnfinished(this ILogger logger, string name, ulong index);
 
     [LoggerMessage(4446, LogLevel.Warning, "{Why} Recording begins without the bucket")]

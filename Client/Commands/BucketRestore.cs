@@ -226,7 +226,8 @@ internal sealed class BucketRestore : IDisposable
         if (all.Count == 0)
         {
             throw ChorusException.Failed(
-                "not_a_backup", $"no Logger has uploaded to {_root.Location}", "Name the -bucket of the Logger");
+                "not_a_backup", $"no Logger has uploaded to {_root.Location}",
+                "Name the -bucket of the Logger, or see in its log why it could not upload");
         }
         List<ClusterEntry> found = all.FindAll(
             one => cluster is null ? group is null || one.Group == group : one.Id == cluster);

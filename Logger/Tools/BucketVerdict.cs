@@ -40,7 +40,8 @@ internal sealed record BucketVerdict(
             verdicts.Add(new BucketVerdict(folder.Location, cluster, check, check.Finish(), isDeep));
         }
         return verdicts.Count > 0 ? verdicts : throw ChorusException.Failed(
-            "not_a_backup", $"no Logger has uploaded to {address}", "Name the -bucket of the Logger");
+            "not_a_backup", $"no Logger has uploaded to {address}",
+            "Name the -bucket of the Logger, or see in its log why it could not upload");
     }
 
     public string Text()

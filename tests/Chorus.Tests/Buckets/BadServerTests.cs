@@ -4,6 +4,7 @@ using System.Text;
 using Chorus.Bucket;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Chorus.Tests.Hosting;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
 
@@ -51,6 +52,25 @@ public sealed class BadServerTests
 
         connections.ForEach(connection => connection.Dispose());
         Assert.Contains("AWS_CA_BUNDLE", (await Assert.ThrowsAsync<ChorusException>(() => get)).Cure);
+    }
+
+    [Fact]
+    public void A_logger_that_stops_before_it_has_reached_its_bucket_says_so()
+    {
+        using var folder = new TemporaryDirectory();
+        using var replica = new RunningReplica("a", Path.Combine(folder.Path, "a"));
+        var absent = new BucketAddress("chorus", "") { Endpoint = new Uri($"http://{FreePorts.Endpoints(1)[0]}") };
+        var heard = new Heard();
+        using var logger = new RunningLogger(new LoggerHostOptions
+        {
+            Clusters = [RunningLogger.Cluster("log0", Path.Combine(folder.Path, "log0"), replica.Join)],
+            RemoteCopy = source => new BucketCopy(source, new(absent, Key, new()), isProbed: false, heard),
+        });
+        logger.WaitFor("log0", 1);
+
+        logger.Stop();
+
+        Assert.Contains(heard.Warnings, line => line.Contains("uploaded only up to index 0", StringComparison.Ordinal));
     }
 
     [Fact]
