@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.Store;
 using Chorus.Testing;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -60,6 +61,22 @@ public sealed class SharedConsumerTests : IAsyncLifetime
         await UntilAsync(consumer => consumer is { Lag: 0, Offsets: [100] });
         Assert.Equal(Enumerable.Range(0, 100), (await ReadAsync("done")).Select(one => one.Value).Order());
         Assert.Equal(100, _calls.Count);
+    }
+
+    [Fact]
+    public async Task Jobs_with_effects_wait_for_the_page_that_is_being_fetched()
+    {
+        // A page has about 60 of these.
+        await Task.WhenAll(Enumerable.Range(0, 200).Select(number => Jobs.PublishAsync($"{number}".PadLeft(4_000))));
+        var client = new SlowPages(_cluster.Client);
+
+        await StartAsync(
+            (message, effects, _) => Task.FromResult(effects.Set($"{message.Value}", "done")),
+            Quick with { Concurrency = 32, Lease = TimeSpan.FromMinutes(10) }, client);
+
+        await UntilAsync(consumer => consumer.Lag == 0);
+        Assert.Equal(200, _calls.Count);
+        Assert.False(client.HasOverlapped);
     }
 
     [Fact]
@@ -299,11 +316,12 @@ public sealed class SharedConsumerTests : IAsyncLifetime
         return failure.Message;
     }
 
-    private async Task<IHost> StartAsync(Script script, HostedConsumerOptions? options = null)
+    private async Task<IHost> StartAsync(
+        Script script, HostedConsumerOptions? options = null, ICommandClient? client = null)
     {
         HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddSingleton(script).AddSingleton(_calls)
-            .AddChorusClient(_cluster.Client).AddChorusConsumer<int, Handler>("jobs", "c", options ?? Quick);
+            .AddChorusClient(client ?? _cluster.Client).AddChorusConsumer<int, Handler>("jobs", "c", options ?? Quick);
         _hosts.Add(builder.Build());
         await _hosts[^1].StartAsync();
         return _hosts[^1];
@@ -317,6 +335,29 @@ public sealed class SharedConsumerTests : IAsyncLifetime
 
     private Task<List<ReceivedMessage<int>>> ReadAsync(string topic) =>
         _store.Topic(topic).ReadAsync<int>(TopicPosition.At(0), new() { StopAtEnd = true }).ToListAsync().AsTask();
+
+    private sealed class SlowPages(ICommandClient client) : ICommandClient
+    {
+        private int _fetches;
+
+        public bool HasOverlapped { get; private set; }
+
+        public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation) =>
+            client.WriteAsync(command, cancellation);
+
+        public async ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation)
+        {
+            if (new StoreCommand(query.Span) is { Operation: KvCommand.Types.Operation.TopicFetch } fetch
+                && !JobWaits.IsQuestion(fetch))
+            {
+                if (Interlocked.Increment(ref _fetches) > 1)
+                    HasOverlapped = true;
+                await Task.Delay(20, cancellation);
+                Interlocked.Decrement(ref _fetches);
+            }
+            return await client.ReadAsync(query, cancellation);
+        }
+    }
 
     private sealed class Handler(Script script, ConcurrentQueue<(int, int)> calls) : IMessageHandler<int>
     {

@@ -62,6 +62,7 @@ internal sealed class JobRunner
     private readonly Lock _lock = new();
     private readonly TaskCompletionSource _left = NewSignal();
     private TaskCompletionSource _changed = NewSignal();
+    private Task _lastRead = Task.CompletedTask;
     private WorkerStatus _status;
     private ChorusClientException? _readOutage;
     private Exception? _failure;
@@ -150,11 +151,19 @@ internal sealed class JobRunner
         }
     }
 
-    private void OnTaken(HeldJob[] jobs) => Start(async () =>
+    // Jobs with effects are taken one by one. If they were read at the same time, each would fetch its own page.
+    private void OnTaken(HeldJob[] jobs)
     {
-        foreach (HeldJob job in jobs)
-            await GuardAsync(job, () => ReadAndStartAsync(job)).ConfigureAwait(false);
-    });
+        TaskCompletionSource read = NewSignal();
+        Task earlier = Interlocked.Exchange(ref _lastRead, read.Task);
+        Start(async () =>
+        {
+            await earlier.ConfigureAwait(false);
+            foreach (HeldJob job in jobs)
+                await GuardAsync(job, () => ReadAndStartAsync(job)).ConfigureAwait(false);
+            read.SetResult();
+        });
+    }
 
     // Whatever happens to an attempt, its job must not stay in hand.
     private async Task GuardAsync(HeldJob job, Func<Task> step)
