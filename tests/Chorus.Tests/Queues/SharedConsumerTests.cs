@@ -352,7 +352,9 @@ public sealed class SharedConsumerTests : IAsyncLifetime
             {
                 if (Interlocked.Increment(ref _fetches) > 1)
                     HasOverlapped = true;
-                await Task.Delay(20, cancellation);
+                // Other requests end meanwhile.
+                for (int i = 0; i < 20; i++)
+                    await client.ReadAsync(query, cancellation);
                 Interlocked.Decrement(ref _fetches);
             }
             return await client.ReadAsync(query, cancellation);
