@@ -1,3 +1,4 @@
+using Chorus.Bucket;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
@@ -187,6 +188,25 @@ internal sealed class Launcher : IAsyncDisposable
         if (!Plan.HasFormed)
             await ObserveAsync().ConfigureAwait(false);
         await Target.StopAllAsync(Plan).ConfigureAwait(false);
+        // Kubernetes keeps no log of a pod that is gone.
+        if (Target is not MachineTarget || !Plan.HasFormed)
+            return;
+        foreach (ServerProcess logger in Plan.Processes.Where(process => process.IsLogger))
+            await WarnOfUnfinishedUploadAsync(logger).ConfigureAwait(false);
+    }
+
+    private async Task WarnOfUnfinishedUploadAsync(ServerProcess logger)
+    {
+        try
+        {
+            string output = await Target.LastOutputAsync(Plan, logger).ConfigureAwait(false);
+            if (output.Contains(BucketLog.Unfinished, StringComparison.Ordinal))
+                _context.Warn($"the bucket lacks writes of {logger.Name}. Keep its data: the next boot uploads them");
+        }
+        catch (ChorusException error)
+        {
+            _context.Warn($"{logger.Name} has stopped, but its log cannot be read: {error.Message}");
+        }
     }
 
     /// <summary>Waits until some processes meet a condition. Fails at once when one of them ends.</summary>

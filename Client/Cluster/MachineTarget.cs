@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Net.Sockets;
-using Chorus.Bucket;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
@@ -166,12 +165,6 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         ];
         if (failures.Length > 0)
             throw ChorusException.Failed("not_stopped", string.Join("; ", failures), "Fix that and repeat the command");
-        foreach (ServerProcess logger in plan.Processes.Where(process => process.IsLogger))
-        {
-            string output = await LastOutputAsync(plan, logger).ConfigureAwait(false);
-            if (output.Contains(BucketLog.Unfinished, StringComparison.Ordinal))
-                context.Warn($"the bucket lacks writes of {logger.Name}. Keep its data: the next boot uploads them");
-        }
     }
 
     public async Task SetDataAsideAsync(ClusterPlan plan, IEnumerable<ServerProcess> processes)

@@ -59,6 +59,9 @@ internal sealed class JobRunner
     private readonly IJobHandler _handler;
     private readonly JobPages _pages;
     private readonly JobWorker _worker;
+
+    // How long jobs wait for the messages of earlier ones, which may be unreadable. A test cluster can be slow.
+    private readonly TimeSpan _turnPatience;
     private readonly Lock _lock = new();
     private readonly TaskCompletionSource _left = NewSignal();
     private TaskCompletionSource _changed = NewSignal();
@@ -78,6 +81,7 @@ internal sealed class JobRunner
         _options = requests.Client is RoutedClient
             ? options with { WaitMs = (uint)Math.Clamp(requests.Timeout.TotalMilliseconds / 8, 1, WaitMsMax) }
             : options with { WaitMs = PollMs, PollPauseMs = PollMs };
+        _turnPatience = TimeSpan.FromMilliseconds(requests.Client is RoutedClient ? 250 : 30_000);
         _deadLetters = deadLetters;
         _handler = handler;
         _pages = new JobPages(requests);
@@ -158,7 +162,7 @@ internal sealed class JobRunner
         Task earlier = Interlocked.Exchange(ref _lastRead, read.Task);
         Start(async () =>
         {
-            await earlier.ConfigureAwait(false);
+            await earlier.WaitAsync(_turnPatience).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             foreach (HeldJob job in jobs)
                 await GuardAsync(job, () => ReadAndStartAsync(job)).ConfigureAwait(false);
             read.SetResult();
