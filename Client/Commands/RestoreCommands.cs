@@ -157,7 +157,11 @@ internal sealed class RestoreCommands(CommandContext context)
     private string DataOf(ParseResult parsed)
     {
         string data = Path.Combine(context.Terminal.Folder, parsed.GetRequiredValue(_data)!);
-        RestoredDirectory.RefuseUsed(data);
+        // A dry run writes nothing, so what an interrupted restore has left is not in its way.
+        if (parsed.GetValue(_dryRun))
+            DataDirectoryWriter.RefuseUsed(data, "-data");
+        else
+            RestoredDirectory.RefuseUsed(data);
         return data;
     }
 

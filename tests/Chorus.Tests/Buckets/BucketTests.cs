@@ -207,6 +207,7 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         Directory.CreateDirectory(Path.Combine(Folder("b.unfinished"), "topics"));
 
         Assert.Contains("b.unfinished", Restore(ExitCodes.Failed, []).Error);
+        Assert.Contains("no Logger has uploaded", Restore(ExitCodes.Failed, ["-dry-run"]).Error);
     }
 
     [Fact]
