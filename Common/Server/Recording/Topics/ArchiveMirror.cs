@@ -114,14 +114,20 @@ internal sealed class ArchiveMirror(
             done++;
         if (partition.Next > next || done == extents.Count)
         {
-            partition.StalledSinceMicros = null;
+            // One wait covers all damaged files of a backlog, or the replicas would trim faster than it advances.
+            if (!HasWaitedEnough(partition) || partition.Next >= partition.TrimmedUntil)
+                partition.StalledSinceMicros = null;
             return partition.Next > next && partition.Lag > 0 && done > 0;
         }
         // Another Logger may list a damaged file for ever, while the replicas go on trimming.
-        if (clock.MonotonicMicros - (partition.StalledSinceMicros ??= clock.MonotonicMicros) >= StalledMicrosMax)
+        partition.StalledSinceMicros ??= clock.MonotonicMicros;
+        if (HasWaitedEnough(partition))
             GiveUp(partition, extents.ElementAtOrDefault(done + 1));
         return false;
     }
+
+    private bool HasWaitedEnough(ArchivedPartition partition) =>
+        clock.MonotonicMicros - partition.StalledSinceMicros >= StalledMicrosMax;
 
     // The list that continues the archive, or else the one that leaves the smallest gap. Null if the first source,
     // whose catalog says what is trimmed, does not respond.

@@ -35,7 +35,7 @@ internal sealed class ArchivedPartition(ulong files, int number)
     /// <summary>Whether the cluster has deleted its topic.</summary>
     public bool IsDeleted { get; set; }
 
-    /// <summary>Since when copying has made no progress although there is more; null: it has.</summary>
+    /// <summary>Since when copying has been held up by a file that no source sends; null: it is not.</summary>
     public long? StalledSinceMicros { get; set; }
 
     /// <summary>The first offset that is here.</summary>
