@@ -90,7 +90,8 @@ internal sealed class ArchiveWatch
         && ExtentPrefix.Empty(content.Key).Extend(image.Durable[..content.Bytes]) is var found
         && (content.End == content.Key.First ? found.Bytes == content.Bytes : found == content);
 
-    // Without its index, an archive must take the holes that a power failure has left for damage.
+    // Without its index, an archive knows of a file that it has not read neither whether it is torn nor whether it was
+    // synced.
     private bool MayBeTorn(ExtentPrefix content) => _hasLostIndex && content.End == content.Key.First;
 
     // It serves what the replicas keep, and has counted what it lacks of the rest.
@@ -140,7 +141,7 @@ internal sealed class ArchiveWatch
             {
                 string name = content.Key.FileName;
                 if (!_struck.Contains(name) && !IsDurable(Logger.Messages, content)
-                    && !(MayBeTorn(content) && partition.Extents.Any(one => one.Damaged))
+                    && !MayBeTorn(content)
                     && !(Logger.HasLimit && partition.Extents.Any(one => one.Damaged)))
                     throw new Violation("an index lists what is durable", $"{Logger.Name} lists {content}");
             }

@@ -76,7 +76,7 @@ internal sealed class ArchiveScrub(
     {
         ExtentPrefix found = ExtentReader.Verify(archive.Storage, extent.Key, extent.Bytes);
         if (extent.IsUnread && found.Bytes == extent.Bytes)
-            archive.Describe(extent, found);
+            archive.NoteRead(extent, found);
         if (found != extent.Content)
             archive.NoteDamaged(extent);
         return found == extent.Content;
