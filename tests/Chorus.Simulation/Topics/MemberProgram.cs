@@ -149,7 +149,7 @@ internal sealed class MemberProgram(TopicCaller caller, bool isHosted, HashSet<(
                 Partition = reader.Partition.Number,
                 Offset = offset,
                 BytesMax = 1_000,
-                WaitMs = 200,
+                WaitMs = _caller.MayWait ? 200u : 0,
             };
             string server = _caller.AnyServer();
             _caller.Fetch(server, TopicOperator.Jobs, fetch, page => Process.Run(() => OnPage(reader, offset, page)));

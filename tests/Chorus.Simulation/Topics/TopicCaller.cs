@@ -43,6 +43,12 @@ internal sealed class TopicCaller : IEndpoint
 
     public long NowMicros => _cluster.Context.Events.Now;
 
+    /// <summary>
+    /// Whether fetches may wait. After the faults they must not, if they could use up all requests of a replica: real
+    /// limits leave room for writes.
+    /// </summary>
+    public bool MayWait => IsRunning || _cluster.Context.Plan.OutstandingRequestsMax > TopicLimits.PartitionsMax;
+
     /// <summary>The client address of some node.</summary>
     public string AnyServer() =>
         _cluster.Nodes.Where(node => !node.IsRetired).ToArray() is { Length: > 0 } nodes

@@ -73,13 +73,10 @@ internal sealed class TopicWorkload
     /// <summary>Waits until all is acknowledged and consumed, and checks that every job has had its effect.</summary>
     public void Drain()
     {
-        Await(() => !_producers.All(producer => producer.IsIdle) ? "a publish is not acknowledged"
-            : !_kafka.All(producer => producer.IsIdle) ? "a batch of Kafka is not acknowledged"
-            : Positions().Any(one => one.Position.Offset < one.Partition.End) ? "a consumer lags"
-            : _ledger.Topics.Any(topic => topic.Queues.Values.Any(queue => !queue.IsEmpty)) ? "a job is not finished"
-            : _faults.IsReplacing ? "members are replaced"
-            : null);
+        Await(Unfinished);
         StopWorkers();
+        // A consumer may have joined for the first time meanwhile.
+        Await(Lag);
         Array.ForEach(_members, member => member.IsStopped = true);
         Array.ForEach(_programs, program => program.Stop());
         foreach ((string effects, ModelPartition partition, ModelPosition position) in Positions())
@@ -115,6 +112,24 @@ internal sealed class TopicWorkload
         }
         Await(unread.FirstOrDefault);
     }
+
+    private string? Unfinished()
+    {
+        if (!_producers.All(producer => producer.IsIdle))
+            return "a publish is not acknowledged";
+        if (!_kafka.All(producer => producer.IsIdle))
+            return "a batch of Kafka is not acknowledged";
+        if (Lag() is { } lag)
+            return lag;
+        if (_ledger.Topics.Any(topic => topic.Queues.Values.Any(queue => !queue.IsEmpty)))
+            return "a job is not finished";
+        return _faults.IsReplacing ? "members are replaced" : null;
+    }
+
+    private string? Lag() => Positions()
+        .Where(one => one.Position.Offset < one.Partition.End)
+        .Select(one => $"{one.Effects} lags at {one.Position.Offset} of {one.Partition.End}")
+        .FirstOrDefault();
 
     private void StartWorkers(string topic)
     {

@@ -29,5 +29,13 @@ public sealed class KeptSeedTests
     [InlineData(25_955)]
     // A paused node obeyed the leader of term 10 and dropped entries that others had committed in term 11.
     [InlineData(29_136)]
+    // A consumer first joined after the run had waited for all consumers.
+    [InlineData(2_200_237)]
+    // A Logger waited 30 seconds for each damaged file of another one.
+    [InlineData(2_200_559)]
+    // Fetches that waited used up both requests that the only replica took at a time.
+    [InlineData(2_200_623)]
+    // A Logger was killed while it filled a gap, lost its index, and never synced that file.
+    [InlineData(2_200_715)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
 }
