@@ -1,7 +1,9 @@
 using System.Diagnostics;
 using System.Text;
 using System.Text.Json.Nodes;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 using Chorus.Tests.Shards;
 using Chorus.Tests.Topics;
 
@@ -77,6 +79,27 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
         Work("long", "-lease", "0.5", "-time-limit", "1.5", "-tries", "1", "--", "sh", "-c", "sleep 99 & wait");
 
         Assert.Contains("is now a dead letter in {long}.c.dead: the command has run past", Store.Program.Error);
+    }
+
+    [LinuxFact]
+    public async Task A_commit_for_a_consumer_that_is_running_fails_the_attempt()
+    {
+        Store.Run("publish", "fenced", "job");
+        Store.Run("publish", "orders", "order");
+        var join = new TopicStep
+        {
+            Kind = TopicStep.Types.Kind.Join,
+            Topic = "orders",
+            Consumer = "billing",
+            Member = "m",
+            LeaseMs = 60_000,
+        };
+        await using var keys = new KeyValueStore(Store.Home.ClientAddress);
+        await keys.Topic("orders").Requests.ApplyAsync(join, default);
+
+        Work("fenced", "-tries", "1", "--", "sh", "-c", "echo commit orders billing 0 1 >> \"$CHORUS_EFFECTS\"");
+
+        Assert.Contains("is now a dead letter", Store.Program.Error);
     }
 
     [LinuxFact]

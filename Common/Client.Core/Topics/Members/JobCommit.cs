@@ -55,7 +55,7 @@ internal sealed class JobCommit(
             case { Failure: Failure.StaleReceipt, Results: [{ Outcomes: [JobOutcome.Settled] }] } when _mayBeApplied:
                 End(new CommitResult(CommitOutcome.Committed));
                 break;
-            case null or { Failure: Failure.WrongOffset }:
+            case null or { Failure: Failure.WrongOffset } or { Failure: Failure.Fenced, Step: > 0 }:
                 End(new CommitResult(CommitOutcome.ConditionFailed));
                 break;
             case { Step: 0 }:
