@@ -84,7 +84,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
                 back.Add(receipt.For(JobAction.Refund));
                 continue;
             }
-            StoredMessage? message = null;
+            StoredMessage? message;
             try
             {
                 message = await queue.ReadAsync(taken, receipt.Job).ConfigureAwait(false);
@@ -92,12 +92,15 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             catch (ChorusClientException error)
             {
                 unreadable = error;
+                back.Add(receipt.For(JobAction.Refund, queue.NoteUnreadable(taken, receipt.Job)));
+                continue;
             }
             if (message is null)
                 back.Add(receipt.For(JobAction.Refund, WorkerOptions.DefaultRetryDelay));
             else if (receipt.Job.Attempt <= settings.Tries)
             {
-                jobs.Add(new Job(receipt, message.Value));
+                // A copy, because the message is a slice of its batch, and each retry has fetched one of its own.
+                jobs.Add(new Job(receipt, message.Value with { Bytes = message.Value.Bytes.ToArray() }));
                 bytes += message.Value.Bytes.Length;
             }
             else if (!await TryGiveUpAsync(queue, receipt, message.Value).ConfigureAwait(false))

@@ -4,6 +4,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Store;
 using Chorus.Testing;
+using Google.Protobuf;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -77,6 +78,28 @@ public sealed class SharedConsumerTests : IAsyncLifetime
         await UntilAsync(consumer => consumer.Lag == 0);
         Assert.Equal(200, _calls.Count);
         Assert.False(client.HasOverlapped);
+    }
+
+    [Fact]
+    public async Task Jobs_that_cannot_be_read_come_ever_more_rarely_and_keep_their_attempts()
+    {
+        await PublishAsync(1);
+        var client = new LostPages(_cluster.Client);
+        await StartAsync((_, _, _) => Task.CompletedTask, Quick with { Concurrency = 1 }, client);
+
+        DateTimeOffset start = _cluster.Now;
+        for (int i = 0; i < 16; i++)
+        {
+            _cluster.Advance(TimeSpan.FromSeconds(1.5));
+            await UntilAsync(consumer => consumer.Jobs!.Delayed == 1);
+        }
+        int takes = client.Fetches / 3;
+        Assert.InRange(takes, 2, Math.Log2((_cluster.Now - start).TotalSeconds) + 2);
+        client.IsLost = false;
+        _cluster.Advance(TimeSpan.FromSeconds(64));
+
+        await UntilAsync(consumer => consumer.Lag == 0);
+        Assert.Equal([(0, 1)], _calls);
     }
 
     [Fact]
@@ -358,6 +381,26 @@ public sealed class SharedConsumerTests : IAsyncLifetime
                 Interlocked.Decrement(ref _fetches);
             }
             return await client.ReadAsync(query, cancellation);
+        }
+    }
+
+    private sealed class LostPages(ICommandClient client) : ICommandClient
+    {
+        public bool IsLost { get; set; } = true;
+
+        public int Fetches { get; private set; }
+
+        public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation) =>
+            client.WriteAsync(command, cancellation);
+
+        public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation)
+        {
+            var fetch = new StoreCommand(query.Span);
+            if (!IsLost || fetch.Operation != KvCommand.Types.Operation.TopicFetch || JobWaits.IsQuestion(fetch))
+                return client.ReadAsync(query, cancellation);
+            Fetches++;
+            byte[] page = new TopicPage { State = TopicPage.Types.State.Unavailable }.ToByteArray();
+            return new(new ClientResult(Code.Ok, page, 0, "", ""));
         }
     }
 

@@ -206,7 +206,7 @@ internal sealed class JobRunner
         catch (ChorusClientException error) when (TopicResponses.IsOutage(error))
         {
             outage = error;
-            job.Release(OutageDelay, usesAttempt: false);
+            job.Release(_pages.NoteUnreadable(job.Topic, job.Taken), usesAttempt: false);
         }
         if (outage != _readOutage)
             Note(() => _readOutage = outage);
