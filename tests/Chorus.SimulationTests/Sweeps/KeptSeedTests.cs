@@ -37,5 +37,7 @@ public sealed class KeptSeedTests
     [InlineData(2_200_623)]
     // A Logger was killed while it filled a gap, lost its index, and never synced that file.
     [InlineData(2_200_715)]
+    // A removal that waited for the voters to verify their messages was repeated, and then hit the member's successor.
+    [InlineData(2_300_079)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
 }

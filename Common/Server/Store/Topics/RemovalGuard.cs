@@ -3,6 +3,7 @@ using Chorus.Common.Replica;
 using Chorus.Raft;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
+using Member = Chorus.Raft.Member;
 
 namespace Chorus.Common.Store;
 
@@ -58,11 +59,10 @@ internal sealed class RemovalGuard(
     /// <inheritdoc/>
     public bool Allows(Configuration next, Action again, Action<OperatorAnswer> refuse)
     {
-        NodeId[] leaving =
+        Member[] leaving =
         [
             .. node.Configuration.Target.Members
-                .Where(member => member.Incarnation != 0 && next.Find(member.Id)?.Incarnation != member.Incarnation)
-                .Select(member => member.Id),
+                .Where(member => member.Incarnation != 0 && next.Find(member.Id)?.Incarnation != member.Incarnation),
         ];
         if (leaving.Length == 0 || !topics.HasMessages || TopicMutants.RemovedWithoutVerifying)
             return true;
@@ -70,7 +70,7 @@ internal sealed class RemovalGuard(
         Begin(voters);
         int whole = voters.Count(voter => _voters[voter].Report is { BytesLeft: 0 });
         NodeId[] busy = [.. voters.Where(IsBusy)];
-        string risk = $"{string.Join(", ", leaving)} may hold the last copy of messages";
+        string risk = $"{string.Join(", ", leaving.Select(member => member.Id))} may hold the last copy of messages";
         if (whole > voters.Length / 2 || busy.Length == 0)
         {
             End();
@@ -82,7 +82,7 @@ internal sealed class RemovalGuard(
                     + "messages. If the messages are lost, Client topic trim gives them up"));
         }
         else if (clock.MonotonicMicros - _beganAtMicros < HoldMicros && _held.Count < HeldMax)
-            _held.Add(again);
+            _held.Add(() => Resume(leaving, again, refuse));
         else
         {
             refuse(new OperatorAnswer(
@@ -114,6 +114,23 @@ internal sealed class RemovalGuard(
         foreach (Action again in held)
             again();
     }
+
+    // A repetition of the request may have been carried out meanwhile, and a new data directory may have the name now.
+    private void Resume(Member[] leaving, Action again, Action<OperatorAnswer> refuse)
+    {
+        if (Array.Find(leaving, HasSuccessor) is not { } gone)
+        {
+            again();
+            return;
+        }
+        refuse(new OperatorAnswer(
+            Code.NotFound, $"{gone.Id} has left and joined again while this request waited, so nothing was changed",
+            "See Client members list"));
+    }
+
+    private bool HasSuccessor(Member member) =>
+        node.Configuration.Target.Find(member.Id) is { Incarnation: not 0 } now
+        && now.Incarnation != member.Incarnation;
 
     // The report is null if the voter cannot verify, as 0.3.0 cannot.
     private void Take(NodeId member, VerifyFiles asked, FilesVerified? report)
