@@ -132,7 +132,9 @@ internal sealed partial class TransactionReader(KeyText text)
             ["get", string key] => Get(text.ReadKey(key)),
             _ => throw ChorusException.Usage(
                 $"'{KeyText.Printable(line)}' is neither a condition nor a write",
-                $"{Conditions} {Writes} Each is one line, or one argument in quotes."),
+                IsWrite(line)
+                    ? $"Quote a key or value that is empty or contains spaces. {Writes}"
+                    : $"{Conditions} {Writes} Each is one line, or one argument in quotes."),
         });
     }
 

@@ -114,7 +114,7 @@ internal sealed class ConsumerCommands(CommandContext context)
             .WithoutVariable();
         FlagOption<string?> to = TopicFlag("to", "publish to this topic (default: TOPIC)");
         FlagOption<string?> source =
-            TopicFlag("dead-letters", "the consumer's DeadLetterTopic (default: {TOPIC}.NAME.dead)");
+            TopicFlag("dead-letters", "the topic of the letters (default: a work queue's own, or {TOPIC}.NAME.dead)");
         return new Command("replay", "Publishes the dead letters of a consumer to its topic again, each of them once.")
         {
             _topic, _name,

@@ -23,7 +23,7 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
     private int _partitions;
     private long _replayed;
 
-    /// <summary>The topic of the letters; null for the default.</summary>
+    /// <summary>The topic of the letters; null for the one that a shared consumer uses, or else the default.</summary>
     public string? Source { get; init; }
 
     /// <summary>The topic that gets them; null for the one that they came from.</summary>
@@ -36,8 +36,9 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
 
     public async Task<int> RunAsync()
     {
-        _source = topics.Topic(Source ?? DeadLetters.DefaultNameOf(topic, consumer));
         TopicDescription origin = await topics.DescribeAsync(topic).ConfigureAwait(false);
+        string? used = origin.Consumers.FirstOrDefault(one => one.Name == consumer)?.DeadLetters;
+        _source = topics.Topic(Source ?? used ?? DeadLetters.DefaultNameOf(topic, consumer));
         TopicDescription? letters = Source is null
             ? await _source.DescribeAsync(topics.Stop).ConfigureAwait(false)
             : await topics.DescribeAsync(Source).ConfigureAwait(false);

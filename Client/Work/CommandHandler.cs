@@ -123,7 +123,11 @@ internal sealed class CommandHandler(
         catch (Exception error)
             when (error is ChorusException or ChorusClientException or IOException or UnauthorizedAccessException)
         {
-            return new FailedAttempt(error, IsFinal: false) { Cause = $"its effects were refused: {error.Message}" };
+            string cure = error is ChorusException { Cure.Length: > 0 } known ? $". {known.Cure}" : "";
+            return new FailedAttempt(error, IsFinal: false)
+            {
+                Cause = $"its effects were refused: {error.Message}{cure}",
+            };
         }
     }
 

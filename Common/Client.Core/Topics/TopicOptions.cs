@@ -110,6 +110,7 @@ public sealed record TopicDescription(
         MembersOf(consumer), consumer.Positions.Sum(position => LagOf(topic, position)))
     {
         Jobs = consumer.Shared?.Jobs,
+        DeadLetters = consumer.Shared is { DeadLetters.Length: > 0 } shared ? shared.DeadLetters : null,
         Lags = [.. consumer.Positions.Select(position => LagOf(topic, position))],
         Uncommitted = [.. consumer.Positions.Select(position => position.Kafka is { Uncommitted: true })],
     };
@@ -132,6 +133,9 @@ public sealed record ConsumerDescription(
 {
     /// <summary>Its jobs; null unless it is a shared consumer.</summary>
     internal JobCounts? Jobs { get; init; }
+
+    /// <summary>The topic of a shared consumer's last dead letter; null if there is none.</summary>
+    internal string? DeadLetters { get; init; }
 
     /// <summary>The lag in each partition.</summary>
     internal IReadOnlyList<long> Lags { get; init; } = [];

@@ -81,7 +81,7 @@ public static class MetricCatalogue
         new("chorus_topic_published_total", MetricKind.Counter, "topic",
             "Messages published since the topic was created."),
         new("chorus_consumer_lag_messages", MetricKind.Gauge, "topic,consumer", "Readable messages not yet committed."),
-        new("chorus_consumer_members", MetricKind.Gauge, "topic,consumer", "Running processes of a consumer."),
+        new("chorus_consumer_members", MetricKind.Gauge, "topic,consumer", "Running processes of an ordered consumer."),
         new("chorus_consumer_jobs", MetricKind.Gauge, "topic,consumer,state",
             "Jobs of a shared consumer: waiting, running, delayed for a retry, or dead and not replayed."),
         new("chorus_consumer_oldest_job_seconds", MetricKind.Gauge, "topic,consumer",

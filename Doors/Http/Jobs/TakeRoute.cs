@@ -27,6 +27,9 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     {
         var queue = new DoorQueue(context, requests, pages);
         TopicRequest.AllowOnly(context, "limit", "wait", "lease", "tries", "dead_letters");
+        byte[] body = await KeyRequest.BodyOfAsync(context, guard.Budget).ConfigureAwait(false);
+        if (JsonFields.TryParse(body) is not { ValueKind: JsonValueKind.Object } json || json.GetPropertyCount() > 0)
+            throw JsonFields.Invalid("a take has no body; put its settings into the URL, as in take?limit=10");
         IQueryCollection query = context.Request.Query;
         TimeSpan wait = JobTimes.Parse("wait", query["wait"].FirstOrDefault(), TimeSpan.Zero, WaitMax) ?? default;
         TimeSpan lease = JobTimes.LeaseOf(query["lease"].FirstOrDefault()) ?? WorkerOptions.DefaultLease;

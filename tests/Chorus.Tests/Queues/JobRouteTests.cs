@@ -116,6 +116,7 @@ public sealed class JobRouteTests(DoorServers servers)
         await SettleAsync("release", [job], """ "delay": -1 """, 400);
         foreach (string query in (string[])["limit=0", "limit=1025", "lease=0", "wait=61", "dead_letters=-", "max=1"])
             await PostAsync($"consumer/c/take?{query}", "", 400);
+        await PostAsync("consumer/c/take", """{"limit": 3}""", 400);
         (await servers.Http.PutAsync($"topic/{_topic}/consumer/ordered", null)).EnsureSuccessStatusCode();
         Assert.Contains("-shared", (string?)(await PostAsync("consumer/ordered/take", "", 409))["detail"]);
 

@@ -42,6 +42,17 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
     }
 
     [LinuxFact]
+    public void A_replay_finds_the_topic_that_the_workers_have_named_for_dead_letters()
+    {
+        Store.Run("publish", "named", "two words");
+        const string Script = "echo \"set named $(cat)\" >> \"$CHORUS_EFFECTS\"";
+        Work("named", "-tries", "1", "-dead-letters", "failures", "--", "sh", "-c", Script);
+        Assert.Contains("Quote a key or value", Store.Program.Error);
+
+        Assert.Contains("replayed 1 dead letter", Store.Run("consumer", "replay", "named", "c"));
+    }
+
+    [LinuxFact]
     public void Effects_may_be_written_as_Windows_writes_text()
     {
         foreach (Encoding encoding in (Encoding[])[Encoding.UTF8, Encoding.Unicode])
