@@ -39,5 +39,7 @@ public sealed class KeptSeedTests
     [InlineData(2_200_715)]
     // A removal that waited for the voters to verify their messages was repeated, and then hit the member's successor.
     [InlineData(2_300_079)]
+    // The last good copy left, by a verification that had begun for another member before the files were damaged.
+    [InlineData(2_300_589)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
 }

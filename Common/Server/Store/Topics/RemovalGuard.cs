@@ -27,6 +27,7 @@ internal sealed class RemovalGuard(
     private const long LookMicros = 20_000;
 
     private readonly Dictionary<NodeId, (FilesVerified? Report, long ChangedAtMicros)> _voters = [];
+    private readonly HashSet<NodeId> _leaving = [];
     private readonly List<Action> _held = [];
     private VerifyFiles? _request;
     private Term _term;
@@ -67,7 +68,7 @@ internal sealed class RemovalGuard(
         if (leaving.Length == 0 || !topics.HasMessages || TopicMutants.RemovedWithoutVerifying)
             return true;
         NodeId[] voters = [.. next.Voters];
-        Begin(voters);
+        Begin(voters, leaving);
         int whole = voters.Count(voter => _voters[voter].Report is { BytesLeft: 0 });
         NodeId[] busy = [.. voters.Where(IsBusy)];
         string risk = $"{string.Join(", ", leaving.Select(member => member.Id))} may hold the last copy of messages";
@@ -140,12 +141,15 @@ internal sealed class RemovalGuard(
             _voters[member] = (report, clock.MonotonicMicros);
     }
 
-    private void Begin(NodeId[] voters)
+    private void Begin(NodeId[] voters, Member[] leaving)
     {
         long now = clock.MonotonicMicros;
-        if (_request is null || node.Term != _term)
+        // What was verified for another removal may be old. Members are only added, so two removals cannot take turns.
+        int known = _leaving.Count;
+        _leaving.UnionWith(leaving.Select(member => member.Id));
+        if (_request is null || node.Term != _term || _leaving.Count > known)
         {
-            End();
+            _voters.Clear();
             (_term, _beganAtMicros) = (node.Term, now);
             _request = new VerifyFiles { Term = node.Term.Value, BeganMicros = now, Index = node.Commit.Value };
             logger.VerifiesBeforeRemoval(options.Id);
@@ -158,6 +162,7 @@ internal sealed class RemovalGuard(
     {
         _request = null;
         _voters.Clear();
+        _leaving.Clear();
     }
 
     private bool IsBusy(NodeId voter) => _voters[voter] is { Report: null or { BytesLeft: > 0, Stuck: false } } known
