@@ -22,6 +22,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
     private readonly Dictionary<string, Archive> _loggers = [];
     private Topic _orders;
     private bool _isReplicaOld;
+    private Predicate<TopicTransferRequest>? _isSilent;
     private Func<string, bool, Exception?>? _openError;
 
     public ArchiveTests()
@@ -155,6 +156,45 @@ public sealed class ArchiveTests : IMessageSink, IClock
         second.CatchUp("a");
 
         Assert.Equal([.. Numbers(0, 3), "gap to 6", .. Numbers(6, 12)], Read(second));
+    }
+
+    [Theory]
+    [InlineData(25, 0)]
+    [InlineData(35, 6)]
+    public void A_logger_that_stops_responding_while_its_backlog_is_copied_is_waited_for(int seconds, int lost)
+    {
+        Archive first = Open("a");
+        Publish(12);
+        first.CatchUp();
+        Trim(9);
+        Archive second = Open("b");
+        _isSilent = request => request.Read?.Extent.First == 3;
+        second.Mirror.Work(["replica"], ["a"]);
+
+        _isSilent = _ => true;
+        for (long end = MonotonicMicros + (seconds * 1_000_000); MonotonicMicros < end; MonotonicMicros += 1_000_000)
+            second.Mirror.Work(["replica"], ["a"]);
+        _isSilent = null;
+        second.Mirror.Work(["replica"], ["a"]);
+
+        Assert.Equal(lost, second.Mirror.LostTotal);
+        Assert.Equal(12 - lost, Read(second).Count(value => !value.StartsWith("gap", StringComparison.Ordinal)));
+    }
+
+    [Fact]
+    public void Files_that_it_may_only_read_are_no_trouble_without_an_index()
+    {
+        Archive logger = Open("a");
+        Publish(7);
+        logger.CatchUp();
+        _directories[logger.Storage].Delete(ArchiveFile.Index);
+        _openError = (name, writable) =>
+            writable && name == KeyOf(0).FileName ? new UnauthorizedAccessException() : null;
+
+        logger = Open("a", logger.Storage);
+        logger.CatchUp();
+
+        Assert.DoesNotContain(logger.State.Partitions.Single().Extents, extent => extent.IsUnread);
     }
 
     [Fact]
@@ -594,6 +634,8 @@ public sealed class ArchiveTests : IMessageSink, IClock
 
     private byte[]? Call(string address, TopicTransferRequest request)
     {
+        if (_loggers.ContainsKey(address) && _isSilent?.Invoke(request) == true)
+            return null;
         IMessage? response = _loggers.TryGetValue(address, out Archive? logger) ? logger.Reads.Answer(request)
             : request.Read is { } read ? ExtentReader.ReadPiece(_replica, read)
             : TopicCatalogs.Answer(request, _state, _trimmed);

@@ -105,6 +105,7 @@ internal sealed class ArchiveMirror(
         if (List(partition, sources) is not var (source, extents))
             return false;
         GiveUp(partition, extents.FirstOrDefault());
+        partition.BacklogSource = partition.Next < partition.TrimmedUntil ? source : null;
         (ulong next, long before) = (partition.Next, copier.Bytes);
         // A replica writes its newest batches a moment after it lists them, which is no reason to ask the others.
         string[] from = partition.StalledSinceMicros is null ? [source] : [source, .. sources.Where(o => o != source)];
@@ -130,22 +131,27 @@ internal sealed class ArchiveMirror(
         clock.MonotonicMicros - partition.StalledSinceMicros >= StalledMicrosMax;
 
     // The list that continues the archive, or else the one that leaves the smallest gap. Null if the first source,
-    // whose catalog says what is trimmed, does not respond.
+    // whose catalog says what is trimmed, does not respond, or while the source of the backlog is waited for.
     private (string Source, List<ExtentInfo> Extents)? List(ArchivedPartition partition, string[] sources)
     {
         (string Source, List<ExtentInfo> Extents) best = (sources[0], []);
+        bool isBacklogSilent = false;
         foreach (string source in sources)
         {
             ExtentList? list = copier.AskForExtents(source, new(partition.Files, partition.Number, partition.Next));
             if (list is null && source == sources[0])
                 return null;
+            isBacklogSilent |= list is null && source == partition.BacklogSource;
             List<ExtentInfo> news = [.. list?.Extents.Where(extent => IsNew(partition, extent)) ?? []];
             if (news.Count > 0 && (best.Extents.Count == 0 || news[0].First < best.Extents[0].First))
                 best = (source, news);
             if (best.Extents is [{ } first, ..] && first.First <= partition.Next)
-                break;
+                return best;
         }
-        return best;
+        if (!isBacklogSilent || partition.Next >= partition.TrimmedUntil)
+            return best;
+        partition.StalledSinceMicros ??= clock.MonotonicMicros;
+        return HasWaitedEnough(partition) ? best : null;
     }
 
     private static bool IsNew(ArchivedPartition partition, ExtentInfo extent) =>

@@ -35,6 +35,9 @@ internal sealed class ArchivedPartition(ulong files, int number)
     /// <summary>Whether the cluster has deleted its topic.</summary>
     public bool IsDeleted { get; set; }
 
+    /// <summary>The source that has last listed messages which the replicas no longer have; null if none has.</summary>
+    public string? BacklogSource { get; set; }
+
     /// <summary>Since when copying has been held up by a file that no source sends; null: it is not.</summary>
     public long? StalledSinceMicros { get; set; }
 

@@ -225,9 +225,16 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>An unread file holds this. It is synced before the index says so.</summary>
     public void NoteRead(ArchivedExtent extent, ExtentPrefix content)
     {
-        // Without the index, a start cannot tell which file a killed process has just put into a gap.
-        Writer.Write(extent.Key, 0, []);
-        _hasUnflushed = true;
+        try
+        {
+            // Without the index, a start cannot tell which file a killed process has just put into a gap.
+            Writer.Write(extent.Key, 0, []);
+            _hasUnflushed = true;
+        }
+        catch (UnauthorizedAccessException)
+        {
+            // Then no process of this Logger has written it.
+        }
         Describe(extent, content);
     }
 
