@@ -38,7 +38,10 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
     {
         TopicDescription origin = await topics.DescribeAsync(topic).ConfigureAwait(false);
         string? used = origin.Consumers.FirstOrDefault(one => one.Name == consumer)?.DeadLetters;
-        _source = topics.Topic(Source ?? used ?? DeadLetters.DefaultNameOf(topic, consumer));
+        string usual = DeadLetters.DefaultNameOf(topic, consumer);
+        _source = topics.Topic(Source ?? used ?? usual);
+        if (Source is null && _source.Name != usual)
+            topics.Warn($"note: reading {_source.Name}, which got the last dead letter; -dead-letters names another");
         TopicDescription? letters = Source is null
             ? await _source.DescribeAsync(topics.Stop).ConfigureAwait(false)
             : await topics.DescribeAsync(Source).ConfigureAwait(false);

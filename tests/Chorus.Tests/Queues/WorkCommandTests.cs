@@ -110,7 +110,7 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
 
         Work("fenced", "-tries", "1", "--", "sh", "-c", "echo commit orders billing 0 1 >> \"$CHORUS_EFFECTS\"");
 
-        Assert.Contains("is now a dead letter", Store.Program.Error);
+        Assert.Matches("is now a dead letter.*billing has running members", Store.Program.Error);
     }
 
     [LinuxFact]

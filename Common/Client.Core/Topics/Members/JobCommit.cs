@@ -55,11 +55,15 @@ internal sealed class JobCommit(
             case { Failure: Failure.StaleReceipt, Results: [{ Outcomes: [JobOutcome.Settled] }] } when _mayBeApplied:
                 End(new CommitResult(CommitOutcome.Committed));
                 break;
-            case null or { Failure: Failure.WrongOffset } or { Failure: Failure.Fenced, Step: > 0 }:
+            case null or { Failure: Failure.WrongOffset }:
                 End(new CommitResult(CommitOutcome.ConditionFailed));
                 break;
             case { Step: 0 }:
                 End(new CommitResult(CommitOutcome.Fenced));
+                break;
+            // An effect moves a consumer that is running. That is no outage, and waiting need not end it.
+            case { Failure: Failure.Fenced }:
+                End(CommitResult.Of(new ChorusClientException(reply.Message)));
                 break;
             default:
                 OnError(TopicException.Of(reply));
