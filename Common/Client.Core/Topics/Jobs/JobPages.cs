@@ -63,7 +63,7 @@ internal sealed class JobPages(TopicRequests requests)
             TopicError.Unavailable, $"topic {name} cannot be read: {reader.Failure ?? "the server lags"}");
     }
 
-    /// <summary>Counts a failure of <see cref="ReadAsync"/>, and returns the delay before the job's next take.</summary>
+    /// <summary>Counts a failure of <see cref="ReadAsync"/>, and returns the delay of its job.</summary>
     /// <remarks>It grows, because retries are taken first, and would otherwise leave no time for other jobs.</remarks>
     public TimeSpan NoteUnreadable(TopicResult topic, TakenJob job)
     {
