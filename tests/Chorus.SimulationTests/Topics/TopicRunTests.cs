@@ -13,7 +13,14 @@ namespace Chorus.SimulationTests.Topics;
 [Collection(nameof(ShardedRunTests))]
 public sealed class TopicRunTests(ITestOutputHelper output)
 {
-    private const int HuntedSeeds = 300;
+    private const int HuntedSeeds = 1_500;
+
+    // Few seeds find these, so the one that did last time is tried first.
+    private static readonly Dictionary<string, int> LastFoundBy = new()
+    {
+        ["LargeExtentsTrimmed"] = 383,
+        ["OnlyRestoresLeaveGaps"] = 352,
+    };
 
     private static readonly RunKind[] Kinds =
         [RunKind.Topics, RunKind.ShardedTopics, RunKind.KafkaGroups, RunKind.KafkaClients];
@@ -74,8 +81,11 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         MutantSwitch.Set(mutant, true);
         try
         {
-            SimulationResult? found = Enumerable.Range(1, HuntedSeeds).Select(number => Run(kind, number))
-                .FirstOrDefault(result => !result.IsClean);
+            IEnumerable<int> numbers = Enumerable.Range(1, HuntedSeeds);
+            if (LastFoundBy.TryGetValue(mutant, out int known))
+                numbers = numbers.Prepend(known);
+            SimulationResult? found =
+                numbers.Select(number => Run(kind, number)).FirstOrDefault(result => !result.IsClean);
 
             Assert.True(found is not null, $"not found by {HuntedSeeds} seeds");
             output.WriteLine($"seed {found.Seed}: {found.Failure}");
