@@ -182,6 +182,27 @@ public sealed class ArchiveTests : IMessageSink, IClock
     }
 
     [Fact]
+    public void A_silent_logger_is_waited_for_also_after_one_of_its_files_was_given_up()
+    {
+        Archive first = Open("a");
+        Publish(12);
+        first.CatchUp();
+        Trim(9);
+        Damage(first.Storage, 0);
+        Archive second = Open("b");
+        second.Mirror.Work(["replica"], ["a"]);
+        MonotonicMicros += 31_000_000;
+        second.Mirror.Work(["replica"], ["a"]);
+
+        _isSilent = _ => true;
+        second.Mirror.Work(["replica"], ["a"]);
+        _isSilent = null;
+        second.Mirror.Work(["replica"], ["a"]);
+
+        Assert.Equal(["gap to 3", .. Numbers(3, 12)], Read(second));
+    }
+
+    [Fact]
     public void Files_that_it_may_only_read_are_no_trouble_without_an_index()
     {
         Archive logger = Open("a");

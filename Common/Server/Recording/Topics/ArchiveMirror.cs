@@ -106,6 +106,7 @@ internal sealed class ArchiveMirror(
             return false;
         GiveUp(partition, extents.FirstOrDefault());
         partition.BacklogSource = partition.Next < partition.TrimmedUntil ? source : null;
+        partition.SilentSinceMicros = null;
         (ulong next, long before) = (partition.Next, copier.Bytes);
         // A replica writes its newest batches a moment after it lists them, which is no reason to ask the others.
         string[] from = partition.StalledSinceMicros is null ? [source] : [source, .. sources.Where(o => o != source)];
@@ -150,8 +151,8 @@ internal sealed class ArchiveMirror(
         }
         if (!isBacklogSilent || partition.Next >= partition.TrimmedUntil)
             return best;
-        partition.StalledSinceMicros ??= clock.MonotonicMicros;
-        return HasWaitedEnough(partition) ? best : null;
+        partition.SilentSinceMicros ??= clock.MonotonicMicros;
+        return clock.MonotonicMicros - partition.SilentSinceMicros >= StalledMicrosMax ? best : null;
     }
 
     private static bool IsNew(ArchivedPartition partition, ExtentInfo extent) =>

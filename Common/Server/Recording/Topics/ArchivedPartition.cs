@@ -38,6 +38,9 @@ internal sealed class ArchivedPartition(ulong files, int number)
     /// <summary>The source that has last listed messages which the replicas no longer have; null if none has.</summary>
     public string? BacklogSource { get; set; }
 
+    /// <summary>Since when the <see cref="BacklogSource"/> has been waited for; null: it is not.</summary>
+    public long? SilentSinceMicros { get; set; }
+
     /// <summary>Since when copying has been held up by a file that no source sends; null: it is not.</summary>
     public long? StalledSinceMicros { get; set; }
 
