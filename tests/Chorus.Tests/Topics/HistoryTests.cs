@@ -44,6 +44,37 @@ public sealed class HistoryTests : IDisposable
         _folder.Dispose();
     }
 
+    // Of the messages a and b, the replicas keep b. Each reader begins at offset 0, at the start, and an hour ago.
+    [Theory]
+    [InlineData(true, "up", "a a a", "a a a", "b")]
+    [InlineData(true, "down", "waits waits waits", "waits waits waits", "b")]
+    [InlineData(true, "none", "waits waits waits", "waits waits waits", "b")]
+    [InlineData(false, "up", "a a a", "gap b b", "b")]
+    [InlineData(false, "down", "waits waits waits", "gap b b", "b")]
+    [InlineData(false, "none", "gap b b", "gap b b", "b")]
+    public async Task Each_kind_of_reader_gets_the_first_message_that_this_table_names(
+        bool hasHistory, string logger, string library, string ports, string newConsumer)
+    {
+        await StartAsync(hasHistory ? ["-history"] : []);
+        await PublishAsync(0, "a", "b");
+        if (logger != "none")
+            StartLogger();
+        await (logger == "none" ? Topic.TrimAsync(TopicPosition.At(1)).AsTask() : TrimWhenArchivedAsync(1));
+        if (logger == "down")
+            _logger!.Dispose();
+        TimeSpan patience = ports.Contains("waits") ? TimeSpan.FromMilliseconds(500) : Waiting.Patience;
+
+        string[] firsts = await Task.WhenAll(
+            FirstAsync(TopicPosition.At(0)), FirstAsync(TopicPosition.Beginning),
+            FirstAsync(TopicPosition.At(AnHourAgo)),
+            FirstOverHttpAsync("0"), FirstOverHttpAsync("start"), FirstOverHttpAsync("1h"),
+            FirstOverKafkaAsync(0, patience), FirstOverKafkaAsync(Offset.Beginning, patience),
+            FirstOverKafkaAsync(null, patience));
+
+        Assert.Equal($"{library} {ports} {ports}", string.Join(' ', firsts));
+        Assert.Equal(newConsumer, (await Topic.ConsumeAsync<string>("new").FirstAsync()).Value);
+    }
+
     [Fact]
     public async Task Trimmed_messages_are_found_by_offset_by_time_and_from_the_beginning_but_only_of_this_topic()
     {
@@ -294,6 +325,47 @@ public sealed class HistoryTests : IDisposable
         _log0 = RunningLogger.Cluster("log0", _folder.Path, new HostEndpoint("127.0.0.1", _server.Ports[4]));
         await _server.AwaitAsync("readyz");
     }
+
+    private async Task<string> FirstAsync(TopicPosition from)
+    {
+        try
+        {
+            return (await Topic.ReadAsync<string>(from, new() { Patience = TimeSpan.Zero }).FirstAsync()).Value;
+        }
+        catch (TopicException error) when (error.Error is TopicError.Gap or TopicError.Unavailable)
+        {
+            return error.Error == TopicError.Gap ? "gap" : "waits";
+        }
+    }
+
+    private async Task<string> FirstOverHttpAsync(string from)
+    {
+        (HttpStatusCode code, string text) = (await _server.AskAsync($"topic/{Name}/messages?from={from}"))!.Value;
+        return code switch
+        {
+            HttpStatusCode.Gone => "gap",
+            HttpStatusCode.ServiceUnavailable => "waits",
+            _ => (string)JsonNode.Parse(text)!["messages"]![0]!["value"]!,
+        };
+    }
+
+    // Without an offset, it searches for the time an hour ago.
+    private Task<string> FirstOverKafkaAsync(Offset? from, TimeSpan patience) => Task.Factory.StartNew(
+        () =>
+        {
+            using IConsumer<string?, string?> consumer = Clients.Consumer(("auto.offset.reset", "error"));
+            try
+            {
+                from ??= consumer.OffsetsForTimes([new(First, new Timestamp(AnHourAgo))], patience)[0].Offset;
+                consumer.Assign(new TopicPartitionOffset(First, from.Value));
+                return consumer.Consume(patience)?.Message.Value ?? "waits";
+            }
+            catch (KafkaException error)
+            {
+                return error is ConsumeException ? "gap" : "waits";
+            }
+        },
+        TaskCreationOptions.LongRunning);
 
     private void StartLogger()
     {
