@@ -109,7 +109,7 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     /// </summary>
     /// <exception cref="FormatException">The address is invalid; the message says why.</exception>
     public Task<Status?> StatusAsync(string address, CancellationToken cancellation = default) =>
-        StatusAsync(Endpoint.Parse(address), cancellation);
+        StatusAsync(Endpoint.Parse(address), timeoutMs: null, cancellation);
 
     /// <summary>Status of the node at one address, or the reason why it is unavailable.</summary>
     /// <returns>
@@ -199,15 +199,20 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             kind == OperationKind.Read ? (_readFrom, call.Reads ?? _reads) : (null, ReadMode.Server);
         if (target is not null && KvCommandView.OperationOf(body.Span) == KvCommand.Types.Operation.KafkaHeartbeat)
             target = null;
+        Traffic traffic = TopicTraffic.Of(body.Span);
+        if (traffic == Traffic.Fetch && target is not null && Options.ReadsInProcess)
+            traffic = Traffic.Other;
         return _loop.Submit(
-            kind, body, target, call.Cancellation, reads, call.DeadlineMs, call.IsUnrouted, call.Router);
+            kind, body, target, call.Cancellation, reads, call.DeadlineMs, call.IsUnrouted, call.Router, traffic);
     }
 
-    /// <summary>Sends a stale read to one server.</summary>
-    internal ValueTask<ClientResult> ReadAtAsync(string address, ReadOnlyMemory<byte> query, ShardCall call) => _loop
-        .Submit(OperationKind.Read, query, Endpoint.Parse(address), call.Cancellation, ReadMode.Stale, call.DeadlineMs);
+    /// <summary>Sends a fetch to one server, and gives up after a silence of the given length.</summary>
+    internal ValueTask<ClientResult> FetchAtAsync(
+        string address, ReadOnlyMemory<byte> query, long timeoutMs, CancellationToken cancellation) => _loop.Submit(
+        OperationKind.Read, query, Endpoint.Parse(address), cancellation, ReadMode.Stale, traffic: Traffic.Fetch,
+        timeoutMs: timeoutMs);
 
-    /// <summary>Notes the transfer address of a Logger, so that <see cref="ReadAtAsync"/> can fetch there.</summary>
+    /// <summary>Notes the transfer address of a Logger, so that <see cref="FetchAtAsync"/> can fetch there.</summary>
     internal void NoteLogger(string address) => _loop.NoteLogger(Endpoint.Parse(address));
 
     /// <summary>Sends a stale read to each known server; they answer it even without a leader.</summary>
@@ -224,10 +229,11 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             ? _loop.Submit(kind, body, target: null, cancellation)
             : new ValueTask<ClientResult>(Outcomes.TooLarge(body.Length, RequestSizeBytesMax));
 
-    private async Task<Status?> StatusAsync(Endpoint endpoint, CancellationToken cancellation)
+    /// <summary>The status of a node; null after a silence of the given length, or else of the timeout.</summary>
+    internal async Task<Status?> StatusAsync(Endpoint endpoint, long? timeoutMs, CancellationToken cancellation)
     {
-        ClientResult result =
-            await _loop.Submit(OperationKind.Status, default, endpoint, cancellation).ConfigureAwait(false);
+        ClientResult result = await _loop
+            .Submit(OperationKind.Status, default, endpoint, cancellation, timeoutMs: timeoutMs).ConfigureAwait(false);
         return result.Code == Code.Ok ? Status.Parser.ParseOrNull(result.Payload.Span) : null;
     }
 }

@@ -36,6 +36,10 @@ public sealed record ChorusClientOptions
     public Keyring? Keys { get; init; }
 
     /// <summary>Deadline of one operation, retries included. Default 5 s.</summary>
+    /// <remarks>
+    /// A slow link or disk puts it off: it begins again while bytes move, and grows by twice the time of recent
+    /// responses. A timeout below 5 s is strict, except for publishes and fetches.
+    /// </remarks>
     public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(5);
 
     /// <summary>
@@ -62,6 +66,9 @@ public sealed record ChorusClientOptions
 
     /// <summary>Servers of other groups of a sharded store, which relay when this group is out of reach.</summary>
     internal IReadOnlyList<string> Gateways { get; init; } = [];
+
+    /// <summary>Whether <see cref="ReadFrom"/> is in this process, so that its pages cross no link.</summary>
+    internal bool ReadsInProcess { get; init; }
 
     /// <summary>Makes what routed requests pass on their way to the groups; null: nothing.</summary>
     internal Func<IShardNetwork, IShardNetwork>? Gate { get; init; }

@@ -101,7 +101,7 @@ internal sealed class ClientLoop
     internal ValueTask<ClientResult> Submit(
         OperationKind kind, ReadOnlyMemory<byte> body, Endpoint? target, CancellationToken cancellation,
         ReadMode reads = ReadMode.Server, long? earlierDeadlineMs = null, bool isUnrouted = false,
-        ShardRouter? router = null)
+        ShardRouter? router = null, Traffic traffic = Traffic.Other, long? timeoutMs = null)
     {
         if (cancellation.IsCancellationRequested)
         {
@@ -113,6 +113,10 @@ internal sealed class ClientLoop
         long deadlineMs = _options.Timeout < TimeSpan.Zero
             ? long.MaxValue
             : Environment.TickCount64 + (long)_options.Timeout.TotalMilliseconds;
+        if (timeoutMs is not null)
+            deadlineMs = Environment.TickCount64 + timeoutMs.Value;
+        operation.Traffic = traffic;
+        operation.SilenceMs = timeoutMs ?? SilenceMsOf(traffic);
         operation.Begin(kind, body, target, earlierDeadlineMs ?? deadlineMs, _options.CompleteInline, reads);
         (operation.IsUnrouted, operation.Router) = (isUnrouted, router);
         short version = operation.Version;
@@ -133,6 +137,11 @@ internal sealed class ClientLoop
         Thread.Wake();
         return task;
     }
+
+    /// <summary>See <see cref="Operation.SilenceMs"/>. With a strict deadline, messages might never pass.</summary>
+    internal long SilenceMsOf(Traffic traffic) => traffic != Traffic.Other || _options.Timeout >= Deadlines.StrictBelow
+        ? Math.Max(0, (long)_options.Timeout.TotalMilliseconds)
+        : 0;
 
     /// <summary>Asks for an operation to be ended. Any thread.</summary>
     internal void Cancel(Operation operation, short version)
@@ -236,7 +245,7 @@ internal sealed class ClientLoop
         if (_dispatcher.NeedsSession)
             return 0;
         dueMs = Math.Min(dueMs, _dispatcher.NextDueMs);
-        return (int)Math.Clamp(dueMs - nowMs, 0, WaitMsMax);
+        return (int)Math.Clamp(dueMs - nowMs, 0, _dispatcher.IsIdle ? WaitMsMax : LinkProgress.SampleMs);
     }
 
     private void TakeSubmissions()
@@ -262,6 +271,7 @@ internal sealed class ClientLoop
             _connections.Current = connection;
             Receive(connection, nowMs);
             Watch(connection, nowMs);
+            connection.Sample(nowMs);
         }
 
         _connections.Current = null;
@@ -291,6 +301,7 @@ internal sealed class ClientLoop
                 // Receiving first makes the socket see the new connection.
                 Receive(connection, nowMs);
                 connection.IsConnected = true;
+                connection.Progress.NoteConnected(nowMs);
                 connection.Objection = null;
                 _search.Connected(connection, nowMs);
             }
@@ -315,6 +326,8 @@ internal sealed class ClientLoop
                 _dispatcher.Break(connection, nowMs);
             }
 
+            if (happened.Kind == SocketEventKind.Disconnected)
+                connection.Progress.NoteBroken();
             connection.LastEvent = happened.Kind;
         }
     }

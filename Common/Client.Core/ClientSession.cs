@@ -151,7 +151,7 @@ internal sealed class ClientSession(ClientLoop owner, bool isWanted, TimeSpan ti
     private void Ask(Dispatcher dispatcher, byte[] body, long nowMs, Action<ClientResult> ended)
     {
         long deadlineMs = timeout < TimeSpan.Zero ? long.MaxValue : nowMs + (long)timeout.TotalMilliseconds;
-        var operation = new Operation(owner) { Ended = ended };
+        var operation = new Operation(owner) { Ended = ended, SilenceMs = owner.SilenceMsOf(Traffic.Other) };
         operation.Begin(OperationKind.ChangeSession, body, null, deadlineMs, inline: true);
         dispatcher.Accept(operation);
     }

@@ -168,7 +168,7 @@ internal sealed class Connections : IDisposable
             .Where(static connection => !connection.IsGateway && connection.Relayed is not { Unanswered: > 0 })
             .Where(connection => !All.Exists(other => other.Relayed?.Via == connection))
             .Where(static connection => connection.Unanswered == 0 && connection.Own.Count == 0)
-            .Where(static connection => connection.NodeRequests.Count == 0)
+            .Where(static connection => connection.NodeRequests.Count == 0 && connection.Fetches.Count == 0)
             .MinBy(static connection => connection.UsedAtMs);
         if (oldest is null)
             return false;
@@ -187,6 +187,8 @@ internal sealed class Connection : IDisposable
 
     // Of a relayed route: its target, as the envelope names it.
     private readonly byte[] _address = [];
+    private readonly TransferWindow _pages = new(isForPages: true);
+    private readonly TransferWindow _publishes = new(isForPages: false);
     private ArrayBufferWriter<byte>? _envelope;
 
     /// <summary>A route through a relay. It sends on the socket of <see cref="Via"/>, and owns none.</summary>
@@ -301,6 +303,12 @@ internal sealed class Connection : IDisposable
     /// <summary>When it was used last.</summary>
     internal long UsedAtMs { get; set; }
 
+    /// <summary>Of a direct connection: how it advances, also for the routes that it relays.</summary>
+    internal LinkProgress Progress { get; } = new();
+
+    /// <summary>Fetches for this very server that wait for room in its window.</summary>
+    internal Queue<(Operation Operation, uint Stamp)> Fetches { get; } = new();
+
     /// <summary>Reads for this very server.</summary>
     internal Queue<(Operation Operation, uint Stamp)> Own { get; } = new();
 
@@ -309,6 +317,27 @@ internal sealed class Connection : IDisposable
     /// server that <c>Client chaos</c> has silenced never names.
     /// </summary>
     internal Queue<(Operation Operation, uint Stamp)> NodeRequests { get; } = new();
+
+    /// <summary>The window that an operation needs room in; null if it needs none.</summary>
+    internal TransferWindow? WindowOf(Operation operation) => operation.Traffic switch
+    {
+        Traffic.Fetch => _pages,
+        Traffic.Publish => _publishes,
+        _ => null,
+    };
+
+    /// <summary>Reads the counters of the TCP connection when that is due.</summary>
+    internal void Sample(long nowMs)
+    {
+        int descriptor = Monitor.Descriptor;
+        if (descriptor < 0)
+            return;
+        if (!IsConnected && !Progress.IsInHandshake)
+            Progress.NoteReached(nowMs);
+        if (nowMs >= Progress.SampleAtMs && OperatingSystem.IsLinux()
+            && TcpConnection.TryMeasure(descriptor, out long received, out long acknowledged))
+            Progress.Sample(new(received, acknowledged, TcpConnection.Unacknowledged(descriptor)), nowMs);
+    }
 
     /// <summary>Sends a frame of requests; false if nothing left this process.</summary>
     internal bool TrySend(ReadOnlySpan<byte> frame)

@@ -15,6 +15,12 @@ internal sealed class Dispatcher(
     // deadline, when it would end without any.
     private const int LastTryMs = 100;
 
+    // How often the operations are checked whose deadlines have been put off.
+    private const int ReviewMs = 50;
+
+    private const int EmptyPageBytesMax = 64;
+
+    private readonly Deadlines _deadlines = new(connections, search);
     private readonly OperationList _all = new();
     private readonly Queue<(Operation Operation, uint Stamp)> _ready = new();
     private readonly PriorityQueue<(Operation Operation, uint Stamp), long> _later = new();
@@ -22,9 +28,17 @@ internal sealed class Dispatcher(
     private readonly Queue<(Operation Operation, uint Stamp)> _held = new();
     private readonly RequestFrame _frame = new();
     private readonly List<Operation> _batch = [];
+    // Requests for the leader that wait for room in its windows.
+    private readonly Queue<(Operation Operation, uint Stamp)> _publishes = new();
+    private readonly Queue<(Operation Operation, uint Stamp)> _fetches = new();
+
     // Relayed routes that the frame being read reports as broken.
     private readonly HashSet<Connection> _broken = [];
     private long _probeDueMs = long.MaxValue;
+    private long _reviewAtMs;
+
+    /// <summary>Whether no operation waits.</summary>
+    internal bool IsIdle => _all.Count == 0;
 
     /// <summary>
     /// Whether something could not be sent to a connection that stands; it is tried again soon.
@@ -37,7 +51,9 @@ internal sealed class Dispatcher(
         get
         {
             DropVoid(_ready);
-            return _ready.Count > 0;
+            DropVoid(_publishes);
+            DropVoid(_fetches);
+            return _ready.Count + _publishes.Count + _fetches.Count > 0;
         }
     }
 
@@ -46,7 +62,7 @@ internal sealed class Dispatcher(
     {
         get
         {
-            long due = _all.Oldest?.DeadlineMs ?? long.MaxValue;
+            long due = Math.Max(_all.Oldest?.DeadlineMs ?? long.MaxValue, _reviewAtMs);
             due = Math.Min(due, Math.Min(session.KeepDueMs, _probeDueMs));
             return _later.TryPeek(out _, out long later) ? Math.Min(due, later) : due;
         }
@@ -85,7 +101,8 @@ internal sealed class Dispatcher(
         {
             DropVoid(direct.NodeRequests);
             DropVoid(direct.Own);
-            if (direct.NodeRequests.Count + direct.Own.Count == 0)
+            DropVoid(direct.Fetches);
+            if (direct.NodeRequests.Count + direct.Own.Count + direct.Fetches.Count == 0)
                 continue;
             if ((direct.IsConnected ? direct : direct.Relayed) is not { IsConnected: true } connection)
             {
@@ -94,18 +111,28 @@ internal sealed class Dispatcher(
             }
             SendAll(connection, direct.NodeRequests, nowMs);
             if (cluster.Admits(connection))
+            {
                 SendAll(connection, direct.Own, nowMs);
+                SendAll(connection, direct.Fetches, nowMs);
+            }
             else if (cluster.IsForeign(connection))
+            {
                 RefuseAll(direct.Own, cluster.Foreign(connection, Code.Refused));
+                RefuseAll(direct.Fetches, cluster.Foreign(connection, Code.Refused));
+            }
         }
 
-        if (_ready.Count > 0 && search.CanSend(nowMs))
-            SendAll(search.Leader!, _ready, nowMs);
+        if (!NeedsLeader || !search.CanSend(nowMs))
+            return;
+        SendAll(search.Leader!, _ready, nowMs);
+        SendAll(search.Leader!, _fetches, nowMs);
+        SendAll(search.Leader!, _publishes, nowMs);
     }
 
     /// <summary>Takes a frame of answers.</summary>
     internal void Answer(Connection connection, ReadOnlySpan<byte> frame, long nowMs)
     {
+        connection.Progress.NoteFrame();
         WireReader reader = new(frame);
         while (reader.Read())
         {
@@ -131,7 +158,12 @@ internal sealed class Dispatcher(
                 && operation.Connection is { } route && (route.Via ?? route) == connection)
             {
                 route.SilentSinceMs = nowMs;
+                Measure(operation, connection.Progress, response, nowMs);
                 Answer(operation, route, response, nowMs);
+            }
+            else if (response.Code == Code.Ok)
+            {
+                connection.Progress.NoteLateResponse(response.Id, nowMs);
             }
         }
         foreach (Connection route in _broken)
@@ -243,8 +275,20 @@ internal sealed class Dispatcher(
     /// <summary>Ends what has had its time.</summary>
     internal void Expire(long nowMs)
     {
-        while (_all.Oldest is { } oldest && oldest.DeadlineMs <= nowMs)
-            End(oldest, outcomes.AtDeadline(oldest));
+        if (nowMs < _reviewAtMs)
+            return;
+        for (Operation? at = _all.Oldest, next; at is not null && at.DeadlineMs <= nowMs; at = next)
+        {
+            next = at.Younger;
+            if (_deadlines.Extend(at) > nowMs)
+            {
+                _reviewAtMs = nowMs + ReviewMs;
+                continue;
+            }
+            if (at.Connection is { } route)
+                (route.Via ?? route).Progress.NoteAbandoned(at.Id, at.SentAtMs);
+            End(at, outcomes.AtDeadline(at));
+        }
     }
 
     internal void Cancel(Operation operation, short version)
@@ -300,6 +344,17 @@ internal sealed class Dispatcher(
             queue.Dequeue();
     }
 
+    private static void Measure(Operation operation, LinkProgress link, in ResponseView response, long nowMs)
+    {
+        bool isServed = response.Code is Code.Ok or Code.NotFound or Code.ConditionFailed;
+        bool hasWaited = operation.Traffic == Traffic.LongPoll && response.Payload.Length <= EmptyPageBytesMax;
+        link.NoteResponse(operation.SentAtMs, nowMs, isServed && !hasWaited);
+        if (!isServed || operation.Share.Window is not { } window)
+            return;
+        long bytes = operation.IsWrite ? operation.Body.Length : response.Payload.Length;
+        window.NoteDelivered(operation.Share, bytes, operation.SentAtMs, nowMs);
+    }
+
     private void Answer(Operation operation, Connection connection, in ResponseView response, long nowMs)
     {
         if (connection.Via is not null && RelayFormat.IsFailure(response.Code, response.Payload))
@@ -328,6 +383,7 @@ internal sealed class Dispatcher(
                 break;
             // The server has looked for the write in its session first, so no earlier attempt was applied either.
             case Code.Refused when RefusalReason.IsMoved(response.Code, response.Payload):
+                _deadlines.Extend(operation);
                 End(operation, response.ToResult());
                 break;
             case Code.Overloaded or Code.DiskFull:
@@ -388,7 +444,7 @@ internal sealed class Dispatcher(
     private void SendAll(Connection connection, Queue<(Operation Operation, uint Stamp)> queue, long nowMs)
     {
         int bytesMax = ChorusClient.RequestSizeBytesMax - (connection.Via is null ? 0 : RelayFormat.OverheadBytesMax);
-        while (Fill(queue, bytesMax))
+        while (Fill(connection, queue, bytesMax))
         {
             if (!connection.TrySend(_frame.Bytes))
             {
@@ -396,7 +452,7 @@ internal sealed class Dispatcher(
                 IsHeldUp = true;
                 foreach (Operation operation in _batch)
                 {
-                    pending.Remove(operation);
+                    Unregister(operation);
                     Enqueue(operation);
                 }
 
@@ -414,11 +470,12 @@ internal sealed class Dispatcher(
                 operation.State = OperationState.Sent;
                 operation.Stamp++;
                 operation.Connection = connection;
+                operation.SentAtMs = nowMs;
             }
         }
     }
 
-    private bool Fill(Queue<(Operation Operation, uint Stamp)> queue, int bytesMax)
+    private bool Fill(Connection connection, Queue<(Operation Operation, uint Stamp)> queue, int bytesMax)
     {
         _frame.Clear();
         _batch.Clear();
@@ -429,7 +486,15 @@ internal sealed class Dispatcher(
             {
                 if (pending.IsFull || !_frame.HasRoom(operation.Body.Length))
                     break;
-                if (operation.Body.Length > bytesMax)
+                TransferWindow? window = connection.WindowOf(operation);
+                if (window is not null && MustWait(connection, window, operation))
+                {
+                    if (operation.AwaitsWindow)
+                        break;
+                    operation.AwaitsWindow = true;
+                    BacklogOf(connection, operation).Enqueue(next);
+                }
+                else if (operation.Body.Length > bytesMax)
                 {
                     ClientResult refusal = Outcomes.TooLarge(operation.Body.Length, bytesMax);
                     End(operation, operation.MayBeApplied ? Outcomes.RefusedLater(refusal) : refusal);
@@ -442,6 +507,8 @@ internal sealed class Dispatcher(
                 else if (TryAssign(operation))
                 {
                     pending.Add(operation);
+                    if (window is not null)
+                        Admit(window, operation);
                     AddToFrame(operation);
                     _batch.Add(operation);
                 }
@@ -455,6 +522,43 @@ internal sealed class Dispatcher(
         }
 
         return _batch.Count > 0;
+    }
+
+    private Queue<(Operation Operation, uint Stamp)> BacklogOf(Connection connection, Operation operation)
+    {
+        if (operation.Target is not null)
+            return connection.Direct.Fetches;
+        return operation.IsWrite ? _publishes : _fetches;
+    }
+
+    private bool MustWait(Connection connection, TransferWindow window, Operation operation)
+    {
+        // A publish that is sent again has had its turn, and must stay ahead of its successors.
+        if (operation.Session != 0)
+            return false;
+        return !window.HasRoom(BytesOf(window, operation))
+            || (!operation.AwaitsWindow && BacklogOf(connection, operation).Count > 0);
+    }
+
+    private static long BytesOf(TransferWindow window, Operation operation) =>
+        operation.IsWrite ? operation.Body.Length : window.ExpectedBytes;
+
+    private static void Admit(TransferWindow window, Operation operation)
+    {
+        // Only once, or a request that is always refused would never end.
+        if (operation is { AwaitsWindow: true, AdmittedAtMs: 0 })
+            operation.AdmittedAtMs = window.DeliveredAtMs;
+        operation.AwaitsWindow = false;
+        operation.Share = window.Take(BytesOf(window, operation));
+        if (!operation.IsWrite)
+            operation.Body = TopicTraffic.Narrow(operation.Body, window.PageBytesMax);
+    }
+
+    private void Unregister(Operation operation)
+    {
+        pending.Remove(operation);
+        operation.Share.Window?.Release(operation.Share);
+        operation.Share = default;
     }
 
     private bool TryAssign(Operation operation)
@@ -487,7 +591,7 @@ internal sealed class Dispatcher(
     private void RetryLater(Operation operation, long nowMs)
     {
         long dueMs = nowMs + backOff.PauseMs(++operation.Refusals);
-        if (dueMs > operation.DeadlineMs - LastTryMs)
+        if (dueMs > _deadlines.Extend(operation) - LastTryMs)
         {
             End(operation, operation.MayBeApplied ? Outcomes.RefusedLater(operation.Refusal) : operation.Refusal);
             return;
@@ -501,6 +605,7 @@ internal sealed class Dispatcher(
     private void Enqueue(Operation operation)
     {
         operation.State = OperationState.Ready;
+        operation.AwaitsWindow = false;
         (Operation, uint) entry = (operation, ++operation.Stamp);
         if (operation.Target is not { } target)
             _ready.Enqueue(entry);
@@ -510,7 +615,7 @@ internal sealed class Dispatcher(
 
     private void Unsend(Operation operation)
     {
-        pending.Remove(operation);
+        Unregister(operation);
         operation.Connection!.Unanswered--;
         operation.Connection = null;
     }

@@ -255,7 +255,8 @@ public sealed class KeyValueStore : IKeyValueStore, ITopics, IAsyncDisposable, I
 
     private async Task FlushQuietlyAsync()
     {
-        Task flush = FlushAsync().WaitAsync(DisposeFlushTime);
+        bool hasTimeout = _topicRequests.Client is RoutedClient { First.Options.Timeout.Ticks: >= 0 };
+        Task flush = FlushAsync().WaitAsync(hasTimeout ? Timeout.InfiniteTimeSpan : DisposeFlushTime);
         await flush.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (flush.Exception?.InnerException is { } error)
             Logger?.NotFlushed(error.Message);

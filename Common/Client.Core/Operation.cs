@@ -15,9 +15,33 @@ internal sealed class Operation(ClientLoop owner) : IValueTaskSource<ClientResul
 
     internal OperationKind Kind { get; private set; }
 
-    internal ReadOnlyMemory<byte> Body { get; private set; }
+    internal ReadOnlyMemory<byte> Body { get; set; }
 
+    /// <summary>When it ends, unless it makes progress.</summary>
     internal long DeadlineMs { get; private set; }
+
+    /// <summary>The deadline as far as <see cref="Deadlines"/> has put it off.</summary>
+    internal long ExtendedMs { get; set; }
+
+    /// <summary>How long it waits after its last progress; 0 if its deadline is strict.</summary>
+    internal long SilenceMs { get; set; }
+
+    /// <summary>When it was sent last.</summary>
+    internal long SentAtMs { get; set; }
+
+    /// <summary>Whether a request that was sent much later has its response.</summary>
+    internal bool IsOvertaken { get; set; }
+
+    internal Traffic Traffic { get; set; }
+
+    /// <summary>Whether it waits for room in a <see cref="TransferWindow"/>.</summary>
+    internal bool AwaitsWindow { get; set; }
+
+    /// <summary>When a response ended that wait; 0 if none did.</summary>
+    internal long AdmittedAtMs { get; set; }
+
+    /// <summary>The room that it takes while it is sent.</summary>
+    internal WindowShare Share { get; set; }
 
     /// <summary>The server that is asked, whoever leads; null for the leader.</summary>
     internal Endpoint? Target { get; private set; }
@@ -90,7 +114,9 @@ internal sealed class Operation(ClientLoop owner) : IValueTaskSource<ClientResul
         Body = body;
         Target = target;
         Reads = reads;
-        DeadlineMs = deadlineMs;
+        DeadlineMs = ExtendedMs = deadlineMs;
+        AdmittedAtMs = 0;
+        IsOvertaken = false;
         Scheduler = LeaseScheduler.Current;
         _source.RunContinuationsAsynchronously = !inline && Scheduler is null;
     }
@@ -170,7 +196,7 @@ internal sealed class Operation(ClientLoop owner) : IValueTaskSource<ClientResul
         if (isCancelled && owner.ThrowsWhenCancelled)
             _source.SetException(new OperationCanceledException(result.Message, cancellation));
         else if (Router is { } router && (result.NeedsRoute || RefusalReason.IsMoved(result.Code, result.Payload.Span)))
-            _ = FollowAsync(router, result, body, new ShardCall(Reads, DeadlineMs, cancellation));
+            _ = FollowAsync(router, result, body, new ShardCall(Reads, ExtendedMs, cancellation));
         else
             _source.SetResult(result);
     }

@@ -42,7 +42,7 @@ public sealed class SocketMonitor : IDisposable
     {
         _watched = watched;
         string address = $"inproc://chorus-monitor-{Interlocked.Increment(ref _made)}";
-        watched.Driver.Watch(address, isByName ? WatchedByName : Watched);
+        watched.Driver.Watch(address, (isByName ? WatchedByName : Watched) | SocketEventKind.Connected);
         // Without a limit: libzmq's I/O thread would stop at it until somebody looks.
         _events = new PairSocket(watched.Context);
         _events.Options.ReceiveHighWatermark = 0;
@@ -58,6 +58,9 @@ public sealed class SocketMonitor : IDisposable
     /// <summary>Whether an attempt to connect has failed. Known only if those are watched, as for a name.</summary>
     internal bool WasRefused { get; private set; }
 
+    /// <summary>The TCP connection that the socket has made; -1 without one, and with NetMQ.</summary>
+    internal int Descriptor { get; private set; } = -1;
+
     /// <summary>Takes the next event.</summary>
     public bool TryReceive(out SocketEvent happened) => _collected.TryDequeue(out happened) || TryTake(out happened);
 
@@ -71,7 +74,11 @@ public sealed class SocketMonitor : IDisposable
     }
 
     /// <summary>The socket left a connection that stood, of which libzmq says nothing.</summary>
-    internal void NoteLeft() => _collected.Enqueue(new SocketEvent(SocketEventKind.Disconnected, 0));
+    internal void NoteLeft()
+    {
+        Descriptor = -1;
+        _collected.Enqueue(new SocketEvent(SocketEventKind.Disconnected, 0));
+    }
 
     private bool TryTake(out SocketEvent happened)
     {
@@ -79,10 +86,17 @@ public sealed class SocketMonitor : IDisposable
         {
             if (!_events.TryReceiveEvent(out happened))
                 return false;
+            if (happened.Kind == SocketEventKind.Connected)
+            {
+                Descriptor = happened.Value;
+                continue;
+            }
+            if (happened.Kind == SocketEventKind.Disconnected)
+                Descriptor = -1;
             _watched.Note(happened.Kind);
             WasRefused |= happened.Kind == SocketEventKind.ConnectRetried;
         }
-        while (happened.Kind == SocketEventKind.ConnectRetried);
+        while (happened.Kind is SocketEventKind.ConnectRetried or SocketEventKind.Connected);
         return true;
     }
 

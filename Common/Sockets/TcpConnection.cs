@@ -17,6 +17,7 @@ internal static unsafe partial class TcpConnection
     private const int InfoOption = 11;
     private const int BothDirections = 2;
     private const nuint UnreadRequest = 0x541B;
+    private const nuint UnacknowledgedRequest = 0x5411;
 
     // Places in the system's struct tcp_info, which only ever grows at its end.
     private const int AcknowledgedAt = 120;
@@ -83,6 +84,13 @@ internal static unsafe partial class TcpConnection
     {
         int bytes = 0;
         return Control(descriptor, UnreadRequest, &bytes) == 0 ? bytes : 0;
+    }
+
+    /// <summary>Bytes that are written, and that the other side's system has not taken yet.</summary>
+    internal static long Unacknowledged(int descriptor)
+    {
+        int bytes = 0;
+        return Control(descriptor, UnacknowledgedRequest, &bytes) == 0 ? bytes : 0;
     }
 
     /// <summary>Ends the connection at once, with what waits on it; libzmq finds it broken.</summary>

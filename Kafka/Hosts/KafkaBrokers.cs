@@ -1,5 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Kafka.Port;
@@ -12,9 +13,11 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
 {
     private const long RefreshMs = 1_000;
 
-    // A request waits this long for a status, and then goes by the last one. After the timeout the member is left out.
+    // After this silence a member is left out.
+    private const long SilenceMs = 3_000;
+
+    // A request waits this long for a status, and then goes by the last one.
     private static readonly TimeSpan StatusWait = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan StatusTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan LeaderWait = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan LeaderPause = TimeSpan.FromMilliseconds(20);
 
@@ -87,8 +90,7 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
 
     private async Task AskAsync(string address, Peer peer)
     {
-        using var timeout = new CancellationTokenSource(StatusTimeout);
-        Status? status = await client.StatusAsync(address, timeout.Token).ConfigureAwait(false);
+        Status? status = await client.StatusAsync(Endpoint.Parse(address), SilenceMs, default).ConfigureAwait(false);
         // The loopback address of another machine is of no use to the clients of this one. Clients that
         // come through a tunnel or a published port, in turn, reach no other address.
         peer.Broker = HostEndpoint.TryParse(status?.KafkaAddress, out HostEndpoint door, out _)

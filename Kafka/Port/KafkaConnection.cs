@@ -24,8 +24,11 @@ internal sealed class KafkaConnection : IDisposable
     // Needs no room in the budget, so that heartbeats always pass. Also the limit before authentication.
     private const int SmallBytes = 16 << 10;
 
-    // Clients send up to about 1 MiB by default. Each part of this size has its own timeout.
-    private const int PartBytes = 2 << 20;
+    // Clients send up to about 1 MiB by default.
+    private const int LargeBytes = 2 << 20;
+
+    // Each part of this size has its own timeout, so a client must send about 10 KB/s to keep its memory.
+    private const int PartBytes = 256 << 10;
 
     // At either limit of unanswered requests, reading stops.
     private const int PendingMax = 256;
@@ -139,7 +142,7 @@ internal sealed class KafkaConnection : IDisposable
     private async ValueTask<PooledBuffer> ReadFrameAsync(int size)
     {
         // Requests leave room to decompress, and large ones also leave room for the others.
-        long spareBytes = Port.Budget.BytesMax / (size > PartBytes ? 2 : 4);
+        long spareBytes = Port.Budget.BytesMax / (size > LargeBytes ? 2 : 4);
         if (size > SmallBytes)
             await Port.WaitForRoomAsync(size + spareBytes).ConfigureAwait(false);
         var frame = new PooledBuffer(Port.Budget);
@@ -225,8 +228,9 @@ internal sealed class KafkaConnection : IDisposable
     private async Task SendAsync(ReadOnlyMemory<byte> frame)
     {
         Task write = _client.Stream.WriteAsync(frame, _client.Stop).AsTask();
-        LinkedListNode<ResponseRoom.Unsent>? unsent =
-            write.IsCompleted ? null : Port.Responses.Add(drop: _client.Socket.Dispose);
+        LinkedListNode<ResponseRoom.Unsent>? unsent = write.IsCompleted
+            ? null
+            : Port.Responses.Add(_client.Socket.Dispose, () => SendProgress.AcknowledgedOf(_client.Socket));
         try
         {
             await SendProgress.AwaitAsync(write, _client.Socket, Patience).ConfigureAwait(false);

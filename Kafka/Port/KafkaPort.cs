@@ -133,7 +133,7 @@ internal sealed class KafkaPort : IDisposable
         long bytes;
         while ((bytes = Responses.ResponseBytesMax) == 0)
         {
-            if (Responses.TryDropStalled())
+            if (Responses.TryDropStalled(Environment.TickCount64))
                 NoteLimit(KafkaLimit.Responses, "the connection of the slowest one was closed");
             await Task.Delay(RoomPause, cancellation).ConfigureAwait(false);
         }

@@ -8,8 +8,13 @@ namespace Chorus.Kafka.Port;
 /// </summary>
 internal sealed class ResponseRoom(long bytesMax)
 {
-    // A response that has waited this long for its reader may be dropped. Its consumer connects and fetches again.
-    private const long StalledMs = 2_000;
+    // A response of which nothing was read for this long may be dropped. Its consumer connects and fetches again.
+    private const long StalledMs = 3_000;
+
+    // Then even one that is being read may be dropped, because other consumers wait, and Java's has given it up.
+    private const long SlowMs = 30_000;
+
+    private const long LookMs = 250;
 
     private readonly LinkedList<Unsent> _unsent = [];
 
@@ -27,10 +32,11 @@ internal sealed class ResponseRoom(long bytesMax)
 
     /// <summary>Notes a response that its client has not read yet, until <see cref="Remove"/>.</summary>
     /// <param name="drop">Closes its connection.</param>
-    public LinkedListNode<Unsent> Add(Action drop)
+    /// <param name="measure">Counts the bytes that the client has taken.</param>
+    public LinkedListNode<Unsent> Add(Action drop, Func<long> measure)
     {
         lock (_unsent)
-            return _unsent.AddLast(new Unsent(drop, Environment.TickCount64));
+            return _unsent.AddLast(new Unsent(drop, measure, Environment.TickCount64));
     }
 
     public void Remove(LinkedListNode<Unsent> response)
@@ -39,20 +45,40 @@ internal sealed class ResponseRoom(long bytesMax)
             response.List?.Remove(response);
     }
 
-    /// <summary>Drops the response that has been unread for longest, if that has stalled.</summary>
-    public bool TryDropStalled()
+    /// <summary>Drops the oldest response that has stalled, if there is one.</summary>
+    public bool TryDropStalled(long nowMs)
     {
-        Unsent? oldest;
+        Unsent? stalled;
         lock (_unsent)
         {
-            oldest = _unsent.First?.Value;
-            if (oldest is null || Environment.TickCount64 - oldest.SinceMs < StalledMs)
+            stalled = _unsent.FirstOrDefault(response => response.HasStalled(nowMs));
+            if (stalled is null)
                 return false;
-            _unsent.RemoveFirst();
+            _unsent.Remove(stalled);
         }
-        oldest.Drop();
+        stalled.Drop();
         return true;
     }
 
-    internal sealed record Unsent(Action Drop, long SinceMs);
+    internal sealed class Unsent(Action drop, Func<long> measure, long sinceMs)
+    {
+        private readonly long _sinceMs = sinceMs;
+        private long _movedAtMs = sinceMs;
+        private long _lookAtMs;
+        private long _takenBytes;
+
+        public void Drop() => drop();
+
+        public bool HasStalled(long nowMs)
+        {
+            if (nowMs < _lookAtMs)
+                return false;
+            _lookAtMs = nowMs + LookMs;
+            long takenBytes = measure();
+            if (takenBytes != _takenBytes)
+                _movedAtMs = nowMs;
+            _takenBytes = takenBytes;
+            return nowMs - _movedAtMs >= StalledMs || nowMs - _sinceMs >= SlowMs;
+        }
+    }
 }

@@ -18,6 +18,9 @@ internal sealed class KafkaFetch(
     // How long new messages of a partition can go unnoticed while others of the same fetch are behind.
     private const int LookupMs = 100;
 
+    // After this time a response takes no further partitions, so that a slow source does not make the client give up.
+    private const int FillMs = 1_000;
+
     private readonly KafkaPort _port = call.Connection.Port;
     private readonly FetchHistory _history = call.Connection.State<FetchHistory>();
     private readonly FetchPositions _positions = call.Connection.State<FetchPositions>();
@@ -26,6 +29,7 @@ internal sealed class KafkaFetch(
     private int _bytesLeft;
     private int _bytesUnderWay;
     private bool _hasMessages;
+    private long _fillUntilMs;
 
     public async Task AnswerAsync()
     {
@@ -178,6 +182,7 @@ internal sealed class KafkaFetch(
 
     private async Task WriteAsync(FetchTopic[] topics)
     {
+        _fillUntilMs = Environment.TickCount64 + FillMs;
         response.Begin(topics.Length);
         foreach (FetchTopic topic in topics)
         {
@@ -201,6 +206,8 @@ internal sealed class KafkaFetch(
 
     private void BeginReads()
     {
+        if (_hasMessages && Environment.TickCount64 >= _fillUntilMs)
+            return;
         while (_bytesUnderWay < _bytesLeft && _unread.TryDequeue(out FetchSlot? next))
         {
             _bytesUnderWay += next.PageBytes;

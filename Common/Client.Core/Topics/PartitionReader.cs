@@ -25,6 +25,7 @@ internal sealed class PartitionReader(
     private readonly LoggerReads _loggers = new(sources);
     private bool _beginsAnywhere = beginsAnywhere;
     private bool _hasBacklog;
+    private bool _isAtEnd;
     private bool _awaitsDownload;
     private (string Address, ulong Until)? _logger;
     private long? _failingSinceMs;
@@ -58,6 +59,12 @@ internal sealed class PartitionReader(
         if (_failingSinceMs is null)
             _noticeAtMs = Environment.TickCount64 + WaitNoticeMs;
         FetchedPage? page = await FetchAsync(cancellation).ConfigureAwait(false);
+        if (!_isAtEnd && WaitMs > 0 && page is { State: PageState.Ok } && !Advances(page))
+        {
+            _isAtEnd = true;
+            page = await FetchAsync(cancellation).ConfigureAwait(false);
+        }
+        _isAtEnd = page is { State: PageState.Ok } && page.Next >= page.End;
         if (page is { State: PageState.Trimmed })
             page = await FetchTrimmedAsync(page.First, cancellation).ConfigureAwait(false);
         if (page is null)
@@ -88,7 +95,9 @@ internal sealed class PartitionReader(
             && await sources.FetchAsync(follower, fetch, cancellation).ConfigureAwait(false) is var near
             && Advances(near))
             return near;
-        ClientResult result = await sources.FetchAsync(fetch, cancellation).ConfigureAwait(false);
+        // Only a fetch that does not wait counts against the connection's window.
+        TopicFetch asked = _isAtEnd ? fetch : new TopicFetch(fetch) { WaitMs = 0 };
+        ClientResult result = await sources.FetchAsync(asked, cancellation).ConfigureAwait(false);
         cancellation.ThrowIfCancellationRequested();
         if (result.Code is Code.BadRequest or Code.Refused or Code.TooLarge)
             throw new ClientException(result);

@@ -8,7 +8,7 @@ namespace Chorus.Common.Client;
 internal sealed class TopicSources(ICommandClient client, string topic)
 {
     private const long RefreshMs = 10_000;
-    private const long AttemptMs = 2_000;
+    private const long SilenceMs = 2_000;
 
     private readonly int _slot = ShardSlots.Of(Encoding.ASCII.GetBytes(topic));
     private readonly ConcurrentDictionary<string, long> _avoidedUntil = new();
@@ -37,9 +37,9 @@ internal sealed class TopicSources(ICommandClient client, string topic)
         byte[] query = FetchedPage.Query(topic, new TopicFetch(fetch) { WaitMs = 0 });
         if (route is not null)
             query = RouteStamp.Of(route.Group, route.Epoch, route.VersionOffset).AddTo(query);
-        var call = new ShardCall(ReadMode.Stale, Environment.TickCount64 + AttemptMs, cancellation);
         if (routed.Groups.ClientOf(route?.Group) is { } group
-            && await group.ReadAtAsync(address, query, call).ConfigureAwait(false) is { IsOk: true } result)
+            && await group.FetchAtAsync(address, query, SilenceMs, cancellation).ConfigureAwait(false)
+                is { IsOk: true } result)
             return new FetchedPage(result.Payload);
         _avoidedUntil[address] = Environment.TickCount64 + RefreshMs;
         return null;

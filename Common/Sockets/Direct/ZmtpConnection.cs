@@ -227,6 +227,7 @@ internal sealed class ZmtpConnection : IWatched
         int result = LinuxSockets.Connect(descriptor, Target);
         if (result == 0)
         {
+            _socket.Tell(SocketEventKind.Connected, _descriptor);
             Greet();
             return;
         }
@@ -247,6 +248,7 @@ internal sealed class ZmtpConnection : IWatched
     {
         if (LinuxSockets.ErrorOf(_descriptor) == 0)
         {
+            _socket.Tell(SocketEventKind.Connected, _descriptor);
             Greet();
             return;
         }

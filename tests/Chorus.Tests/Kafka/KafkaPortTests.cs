@@ -19,6 +19,21 @@ public sealed class KafkaPortTests
     private readonly HostEndpoint _endpoint = FreePorts.Endpoints(1)[0];
 
     [Fact]
+    public void A_response_that_is_being_read_is_not_dropped_in_place_of_one_that_has_stalled()
+    {
+        var room = new ResponseRoom(1);
+        List<string> dropped = [];
+        long taken = 0;
+        room.Add(() => dropped.Add("slow"), () => ++taken);
+        room.Add(() => dropped.Add("stalled"), () => 1);
+
+        for (int second = 0; second < 10; second++)
+            room.TryDropStalled(Environment.TickCount64 + (second * 1_000));
+
+        Assert.Equal(["stalled"], dropped);
+    }
+
+    [Fact]
     public async Task A_replica_that_is_cut_off_answers_with_an_error_and_hangs_up()
     {
         using var server = new RunningServer("-kafka", $"{_endpoint}");

@@ -204,7 +204,8 @@ public sealed class KeyedClusterTests : IDisposable
         Waiting.Until(() => logger.View.DescribeTopic("shop/orders")?.Partitions[0].End == 1, "it is archived");
         shop.Client.NoteLogger($"{log0.TransferEndpoint}");
         ValueTask<ClientResult> FetchAsync(string topic) =>
-            shop.Client.ReadAtAsync($"{log0.TransferEndpoint}", TopicCommand.Fetch(topic, new TopicFetch()), default);
+            shop.Client.FetchAtAsync(
+                $"{log0.TransferEndpoint}", TopicCommand.Fetch(topic, new TopicFetch()), timeoutMs: 30_000, default);
 
         Assert.Single(TopicPage.Parser.ParseFrom((await FetchAsync("shop/orders")).Payload.Span).Batches);
         Assert.True((await FetchAsync("mails")).IsDenied);

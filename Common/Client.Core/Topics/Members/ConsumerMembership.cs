@@ -19,6 +19,7 @@ internal sealed class ConsumerMembership
     private readonly Lock _lock = new();
     private readonly Action _changed;
     private readonly long _leaseMs;
+    private readonly LeaseLength _length;
 
     // At most one for each number. A lost one stays until its message in hand and its commits have ended.
     private readonly SortedDictionary<uint, OwnedPartition> _partitions = [];
@@ -54,6 +55,7 @@ internal sealed class ConsumerMembership
         Requests = new MemberRequests(host, options, Name, Handle);
         _changed = changed;
         _leaseMs = (long)Math.Clamp(options.Lease.TotalMilliseconds, 0, uint.MaxValue);
+        _length = new LeaseLength(_leaseMs);
         _mayBeginAtEnd = options.BeginsAtEnd;
     }
 
@@ -254,7 +256,7 @@ internal sealed class ConsumerMembership
             return;
         if (_topic is null)
             Open(topic);
-        else if (_handover?.IsOver(Requests.ConsumerIn(topic)?.Members ?? []) == true)
+        else if (_handover?.IsOver(Requests.ConsumerIn(topic)?.Members ?? [], Requests.NowMs) == true)
         {
             // The next renewal has the offsets that the others have committed meanwhile.
             _handover = null;
@@ -279,16 +281,14 @@ internal sealed class ConsumerMembership
     private void SendJoin()
     {
         _signalsFinishing = IsFinishing;
-        long leaseMs = _signalsFinishing
-            ? Math.Min(_leaseMs + Handover.FinishingExtraMs, TopicLimits.LeaseMsMax)
-            : _leaseMs;
+        long leaseMs = _length.Next(Requests.NowMs, _signalsFinishing);
         TopicStep join = Requests.StepOf(Kind.Join, _topic!.Id);
         join.LeaseMs = (uint)leaseMs;
         if (_mayBeginAtEnd)
             join.Offset = ulong.MaxValue;
 
         long sentMs = Requests.NowMs;
-        var renewal = new Renewal(EndOfLease(sentMs, leaseMs), [.. _partitions.Keys]);
+        var renewal = new Renewal(sentMs, EndOfLease(sentMs, leaseMs), [.. _partitions.Keys]);
         // Even without a response, it may replace a longer lease.
         if (_leaseEndMs != long.MaxValue)
             _leaseEndMs = Math.Min(_leaseEndMs, renewal.LeaseEndMs);
@@ -313,6 +313,7 @@ internal sealed class ConsumerMembership
         if (!EndRequest(error))
             return;
 
+        _length.NoteRenewal(Requests.NowMs - renewal.SentMs);
         _leaseEndMs = renewal.LeaseEndMs;
         _hasLostLease = false;
         if (_signalsFinishing && IsFinishing)
@@ -356,7 +357,7 @@ internal sealed class ConsumerMembership
             _partitions.GetValueOrDefault(position.Partition)?.Lose();
         // Only a member that joins takes partitions from running ones. The others inherit from those that are gone.
         if (lost.Length == before.Length)
-            _handover = assigned.Length > 0 ? new Handover(Name) : null;
+            _handover = assigned.Length > 0 ? new Handover(Name, Options.FinishTime) : null;
         _assigned = assigned;
     }
 
@@ -384,7 +385,8 @@ internal sealed class ConsumerMembership
         Requests.Write(TopicCommand.Write(Requests.StepOf(Kind.Leave, topicId: 0)), (_, _) => _isAsking = false);
     }
 
+    /// <param name="SentMs">When it was sent.</param>
     /// <param name="LeaseEndMs">Until when the lease lasts for certain, if the renewal succeeds.</param>
     /// <param name="OpenPartitions">Those that may commit after it, so that its offsets for them are not final.</param>
-    private sealed record Renewal(long LeaseEndMs, HashSet<uint> OpenPartitions);
+    private sealed record Renewal(long SentMs, long LeaseEndMs, HashSet<uint> OpenPartitions);
 }

@@ -11,7 +11,9 @@ namespace Chorus.Common.Client;
 /// moves the end of its lease by a long step. So a later renewal with a short step says that it has finished. This
 /// saves handlers from running twice; that effects are applied once does not depend on it.
 /// </remarks>
-internal sealed class Handover(string newcomer)
+/// <param name="newcomer">The name of the new member.</param>
+/// <param name="finishTime">How long it waits instead if its own requests are too slow to see single steps.</param>
+internal sealed class Handover(string newcomer, TimeSpan finishTime)
 {
     /// <summary>Ends the name of a member that signals in this way.</summary>
     public const string NameSuffix = ".h";
@@ -27,11 +29,20 @@ internal sealed class Handover(string newcomer)
     // A hosted consumer of 0.4.0 makes its third renewal only when it has finished. Other clients do not signal.
     private const int RenewalsWithoutSignal = 3;
 
+    private const long SlowLookMs = 2_000;
+
+    // More than an outage causes.
+    private const int SlowLooksMin = 3;
+
     private Dictionary<string, Progress>? _others;
+    private long? _lookedAtMs;
+    private long _slowSinceMs;
+    private int _slowLooks;
 
     /// <summary>Whether each other member has finished, or is gone.</summary>
     /// <param name="members">The members now. Those of the first call are awaited.</param>
-    public bool IsOver(IEnumerable<ConsumerMember> members)
+    /// <param name="nowMs">The time.</param>
+    public bool IsOver(IEnumerable<ConsumerMember> members, long nowMs)
     {
         _others ??= members.Where(member => member.Name != newcomer)
             .ToDictionary(member => member.Name, member => new Progress(member.ExpiresMicros));
@@ -43,7 +54,16 @@ internal sealed class Handover(string newcomer)
             progress.Note(member);
             isOver &= progress.HasFinished;
         }
-        return isOver;
+        return isOver || HasWaitedBlindly(nowMs);
+    }
+
+    private bool HasWaitedBlindly(long nowMs)
+    {
+        _slowLooks = nowMs - _lookedAtMs >= SlowLookMs ? _slowLooks + 1 : 0;
+        _lookedAtMs = nowMs;
+        if (_slowLooks == 0)
+            _slowSinceMs = nowMs;
+        return _slowLooks >= SlowLooksMin && nowMs - _slowSinceMs >= finishTime.TotalMilliseconds;
     }
 
     private sealed class Progress(long expiresMicros)

@@ -1,0 +1,57 @@
+using Chorus.Common.Client;
+using Chorus.Tests.Log;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>Transfers that take twice the client's timeout.</summary>
+public sealed class SlowLinkTests : IDisposable
+{
+    private const int Partitions = 64;
+    private const int MessageBytes = 60_000;
+
+    private readonly TemporaryDirectory _folder = new();
+    private readonly RunningReplica _replica;
+    private readonly SlowLink _link;
+
+    public SlowLinkTests()
+    {
+        _replica = new RunningReplica("a", _folder.Path);
+        _link = new SlowLink(_replica.Client.Port, bytesPerSecond: 1_000_000);
+    }
+
+    public void Dispose()
+    {
+        _link.Dispose();
+        _replica.Dispose();
+        _folder.Dispose();
+    }
+
+    [Fact]
+    public async Task Many_partitions_are_published_and_read_once_while_other_requests_pass()
+    {
+        await using var near = new KeyValueStore(
+            new ChorusClientOptions { Servers = [_replica.ClientAddress], Timeout = Waiting.Patience });
+        await near.Topic("up").CreateAsync(new TopicOptions { Partitions = Partitions });
+        await near.Topic("down").CreateAsync(new TopicOptions { Partitions = Partitions });
+        await PublishAsync(near.Topic("down"));
+        await using var far = new KeyValueStore(new ChorusClientOptions
+        {
+            Servers = [_link.Address],
+            ListedServersOnly = true,
+            Timeout = TimeSpan.FromSeconds(2),
+        });
+
+        Task publishing = PublishAsync(far.Topic("up"));
+        Task<int> reading = far.Topic("down")
+            .ReadAsync<byte[]>(TopicPosition.Beginning, new ReadOptions { StopAtEnd = true }).CountAsync().AsTask();
+        Waiting.Poll(() => _link.Bytes > 2 * MessageBytes, "the transfers have begun");
+        Assert.Null(await far.Topic("other").DescribeAsync());
+
+        await publishing;
+        Assert.Equal(Partitions, await reading);
+        Assert.InRange(_link.Bytes, 2 * Partitions * MessageBytes, 2.1 * Partitions * MessageBytes);
+    }
+
+    private static Task<PublishResult[]> PublishAsync(TopicClient topic) =>
+        Task.WhenAll(Enumerable.Range(0, Partitions).Select(_ => topic.PublishAsync(new byte[MessageBytes])));
+}
