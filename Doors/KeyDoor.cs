@@ -30,13 +30,14 @@ public sealed class KeyDoor : IDisposable
             Gate = groups => new GroupGate(groups, new GroupLimits()),
         };
         Store = new KvClient(new ChorusClient(options, new QuietAtStop(loggers.CreateLogger("doors"), stop)));
+        Pages = new ClusterPages(new TopicRequests(Store.Routed), loggers.CreateLogger("history"));
     }
 
     /// <summary>The store.</summary>
     internal KvClient Store { get; }
 
-    /// <summary>Adds the messages that the replicas have trimmed; null: they are not served.</summary>
-    internal HistoryPages? History { get; set; }
+    /// <summary>Its messages.</summary>
+    internal ClusterPages Pages { get; }
 
     /// <summary>
     /// Whether the index of a write is the version of its value. Asks for versions once; a cluster of which one member

@@ -1,4 +1,3 @@
-using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -31,8 +30,7 @@ internal sealed class FrontDoors : IDisposable
         {
             var store = new KeyDoor(options.Host, replica.Loggers, replica.Stop);
             doors._open.Add(store);
-            if (options.ServesHistory)
-                store.History = new(new TopicRequests(store.Store.Routed), replica.Loggers.CreateLogger("history"));
+            store.Pages.ServesHistory = options.ServesHistory;
             if (ReplicaWeb.Start(replica, routes => KeyRoutes.Map(routes, store, replica)) is { } web)
                 doors._open.Add(web);
             if (options.Memcached is { } memcached)
@@ -42,7 +40,7 @@ internal sealed class FrontDoors : IDisposable
                     replica.Loggers));
             }
             if (options.Kafka is { } kafka)
-                doors._open.Add(KafkaDoor.Start(kafka, store.Store, replica, store.History));
+                doors._open.Add(KafkaDoor.Start(kafka, store.Store, replica, store.Pages));
             if (options.Cs733 is { } classroom)
             {
                 doors._open.Add(Cs733.Start(

@@ -122,7 +122,12 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
     private async Task ConsumeAsync(string consumer)
     {
         ConsumeOptions options = Options(new ConsumeOptions());
-        var loop = new ConsumerLoop(topic, consumer, options);
+        var loop = new ConsumerLoop(topic, consumer, options)
+        {
+            OnOmitted = omitted => topics.Warn(
+                $"note: new consumer {consumer} omits {omitted} that only a Logger has. To get them, create it with "
+                    + $"-from start, or run Client consumer reset {topic.Name} {consumer} -to start"),
+        };
         if (await PrepareConsumerAsync(consumer, options).ConfigureAwait(false))
             loop.OnJoined = () => topics.NoteNewConsumer(topic.Name, consumer);
         await foreach ((List<StoredMessage> page, OwnedPartition owned) in

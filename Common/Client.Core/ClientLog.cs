@@ -43,4 +43,9 @@ internal static partial class ClientLog
         "Cluster {Cluster} has replaced cluster {Previous} at {Server}, as after a restore. Requests go to it from now "
             + "on; earlier writes may be missing there")]
     internal static partial void ClusterReplaced(this ILogger logger, Endpoint server, Guid cluster, Guid previous);
+
+    [LoggerMessage(843, LogLevel.Warning,
+        "New consumer {Consumer} of topic {Topic} omits {Messages} that only a Logger has. To get them, set "
+            + "IncludesHistory before a consumer's first start, or reset it to the start")]
+    internal static partial void HistoryOmitted(this ILogger logger, string consumer, string topic, string messages);
 }

@@ -42,11 +42,15 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         TopicConditions.Of(context).Check(stored is not null);
         var template = new TopicStep { Kind = Kind.Reset, Topic = name, TopicId = topic.Id, Consumer = consumer };
         TopicCursor? after = to is null ? null : await FindAsync(to).ConfigureAwait(false);
-        if (stored is null && from is null && pages is HistoryPages)
+        if (stored is null && from is null && pages.ServesHistory)
         {
             TopicCursor start = after is { Only: null } ? after : await TopicPlace.Start
                 .FindAsync(pages, name, topic, null, context.RequestAborted).ConfigureAwait(false);
-            await CreateAtAsync(start, template, context.RequestAborted).ConfigureAwait(false);
+            var created = new NewConsumer(requests, name, consumer)
+            {
+                Apply = (step, _) => TopicRoutes.ApplyAsync(requests, step),
+            };
+            await created.CreateAtAsync(topic.Id, start.Offsets, context.RequestAborted).ConfigureAwait(false);
         }
         else if (stored is null && after is null)
             await TopicRoutes.ApplyAsync(requests, template).ConfigureAwait(false);
@@ -85,20 +89,6 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         .. cursor.Offsets.Select(
             (offset, i) => new TopicStep(template) { Partition = (uint)cursor.PartitionAt(i), Offset = offset }),
     ];
-
-    // The store would begin each partition at its own oldest message, and skip those that only a Logger has.
-    private async Task CreateAtAsync(TopicCursor start, TopicStep reset, CancellationToken cancellation)
-    {
-        // The Loggers may have taken seconds, and a consumer that was created meanwhile must keep its offsets.
-        TopicInfo now = await TopicRoutes.FindAsync(requests, reset.Topic, cancellation).ConfigureAwait(false);
-        if (now.Consumers.Any(one => one.Name == reset.Consumer))
-            return;
-        // All partitions begin at the lowest offset first, so that a failure in between skips nothing.
-        ulong lowest = start.Offsets.Min();
-        await TopicRoutes.ApplyAsync(requests, new TopicStep(reset) { Offset = lowest }).ConfigureAwait(false);
-        IEnumerable<TopicStep> later = StepsTo(start, reset).Where(step => step.Offset > lowest);
-        await Task.WhenAll(later.Select(step => TopicRoutes.ApplyAsync(requests, step))).ConfigureAwait(false);
-    }
 
     private async Task<JsonObject> DescribeAsync(HttpContext context)
     {

@@ -22,7 +22,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         const string Consumer = Topic + "/consumer/{consumer}";
         string[] reads = [HttpMethods.Get, HttpMethods.Head];
         var requests = new TopicRequests(door.Store.Routed);
-        ITopicPages pages = (ITopicPages?)door.History ?? new ClusterPages(requests);
+        ITopicPages pages = door.Pages;
         var topics = new TopicRoutes(requests, guard.Budget);
         var consumers = new ConsumerRoutes(requests, pages, guard.Budget);
         routes.MapMethods("/topics", reads, guard.Wrap(topics.ListAsync));

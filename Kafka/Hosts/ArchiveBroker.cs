@@ -20,23 +20,22 @@ internal sealed class ArchiveBroker(LoggerView view, string record, ArchivePages
     public ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation) =>
         view.Records.FirstOrDefault(one => one.Id == record)?.Describe() is { } log
             ? new(new KafkaCluster(new Guid(log.ClusterId.Span), [own], own, own))
-            : throw TopicProblems.Unavailable(Starting);
+            : throw TopicException.Unavailable(Starting);
 
     public async ValueTask<KafkaListing> ListAsync(CancellationToken cancellation) => pages.IsLoaded
         ? new KafkaListing(await pages.ListAsync(cancellation).ConfigureAwait(false))
-        : throw TopicProblems.Unavailable(Starting);
+        : throw TopicException.Unavailable(Starting);
 
     public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
     {
         // Clients take an unknown topic for a deleted one.
         bool isLoaded = pages.IsLoaded;
         return await pages.FindAsync(topic, cancellation).ConfigureAwait(false)
-            ?? (isLoaded ? null : throw TopicProblems.Unavailable(Starting));
+            ?? (isLoaded ? null : throw TopicException.Unavailable(Starting));
     }
 
     public ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
         pages.FirstOffsetAsync(topic, partition, cancellation);
 
-    public ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation) =>
-        pages.FetchAsync(topic, fetch, cancellation);
+    public TieredPartition Open(string topic) => pages.Open(topic);
 }

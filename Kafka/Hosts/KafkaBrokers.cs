@@ -4,7 +4,6 @@ using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Kafka.Port;
-using Chorus.Web;
 
 namespace Chorus.Kafka.Hosts;
 
@@ -32,14 +31,14 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
         view.Newest is { IsMember: true, Status: { Leader.Length: > 0 } status } ? status : null;
 
     /// <summary>Describes the cluster.</summary>
-    /// <exception cref="ProblemException">This replica is cut off. Clients would forget the other brokers.</exception>
+    /// <exception cref="TopicException">This replica is cut off. Clients would forget the other brokers.</exception>
     public async ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation)
     {
         Status? status;
         for (TimeSpan waited = default; (status = StatusWithLeader) is null; waited += LeaderPause)
         {
             if (waited >= LeaderWait)
-                throw TopicProblems.Unavailable("this replica knows no leader");
+                throw TopicException.Unavailable("this replica knows no leader");
             await Task.Delay(LeaderPause, cancellation).ConfigureAwait(false);
         }
         Dictionary<string, Peer> peers = Refresh(status);

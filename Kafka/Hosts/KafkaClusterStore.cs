@@ -11,11 +11,10 @@ namespace Chorus.Kafka.Hosts;
 /// <param name="requests">The way to the store.</param>
 /// <param name="brokers">The ports of this cluster.</param>
 /// <param name="partitions">See <see cref="KafkaOptions.Partitions"/>.</param>
-/// <param name="history">Adds the messages that are trimmed; null: they are not served.</param>
+/// <param name="pages">The messages.</param>
 internal sealed class KafkaClusterStore(
-    TopicRequests requests, KafkaBrokers brokers, int partitions, HistoryPages? history) : IKafkaStore
+    TopicRequests requests, KafkaBrokers brokers, int partitions, ClusterPages pages) : IKafkaStore
 {
-    private readonly ITopicPages _pages = (ITopicPages?)history ?? new ClusterPages(requests);
     private volatile string[] _listed = [];
 
     public bool MayLag => false;
@@ -24,16 +23,15 @@ internal sealed class KafkaClusterStore(
 
     public ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation) => brokers.DescribeAsync(cancellation);
 
-    public bool ServesHistory => history is not null;
+    public bool ServesHistory => pages.ServesHistory;
 
     public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) =>
-        _pages.FindAsync(topic, cancellation);
+        pages.FindAsync(topic, cancellation);
 
     public ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
-        _pages.FirstOffsetAsync(topic, partition, cancellation);
+        pages.FirstOffsetAsync(topic, partition, cancellation);
 
-    public ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation) =>
-        _pages.FetchAsync(topic, fetch, cancellation);
+    public TieredPartition Open(string topic) => pages.Open(topic);
 
     // Some clients begin by asking for all topics, so one group that is down must not fail the listing.
     public async ValueTask<KafkaListing> ListAsync(CancellationToken cancellation)
@@ -68,10 +66,10 @@ internal sealed class KafkaClusterStore(
         TopicList list = TopicList.Parser.ParseFrom(result.EnsureAnswered().Payload.Span);
         TopicInfo? info = list.Topics.FirstOrDefault();
         OffsetRange? kept = info?.Found;
-        if (history is null || !search.HasTimeMs)
+        if (!ServesHistory || !search.HasTimeMs)
             return kept;
         // This comes second, so that it covers what was trimmed before the first search.
         ulong firstKept = info?.Partitions.ElementAtOrDefault((int)search.Partition)?.First ?? 0;
-        return await history.SearchAsync(topic, search, firstKept, cancellation).ConfigureAwait(false) ?? kept;
+        return await Open(topic).SearchTrimmedAsync(search, firstKept, cancellation).ConfigureAwait(false) ?? kept;
     }
 }

@@ -14,12 +14,12 @@ internal static class KafkaDoor
     /// <summary>Starts to listen.</summary>
     /// <exception cref="ChorusException">The port is in use, or the host is not one of this machine.</exception>
     public static IDisposable Start(
-        KafkaOptions options, KvClient store, ReplicaSurroundings replica, HistoryPages? history = null)
+        KafkaOptions options, KvClient store, ReplicaSurroundings replica, ClusterPages pages)
     {
         var requests = new TopicRequests(store.Routed);
         var brokers = new KafkaBrokers(options.Advertised, replica.View, store.Client);
         var port = new KafkaPort(
-            new KafkaClusterStore(requests, brokers, options.Partitions, history), replica.Tokens, replica.Loggers)
+            new KafkaClusterStore(requests, brokers, options.Partitions, pages), replica.Tokens, replica.Loggers)
         {
             Limits = options.Limits,
         };

@@ -16,9 +16,6 @@ internal interface IKafkaStore : ITopicPages
     /// <summary>Whether this server has lost its cluster, so that clients should try another one.</summary>
     bool IsCutOff => false;
 
-    /// <summary>Whether it serves trimmed messages, which a search for the highest time leaves out.</summary>
-    bool ServesHistory => false;
-
     /// <summary>The brokers that are alive.</summary>
     ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation);
 

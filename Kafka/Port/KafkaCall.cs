@@ -2,7 +2,6 @@ using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Wire;
-using Chorus.Web;
 
 namespace Chorus.Kafka.Port;
 
@@ -29,7 +28,7 @@ internal abstract class KafkaCall(KafkaConnection connection)
     public Principal? Caller => Connection.Caller;
 
     /// <summary>Whether an exception says that the store did not answer or refused.</summary>
-    public static bool IsStoreFailure(Exception error) => error is ChorusClientException or ProblemException;
+    public static bool IsStoreFailure(Exception error) => error is ChorusClientException;
 
     /// <summary>Whether the caller has rights, and its prefixes cover a topic or group if one is named.</summary>
     public bool Has(Rights needed, string? name = null) => DenialOf(needed, name) is null;

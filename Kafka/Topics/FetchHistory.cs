@@ -32,7 +32,7 @@ internal sealed class FetchHistory
     }
 
     /// <summary>The page that was read ahead for a fetch; null if there is none.</summary>
-    public Task<FetchedPage>? TakeAhead(string topic, TopicFetch fetch)
+    public Task<ReadResult>? TakeAhead(string topic, TopicFetch fetch)
     {
         if (!_ahead.TryRemove((topic, fetch.Partition), out Ahead? ahead))
             return null;
@@ -40,5 +40,5 @@ internal sealed class FetchHistory
         return (ahead.Fetch.TopicId, ahead.Fetch.Offset) == (fetch.TopicId, fetch.Offset) ? ahead.Page : null;
     }
 
-    private sealed record Ahead(TopicFetch Fetch, Task<FetchedPage> Page, TaskCompletionSource Taken);
+    private sealed record Ahead(TopicFetch Fetch, Task<ReadResult> Page, TaskCompletionSource Taken);
 }

@@ -1,7 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Wire;
-using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
 namespace Chorus.Kafka.Topics;
 
@@ -58,7 +57,7 @@ internal sealed class FetchSlot(FetchTopic topic, FetchRequest.PartitionData ask
     /// <summary>Whether the topic has been deleted or has got more partitions since it was looked up.</summary>
     public bool IsOutdated { get; private set; }
 
-    public Task<FetchedPage>? Reading { get; set; }
+    public Task<ReadResult>? Reading { get; set; }
 
     public FetchedPage? Page { get; set; }
 
@@ -82,14 +81,14 @@ internal sealed class FetchSlot(FetchTopic topic, FetchRequest.PartitionData ask
         BytesMax = (uint)pageBytes,
     };
 
-    public void Note(FetchedPage page)
+    public void Note(ReadResult read)
     {
-        Range!.End = Math.Max(Range.End, page.End);
-        IsOutdated = page.State == PageState.NoTopic;
-        Error = page.State switch
+        Range!.End = Math.Max(Range.End, read.End);
+        IsOutdated = read.Outcome == ReadOutcome.TopicGone;
+        Error = read.Outcome switch
         {
-            PageState.Trimmed => KafkaError.OffsetOutOfRange,
-            PageState.Unavailable => KafkaError.KafkaStorageError,
+            ReadOutcome.Gap => KafkaError.OffsetOutOfRange,
+            ReadOutcome.Wait => KafkaError.KafkaStorageError,
             _ => KafkaError.None,
         };
     }

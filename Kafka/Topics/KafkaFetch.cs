@@ -4,7 +4,6 @@ using Chorus.Common.Storage;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Wire;
 using Chorus.Web;
-using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
 namespace Chorus.Kafka.Topics;
 
@@ -127,12 +126,12 @@ internal sealed class KafkaFetch(
     private async Task WaitAsync(FetchSlot[] slots, int waitMs)
     {
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(call.Closed);
-        Task<FetchedPage?>[] waits =
+        Task<ReadResult?>[] waits =
             Array.ConvertAll(slots, slot => fetches.NextAsync(slot.Topic.Name, slot.FetchOf(0), waitMs));
         await Task.WhenAny([Task.Delay(waitMs, ended.Token), .. waits]).ConfigureAwait(false);
         await ended.CancelAsync().ConfigureAwait(false);
         call.Closed.ThrowIfCancellationRequested();
-        foreach ((FetchSlot slot, Task<FetchedPage?> wait) in slots.Zip(waits).Where(one => one.Second.IsCompleted))
+        foreach ((FetchSlot slot, Task<ReadResult?> wait) in slots.Zip(waits).Where(one => one.Second.IsCompleted))
         {
             // It has one batch; if more have come, they are fetched together.
             if (await ReceiveAsync(slot, wait).ConfigureAwait(false) is { } page && page.Next >= page.End)
@@ -141,18 +140,23 @@ internal sealed class KafkaFetch(
     }
 
     // The page if it has messages.
-    private async ValueTask<FetchedPage?> ReceiveAsync(FetchSlot slot, Task<FetchedPage?> reading)
+    private async ValueTask<FetchedPage?> ReceiveAsync(FetchSlot slot, Task<ReadResult?> reading)
     {
         try
         {
-            if (await reading.ConfigureAwait(false) is not { } page)
+            if (await reading.ConfigureAwait(false) is not { } read)
                 return null;
-            slot.Note(page);
+            if (read.IsUnreachable)
+            {
+                slot.Error = call.Unreachable();
+                return null;
+            }
+            slot.Note(read);
             if (slot.IsOutdated)
                 _history.Topics.Clear();
-            if (page.State == PageState.Trimmed)
-                await CheckForGapAsync(slot, page).ConfigureAwait(false);
-            return page.HasMessages ? page : null;
+            if (read.Outcome == ReadOutcome.Gap)
+                await CheckForGapAsync(slot, read.Next).ConfigureAwait(false);
+            return read.Page.HasMessages ? read.Page : null;
         }
         catch (Exception error) when (KafkaCall.IsStoreFailure(error))
         {
@@ -162,7 +166,7 @@ internal sealed class KafkaFetch(
     }
 
     // After "out of range", a consumer would read the messages before a gap again for ever, or skip all after it.
-    private async Task CheckForGapAsync(FetchSlot slot, FetchedPage page)
+    private async Task CheckForGapAsync(FetchSlot slot, ulong until)
     {
         TopicInfo? topic = await _port.Store.FindAsync(slot.Topic.Name, call.Closed).ConfigureAwait(false);
         if (topic is null || topic.Id != slot.Topic.Id)
@@ -177,7 +181,7 @@ internal sealed class KafkaFetch(
         slot.Error = KafkaError.CorruptMessage;
         call.Connection.LogRefusal(
             "Kafka Fetch",
-            $"partition {slot.Partition} of {slot.Topic.Name} has a gap at {slot.Offset}; seek to offset {page.First}");
+            $"partition {slot.Partition} of {slot.Topic.Name} has a gap at {slot.Offset}; seek to offset {until}");
     }
 
     private async Task WriteAsync(FetchTopic[] topics)
@@ -254,7 +258,7 @@ internal sealed class KafkaFetch(
             return count;
         TopicFetch next = slot.FetchOf(slot.PageBytes);
         next.Offset += (ulong)count;
-        if (next.Offset < page.End)
+        if (next.Offset < slot.Range!.End)
             _ = _history.ReadAheadAsync(fetches, slot.Topic.Name, next, _port.Responses.Budget);
         return count;
     }

@@ -3,7 +3,6 @@ using Chorus.Common.Protocol;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Wire;
 using Chorus.Web;
-using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
 namespace Chorus.Kafka.Topics;
 
@@ -52,20 +51,16 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
     }
 
     // Of the messages in a range: the first that reaches the time, or without one the first with the highest time.
-    private static Place Scan(FetchedPage page, ulong from, TimeSearch search, Place best)
+    private static Place Scan(ReadResult read, TimeSearch search, Place best)
     {
-        foreach (PageBatch batch in page.Batches)
+        foreach (StoredMessage message in read.Messages())
         {
-            ulong offset = batch.Offset;
-            for (var messages = new WireReader(batch.Messages.Span); messages.Read(); offset++)
-            {
-                long timeMs = MessageBatch.TimeMsOf(messages.Bytes, batch.TimeMicros);
-                if (offset < from || (search.HasTimeMs ? timeMs < search.TimeMs : timeMs <= best.TimeMs))
-                    continue;
-                best = new Place((long)offset, timeMs);
-                if (search.HasTimeMs)
-                    return best;
-            }
+            long timeMs = MessageBatch.TimeMsOf(message.Bytes.Span, message.TimeMicros);
+            if (search.HasTimeMs ? timeMs < search.TimeMs : timeMs <= best.TimeMs)
+                continue;
+            best = new Place(message.Offset, timeMs);
+            if (search.HasTimeMs)
+                return best;
         }
         return best;
     }
@@ -122,8 +117,9 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
     private async ValueTask<ulong> FindFirstSinceAsync(KafkaCall call, TopicInfo topic, int partition, long micros)
     {
         PartitionInfo range = topic.Partitions[partition];
-        var probe = new TopicFetch { Partition = (uint)partition, Offset = TopicLimits.RangeOffset };
-        ulong firstKept = (await FetchAsync(call, topic, probe).ConfigureAwait(false)).First;
+        PartitionBounds kept =
+            await store.Open(topic.Name).FindKeptAsync(topic.Id, partition, call.Closed).ConfigureAwait(false);
+        ulong firstKept = kept.RequireFirst();
         ulong found = await SearchFromAsync(firstKept).ConfigureAwait(false);
         return found > firstKept || range.First >= firstKept
             ? found
@@ -189,10 +185,9 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
             for (ulong next = extent.From; next < extent.Until && (best == Nowhere || !search.HasTimeMs);)
             {
                 var fetch = new TopicFetch { Partition = search.Partition, Offset = next };
-                FetchedPage page = await FetchAsync(call, topic, fetch).ConfigureAwait(false);
-                best = Scan(page, next, search, best);
-                next = page.State == PageState.Trimmed ? page.First
-                    : page.HasMessages ? page.Next : throw TopicProblems.Unavailable("this replica is behind");
+                ReadResult read = await ReadAsync(call, topic, fetch).ConfigureAwait(false);
+                best = Scan(read, search, best);
+                next = read.Next;
             }
             if (best != Nowhere)
                 return best;
@@ -215,27 +210,22 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
     // The first message that a fetch would get.
     private async ValueTask<Place> FindFirstAsync(KafkaCall call, TopicInfo topic, TopicFetch fetch)
     {
-        fetch.BytesMax = 1;
-        while (true)
-        {
-            FetchedPage page = await FetchAsync(call, topic, fetch).ConfigureAwait(false);
-            ulong next = page.State == PageState.Trimmed ? page.First : page.Next;
-            if (!page.HasMessages && !store.MayLag && page.End < topic.Partitions[(int)fetch.Partition].End)
-                throw TopicProblems.Unavailable("this replica is behind");
-            if (page.HasMessages || next <= fetch.Offset)
-                return Scan(page, fetch.Offset, new TimeSearch { TimeMs = long.MinValue }, Nowhere);
-            fetch.Offset = next;
-        }
+        fetch.TopicId = topic.Id;
+        await call.Connection.Port.WaitForRoomAsync(TopicLimits.DefaultPageBytes).ConfigureAwait(false);
+        ulong end = topic.Partitions[(int)fetch.Partition].End;
+        ReadResult found = await store.Open(topic.Name).SeekAsync(fetch, end, call.Closed).ConfigureAwait(false);
+        return found.Outcome is ReadOutcome.Messages or ReadOutcome.AtEnd
+            ? Scan(found, new TimeSearch { TimeMs = long.MinValue }, Nowhere)
+            : throw found.ToException();
     }
 
-    private async ValueTask<FetchedPage> FetchAsync(KafkaCall call, TopicInfo topic, TopicFetch fetch)
+    // Returns messages or a gap.
+    private async ValueTask<ReadResult> ReadAsync(KafkaCall call, TopicInfo topic, TopicFetch fetch)
     {
         fetch.TopicId = topic.Id;
         await call.Connection.Port.WaitForRoomAsync(TopicLimits.DefaultPageBytes).ConfigureAwait(false);
-        FetchedPage page = await store.FetchAsync(topic.Name, fetch, call.Closed).ConfigureAwait(false);
-        return page.State == PageState.Ok || (page.State == PageState.Trimmed && page.First > fetch.Offset)
-            ? page
-            : throw TopicProblems.Unavailable("the topic has changed, or its messages are being repaired");
+        ReadResult read = await store.Open(topic.Name).ReadAsync(fetch, call.Closed).ConfigureAwait(false);
+        return read.Outcome is ReadOutcome.Messages or ReadOutcome.Gap ? read : throw read.ToException();
     }
 
     private readonly record struct Place(long Offset, long TimeMs);

@@ -90,13 +90,13 @@ internal struct RecordBatchWriter
     // Returns the offset after the batch.
     private ulong Add(PooledBuffer output, PageBatch batch, ulong from)
     {
-        ulong offset = batch.Offset;
-        for (var messages = new WireReader(batch.Messages.Span); messages.Read(); offset++)
+        ulong end = batch.Offset;
+        foreach ((ulong offset, ReadOnlyMemory<byte> message) in batch.From(from))
         {
-            if (offset >= from)
-                Add(output, new RecordEncoder(messages.Bytes), (long)offset, batch.TimeMicros / 1_000);
+            Add(output, new RecordEncoder(message.Span), (long)offset, batch.TimeMicros / 1_000);
+            end = offset + 1;
         }
-        return offset;
+        return end;
     }
 
     private void Add(PooledBuffer output, in RecordEncoder record, long offset, long logTimeMs)

@@ -33,7 +33,7 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
         TopicInfo? info =
             await InTurnAsync(() => view.DescribeTopic(topic, record), cancellation).ConfigureAwait(false);
         if (info is null)
-            return awaitsListing ? throw TopicProblems.Unavailable(NotListed) : null;
+            return awaitsListing ? throw TopicException.Unavailable(NotListed) : null;
         // Another Logger may have uploaded earlier messages since the last listing.
         foreach (PartitionInfo range in HasBucket ? info.Partitions : [])
             range.First = 0;
@@ -44,19 +44,14 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
     {
         if (!HasBucket)
             return topic.Partitions[partition].First;
-        var probe = new TopicFetch
-        {
-            TopicId = topic.Id,
-            Partition = (uint)partition,
-            Offset = TopicLimits.RangeOffset,
-        };
-        FetchedPage range = await FetchAsync(topic.Name, probe, cancellation).ConfigureAwait(false);
-        return range is { State: TopicPage.Types.State.Ok, TopicId: not 0 }
-            ? range.First
-            : throw TopicProblems.Unavailable(NotListed);
+        PartitionBounds bounds =
+            await Open(topic.Name).FindBoundsAsync(topic.Id, partition, cancellation).ConfigureAwait(false);
+        return bounds.First ?? throw TopicException.Unavailable(NotListed);
     }
 
-    public async ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
+    public TieredPartition Open(string topic) => new(new Source(this, topic));
+
+    private async ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
     {
         long untilMs = Environment.TickCount64 + DownloadMs;
         while (true)
@@ -85,5 +80,11 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
         {
             _turn.Release();
         }
+    }
+
+    private sealed class Source(ArchivePages pages, string topic) : IPageSource
+    {
+        public async ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation) =>
+            ReadResult.Of(fetch, await pages.FetchAsync(topic, fetch, cancellation).ConfigureAwait(false));
     }
 }

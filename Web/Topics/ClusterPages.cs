@@ -1,21 +1,76 @@
+using System.Collections.Concurrent;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Microsoft.Extensions.Logging;
 
 namespace Chorus.Web;
 
-/// <summary>The messages of this replica; in a sharded store, also those of the other groups.</summary>
-internal sealed class ClusterPages(TopicRequests requests) : ITopicPages
+/// <summary>
+/// The messages of this replica; in a sharded store, also those of the other groups. With <c>-history</c>, also those
+/// of the Loggers. Only a request for trimmed messages waits for a Logger, or fails without one.
+/// </summary>
+internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITopicPages
 {
+    // At the limit all are forgotten, which costs a question for the members for each.
+    private const int TopicsMax = 16_384;
+    private const long WarningMs = 30_000;
+
+    private readonly ConcurrentDictionary<string, long> _silentUntilMs = [];
+    private readonly ConcurrentDictionary<string, Tiers> _topics = [];
+    private long _warnsAgainAtMs;
+
     public bool MayLag => false;
 
-    public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) =>
-        requests.FindAsync(topic, false, cancellation);
+    public bool ServesHistory { get; set; }
 
-    public async ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
+    public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
     {
-        ClientResult result =
-            await requests.Client.ReadAsync(FetchedPage.Query(topic, fetch), cancellation).ConfigureAwait(false);
-        cancellation.ThrowIfCancellationRequested();
-        return result.IsOk ? new FetchedPage(result.Payload) : throw new ClientException(result);
+        TopicInfo? info = await requests.FindAsync(topic, false, cancellation).ConfigureAwait(false);
+        if (info is null || !ServesHistory)
+            return info;
+        // Only the Loggers know the first offsets, and producers must not wait for them.
+        foreach (PartitionInfo range in info.Partitions)
+            range.First = 0;
+        return info;
     }
+
+    public async ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation)
+    {
+        if (!ServesHistory)
+            return topic.Partitions[partition].First;
+        PartitionBounds bounds =
+            await Open(topic.Name).FindBoundsAsync(topic.Id, partition, cancellation).ConfigureAwait(false);
+        return bounds.RequireFirst();
+    }
+
+    public TieredPartition Open(string topic)
+    {
+        Tiers tiers = _topics.GetValueOrDefault(topic) ?? Add(topic);
+        return new TieredPartition(tiers.Replica) { Loggers = ServesHistory ? tiers.Loggers : null };
+    }
+
+    private Tiers Add(string topic)
+    {
+        if (_topics.Count >= TopicsMax)
+            _topics.Clear();
+        var sources = new TopicSources(requests.Client, topic) { AwaitsLogger = true };
+        var loggers = new LoggerTier(sources)
+        {
+            SilentUntilMs = _silentUntilMs,
+            OnObstacle = obstacle => Warn(topic, obstacle),
+        };
+        return _topics.GetOrAdd(topic, new Tiers(sources, loggers));
+    }
+
+    // Kafka's clients retry without a word, so the log must name the cause.
+    private void Warn(string topic, string obstacle)
+    {
+        long nowMs = Environment.TickCount64;
+        if (nowMs < Volatile.Read(ref _warnsAgainAtMs))
+            return;
+        Volatile.Write(ref _warnsAgainAtMs, nowMs + WarningMs);
+        logger.HistoryUnavailable(topic, obstacle);
+    }
+
+    private sealed record Tiers(IPageSource Replica, LoggerTier Loggers);
 }

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
-using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
 namespace Chorus.Web;
 
@@ -38,9 +37,10 @@ internal sealed class CursorReader
         Cursor.TopicId, Cursor.Only,
         [.. Cursor.Offsets.Select((at, i) => i == index ? until : inAllPartitions ? Math.Max(at, _firsts[i]) : at)]);
 
-    /// <summary>A page with messages, or a trimmed one, and its index in the cursor; null if none has come.</summary>
-    /// <exception cref="ProblemException">The topic is gone, or this server cannot deliver.</exception>
-    public async ValueTask<(int Index, FetchedPage Page)?> NextAsync(
+    /// <summary>Messages or a gap, and their index in the cursor; null if none has come.</summary>
+    /// <exception cref="ProblemException">The topic is gone.</exception>
+    /// <exception cref="ChorusClientException">This server cannot deliver.</exception>
+    public async ValueTask<(int Index, ReadResult Read)?> NextAsync(
         uint pageBytes, TimeSpan wait, CancellationToken cancellation)
     {
         for (long start = Stopwatch.GetTimestamp(); ;)
@@ -63,7 +63,7 @@ internal sealed class CursorReader
         }
     }
 
-    private async ValueTask<FetchedPage?> TryFetchAsync(int index, uint pageBytes, CancellationToken cancellation)
+    private async ValueTask<ReadResult?> TryFetchAsync(int index, uint pageBytes, CancellationToken cancellation)
     {
         ulong offset = Cursor.Offsets[index];
         bool hasNews = offset < _ends[index];
@@ -74,24 +74,21 @@ internal sealed class CursorReader
         }
         if (!hasNews)
             return null;
-        FetchedPage page =
+        ReadResult read =
             await _fetches.FetchAsync(_name, FetchOf(index, pageBytes)).WaitAsync(cancellation).ConfigureAwait(false);
-        if (page.State == PageState.NoTopic)
+        if (read.Outcome == ReadOutcome.TopicGone)
             throw TopicProblems.Gone(_name);
-        if (page is { State: PageState.Ok, HasMessages: false })
+        if (read.Outcome != ReadOutcome.Gap && read.Outcome != ReadOutcome.Wait && !read.Page.HasMessages)
         {
             _ends[index] = offset;
             return null;
         }
-        _ends[index] = Math.Max(_ends[index], page.End);
-        return page.State == PageState.Ok || (page.State == PageState.Trimmed && page.First > offset)
-            ? page
-            : throw TopicProblems.Unavailable(
-                $"offset {offset} of partition {Cursor.PartitionAt(index)} is damaged or missing at this server");
+        _ends[index] = Math.Max(_ends[index], read.End);
+        return read.Outcome == ReadOutcome.Wait ? throw read.ToException() : read;
     }
 
     /// <summary>The fetch for what follows one of the offsets of the cursor.</summary>
-    public TopicFetch FetchOf(int index, uint pageBytes) => new()
+    private TopicFetch FetchOf(int index, uint pageBytes) => new()
     {
         TopicId = Cursor.TopicId,
         Partition = (uint)Cursor.PartitionAt(index),

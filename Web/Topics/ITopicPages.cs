@@ -5,7 +5,7 @@ namespace Chorus.Web;
 
 /// <summary>
 /// Where <see cref="TopicReadRoute"/> gets messages: the cluster, or the files of a Logger. Thread-safe. A failure is a
-/// <see cref="ProblemException"/> or a <see cref="ClientException"/>.
+/// <see cref="ChorusClientException"/>.
 /// </summary>
 internal interface ITopicPages
 {
@@ -14,6 +14,9 @@ internal interface ITopicPages
 
     /// <summary>Whether a reader may know offsets that <see cref="FindAsync"/> does not show yet.</summary>
     bool MayLag { get; }
+
+    /// <summary>Whether it is a replica that also serves what only the Loggers have.</summary>
+    bool ServesHistory => false;
 
     /// <summary>
     /// The id of a topic, and the first and end offset of each partition; null if there is none. The first may be too
@@ -25,6 +28,6 @@ internal interface ITopicPages
     ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
         new(topic.Partitions[partition].First);
 
-    /// <summary>Answers a fetch. It may ignore <see cref="TopicFetch.WaitMs"/>, and is then polled.</summary>
-    ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation);
+    /// <summary>A reader for one partition of a topic.</summary>
+    TieredPartition Open(string topic);
 }

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Microsoft.AspNetCore.Http;
-using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
 namespace Chorus.Web;
 
@@ -117,18 +116,18 @@ internal sealed class MessageResponse(
     private async ValueTask<bool> CopyAsync(CursorReader reader, long limit, TimeSpan wait)
     {
         uint pageBytes = (uint)(budget.IsHalfUsed ? BodyBudget.SmallBytes / 2 : PageBytes);
-        if (await reader.NextAsync(pageBytes, wait, stop).ConfigureAwait(false) is not var (index, page))
+        if (await reader.NextAsync(pageBytes, wait, stop).ConfigureAwait(false) is not var (index, read))
             return false;
         TopicCursor cursor = reader.Cursor;
-        if (page.State == PageState.Trimmed)
+        if (read.Outcome == ReadOutcome.Gap)
         {
-            SkipGap(reader, index, page.First);
+            SkipGap(reader, index, read.Next);
             return true;
         }
-        foreach (StoredMessage message in page.Messages(reader.FetchOf(index, pageBytes)))
+        foreach (StoredMessage message in read.Messages())
         {
             byte[] json = MessageJson.Of(message);
-            budget.Hold(context, page.Bytes + json.Length);
+            budget.Hold(context, read.Page.Bytes + json.Length);
             cursor.Offsets[index] = (ulong)message.Offset + 1;
             _writer.Write(_isStream ? $"id: {cursor}\ndata: " : HasBegun ? "," : "{\"messages\":[\n");
             HasBegun = true;

@@ -1,7 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Common.Store;
-using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
 namespace Chorus.Web;
 
@@ -27,27 +26,27 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
     // One for the process, so that a slow disk blocks only one thread of the pool.
     private static readonly SemaphoreSlim DiskTurn = new(1);
 
-    private readonly Dictionary<(string, TopicFetch), Task<FetchedPage>> _fetches = [];
+    private readonly Dictionary<(string, TopicFetch), Task<ReadResult>> _fetches = [];
     private readonly Dictionary<(string, TopicFetch), Task<bool>> _waits = [];
     private readonly Dictionary<(string, TopicFetch), Wait> _nexts = [];
 
     /// <summary>Fetches a page without waiting. The fetch must not be changed afterwards.</summary>
-    public Task<FetchedPage> FetchAsync(string topic, TopicFetch fetch) =>
+    public Task<ReadResult> FetchAsync(string topic, TopicFetch fetch) =>
         Share(_fetches, (topic, fetch), async () =>
         {
             if (await TryReadOldAsync(topic, fetch).ConfigureAwait(false) is not { } old)
-                return await pages.FetchAsync(topic, fetch, stop).ConfigureAwait(false);
+                return await pages.Open(topic).ReadAsync(fetch, stop).ConfigureAwait(false);
             var copy = new FetchedPage(old.Payload.ToArray());
             old.Release();
-            return copy;
+            return ReadResult.Of(fetch, copy);
         });
 
     /// <summary>The same for a reader that calls <see cref="FetchedPage.Release"/>, and so saves a copy.</summary>
-    public async Task<FetchedPage> BorrowAsync(string topic, TopicFetch fetch)
+    public async Task<ReadResult> BorrowAsync(string topic, TopicFetch fetch)
     {
         if (await TryReadOldAsync(topic, fetch).ConfigureAwait(false) is { } old)
-            return new FetchedPage(old.Payload) { Release = old.Release };
-        return await Share(_fetches, (topic, fetch), () => pages.FetchAsync(topic, fetch, stop).AsTask())
+            return ReadResult.Of(fetch, new FetchedPage(old.Payload) { Release = old.Release });
+        return await Share(_fetches, (topic, fetch), () => pages.Open(topic).ReadAsync(fetch, stop).AsTask())
             .ConfigureAwait(false);
     }
 
@@ -55,7 +54,7 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
     /// Waits some seconds until a fetch would not be empty, and returns whether that is so. It keeps no page, so a
     /// reader that has stalled holds nothing for the partitions that it waits for.
     /// </summary>
-    /// <exception cref="ProblemException">The server was cut off or failed during all that time.</exception>
+    /// <exception cref="TopicException">The server was cut off or failed during all that time.</exception>
     public Task<bool> WaitAsync(string topic, TopicFetch fetch) =>
         Share(_waits, (topic, fetch), async () =>
         {
@@ -68,7 +67,7 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
     /// The same with a page of the next batch, for a reader that takes it at once. The result is null only after the
     /// reader's own wait has ended, so a reader of many partitions need not ask again for each.
     /// </summary>
-    public Task<FetchedPage?> NextAsync(string topic, TopicFetch fetch, int waitMs)
+    public Task<ReadResult?> NextAsync(string topic, TopicFetch fetch, int waitMs)
     {
         long untilMs = Environment.TickCount64 + waitMs + FetchWaitMs;
         lock (_nexts)
@@ -126,7 +125,7 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
         }
     }
 
-    private async Task<FetchedPage?> RunAsync(string topic, TopicFetch fetch, Wait wait)
+    private async Task<ReadResult?> RunAsync(string topic, TopicFetch fetch, Wait wait)
     {
         try
         {
@@ -139,7 +138,7 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
         }
     }
 
-    private async Task<FetchedPage?> PollAsync(string topic, TopicFetch place, Func<long> untilMs)
+    private async Task<ReadResult?> PollAsync(string topic, TopicFetch place, Func<long> untilMs)
     {
         var fetch = new TopicFetch(place) { BytesMax = 1, WaitMs = FetchWaitMs };
         string trouble = "this server is cut off from the cluster, or catching up";
@@ -147,21 +146,16 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
         do
         {
             var pause = Task.Delay(Pause, stop);
-            try
-            {
-                FetchedPage page = await pages.FetchAsync(topic, fetch, stop).ConfigureAwait(false);
-                if (page.State != PageState.Ok || page.HasMessages)
-                    return page;
-                if (!page.IsLagging)
-                    currentAtMs = Environment.TickCount64;
-            }
-            catch (Exception error) when (Problem.Of(error) is { } problem)
-            {
-                trouble = problem.Detail;
-            }
+            ReadResult read = await pages.Open(topic).ReadAsync(fetch, stop).ConfigureAwait(false);
+            if (read.IsUnreachable)
+                trouble = read.Explanation;
+            else if (read.Outcome != ReadOutcome.AtEnd)
+                return read;
+            else if (!read.Page.IsLagging)
+                currentAtMs = Environment.TickCount64;
             await pause.ConfigureAwait(false);
             if (Environment.TickCount64 - currentAtMs >= WaitMs)
-                throw TopicProblems.Unavailable(trouble);
+                throw TopicException.Unavailable(trouble);
         }
         while (Environment.TickCount64 < untilMs());
         return null;
@@ -171,6 +165,6 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
     {
         public long UntilMs { get; set; }
 
-        public Task<FetchedPage?>? Page { get; set; }
+        public Task<ReadResult?>? Page { get; set; }
     }
 }

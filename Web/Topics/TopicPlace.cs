@@ -3,7 +3,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
-using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
 namespace Chorus.Web;
 
@@ -99,25 +98,16 @@ internal sealed record TopicPlace
             TopicId = topic.Id,
             Partition = (uint)partition,
             // With -history, the search begins before the first message of the replicas.
-            Offset = pages is HistoryPages ? 0 : topic.Partitions[partition].First,
+            Offset = pages.ServesHistory ? 0 : topic.Partitions[partition].First,
             NotBeforeMicros = NotBeforeMicros,
-            BytesMax = 1,
         };
-        while (fetch.Offset < topic.Partitions[partition].End)
+        ReadResult found = await pages.Open(name).SeekAsync(fetch, topic.Partitions[partition].End, cancellation)
+            .ConfigureAwait(false);
+        return found.Outcome switch
         {
-            FetchedPage page = await pages.FetchAsync(name, fetch, cancellation).ConfigureAwait(false);
-            if (page.HasMessages)
-                return (ulong)page.Messages(fetch).First().Offset;
-            ulong next = page.State switch
-            {
-                PageState.Ok => page.Next,
-                PageState.Trimmed => page.First,
-                PageState.NoTopic => throw TopicProblems.Gone(name),
-                _ => 0,
-            };
-            fetch.Offset = next > fetch.Offset ? next : throw TopicProblems.Unavailable(
-                $"this server lacks messages of partition {partition} of topic {name}");
-        }
-        return fetch.Offset;
+            ReadOutcome.TopicGone => throw TopicProblems.Gone(name),
+            ReadOutcome.Wait => throw found.ToException(),
+            _ => found.Offset,
+        };
     }
 }

@@ -13,6 +13,9 @@ internal sealed class TransferWindow(bool isForPages)
     private const long BytesMax = 64 << 20;
     private const long QueueMs = 500;
 
+    // Bounds the memory when pages are much larger than expected.
+    private const int PagesMax = 64;
+
     // For each round trip, because a shaped link passes a first burst at full speed.
     private const int GrowthMax = 4;
 
@@ -20,6 +23,7 @@ internal sealed class TransferWindow(bool isForPages)
     private long _capacityBytes = FirstBytes;
     private long _deliveredBytes;
     private long _usedBytes;
+    private int _requests;
 
     // How long a request takes that waits behind no other: round trips and flushes.
     private long _baseMs = long.MaxValue;
@@ -35,17 +39,23 @@ internal sealed class TransferWindow(bool isForPages)
     public long DeliveredAtMs { get; private set; } = long.MinValue / 2;
 
     /// <summary>Whether a request may be sent. One always may, whatever its size.</summary>
-    public bool HasRoom(long bytes) => _usedBytes == 0 || _usedBytes + bytes <= _limitBytes;
+    public bool HasRoom(long bytes) =>
+        _requests == 0 || (_usedBytes + bytes <= _limitBytes && (!isForPages || _requests < PagesMax));
 
     /// <summary>Counts a request until <see cref="Release"/>.</summary>
     public WindowShare Take(long bytes)
     {
         var share = new WindowShare(this, bytes, _deliveredBytes, IsAlone: _usedBytes < BytesMin);
         _usedBytes += bytes;
+        _requests++;
         return share;
     }
 
-    public void Release(in WindowShare share) => _usedBytes -= share.Bytes;
+    public void Release(in WindowShare share)
+    {
+        _usedBytes -= share.Bytes;
+        _requests--;
+    }
 
     /// <summary>Adjusts the limit to a request that has succeeded.</summary>
     public void NoteDelivered(in WindowShare share, long bytes, long sentAtMs, long nowMs)

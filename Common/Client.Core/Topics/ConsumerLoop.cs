@@ -14,6 +14,9 @@ internal sealed class ConsumerLoop(TopicClient client, string consumer, ConsumeO
     /// <summary>Called once, when the cluster has accepted the member.</summary>
     public Action? OnJoined { get; set; }
 
+    /// <summary>Hears what a new consumer omits, in place of the client's log.</summary>
+    public Action<string>? OnOmitted { get; init; }
+
     /// <summary>
     /// Joins, delivers pages with their partitions, and leaves. The caller takes messages in hand with
     /// <see cref="OwnedPartition.TryBegin"/>, and has them until it asks for the next page.
@@ -22,6 +25,8 @@ internal sealed class ConsumerLoop(TopicClient client, string consumer, ConsumeO
         [EnumeratorCancellation] CancellationToken cancellation)
     {
         TopicInfo topic = await _reading.FindAsync(!options.StopAtEnd, cancellation).ConfigureAwait(false);
+        if (!options.BeginsAtEnd)
+            await _reading.PersistAsync(() => PrepareAsync(topic, cancellation), cancellation).ConfigureAwait(false);
         var poll = new PartitionPoll(cancellation);
         await using ConfiguredAsyncDisposable polling = poll.ConfigureAwait(false);
         var member = new RunningMember(client.Requests.Client, new MemberOptions(client.Name, consumer, options.Lease)
@@ -67,6 +72,19 @@ internal sealed class ConsumerLoop(TopicClient client, string consumer, ConsumeO
             await member.LeaveAsync().ConfigureAwait(false);
         }
     }
+
+    private async ValueTask<TopicInfo?> PrepareAsync(TopicInfo topic, CancellationToken cancellation)
+    {
+        var created = new NewConsumer(client.Requests, client.Name, consumer);
+        if (options.IncludesHistory)
+            await created.CreateInHistoryAsync(topic, options, cancellation).ConfigureAwait(false);
+        else if (await created.DescribeOmittedAsync(topic, cancellation).ConfigureAwait(false) is { } omitted)
+            (OnOmitted ?? LogOmitted)(omitted);
+        return topic;
+    }
+
+    private void LogOmitted(string omitted) =>
+        (client.Requests.Client as RoutedClient)?.First.Logger?.HistoryOmitted(consumer, client.Name, omitted);
 
     // Brings the readers in line with the member's partitions.
     private void Follow(MembershipStatus status, TopicInfo topic, PartitionPoll poll)

@@ -1,11 +1,9 @@
 using Chorus.Common.Protocol;
-using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// Fetches the pages of one partition in order. The leader serves the end, where it knows of a commit first; followers
-/// serve a backlog, and Loggers what the replicas have trimmed.
+/// Reads the pages of one partition in order, for the library and the shell, and tells its caller of gaps and outages.
 /// </summary>
 /// <param name="topic">The name of the topic.</param>
 /// <param name="sources">Its servers.</param>
@@ -15,25 +13,28 @@ namespace Chorus.Common.Client;
 internal sealed class PartitionReader(
     string topic, TopicSources sources, TopicFetch fetch, DeliveryOptions options, bool beginsAnywhere = false)
 {
-    // A Logger's download usually ends within this time, during which the reader asks more often.
-    private const long DownloadMs = 1_000;
     private const long WaitNoticeMs = 2_000;
 
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan DownloadPause = TimeSpan.FromMilliseconds(10);
+    // A server counts as distant if no page has come faster.
+    private const long DistantMs = 40;
 
-    private readonly LoggerReads _loggers = new(sources);
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
+
+    private readonly TieredPartition _partition = sources.Open();
     private bool _beginsAnywhere = beginsAnywhere;
-    private bool _hasBacklog;
     private bool _isAtEnd;
-    private bool _awaitsDownload;
-    private (string Address, ulong Until)? _logger;
+    private long? _fastestMs;
     private long? _failingSinceMs;
     private long? _noticeAtMs;
     private string _cause = "";
 
     /// <summary>Whether its position is stored, so that what it skips is never delivered.</summary>
     public bool IsConsumer { get; init; }
+
+    /// <summary>
+    /// The size of pages from a distant server. A page names the offset of the next, so each takes a round trip.
+    /// </summary>
+    public uint DistantPageBytes { get; init; }
 
     /// <summary>The offset of the next fetch.</summary>
     public ulong Next => fetch.Offset;
@@ -55,118 +56,86 @@ internal sealed class PartitionReader(
     public async Task<List<StoredMessage>> ReadAsync(CancellationToken cancellation)
     {
         Gap = null;
-        _awaitsDownload = false;
         if (_failingSinceMs is null)
             _noticeAtMs = Environment.TickCount64 + WaitNoticeMs;
-        FetchedPage? page = await FetchAsync(cancellation).ConfigureAwait(false);
-        if (!_isAtEnd && WaitMs > 0 && page is { State: PageState.Ok } && !Advances(page))
+        ReadResult read = await FetchAsync(cancellation).ConfigureAwait(false);
+        _isAtEnd = read.Outcome is ReadOutcome.Messages or ReadOutcome.AtEnd && read.Next >= read.End;
+        if (read.Outcome == ReadOutcome.TopicGone || (read.Outcome == ReadOutcome.Wait && !MayPass(read)))
         {
-            _isAtEnd = true;
-            page = await FetchAsync(cancellation).ConfigureAwait(false);
-        }
-        _isAtEnd = page is { State: PageState.Ok } && page.Next >= page.End;
-        if (page is { State: PageState.Trimmed })
-            page = await FetchTrimmedAsync(page.First, cancellation).ConfigureAwait(false);
-        if (page is null)
-        {
-            await FailAsync(cancellation).ConfigureAwait(false);
+            await FailAsync(read, cancellation).ConfigureAwait(false);
             return [];
         }
-        List<StoredMessage> messages = [.. page.Messages(fetch)];
-        PageBytes = page.Bytes;
-        _hasBacklog = page.Next < page.End && messages is [var first, .., var last]
-            && page.End - page.Next > (ulong)(last.Offset - first.Offset);
-        (_failingSinceMs, fetch.Offset) = (null, Math.Max(fetch.Offset, page.Next));
+        if (read.Outcome == ReadOutcome.Wait || (read.Outcome == ReadOutcome.Gap && !_beginsAnywhere))
+            ReportGap(read);
+        List<StoredMessage> messages = [.. read.Messages()];
+        PageBytes = read.Page.Bytes;
+        _failingSinceMs = null;
+        fetch.Offset = read.Next;
         _beginsAnywhere &= messages.Count == 0;
         return messages;
     }
 
-    private bool Advances(FetchedPage? page) => page is { State: PageState.Ok } && page.Next > fetch.Offset;
-
-    // Null if no replica has served the offset, or said that it is trimmed.
-    private async ValueTask<FetchedPage?> FetchAsync(CancellationToken cancellation)
+    /// <summary>The offset of the first message that it would read, or else the one after those that it passed.
+    /// </summary>
+    /// <param name="until">Where the search may end.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    /// <exception cref="ChorusClientException">The search cannot continue.</exception>
+    public async ValueTask<ulong> SeekAsync(ulong until, CancellationToken cancellation)
     {
-        if (_logger is (var logger, var until) && fetch.Offset < until
-            && await sources.FetchAsync(logger, fetch, cancellation).ConfigureAwait(false) is var archived
-            && Advances(archived))
-            return archived;
-        _logger = null;
-        if (_hasBacklog && await sources.FollowersAsync(cancellation).ConfigureAwait(false) is [var follower, ..]
-            && await sources.FetchAsync(follower, fetch, cancellation).ConfigureAwait(false) is var near
-            && Advances(near))
-            return near;
-        // Only a fetch that does not wait counts against the connection's window.
-        TopicFetch asked = _isAtEnd ? fetch : new TopicFetch(fetch) { WaitMs = 0 };
-        ClientResult result = await sources.FetchAsync(asked, cancellation).ConfigureAwait(false);
-        cancellation.ThrowIfCancellationRequested();
-        if (result.Code is Code.BadRequest or Code.Refused or Code.TooLarge)
-            throw new ClientException(result);
-        FetchedPage? page = result.IsOk ? new FetchedPage(result.Payload) : null;
-        if (page is { State: PageState.NoTopic })
+        while (true)
+        {
+            ReadResult found = await _partition.SeekAsync(fetch, until, cancellation).ConfigureAwait(false);
+            if (found.Outcome is ReadOutcome.Messages or ReadOutcome.AtEnd)
+                return found.Offset;
+            if (found.Offset > fetch.Offset)
+                _failingSinceMs = null;
+            fetch.Offset = found.Offset;
+            await FailAsync(found, cancellation).ConfigureAwait(false);
+        }
+    }
+
+    // Only a fetch that does not wait counts against the connection's window.
+    private async ValueTask<ReadResult> FetchAsync(CancellationToken cancellation)
+    {
+        if (!_isAtEnd)
+        {
+            var prompt = new TopicFetch(fetch) { WaitMs = 0 };
+            if (_fastestMs >= DistantMs)
+                prompt.BytesMax = Math.Max(fetch.BytesMax, DistantPageBytes);
+            long startMs = sources.NowMs;
+            ReadResult read = await _partition.ReadAsync(prompt, cancellation).ConfigureAwait(false);
+            if (read.Page.HasMessages)
+                _fastestMs = Math.Min(_fastestMs ?? long.MaxValue, sources.NowMs - startMs);
+            if (read.Outcome != ReadOutcome.AtEnd || WaitMs == 0)
+                return read;
+        }
+        return await _partition.ReadAsync(fetch, cancellation).ConfigureAwait(false);
+    }
+
+    private void ReportGap(ReadResult read)
+    {
+        string remark = read.AwaitsLogger ? $" by the replicas, and {read.Obstacle}" : "";
+        var gap = new TopicGapException(topic, (int)fetch.Partition, (long)fetch.Offset, (long)read.Next, remark);
+        (options.OnGap ?? throw gap)(gap);
+        Gap = (fetch.Offset, read.Next);
+    }
+
+    // Programs for 0.4.0 that accept gaps may run where they can never reach a Logger.
+    private bool MayPass(ReadResult wait) =>
+        wait is { AwaitsLogger: true, Cause: not WaitCause.Download }
+        && options.OnGap is not null && !IsConsumer && !sources.ExpectsLogger
+        && Environment.TickCount64 - _failingSinceMs >= options.Patience.TotalMilliseconds / 4;
+
+    private Task FailAsync(ReadResult read, CancellationToken cancellation)
+    {
+        if (read.Outcome == ReadOutcome.TopicGone)
         {
             throw new TopicException(
                 TopicError.NoTopic, $"topic {topic} was deleted or restored while it was read, or got more partitions");
         }
-        if (Advances(page) || page is { State: PageState.Trimmed } or { State: PageState.Ok, IsLagging: false })
-            return page;
-        _cause = page is null ? result.Message
-            : page.State == PageState.Ok ? "the server is cut off from the cluster"
-            : $"offset {fetch.Offset} of partition {fetch.Partition} is damaged or missing at every server";
-        if (page is { IsLagging: true })
-            await sources.FindLeaderAsync(cancellation).ConfigureAwait(false);
-        string[] others = await sources.FollowersAsync(cancellation).ConfigureAwait(false);
-        if (page is { State: PageState.Unavailable })
-            others = [.. others, .. await sources.LoggersAsync(cancellation).ConfigureAwait(false) ?? []];
-        foreach (string other in others)
-        {
-            if (await sources.FetchAsync(other, fetch, cancellation).ConfigureAwait(false) is var found
-                && Advances(found))
-                return found;
-        }
-        return null;
-    }
-
-    // Null if a Logger may have the offset, but has not delivered it.
-    private async ValueTask<FetchedPage?> FetchTrimmedAsync(ulong first, CancellationToken cancellation)
-    {
-        if (_beginsAnywhere && await _loggers.BeginsAtReplicasAsync(fetch, first, cancellation).ConfigureAwait(false))
-            return SkipTo(first);
-        LoggerAnswer answer = await _loggers.FetchAsync(fetch, first, cancellation).ConfigureAwait(false);
-        if (answer.Page is { } page)
-        {
-            _logger = (answer.Logger!, first);
-            return page;
-        }
-        if (answer.Obstacle is { } obstacle && !MayPassObstacle(answer))
-        {
-            _cause = $"offset {fetch.Offset} of partition {fetch.Partition} is trimmed, and {obstacle}";
-            _awaitsDownload = answer.IsDownloading;
-            return null;
-        }
-        if (!_beginsAnywhere || answer.Obstacle is not null)
-        {
-            string remark = answer.Obstacle is null ? "" : $" by the replicas, and {answer.Obstacle}";
-            var gap = new TopicGapException(
-                topic, (int)fetch.Partition, (long)fetch.Offset, (long)answer.GoneUntil, remark);
-            (options.OnGap ?? throw gap)(gap);
-            Gap = (fetch.Offset, answer.GoneUntil);
-        }
-        return SkipTo(answer.GoneUntil);
-    }
-
-    // Programs for 0.4.0 that accept gaps may run where they can never reach a Logger.
-    private bool MayPassObstacle(LoggerAnswer answer) =>
-        options.OnGap is not null && !IsConsumer && !sources.ExpectsLogger && !answer.IsDownloading
-        && Environment.TickCount64 - _failingSinceMs >= options.Patience.TotalMilliseconds / 4;
-
-    private FetchedPage SkipTo(ulong offset)
-    {
-        fetch.Offset = offset;
-        return new FetchedPage(default);
-    }
-
-    private Task FailAsync(CancellationToken cancellation)
-    {
+        if (read.IsRefused)
+            throw read.ToException();
+        _cause = read.Explanation;
         long now = Environment.TickCount64;
         _failingSinceMs ??= now;
         if (now >= _noticeAtMs)
@@ -180,6 +149,6 @@ internal sealed class PartitionReader(
             var error = new TopicException(TopicError.Unavailable, $"topic {topic} cannot be read: {_cause}");
             (options.OnUnavailable ?? throw error)(error);
         }
-        return Task.Delay(_awaitsDownload && now - _failingSinceMs < DownloadMs ? DownloadPause : Pause, cancellation);
+        return Task.Delay(Pause, cancellation);
     }
 }

@@ -198,38 +198,18 @@ public sealed class TopicClient
                 PartitionInfo range = topic.Partitions[number];
                 PartitionReader reader = reading.ReaderOf(topic, number, reachesLoggers ? 0 : range.First, to);
                 ulong until = to.NotBeforeMicros > 0 ? range.End : range.First;
-                offset = await FindFirstAsync(reader, until, cancellation).ConfigureAwait(false);
+                offset = await reader.SeekAsync(until, cancellation).ConfigureAwait(false);
             }
             steps.Add(
                 new TopicStep(step) { Topic = Name, TopicId = topic.Id, Partition = (uint)number, Offset = offset });
         }
         if (step.Kind == Kind.Reset && steps.Count > 1
             && steps.Exists(each => each.Offset < topic.Partitions[(int)each.Partition].First))
-            await CreateBeforeAsync(steps, cancellation).ConfigureAwait(false);
+        {
+            await new NewConsumer(Requests, Name, step.Consumer).TryCreateAsync(steps, cancellation)
+                .ConfigureAwait(false);
+        }
         return await Task.WhenAll(steps.Select(each => Requests.ApplyAsync(each, cancellation).AsTask()))
             .ConfigureAwait(false);
-    }
-
-    // The first reset would create the consumer at the replicas' oldest messages of the other partitions. If the other
-    // resets then failed, it would skip what only a Logger has.
-    private async Task CreateBeforeAsync(List<TopicStep> resets, CancellationToken cancellation)
-    {
-        TopicInfo? topic = await Requests.FindAsync(Name, withConsumers: true, cancellation).ConfigureAwait(false);
-        if (topic is null || topic.Consumers.Any(consumer => consumer.Name == resets[0].Consumer))
-            return;
-        var create = new TopicStep(resets.MinBy(reset => reset.Offset)!);
-        create.ClearPartition();
-        await Requests.ApplyAsync(create, cancellation).ConfigureAwait(false);
-    }
-
-    private static async ValueTask<ulong> FindFirstAsync(
-        PartitionReader reader, ulong until, CancellationToken cancellation)
-    {
-        while (reader.Next < until)
-        {
-            if (await reader.ReadAsync(cancellation).ConfigureAwait(false) is [var first, ..])
-                return (ulong)first.Offset;
-        }
-        return reader.Next;
     }
 }

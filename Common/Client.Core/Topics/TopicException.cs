@@ -59,6 +59,8 @@ public class TopicException : ChorusClientException
     /// <summary>Why it was refused.</summary>
     public TopicError Error { get; }
 
+    internal static TopicException Unavailable(string cause) => new(TopicError.Unavailable, cause);
+
     internal static TopicException Of(TopicReply reply) => new(
         Enum.TryParse(reply.Failure.ToString(), out TopicError error) && Enum.IsDefined(error)
             && Enum.IsDefined(reply.Failure) ? error : TopicError.Other,

@@ -92,6 +92,12 @@ public sealed record ConsumeOptions : DeliveryOptions
     /// </summary>
     public bool BeginsAtEnd { get; init; }
 
+    /// <summary>
+    /// Whether a new consumer also gets the trimmed messages that a Logger has. <see cref="BeginsAtEnd"/> takes
+    /// precedence. Default false: if the replicas run with <c>-history</c>, the log then says how many it omits.
+    /// </summary>
+    public bool IncludesHistory { get; init; }
+
     /// <summary>How long after a crash this member keeps its partitions: 100 ms to an hour. Default 10 s.</summary>
     public TimeSpan Lease { get; init; } = TimeSpan.FromSeconds(10);
 }

@@ -21,7 +21,8 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
     {
         while (true)
         {
-            if (await DescribeAsync(cancellation).ConfigureAwait(false) is { } topic)
+            if (await PersistAsync(() => requests.PollAsync(name, cancellation), cancellation).ConfigureAwait(false)
+                is { } topic)
                 return topic;
             if (!mayWait)
                 throw new TopicException(TopicError.NoTopic, $"there is no topic {name}");
@@ -51,6 +52,7 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         options, from?.IsBeginning ?? false)
     {
         IsConsumer = from is null,
+        DistantPageBytes = (uint)(TopicLimits.PageBytesMax / topic.Partitions.Count),
     };
 
     /// <summary>The offset of a position in a partition; 0 for one that the reader finds.</summary>
@@ -97,14 +99,14 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         }
     }
 
-    // Repeated in an outage if the options say so.
-    private async ValueTask<TopicInfo?> DescribeAsync(CancellationToken cancellation)
+    /// <summary>Runs a step of the start, and repeats it in an outage if the options say so.</summary>
+    public async ValueTask<T> PersistAsync<T>(Func<ValueTask<T>> step, CancellationToken cancellation)
     {
         for (long reportMs = long.MinValue; ; await Task.Delay(Pause, cancellation).ConfigureAwait(false))
         {
             try
             {
-                return await requests.PollAsync(name, cancellation).ConfigureAwait(false);
+                return await step().ConfigureAwait(false);
             }
             catch (ChorusClientException error) when (WaitsAtStart
                 && error is WriteOutcomeUnknownException or TopicException { Error: TopicError.Unavailable }

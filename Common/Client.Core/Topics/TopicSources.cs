@@ -5,7 +5,7 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Client;
 
 /// <summary>The servers that a topic can be fetched from: its leader, the other replicas, and Loggers.</summary>
-internal sealed class TopicSources(ICommandClient client, string topic)
+internal sealed class TopicSources(ICommandClient client, string topic) : ITopicServers
 {
     private const long RefreshMs = 10_000;
     private const long SilenceMs = 2_000;
@@ -15,22 +15,36 @@ internal sealed class TopicSources(ICommandClient client, string topic)
     private readonly int _preference = Random.Shared.Next();
     private (string[] Followers, string[] Loggers, long AtMs) _known = ([], [], long.MinValue / 2);
     private int _failures;
+    private bool _servesHistory;
 
-    /// <summary>Whether the replica that last named the members runs with <c>-history</c>.</summary>
-    public bool ExpectsLogger { get; private set; }
+    /// <summary>Whether this process is a replica with <c>-history</c>, whatever the others say.</summary>
+    public bool AwaitsLogger { get; init; }
 
-    /// <summary>Asks the server that answers the client's reads; usually the leader.</summary>
-    public ValueTask<ClientResult> FetchAsync(TopicFetch fetch, CancellationToken cancellation) =>
-        client.ReadAsync(FetchedPage.Query(topic, fetch), cancellation);
+    /// <summary>Its Loggers, for all readers that use these sources.</summary>
+    public LoggerTier Loggers => field ??= new LoggerTier(this);
 
-    /// <summary>
-    /// Makes the client look for the leader. Any replica answers a fetch, so that never redirects it.
-    /// </summary>
+    public bool ExpectsLogger => AwaitsLogger || _servesHistory;
+
+    public long NowMs => Environment.TickCount64;
+
+    /// <summary>A partition as clients read it: from all servers.</summary>
+    public TieredPartition Open() => new(this) { Loggers = Loggers, Others = this };
+
+    public Task DelayAsync(long ms, CancellationToken cancellation) =>
+        Task.Delay(TimeSpan.FromMilliseconds(ms), cancellation);
+
+    public async ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation)
+    {
+        ClientResult result =
+            await client.ReadAsync(FetchedPage.Query(topic, fetch), cancellation).ConfigureAwait(false);
+        cancellation.ThrowIfCancellationRequested();
+        return ReadResult.Of(fetch, result);
+    }
+
     public async ValueTask FindLeaderAsync(CancellationToken cancellation) =>
         await client.ReadAsync(TopicCommand.Query(topic, new TopicQuery()), cancellation).ConfigureAwait(false);
 
-    /// <summary>Asks one of <see cref="FollowersAsync"/> or <see cref="LoggersAsync"/>; null if it fails.</summary>
-    public async ValueTask<FetchedPage?> FetchAsync(string address, TopicFetch fetch, CancellationToken cancellation)
+    public async ValueTask<ReadResult> ReadAtAsync(string address, TopicFetch fetch, CancellationToken cancellation)
     {
         var routed = (RoutedClient)client;
         ShardRoute? route = routed.Router.Routes[_slot];
@@ -40,12 +54,12 @@ internal sealed class TopicSources(ICommandClient client, string topic)
         if (routed.Groups.ClientOf(route?.Group) is { } group
             && await group.FetchAtAsync(address, query, SilenceMs, cancellation).ConfigureAwait(false)
                 is { IsOk: true } result)
-            return new FetchedPage(result.Payload);
+            return ReadResult.Of(fetch, result);
+        cancellation.ThrowIfCancellationRequested();
         _avoidedUntil[address] = Environment.TickCount64 + RefreshMs;
-        return null;
+        return ReadResult.Silence(fetch);
     }
 
-    /// <summary>The replicas that do not lead and have not failed lately; each reader has its own order.</summary>
     public async ValueTask<string[]> FollowersAsync(CancellationToken cancellation)
     {
         await RefreshAsync(RefreshMs, cancellation).ConfigureAwait(false);
@@ -53,7 +67,6 @@ internal sealed class TopicSources(ICommandClient client, string topic)
         return [.. _known.Followers.Where(address => _avoidedUntil.GetValueOrDefault(address, long.MinValue) < now)];
     }
 
-    /// <summary>The Loggers that are members; null if no replica has said whether there are any.</summary>
     public async ValueTask<string[]?> LoggersAsync(CancellationToken cancellation)
     {
         if (client is not RoutedClient)
@@ -78,7 +91,7 @@ internal sealed class TopicSources(ICommandClient client, string topic)
             return false;
         }
         _failures = 0;
-        ExpectsLogger = status.ServesHistory;
+        _servesHistory = status.ServesHistory;
         Member[] others = [.. status.Members.Select(one => one.Member).Where(member => member.Id != status.Leader)];
         _known.Followers =
         [

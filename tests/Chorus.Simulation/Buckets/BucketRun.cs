@@ -125,6 +125,28 @@ internal sealed class BucketRun : IClock
         }
     }
 
+    /// <summary>Runs it with a reader of the history, which must get through once the faults have ended.</summary>
+    public BucketReader RunWithReader()
+    {
+        var reader = new BucketReader(this, _loggers, _random.Fork());
+        for (int step = 0; step < Steps; step++)
+        {
+            Step();
+            reader.Step();
+        }
+        _isCalm = true;
+        RestartAndSettle();
+        int finished = reader.Finished;
+        for (int step = 0; reader.Finished < finished + 3 && Cluster.Partitions.Any(); step++)
+        {
+            if (step == Steps)
+                throw new Violation("faults off, all goes well", "the reader does not reach the end of partitions");
+            MonotonicMicros += Second / 10;
+            reader.Step();
+        }
+        return reader;
+    }
+
     /// <summary>Lets others run while a call to the bucket is under way.</summary>
     public void Interleave()
     {

@@ -36,6 +36,9 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
     /// <summary>What the running process serves from the bucket.</summary>
     public StoredMessages? Stored => _life?.Stored;
 
+    /// <summary>The archive of the running process.</summary>
+    public TopicArchive? RunningArchive => _life?.Archive;
+
     /// <summary>Starts the process, unless one runs.</summary>
     public void Start()
     {

@@ -36,6 +36,7 @@ internal sealed class ArchiveWorkload
             if (_random.Chance(0.15))
                 Repeat(2_000_000, () => LoseIndex(watch));
         }
+        Repeat(100_000, new ArchiveReader(new TopicCaller(cluster, "history"), all).BeginAny);
     }
 
     /// <summary>Ends the faults. Damage stays, for the archives to find and repair.</summary>

@@ -25,7 +25,8 @@ public sealed class PacingTests
 
             (long rate, long latencyMs) = Transfer(window, bytesPerMs, delayMs, durationMs: 400_000);
 
-            Assert.InRange(rate, 0.9 * bytesPerMs, 1.1 * bytesPerMs);
+            long possible = isForPages ? Math.Min(bytesPerMs, 64 * BatchBytes / delayMs) : bytesPerMs;
+            Assert.InRange(rate, 0.9 * possible, 1.1 * bytesPerMs);
             Assert.InRange(latencyMs, delayMs, (2 * (delayMs + (BatchBytes / bytesPerMs))) + 700);
         }
     }

@@ -177,7 +177,7 @@ public sealed class KafkaPortTests
     }
 
     // Its one message is larger than the buffers of a socket.
-    private sealed class OneTopic : IKafkaStore
+    private sealed class OneTopic : IKafkaStore, IPageSource
     {
         public const string Name = "large";
 
@@ -192,12 +192,15 @@ public sealed class KafkaPortTests
 
         public ValueTask<KafkaListing> ListAsync(CancellationToken cancellation) => throw new NotSupportedException();
 
-        public ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
+        public TieredPartition Open(string topic) => new(this);
+
+        public ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation)
         {
             var messages = new TopicMessages();
             messages.Messages.Add(new TopicMessage { Value = ByteString.CopyFrom(new byte[8 << 20]) });
             var page = new TopicPage { End = 1, Batches = { new TopicBatch { Messages = messages.ToByteString() } } };
-            return new(new FetchedPage(page.ToByteArray()));
+            page.Next = 1;
+            return new(ReadResult.Of(fetch, new FetchedPage(page.ToByteArray())));
         }
     }
 }

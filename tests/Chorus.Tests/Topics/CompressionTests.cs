@@ -204,7 +204,7 @@ public sealed class CompressionTests : IDisposable
         var page = new FetchedPage(PageOf(takesCompressed: true));
 
         Assert.Equal((PageState.Unavailable, 0ul, 0), (plain.State, plain.Next, plain.Batches.Count));
-        Assert.Throws<TopicException>(() => page.Messages(new TopicFetch()).ToList());
+        Assert.Throws<TopicException>(() => ReadResult.Of(new TopicFetch(), page).Messages().ToList());
 
         byte[] PageOf(bool takesCompressed)
         {

@@ -12,6 +12,8 @@ using Chorus.Tests.LoggerProgram;
 using Chorus.Web;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Topics;
@@ -73,6 +75,54 @@ public sealed class HistoryTests : IDisposable
 
         Assert.Equal($"{library} {ports} {ports}", string.Join(' ', firsts));
         Assert.Equal(newConsumer, (await Topic.ConsumeAsync<string>("new").FirstAsync()).Value);
+    }
+
+    [Fact]
+    public async Task A_hosted_consumer_that_includes_the_history_waits_for_the_logger_before_it_is_created()
+    {
+        await StartAsync();
+        StartLogger();
+        await PublishAsync(0, "a", "b");
+        await TrimWhenArchivedAsync(1);
+        _logger!.Dispose();
+        var first = new TaskCompletionSource<string>(TaskCreationOptions.RunContinuationsAsynchronously);
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddSingleton(first).AddChorusClient(_server.ClientAddress)
+            .AddChorusConsumer<string, FirstValue>(Name, "c", new HostedConsumerOptions { IncludesHistory = true });
+        using IHost host = builder.Build();
+        await host.StartAsync();
+        ConsumerHealth health = host.Services.GetRequiredService<ConsumerHealth>();
+        Waiting.Poll(() => health.Problems.Any(one => one.Text.Contains("does not respond")), "it names the Logger");
+
+        StartLogger();
+
+        Assert.Equal("a", await first.Task.WaitAsync(Waiting.Patience));
+        await host.StopAsync();
+    }
+
+    [Fact]
+    public async Task A_new_consumer_says_once_how_many_trimmed_messages_it_omits_or_gets_them_on_request()
+    {
+        await StartAsync("-history");
+        StartLogger();
+        await PublishAsync(0, "a", "b", "c");
+        await TrimWhenArchivedAsync(2);
+        (string Out, string Error) Subscribe(params string[] words)
+        {
+            using var client = new ProgramRun { Connect = ClusterAccess.Connect };
+            client.Run(["subscribe", Name, "-stop-at-end", "-servers", _server.ClientAddress, "-consumer", .. words]);
+            return (client.Out, client.ErrorSoFar);
+        }
+
+        Assert.Contains("omits 2 older messages", Subscribe("plain").Error);
+        Assert.DoesNotContain("omits", Subscribe("plain").Error);
+        Assert.Equal("a\nb\nc\n", Subscribe("all", "-from", "start").Out);
+        var whole = new ConsumeOptions { IncludesHistory = true, StopAtEnd = true };
+        Assert.Equal(3, await Topic.ConsumeAsync<string>("library", whole).CountAsync());
+        Assert.Equal(0, await Topic.ConsumeAsync<string>("plain", whole).CountAsync());
+
+        _logger!.Dispose();
+        Assert.Contains("omits up to 2 older messages", Subscribe("late").Error);
     }
 
     [Fact]
@@ -158,14 +208,14 @@ public sealed class HistoryTests : IDisposable
                 await producer.ProduceAsync(First, new() { Value = new('x', 300_000), Timestamp = TimeOf(timeMs) });
         }
         await TrimWhenArchivedAsync(2);
-        var pages = new HistoryPages(Topic.Requests, NullLogger.Instance);
+        var pages = new ClusterPages(Topic.Requests, NullLogger.Instance) { ServesHistory = true };
         Task<OffsetRange?> SearchAsync(long timeMs, ulong firstKept) =>
-            pages.SearchAsync(Name, new TimeSearch { TimeMs = timeMs }, firstKept, default).AsTask();
+            pages.Open(Name).SearchTrimmedAsync(new TimeSearch { TimeMs = timeMs }, firstKept, default).AsTask();
 
         Assert.Null(await SearchAsync(4_000, firstKept: 2));
         // The other replicas have trimmed up to offset 4.
         Assert.Equal(new OffsetRange { From = 1, Until = 4 }, await SearchAsync(2_000, firstKept: 4));
-        ProblemException error = await Assert.ThrowsAsync<ProblemException>(() => SearchAsync(4_000, firstKept: 4));
+        TopicException error = await Assert.ThrowsAsync<TopicException>(() => SearchAsync(4_000, firstKept: 4));
         Assert.Contains("this replica is behind", error.Message);
     }
 
@@ -207,10 +257,12 @@ public sealed class HistoryTests : IDisposable
             await admin.CreatePartitionsAsync([new() { Topic = Name, IncreaseTo = 2 }]);
         Waiting.Poll(() => _logger.View.DescribeTopic(Name)!.Partitions.Count == 2, "the Logger has the new id");
 
-        var loggers = new LoggerReads(new TopicSources(Topic.Requests.Client, Name));
+        var loggers = new LoggerTier(new TopicSources(Topic.Requests.Client, Name));
+        var trimmed = new ReadResult(ReadOutcome.Gap, 0, 0) { Next = 1 };
+        var probe = new TopicFetch(fetch) { Offset = TopicLimits.RangeOffset };
 
-        Assert.Equal("the topic may have just changed", (await loggers.FetchAsync(fetch, 1, default)).Obstacle);
-        Assert.Equal("the topic may have just changed", (await loggers.FindFirstAsync(fetch, 1, default)).Obstacle);
+        Assert.Equal("the topic may have just changed", (await loggers.ReadAsync(fetch, trimmed, default)).Obstacle);
+        Assert.Equal("the topic may have just changed", (await loggers.FindFirstAsync(probe, 1, default)).Obstacle);
     }
 
     [Fact]
@@ -415,5 +467,11 @@ public sealed class HistoryTests : IDisposable
     {
         await using var probe = new ClusterProbe(() => [_server.ClientAddress]);
         return [.. Diagnosis.Of(await probe.AskAsync())];
+    }
+
+    private sealed class FirstValue(TaskCompletionSource<string> first) : IMessageHandler<string>
+    {
+        public Task HandleAsync(ReceivedMessage<string> message, KeyValueTransaction effects, CancellationToken stop) =>
+            Task.FromResult(first.TrySetResult(message.Value));
     }
 }

@@ -1,15 +1,15 @@
-using System.IO.Pipelines;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
 using Chorus.Web;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
+using Pipe = System.IO.Pipelines.Pipe;
 
 namespace Chorus.Tests.Web;
 
 /// <summary>Responses with messages, from a source that the test controls.</summary>
-public sealed class MessageResponseTests : ITopicPages, IDisposable
+public sealed class MessageResponseTests : ITopicPages, IPageSource, IDisposable
 {
     private const int ValueBytes = 200_000;
 
@@ -40,15 +40,17 @@ public sealed class MessageResponseTests : ITopicPages, IDisposable
     public async Task Damage_is_reported_and_never_skipped()
     {
         _damagedFrom = 0;
-        ProblemException refused =
-            await Assert.ThrowsAsync<ProblemException>(() => Respond(Stream.Null).PageAsync(1, TimeSpan.Zero));
-        Assert.Equal((503, "unavailable"), (refused.Problem.Status, refused.Problem.Code));
+        Problem problem = Problem.Of(
+            await Assert.ThrowsAsync<TopicException>(() => Respond(Stream.Null).PageAsync(1, TimeSpan.Zero)))!;
+        Assert.Equal((503, "unavailable"), (problem.Status, problem.Code));
     }
 
     ValueTask<TopicInfo?> ITopicPages.FindAsync(string topic, CancellationToken cancellation) =>
         new(new TopicInfo { Id = 1, Partitions = { Enumerable.Repeat(new PartitionInfo { End = 1_000 }, 8) } });
 
-    ValueTask<FetchedPage> ITopicPages.FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
+    TieredPartition ITopicPages.Open(string topic) => new(this);
+
+    ValueTask<ReadResult> IPageSource.ReadAsync(TopicFetch fetch, CancellationToken cancellation)
     {
         Interlocked.Increment(ref _fetches);
         var message = new TopicMessage { Value = ByteString.CopyFromUtf8(new string('x', ValueBytes)) };
@@ -56,7 +58,8 @@ public sealed class MessageResponseTests : ITopicPages, IDisposable
         TopicPage page = fetch.Offset >= _damagedFrom
             ? new TopicPage { State = TopicPage.Types.State.Unavailable }
             : new TopicPage { End = 1_000, Batches = { new TopicBatch { Offset = fetch.Offset, Messages = batch } } };
-        return new(new FetchedPage(page.ToByteArray()));
+        page.Next = fetch.Offset + 1;
+        return new(ReadResult.Of(fetch, new FetchedPage(page.ToByteArray())));
     }
 
     private MessageResponse Respond(Stream body) => new(

@@ -21,6 +21,9 @@ internal sealed class JobPages(TopicRequests requests)
     // Only an operator's trim passes a job, and that also finishes it.
     private static readonly ReadOptions Options = new() { OnGap = static _ => { } };
 
+    private static readonly Comparer<StoredMessage> ByOffset =
+        Comparer<StoredMessage>.Create(static (one, other) => one.Offset.CompareTo(other.Offset));
+
     private readonly Lock _lock = new();
     private readonly List<Page> _pages = [];
     private readonly Dictionary<JobPlace, int> _failedReads = [];
@@ -85,10 +88,11 @@ internal sealed class JobPages(TopicRequests requests)
             {
                 List<StoredMessage> messages = _pages[i].Messages;
                 StoredMessage first = messages[0];
-                long at = (long)place.Offset - first.Offset;
-                if (at >= 0 && at < messages.Count && first.Partition == place.Partition && first.TopicId == topicId
-                    && _pages[i].Topic == name)
-                    return messages[(int)at];
+                if (first.Partition != place.Partition || first.TopicId != topicId || _pages[i].Topic != name)
+                    continue;
+                int at = messages.BinarySearch(first with { Offset = (long)place.Offset }, ByOffset);
+                if (at >= 0)
+                    return messages[at];
             }
             return null;
         }

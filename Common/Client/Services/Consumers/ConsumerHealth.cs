@@ -35,6 +35,9 @@ internal sealed partial class ConsumerHealth(ConsumerRegistration registration, 
         LogWaiting(logger, _name, cause);
     }
 
+    /// <summary>The consumer is new, and begins after some trimmed messages.</summary>
+    public void Omits(string messages) => logger.HistoryOmitted(registration.Name, registration.Topic, messages);
+
     /// <summary>A handler has not returned in time.</summary>
     public void TimedOut(object part, StoredMessage message)
     {

@@ -39,6 +39,9 @@ public sealed record HostedConsumerOptions
     /// <inheritdoc cref="ConsumeOptions.BeginsAtEnd"/>
     public bool BeginsAtEnd { get; init; }
 
+    /// <inheritdoc cref="ConsumeOptions.IncludesHistory"/>
+    public bool IncludesHistory { get; init; }
+
     /// <summary>
     /// Called for messages that are no longer kept; the consumer continues after them. Null: it fails instead.
     /// </summary>
@@ -49,6 +52,8 @@ public sealed record HostedConsumerOptions
 
     internal void Validate()
     {
+        if (IncludesHistory && Shared)
+            throw new ArgumentException("IncludesHistory needs Shared = false, because only replicas keep jobs");
         if (Concurrency is not null && !Shared)
             throw new ArgumentException("Concurrency needs Shared = true, because it gives up the order");
         ArgumentOutOfRangeException.ThrowIfLessThan(Concurrency ?? 1, 1, nameof(Concurrency));

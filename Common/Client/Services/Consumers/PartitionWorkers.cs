@@ -25,6 +25,15 @@ internal sealed class PartitionWorkers(ConsumerContext context, IDelivery delive
     /// <inheritdoc/>
     public async Task RunAsync()
     {
+        try
+        {
+            if (!context.Options.BeginsAtEnd && context.Requests.Client is RoutedClient)
+                await context.PersistAsync(PrepareAsync, context.Stopping).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (context.Stopping.IsCancellationRequested)
+        {
+            return;
+        }
         _member = new RunningMember(
             context.Requests.Client,
             new MemberOptions(context.Topic.Name, context.Name, context.Options.Lease)
@@ -56,6 +65,27 @@ internal sealed class PartitionWorkers(ConsumerContext context, IDelivery delive
 
     /// <inheritdoc/>
     public Task LeaveAsync() => _left ??= _member?.LeaveAsync() ?? Task.CompletedTask;
+
+    private async ValueTask PrepareAsync()
+    {
+        CancellationToken stopping = context.Stopping;
+        if (await context.Requests.PollAsync(context.Topic.Name, stopping).ConfigureAwait(false) is not { } topic)
+            return;
+        var created = new NewConsumer(context.Requests, context.Topic.Name, context.Name);
+        // The caller repeats it, and shows the cause in the health check meanwhile.
+        var hasty = new ReadOptions { Patience = TimeSpan.Zero };
+        try
+        {
+            if (context.Options.IncludesHistory)
+                await created.CreateInHistoryAsync(topic, hasty, stopping).ConfigureAwait(false);
+            else if (await created.DescribeOmittedAsync(topic, stopping).ConfigureAwait(false) is { } omitted)
+                context.Health.Omits(omitted);
+        }
+        catch (TopicException error) when (error.Error == TopicError.NoTopic)
+        {
+            throw TopicException.Unavailable(error.Message);
+        }
+    }
 
     private void Follow(MembershipStatus status)
     {

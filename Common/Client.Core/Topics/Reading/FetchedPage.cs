@@ -62,7 +62,7 @@ internal sealed class FetchedPage
     public ulong First { get; }
 
     /// <summary>The end of the partition at the source.</summary>
-    public ulong End { get; private set; }
+    public ulong End { get; }
 
     /// <summary>The offset of the next fetch.</summary>
     public ulong Next { get; }
@@ -79,38 +79,6 @@ internal sealed class FetchedPage
 
     /// <summary>If the page has only one reader, that may call this once to let its memory be used again.</summary>
     public Action? Release { get; init; }
-
-    /// <summary>The same messages, with the end that the partition has at another source.</summary>
-    public FetchedPage WithEnd(ulong end)
-    {
-        var copy = (FetchedPage)MemberwiseClone();
-        copy.End = end;
-        return copy;
-    }
-
-    /// <summary>The messages at or after the offset of a fetch, one at a time.</summary>
-    public IEnumerable<StoredMessage> Messages(TopicFetch fetch)
-    {
-        foreach (PageBatch batch in _batches)
-        {
-            long time = batch.TimeMicros;
-            ReadOnlyMemory<byte> rest = batch.Messages;
-            for (ulong offset = batch.Offset; TryTakeFirst(ref rest, out ReadOnlyMemory<byte> bytes); offset++)
-            {
-                if (offset >= fetch.Offset)
-                    yield return new StoredMessage(fetch.TopicId, (int)fetch.Partition, (long)offset, time, bytes);
-            }
-        }
-    }
-
-    private static bool TryTakeFirst(ref ReadOnlyMemory<byte> messages, out ReadOnlyMemory<byte> first)
-    {
-        var fields = new WireReader(messages.Span);
-        bool isThere = fields.Read();
-        first = StoredMessage.Slice(messages, fields.Bytes);
-        messages = messages[fields.Position..];
-        return isThere;
-    }
 
     private void AddBatch(ReadOnlyMemory<byte> batch)
     {

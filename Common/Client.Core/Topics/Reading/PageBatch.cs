@@ -23,6 +23,9 @@ internal sealed class PageBatch(ulong offset, long timeMicros, ReadOnlyMemory<by
     /// <exception cref="TopicException">The batch cannot be decompressed.</exception>
     public ReadOnlyMemory<byte> Messages => _expanded?.Value ?? Stored;
 
+    /// <summary>Its messages at or after an offset. No other code derives the offsets within a batch.</summary>
+    public BatchMessages From(ulong first) => new(Messages, Offset, first);
+
     private static Func<ReadOnlyMemory<byte>> Expander(ulong offset, ReadOnlyMemory<byte> stored) => () =>
     {
         try
@@ -36,4 +39,28 @@ internal sealed class PageBatch(ulong offset, long timeMicros, ReadOnlyMemory<by
                 $"the batch at offset {offset} cannot be decompressed; read from a later offset", error);
         }
     };
+}
+
+/// <summary>Enumerates the messages of a batch with their offsets, without allocating.</summary>
+internal struct BatchMessages(ReadOnlyMemory<byte> messages, ulong offset, ulong first)
+{
+    private ReadOnlyMemory<byte> _rest = messages;
+    private ulong _next = offset;
+
+    public (ulong Offset, ReadOnlyMemory<byte> Bytes) Current { get; private set; }
+
+    public readonly BatchMessages GetEnumerator() => this;
+
+    public bool MoveNext()
+    {
+        for (var fields = new WireReader(_rest.Span); fields.Read();)
+        {
+            if (_next++ < first)
+                continue;
+            Current = (_next - 1, _rest.Slice(fields.Position - fields.Bytes.Length, fields.Bytes.Length));
+            _rest = _rest[fields.Position..];
+            return true;
+        }
+        return false;
+    }
 }

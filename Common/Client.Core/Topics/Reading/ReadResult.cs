@@ -1,0 +1,152 @@
+using Chorus.Common.Protocol;
+using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
+
+namespace Chorus.Common.Client;
+
+/// <summary>What a read has found at an offset.</summary>
+internal enum ReadOutcome
+{
+    /// <summary>The reader advances. There may be no messages, if all were older than the time in the fetch.</summary>
+    Messages,
+
+    /// <summary>The source has nothing newer.</summary>
+    AtEnd,
+
+    /// <summary>The messages before <see cref="ReadResult.Next"/> are not kept.</summary>
+    Gap,
+
+    /// <summary>The messages may exist, and cannot be read now.</summary>
+    Wait,
+
+    /// <summary>The topic was deleted or restored, or has got more partitions.</summary>
+    TopicGone,
+}
+
+/// <summary>Why a reader must wait.</summary>
+internal enum WaitCause
+{
+    None,
+
+    /// <summary>A server does not respond, or refuses the request.</summary>
+    Silent,
+
+    /// <summary>A server is cut off, or catching up.</summary>
+    Behind,
+
+    /// <summary>A server's copy is damaged or missing.</summary>
+    Damaged,
+
+    /// <summary>A Logger has yet to get the messages from its bucket.</summary>
+    Download,
+}
+
+/// <summary>The result of a read. Only this type interprets the state of a <see cref="TopicPage"/>.</summary>
+/// <param name="Outcome">What was found.</param>
+/// <param name="Partition">The partition that was read.</param>
+/// <param name="Offset">The offset that was read; after a search, the one that was found.</param>
+internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Offset)
+{
+    private static readonly FetchedPage NoPage = new(default);
+
+    /// <summary>The response of the source; empty if there was none.</summary>
+    public FetchedPage Page { get; private init; } = NoPage;
+
+    /// <summary>Where reading continues. For a trimmed offset that waits: where it would, if it gave up.</summary>
+    public ulong Next { get; init; } = Offset;
+
+    /// <summary>The end of the partition, as far as the sources know it.</summary>
+    public ulong End { get; init; }
+
+    public WaitCause Cause { get; private init; }
+
+    /// <summary>The cause of a wait, for people.</summary>
+    public string Obstacle { get; private init; } = "";
+
+    /// <summary>Whether the replicas have trimmed the offset, and the reader waits for the Loggers.</summary>
+    public bool AwaitsLogger { get; init; }
+
+    /// <summary>The Logger that has served it; null for other sources.</summary>
+    public string? Logger { get; init; }
+
+    /// <summary>The result of a request that has failed.</summary>
+    public ClientResult? Failure { get; private init; }
+
+    /// <summary>Whether it waits for something else than the files of the server that was asked first.</summary>
+    public bool IsUnreachable => AwaitsLogger || Cause is WaitCause.Silent or WaitCause.Behind;
+
+    /// <summary>Whether the request itself was refused, so that waiting does not help.</summary>
+    public bool IsRefused => Failure?.Code is Code.BadRequest or Code.Refused or Code.TooLarge;
+
+    /// <summary>Why it waits, as a clause.</summary>
+    public string Explanation =>
+        AwaitsLogger ? $"offset {Offset} of partition {Partition} is trimmed, and {Obstacle}" : Obstacle;
+
+    /// <summary>Interprets the page of one server.</summary>
+    public static ReadResult Of(TopicFetch fetch, FetchedPage page)
+    {
+        (ReadOutcome outcome, ulong next) = page.State switch
+        {
+            PageState.Ok when page.Next > fetch.Offset => (ReadOutcome.Messages, page.Next),
+            PageState.Ok => (ReadOutcome.AtEnd, fetch.Offset),
+            PageState.Trimmed when page.First > fetch.Offset => (ReadOutcome.Gap, page.First),
+            PageState.NoTopic => (ReadOutcome.TopicGone, fetch.Offset),
+            _ => (ReadOutcome.Wait, fetch.Offset),
+        };
+        var result = new ReadResult(outcome, fetch.Partition, fetch.Offset)
+        {
+            Page = page,
+            Next = next,
+            End = page.End,
+        };
+        if (outcome != ReadOutcome.Wait)
+            return result;
+        return result.WaitFor(
+            page.IsLagging ? WaitCause.Download : WaitCause.Damaged,
+            $"offset {fetch.Offset} of partition {fetch.Partition} is damaged or missing at this server");
+    }
+
+    /// <summary>Interprets the result of a request.</summary>
+    public static ReadResult Of(TopicFetch fetch, in ClientResult response) => response.IsOk
+        ? Of(fetch, new FetchedPage(response.Payload))
+        : Silence(fetch) with { Failure = response, Obstacle = response.Message };
+
+    /// <summary>The result without a response.</summary>
+    public static ReadResult Silence(TopicFetch fetch) => new(ReadOutcome.Wait, fetch.Partition, fetch.Offset)
+    {
+        Cause = WaitCause.Silent,
+        Obstacle = "the server does not respond",
+    };
+
+    /// <summary>A wait at the same place.</summary>
+    public ReadResult WaitFor(WaitCause cause, string obstacle) =>
+        this with { Outcome = ReadOutcome.Wait, Cause = cause, Obstacle = obstacle };
+
+    /// <summary>The messages from <see cref="Offset"/> on.</summary>
+    public IEnumerable<StoredMessage> Messages()
+    {
+        foreach (PageBatch batch in Page.Batches)
+        {
+            foreach ((ulong offset, ReadOnlyMemory<byte> bytes) in batch.From(Offset))
+                yield return new StoredMessage(Page.TopicId, (int)Partition, (long)offset, batch.TimeMicros, bytes);
+        }
+    }
+
+    /// <summary>The error for a caller that can neither wait nor follow a changed topic.</summary>
+    public ChorusClientException ToException()
+    {
+        if (Failure is { } failure)
+            return new ClientException(failure);
+        return TopicException.Unavailable(Outcome == ReadOutcome.Wait ? Explanation : "the topic has just changed");
+    }
+}
+
+/// <summary>Where a partition begins and ends.</summary>
+/// <param name="First">The first offset that any source has; null if that is not known.</param>
+/// <param name="FirstAtReplicas">The first that the nearest source has; 0 if it has not said so.</param>
+/// <param name="End">The offset of the next message.</param>
+/// <param name="Obstacle">Why the first offset is not known.</param>
+internal readonly record struct PartitionBounds(ulong? First, ulong FirstAtReplicas, ulong End, ReadResult? Obstacle)
+{
+    /// <exception cref="ChorusClientException">It is not known.</exception>
+    public ulong RequireFirst() => First ?? throw Obstacle!.ToException();
+}

@@ -1,0 +1,106 @@
+using System.Runtime.CompilerServices;
+using Chorus.Bucket;
+using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Simulation.Topics;
+using Chorus.Simulation.World;
+
+namespace Chorus.Simulation.Buckets;
+
+/// <summary>Reads from the model cluster, and through the Loggers' production history from the bucket.</summary>
+internal sealed class BucketReader(BucketRun run, UploadingLogger[] loggers, SeededRandom random)
+    : HistoryReader(random)
+{
+    private const string Replica = "replica";
+    private const long CacheBytes = 30_000;
+
+    private readonly PriorityQueue<Action, (long AtMs, long Order)> _events = new();
+    private readonly ConditionalWeakTable<TopicArchive, ArchiveReads> _reads = [];
+    private long _order;
+
+    public override long NowMs => run.MonotonicMicros / 1_000;
+
+    /// <summary>Does what is due, and begins another partition if the last one has ended.</summary>
+    public void Step()
+    {
+        while (_events.TryPeek(out _, out var due) && due.AtMs <= NowMs)
+            _events.Dequeue()();
+        if (!run.Cluster.Partitions.Any())
+            return;
+        Partition next = Random.Pick<Partition>([.. run.Cluster.Partitions]);
+        Begin(new ReadTarget(next.Topic.Name, next.Topic.Id, next.Topic.Files, next.Number, next.End));
+    }
+
+    public override ValueTask<string[]?> LoggersAsync(CancellationToken cancellation) =>
+        new([.. loggers.Select(NameOf)]);
+
+    protected override string AnyReplica() => Replica;
+
+    protected override void After(long ms, Action action) => _events.Enqueue(action, (NowMs + ms, _order++));
+
+    protected override void Fetch(string address, TopicFetch fetch, Action<byte[]?> done)
+    {
+        string topic = Target.Topic;
+        UploadingLogger? logger = Array.Find(loggers, one => NameOf(one) == address);
+        After(Random.Next(2), () => done(logger is null ? FetchKept(fetch) : FetchAt(logger, topic, fetch)));
+    }
+
+    protected override ExtentPrefix[] FindHeld()
+    {
+        string prefix = ObjectKey.Of(ExtentObject.Folder, Target.Files, (ulong)Target.Partition);
+        return
+        [
+            .. loggers.SelectMany(logger => logger.RunningArchive?.Find(Target.Files, Target.Partition)?.Extents ?? [])
+                .Select(extent => extent.Content),
+            .. run.Watch.Folder.List(prefix).Select(listed => ExtentObject.Parse(listed.Key)!.Value.Content),
+        ];
+    }
+
+    private string NameOf(UploadingLogger logger) => $"log{Array.IndexOf(loggers, logger)}";
+
+    private byte[] FetchKept(TopicFetch fetch)
+    {
+        var page = new PageBuilder();
+        page.Begin(fetch);
+        Partition? partition = run.Cluster.Partitions
+            .FirstOrDefault(one => one.Topic.Id == fetch.TopicId && one.Number == fetch.Partition);
+        if (partition is null)
+            return page.Finish(new TopicPage { State = TopicPage.Types.State.NoTopic }).ToArray();
+        var rest = new TopicPage { TopicId = fetch.TopicId, First = partition.First, End = partition.End };
+        if (fetch.Offset < partition.First)
+        {
+            rest.State = TopicPage.Types.State.Trimmed;
+            return page.Finish(rest).ToArray();
+        }
+        ReadOnlySpan<byte> batches = [.. partition.Extents.SelectMany(extent => run.Cluster.ReadExtent(extent.Key)!)];
+        while (!batches.IsEmpty && page.TryAdd(new BatchFrame(batches)))
+            batches = batches[new BatchFrame(batches).Length..];
+        return page.Finish(rest).ToArray();
+    }
+
+    private byte[]? FetchAt(UploadingLogger logger, string topic, TopicFetch fetch)
+    {
+        if (logger.RunningArchive is not { } archive || Random.Chance(run.FaultRate))
+            return null;
+        ArchiveReads reads = _reads.GetValue(archive, _ => new ArchiveReads(
+            archive,
+            new BucketHistory(() => new MemoryStorage(), CacheBytes, _ => { }, run) { Stored = logger.Stored }));
+        // Downloads and listings start on the current scheduler, which makes them events of the run.
+        var serve = new Task<byte[]>(() => reads.Fetch(topic, fetch));
+        serve.RunSynchronously(new EventScheduler(this));
+        return serve.GetAwaiter().GetResult();
+    }
+
+    private sealed class EventScheduler(BucketReader reader) : TaskScheduler
+    {
+        protected override IEnumerable<Task>? GetScheduledTasks() => null;
+
+        protected override void QueueTask(Task task) =>
+            reader.After(reader.Random.Chance(0.03) ? 4_000 : reader.Random.Next(100), () => TryExecuteTask(task));
+
+        protected override bool TryExecuteTaskInline(Task task, bool taskWasPreviouslyQueued) =>
+            !taskWasPreviouslyQueued && TryExecuteTask(task);
+    }
+}

@@ -1,0 +1,61 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+
+namespace Chorus.Tests.Topics;
+
+public sealed class LoggerTierTests : ITopicServers
+{
+    private long _nowMs;
+    private long _listedAtMs;
+
+    long ITopicServers.NowMs => _nowMs;
+
+    bool ITopicServers.ExpectsLogger => true;
+
+    [Fact]
+    public async Task After_a_stall_a_reader_that_retries_each_second_soon_waits_for_its_listing_again()
+    {
+        var loggers = new LoggerTier(this);
+        Assert.False(await SucceedsAsync(loggers, neededMs: 10_000));
+
+        List<bool> retries = [];
+        for (int i = 0; i < 3; i++)
+        {
+            _nowMs += 1_000;
+            retries.Add(await SucceedsAsync(loggers, neededMs: 20));
+        }
+
+        Assert.Equal([false, false, true], retries);
+    }
+
+    Task ITopicServers.DelayAsync(long ms, CancellationToken cancellation)
+    {
+        _nowMs += ms;
+        return Task.CompletedTask;
+    }
+
+    ValueTask<ReadResult> ITopicServers.ReadAtAsync(string address, TopicFetch fetch, CancellationToken cancellation)
+    {
+        TopicPage page = _nowMs < _listedAtMs
+            ? new() { State = TopicPage.Types.State.Unavailable, Lagging = true }
+            : new() { State = TopicPage.Types.State.Trimmed, First = 1 };
+        return new(ReadResult.Of(fetch, new FetchedPage(page.ToByteArray())));
+    }
+
+    ValueTask<ReadResult> IPageSource.ReadAsync(TopicFetch fetch, CancellationToken cancellation) =>
+        new(new ReadResult(ReadOutcome.Gap, fetch.Partition, fetch.Offset) { Next = 1 });
+
+    ValueTask<string[]> ITopicServers.FollowersAsync(CancellationToken cancellation) => new([]);
+
+    ValueTask<string[]?> ITopicServers.LoggersAsync(CancellationToken cancellation) => new(["log0"]);
+
+    ValueTask ITopicServers.FindLeaderAsync(CancellationToken cancellation) => default;
+
+    private async Task<bool> SucceedsAsync(LoggerTier loggers, long neededMs)
+    {
+        _listedAtMs = _nowMs + neededMs;
+        ReadResult read = await new TieredPartition(this) { Loggers = loggers }.ReadAsync(new TopicFetch(), default);
+        return read.Outcome == ReadOutcome.Gap;
+    }
+}
