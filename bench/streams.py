@@ -21,15 +21,15 @@ KEY_SECONDS = 2
 FLUSH_BYTES = 4 << 20
 
 
-def compile_client() -> str | None:
-    """Compiles stream.c; returns why that is impossible."""
+def compile_client(name: str = "stream") -> str | None:
+    """Compiles a program on librdkafka; returns why that is impossible."""
     compiler = shutil.which(os.environ.get("CC") or "cc")
     if not compiler:
         return "there is no C compiler (Debian: gcc)"
     os.makedirs(harness.B, exist_ok=True)
-    done = subprocess.run([compiler, "-O2", "-o", PROGRAM, os.path.join(ROOT, "bench", "stream.c"), "-lrdkafka"],
+    done = subprocess.run([compiler, "-O2", "-o", os.path.join(harness.B, name), os.path.join(ROOT, "bench", f"{name}.c"), "-lrdkafka"],
                           check=False, capture_output=True, timeout=120)
-    return "bench/stream.c does not compile; it needs librdkafka (Debian: librdkafka-dev)" if done.returncode else None
+    return f"bench/{name}.c does not compile; it needs librdkafka (Debian: librdkafka-dev)" if done.returncode else None
 
 
 def disk_rate(folder: Path, total_bytes: int) -> float:
