@@ -34,7 +34,7 @@ public static class ReplicaProcess
             using var manager = new ServiceManager(stop);
             using ServerTls? tls = ServerTls.Open(options.Tls, logging.Factory);
             using var tokens = TrustedTokens.Open(options.RequiresTokens, host.Insecure, logging.Factory);
-            OldPages? oldPages = null;
+            LocalPages? localPages = null;
             var surroundings = new ReplicaSurroundings
             {
                 Options = options,
@@ -43,7 +43,7 @@ public static class ReplicaProcess
                 Stop = stop,
                 Tls = tls,
                 Tokens = tokens,
-                OldPages = () => oldPages,
+                LocalPages = () => localPages,
             };
             using IDisposable? beside = options.Beside?.Invoke(surroundings);
             void Describe(Protocol.Status status)
@@ -57,7 +57,7 @@ public static class ReplicaProcess
                 MakeState = makeState,
                 View = beside is null ? null : view,
                 ShardWorkers = options.ShardWorkers?.Invoke(surroundings) ?? [],
-                OldPagesChanged = pages => oldPages = pages,
+                LocalPagesChanged = pages => localPages = pages,
                 Started = manager.Ready,
                 WaitsFor = manager.WaitsFor,
             }.Run(stop);
@@ -171,5 +171,5 @@ public sealed record ReplicaSurroundings
     internal TrustedTokens? Tokens { get; init; }
 
     /// <summary>Gives what reads old messages without the loop; null while there is none.</summary>
-    internal Func<OldPages?>? OldPages { get; init; }
+    internal Func<LocalPages?>? LocalPages { get; init; }
 }

@@ -30,7 +30,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         routes.MapPut(Topic, guard.Wrap(topics.PutAsync));
         routes.MapDelete(Topic, guard.Wrap(topics.DeleteAsync));
         routes.MapPost(TopicReadRoute.Pattern, guard.Wrap(new PublishRoute(requests, guard.Budget).AnswerAsync));
-        TopicReadRoute.Map(routes, pages, guard, replica.Stop, replica.OldPages);
+        TopicReadRoute.Map(routes, pages, guard, replica.Stop, replica.LocalPages);
         routes.MapMethods(Consumer, reads, guard.Wrap(consumers.GetAsync));
         routes.MapPut(Consumer, guard.Wrap(consumers.PutAsync));
         routes.MapDelete(Consumer, guard.Wrap(consumers.DeleteAsync));

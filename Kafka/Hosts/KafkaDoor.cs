@@ -24,7 +24,7 @@ internal static class KafkaDoor
             Limits = options.Limits,
         };
         var topics = new KafkaTopics(port.Store);
-        KafkaReads.AddTo(port, topics, replica.OldPages);
+        KafkaReads.AddTo(port, topics, replica.LocalPages);
         var appends = new AppendStore(requests.Client, port.Budget, TimeProvider.System);
         var produce = new KafkaProduce(appends, new ProducerIds(store.Routed, () => replica.View.Newest?.Status));
         port.AddPipelined(KafkaApi.Produce, ProduceRequest.Read, produce.BeginAsync);

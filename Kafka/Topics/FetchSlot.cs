@@ -1,5 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Common.Store;
 using Chorus.Kafka.Wire;
 
 namespace Chorus.Kafka.Topics;
@@ -49,6 +50,10 @@ internal sealed class FetchSlot(FetchTopic topic, FetchRequest.PartitionData ask
     public KafkaError Error { get; set; }
 
     public PartitionInfo? Range { get; private set; }
+
+    public TailPlace Place => new(Topic, Partition, (ulong)Offset, BytesMax);
+
+    public bool IsUnread => Error == KafkaError.None && HasNews && Page is null;
 
     public bool HasNews => (ulong)Offset < Range?.End;
 

@@ -1,13 +1,14 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
+using Chorus.Common.Store;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Wire;
 using Chorus.Web;
 
 namespace Chorus.Kafka.Topics;
 
-/// <summary>Answers one Fetch. It waits until any partition has messages, whatever minimum the client names.</summary>
+/// <summary>Answers one Fetch.</summary>
 internal sealed class KafkaFetch(
     FetchRequest request, FetchResponseWriter response, KafkaCall call, KafkaTopics finder, SharedFetches fetches)
 {
@@ -16,6 +17,9 @@ internal sealed class KafkaFetch(
 
     // How long new messages of a partition can go unnoticed while others of the same fetch are behind.
     private const int LookupMs = 100;
+
+    // Where this replica knows the ends itself: how long other changes of a topic, or its own isolation, can.
+    private const int LocalLookupMs = 1_000;
 
     // After this time a response takes no further partitions, so that a slow source does not make the client give up.
     private const int FillMs = 1_000;
@@ -42,20 +46,26 @@ internal sealed class KafkaFetch(
         ];
         await OpenAsync(topics).ConfigureAwait(false);
         FetchSlot[] slots = [.. topics.SelectMany(topic => topic.Slots)];
-        if (_waits && slots.All(slot => slot.IsIdle))
-            await WaitAsync(slots, Math.Min(request.MaxWaitMs, TopicLimits.WaitMsMax)).ConfigureAwait(false);
+        if (_waits && slots.All(slot => slot.Error == KafkaError.None))
+        {
+            long untilMs = Environment.TickCount64 + Math.Min(request.MaxWaitMs, TopicLimits.WaitMsMax);
+            await WaitLocallyAsync(topics, slots, untilMs).ConfigureAwait(false);
+            long leftMs = untilMs - Environment.TickCount64;
+            if (leftMs > 0 && slots.All(slot => slot.IsIdle))
+                await WaitAsync(slots, (int)leftMs).ConfigureAwait(false);
+        }
         if (slots.Any(slot => slot is { Error: KafkaError.None, HasNews: true }))
         {
             long roomBytes = await _port.WaitForResponseRoomAsync(call.Closed).ConfigureAwait(false);
             _bytesLeft = (int)Math.Clamp(request.MaxBytes, 1, Math.Min(ResponseBytesMost, roomBytes));
         }
-        foreach (FetchSlot slot in slots.Where(slot => slot is { Error: KafkaError.None, HasNews: true, Page: null }))
-            _unread.Enqueue(slot);
-        long pageBytes = Math.Min(_bytesLeft, _unread.Sum(slot => (long)slot.PageBytes));
+        FetchSlot[] unread = Array.FindAll(slots, slot => slot.IsUnread);
+        long pageBytes = Math.Min(_bytesLeft, unread.Sum(slot => (long)slot.PageBytes));
         MemoryBudget budget = _port.Responses.Budget;
         budget.Take(pageBytes);
         try
         {
+            ReadLocally(unread, (int)pageBytes);
             await WriteAsync(topics).ConfigureAwait(false);
         }
         finally
@@ -108,18 +118,63 @@ internal sealed class KafkaFetch(
     {
         long nowMs = Environment.TickCount64;
         if (_history.Topics.GetValueOrDefault((topic.Name, topic.Uuid)) is { Found.Info: { } known } last
-            && topic.Slots.All(slot => Suffices(known, slot, nowMs - last.AtMs)))
+            && Suffices(known, topic.Slots, nowMs - last.AtMs))
             return last;
         Task<FoundTopic> lookup =
             request.HasTopicIds ? finder.FindAsync(call, topic.Uuid) : finder.FindAsync(call, topic.Name);
         return (await lookup.ConfigureAwait(false), nowMs);
     }
 
-    private bool Suffices(TopicInfo known, FetchSlot slot, long ageMs)
+    private bool Suffices(TopicInfo known, FetchSlot[] slots, long ageMs)
+    {
+        bool isFresh = (ageMs < LocalLookupMs && fetches.Tail?.TryRefresh(known) == true) || ageMs < LookupMs;
+        return slots.All(slot => Suffices(known, slot, isFresh));
+    }
+
+    private bool Suffices(TopicInfo known, FetchSlot slot, bool isFresh)
     {
         if (known.Partitions.ElementAtOrDefault(slot.Partition) is not { } range || slot.Offset < (long)range.First)
             return false;
-        return (ulong)slot.Offset < range.End || ((ulong)slot.Offset == range.End && _waits && ageMs < LookupMs);
+        return (ulong)slot.Offset < range.End || ((ulong)slot.Offset == range.End && _waits && isFresh);
+    }
+
+    // Ends early if this replica lags or lacks a topic, as one of another group.
+    private async Task WaitLocallyAsync(FetchTopic[] topics, FetchSlot[] slots, long untilMs)
+    {
+        TailPlace[] places = Array.ConvertAll(slots, slot => slot.Place);
+        long bytesMin = Math.Clamp(Math.Min(request.MinBytes, request.MaxBytes), 1, ResponseBytesMost);
+        while (fetches.Tail is { } tail)
+        {
+            var appended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            Action wake = () => appended.TrySetResult();
+            long waitMs = Math.Min(untilMs - Environment.TickCount64, LocalLookupMs);
+            if (waitMs <= 0 || !tail.TryWatch(places, bytesMin, wake))
+            {
+                foreach (TopicInfo topic in topics.Select(one => one.Found.Info).OfType<TopicInfo>())
+                    tail.TryRefresh(topic);
+                return;
+            }
+            await appended.Task.WaitAsync(TimeSpan.FromMilliseconds(waitMs), call.Closed)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            tail.Unwatch(places, wake);
+            call.Closed.ThrowIfCancellationRequested();
+        }
+    }
+
+    // What the cache does not have is queued.
+    private void ReadLocally(FetchSlot[] slots, int bytesMax)
+    {
+        byte[]?[]? pages = fetches.Tail?.Read(Array.ConvertAll(slots, slot => slot.Place), bytesMax);
+        foreach ((int i, FetchSlot slot) in slots.Index())
+        {
+            if (pages?[i] is not { } page)
+            {
+                _unread.Enqueue(slot);
+                continue;
+            }
+            slot.Page = new FetchedPage(page);
+            slot.Note(ReadResult.Of(slot.FetchOf(0), slot.Page));
+        }
     }
 
     // The shared waits outlast this one, so one of them ends only if the client should hear of it.

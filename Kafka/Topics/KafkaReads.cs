@@ -8,7 +8,7 @@ namespace Chorus.Kafka.Topics;
 /// <summary>The requests that describe and read topics, which every port serves.</summary>
 internal static class KafkaReads
 {
-    public static void AddTo(KafkaPort port, KafkaTopics topics, Func<OldPages?>? oldPages = null)
+    public static void AddTo(KafkaPort port, KafkaTopics topics, Func<LocalPages?>? localPages = null)
     {
         var metadata = new KafkaMetadata(port.Store, topics);
         port.Add(KafkaApi.Metadata, MetadataRequest.Read, metadata.AnswerAsync);
@@ -17,7 +17,7 @@ internal static class KafkaReads
         port.Add(KafkaApi.ListOffsets, ListOffsetsRequest.Read, offsets.AnswerAsync);
         if (topics.HasEpochs)
             port.Add(KafkaApi.OffsetForLeaderEpoch, OffsetForLeaderEpochRequest.Read, offsets.EndEpochsAsync);
-        var fetches = new SharedFetches(port.Store, port.Stop, oldPages);
+        var fetches = new SharedFetches(port.Store, port.Stop, localPages);
         port.AddFetch((request, response, call) =>
             new KafkaFetch(request, response, call, topics, fetches).AnswerAsync());
     }

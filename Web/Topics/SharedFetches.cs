@@ -10,8 +10,8 @@ namespace Chorus.Web;
 /// </summary>
 /// <param name="pages">Answers the fetches.</param>
 /// <param name="stop">The server stops.</param>
-/// <param name="oldPages">Those of the replica in this process, if there is one.</param>
-internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, Func<OldPages?>? oldPages = null)
+/// <param name="localPages">Those of the replica in this process, if there is one.</param>
+internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, Func<LocalPages?>? localPages = null)
 {
     // A fetch must be answered well within the timeout of a client.
     private const uint FetchWaitMs = 1_000;
@@ -29,6 +29,9 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
     private readonly Dictionary<(string, TopicFetch), Task<ReadResult>> _fetches = [];
     private readonly Dictionary<(string, TopicFetch), Task<bool>> _waits = [];
     private readonly Dictionary<(string, TopicFetch), Wait> _nexts = [];
+
+    /// <summary>The ends of the partitions of the replica in this process; null if there is none.</summary>
+    public TailPages? Tail => localPages?.Invoke()?.Tail;
 
     /// <summary>Fetches a page without waiting. The fetch must not be changed afterwards.</summary>
     public Task<ReadResult> FetchAsync(string topic, TopicFetch fetch) =>
@@ -108,9 +111,9 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
     }
 
     // A reader that gets no turn asks the loop, whose client has a timeout.
-    private async Task<OldPage?> TryReadOldAsync(string topic, TopicFetch fetch)
+    private async Task<LocalPage?> TryReadOldAsync(string topic, TopicFetch fetch)
     {
-        if (oldPages?.Invoke()?.Find(topic, fetch) is not { } read)
+        if (localPages?.Invoke()?.Find(topic, fetch) is not { } read)
             return null;
         // Yields, because a caller that reads ahead must not wait.
         if (!await DiskTurn.WaitAsync(TurnPatience, stop).ConfigureAwait(ConfigureAwaitOptions.ForceYielding))

@@ -8,7 +8,7 @@ namespace Chorus.Web;
 
 /// <summary><c>GET /topic/NAME/messages</c>, at a replica or a Logger: a page of JSON, or server-sent events.</summary>
 internal sealed class TopicReadRoute(
-    ITopicPages pages, DataGuard guard, CancellationToken stopping, Func<OldPages?>? oldPages)
+    ITopicPages pages, DataGuard guard, CancellationToken stopping, Func<LocalPages?>? localPages)
 {
     /// <summary>The route.</summary>
     public const string Pattern = "/topic/{topic}/messages";
@@ -17,20 +17,20 @@ internal sealed class TopicReadRoute(
     private const int LimitMax = 10_000;
     private const int WaitSecondsMax = 60;
 
-    private readonly SharedFetches _fetches = new(pages, stopping, oldPages);
+    private readonly SharedFetches _fetches = new(pages, stopping, localPages);
 
     /// <summary>Adds the route.</summary>
     /// <param name="routes">The server.</param>
     /// <param name="pages">Has the messages.</param>
     /// <param name="guard">Of the server.</param>
     /// <param name="stopping">Cancelled when the process is to stop.</param>
-    /// <param name="oldPages">Those of the replica in this process, if there is one.</param>
+    /// <param name="localPages">Those of the replica in this process, if there is one.</param>
     public static void Map(
         IEndpointRouteBuilder routes, ITopicPages pages, DataGuard guard, CancellationToken stopping,
-        Func<OldPages?>? oldPages = null) =>
+        Func<LocalPages?>? localPages = null) =>
         routes.MapMethods(
             Pattern, [HttpMethods.Get, HttpMethods.Head],
-            guard.Wrap(new TopicReadRoute(pages, guard, stopping, oldPages).AnswerAsync));
+            guard.Wrap(new TopicReadRoute(pages, guard, stopping, localPages).AnswerAsync));
 
     private static TimeSpan WaitOf(HttpContext context) =>
         context.Request.Query["wait"].FirstOrDefault() is not { } text ? TimeSpan.Zero

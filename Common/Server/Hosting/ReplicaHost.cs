@@ -81,7 +81,7 @@ public sealed class ReplicaHost(
     internal IShardWorker[] ShardWorkers { get; init; } = [];
 
     /// <summary>Is told who reads old messages for other threads, and null when the loop ends.</summary>
-    internal Action<OldPages?>? OldPagesChanged { get; init; }
+    internal Action<LocalPages?>? LocalPagesChanged { get; init; }
 
     /// <summary>Where other threads see how the node is; null: nobody looks.</summary>
     public ReplicaView? View { get; init; }
@@ -257,7 +257,7 @@ public sealed class ReplicaHost(
             }),
             Faulty(topics?.Port), _logger);
         source.Topics = replica.Store.Topics;
-        OldPagesChanged?.Invoke(replica.Store.Topics?.OldPages);
+        LocalPagesChanged?.Invoke(replica.Store.Topics?.LocalPages);
         relay.Routes = new RelayRoutes(replica.Context, replica.Store, node.ClusterId, own.ClientAddress);
         try
         {
@@ -271,7 +271,7 @@ public sealed class ReplicaHost(
         }
         finally
         {
-            OldPagesChanged?.Invoke(null);
+            LocalPagesChanged?.Invoke(null);
             View?.Clear(stop.IsCancellationRequested ? "it is stopping" : "it is restarting");
         }
         replica.Loop.SaveHeardStarts();

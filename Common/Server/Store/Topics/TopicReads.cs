@@ -108,7 +108,7 @@ internal sealed class TopicReads(
             Reply(read, _page, Describe(partition, PageState.Trimmed));
             return;
         }
-        Extent? extent = FillFromCache(partition, fetch.NotBeforeMicros);
+        Extent? extent = FillFromCache(store.Cache, _page, partition, fetch.NotBeforeMicros);
         if (_page.IsEmpty && extent is not null)
             ReadFile(read, partition, extent, mayUseDisk);
         else if (_page.IsEmpty && now < read.EndMicros)
@@ -119,17 +119,17 @@ internal sealed class TopicReads(
             Reply(read, _page, Describe(partition, PageState.Ok));
     }
 
-    // Returns the extent in which the cache has ended; null at the end of the partition.
-    private Extent? FillFromCache(Partition partition, long notBeforeMicros)
+    /// <summary>Returns the extent in which the cache has ended; null at the end of the partition.</summary>
+    public static Extent? FillFromCache(BatchCache cache, PageBuilder page, Partition partition, long notBeforeMicros)
     {
-        while (partition.Find(_page.Next, notBeforeMicros) is { } extent)
+        while (partition.Find(page.Next, notBeforeMicros) is { } extent)
         {
-            _page.Next = Math.Max(_page.Next, extent.Key.First);
-            store.Cache.Fill(extent.Key, _page);
-            if (_page.Next < extent.End)
+            page.Next = Math.Max(page.Next, extent.Key.First);
+            cache.Fill(extent.Key, page);
+            if (page.Next < extent.End)
                 return extent;
         }
-        _page.Next = Math.Max(_page.Next, partition.End);
+        page.Next = Math.Max(page.Next, partition.End);
         return null;
     }
 

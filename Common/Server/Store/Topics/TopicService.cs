@@ -71,13 +71,14 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         _reads = new TopicReads(port, state, _store, _disk, _responder, IsLagging, clock);
         _outlines = new OutlineReads(port, state, _store, _disk);
         _store.Appended = _reads.Wake;
-        OldPages = new OldPages(port.Storage, state, _store);
+        LocalPages = new LocalPages(port.Storage, state, _store, new TailPages(state, _store.Cache));
+        _store.Appended += LocalPages.Tail.Wake;
         _jobWaits = new JobWaits(state, _responder, options.OutstandingRequestsMax, IsLagging, clock);
         state.QueuesChanged = _jobWaits.Note;
     }
 
     /// <summary>For the other threads of this process.</summary>
-    public OldPages OldPages { get; }
+    public LocalPages LocalPages { get; }
 
     /// <summary>The last index that a restart applies without hearing from a leader.</summary>
     public LogIndex StoredCommit { private get; set; }
@@ -250,6 +251,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             }
             _jobWaits.Work();
             _outlines.Work();
+            LocalPages.Tail.Work(IsLagging());
             _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex));
             HasWork = _reads.HasWork || _disk.HasResult;
             return worked;

@@ -6,23 +6,25 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Store;
 
 /// <summary>A serialized <see cref="TopicPage"/>, and what its one reader may call to give the memory back.</summary>
-internal sealed record OldPage(ReadOnlyMemory<byte> Payload, Action Release);
+internal sealed record LocalPage(ReadOnlyMemory<byte> Payload, Action Release);
 
 /// <summary>
-/// Serves the readers of a replica's own ports that catch up, from complete files and without the loop. It leaves all
-/// else to <see cref="TopicReads"/>: the newest messages, waits, errors, and damage, which that class finds again and
-/// reports. Thread-safe.
+/// Serves the readers of a replica's own ports that catch up, from complete files and without the loop. It leaves
+/// errors and damage to <see cref="TopicReads"/>, which finds them again and reports them. Thread-safe.
 /// </summary>
-internal sealed class OldPages(IStorage storage, TopicState state, MessageStore store)
+internal sealed class LocalPages(IStorage storage, TopicState state, MessageStore store, TailPages tail)
 {
     private const int SpareBuildersMax = 4;
 
     private readonly ExtentReader _reader = new(storage);
     private readonly ConcurrentQueue<PageBuilder> _spareBuilders = new();
 
+    /// <summary>Serves those that keep up.</summary>
+    public TailPages Tail => tail;
+
     /// <summary>Returns the function that reads a page, and may block. Its batches may be compressed.</summary>
     /// <returns>Null, at once or from that function, if the fetch must go to the loop.</returns>
-    public Func<OldPage?>? Find(string topic, TopicFetch fetch)
+    public Func<LocalPage?>? Find(string topic, TopicFetch fetch)
     {
         lock (state.Lock)
         {
@@ -38,7 +40,7 @@ internal sealed class OldPages(IStorage storage, TopicState state, MessageStore 
         }
     }
 
-    private OldPage? Read(ExtentKey key, int bytes, TopicFetch fetch, TopicPage range)
+    private LocalPage? Read(ExtentKey key, int bytes, TopicFetch fetch, TopicPage range)
     {
         PageBuilder page = _spareBuilders.TryDequeue(out PageBuilder? spare) ? spare : new PageBuilder();
         page.Begin(new TopicFetch(fetch) { TakesCompressed = true });
@@ -49,7 +51,7 @@ internal sealed class OldPages(IStorage storage, TopicState state, MessageStore 
                 return null;
         }
         page.Finish(range);
-        return new OldPage(page.Payload, Release: () => Keep(page));
+        return new LocalPage(page.Payload, Release: () => Keep(page));
     }
 
     private void Keep(PageBuilder page)

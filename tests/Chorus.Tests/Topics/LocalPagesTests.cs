@@ -6,14 +6,14 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 namespace Chorus.Tests.Topics;
 
 /// <summary>Pages that a port reads from its replica's files while the loop does not turn.</summary>
-public sealed class OldPagesTests : IDisposable
+public sealed class LocalPagesTests : IDisposable
 {
     private const int Messages = 200;
 
     private readonly MessageWorld _world = new(1);
     private readonly ulong _topicId;
 
-    public OldPagesTests()
+    public LocalPagesTests()
     {
         var create = new TopicStep { Kind = Kind.Create, Topic = "t", Settings = new() { Bytes = 1 << 20 } };
         Response created = _world.Cluster.Ask(MessageWorld.Write(create));
@@ -22,6 +22,8 @@ public sealed class OldPagesTests : IDisposable
             _world.Do(MessageWorld.Publish("t", 1_000 + i));
         _world.Cluster.Run(200);
     }
+
+    private TailPages Tail => _world.Cluster.Leader.Replica.Store.Topics!.LocalPages.Tail;
 
     public void Dispose() => _world.Dispose();
 
@@ -67,13 +69,54 @@ public sealed class OldPagesTests : IDisposable
         Assert.Null(Read(5));
     }
 
+    [Fact]
+    public void A_reader_at_the_end_is_woken_by_an_append_and_waits_until_its_minimum_is_there()
+    {
+        TailPlace[] places = [PlaceAt(Messages)];
+        int wakes = 0;
+        Action wake = () => wakes++;
+        Assert.True(Tail.TryWatch(places, bytesMin: 1, wake));
+        _world.Do(MessageWorld.Publish("t", 1_000));
+        Assert.Equal(1, wakes);
+        Assert.False(Tail.TryWatch(places, bytesMin: 1, wake));
+        Assert.True(Tail.TryWatch(places, bytesMin: 1_800, wake));
+        Tail.Unwatch(places, wake);
+
+        _world.Do(MessageWorld.Publish("t", 1_001));
+
+        Assert.Equal(1, wakes);
+        Assert.False(Tail.TryWatch(places, bytesMin: 1_800, wake));
+        Assert.True(Tail.TryRefresh(places[0].Topic));
+        Assert.Equal(Messages + 2ul, places[0].Topic.Partitions[0].End);
+        Assert.Equal([1_000, 1_001], LengthsOf(new FetchedPage(Tail.Read(places, 1 << 20)[0])));
+    }
+
+    [Fact]
+    public void The_tail_serves_no_backlog_no_trimmed_offset_and_no_changed_topic()
+    {
+        bool Serves(ulong offset) => Tail.Read([PlaceAt(offset)], 1 << 20)[0] is not null;
+        Assert.False(Serves(0));
+
+        _world.Do(new TopicStep { Kind = Kind.Trim, Topic = "t", Partition = 0, Offset = Messages - 1 });
+        Assert.False(Serves(Messages - 2));
+        Assert.True(Serves(Messages - 1));
+
+        _world.Do(new TopicStep { Kind = Kind.Grow, Topic = "t", Settings = new() { Partitions = 2 } });
+        Assert.False(Serves(Messages - 1));
+        Assert.False(Tail.TryWatch([PlaceAt(Messages)], bytesMin: 1, () => { }));
+    }
+
+    private TailPlace PlaceAt(ulong offset) => new(
+        new TopicInfo { Name = "t", Id = _topicId, Files = _topicId, Partitions = { new PartitionInfo() } },
+        Partition: 0, offset, BytesMax: 10_000);
+
     private static int[] LengthsOf(FetchedPage page) =>
         [.. page.Batches.Select(one => TopicMessages.Parser.ParseFrom(one.Messages.Span).Messages[0].Value.Length)];
 
     private FetchedPage? Read(ulong offset, uint bytesMax = 10_000)
     {
         var fetch = new TopicFetch { TopicId = _topicId, Offset = offset, BytesMax = bytesMax };
-        OldPage? page = _world.Cluster.Leader.Replica.Store.Topics!.OldPages.Find("t", fetch)?.Invoke();
+        LocalPage? page = _world.Cluster.Leader.Replica.Store.Topics!.LocalPages.Find("t", fetch)?.Invoke();
         return page is null ? null : new FetchedPage(page.Payload) { Release = page.Release };
     }
 }

@@ -1,0 +1,146 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Store;
+
+/// <summary>An offset in a partition, and how much its reader takes at once.</summary>
+internal readonly record struct TailPlace(TopicInfo Topic, int Partition, ulong Offset, int BytesMax);
+
+/// <summary>
+/// Serves the readers of a replica's own ports at the ends of many partitions: one wait and one read from the cache
+/// for all, without a request to the loop. Whatever it cannot serve goes to <see cref="TopicReads"/>. Thread-safe.
+/// </summary>
+internal sealed class TailPages(TopicState state, BatchCache cache)
+{
+    // Of one read, because the loop waits for the lock meanwhile.
+    private const int ReadBytesMax = 1 << 20;
+
+    private readonly Dictionary<(ulong Files, int Partition), HashSet<Action>> _waiting = [];
+    private readonly HashSet<Action> _woken = [];
+    private readonly PageBuilder _page = new();
+    private bool _isLagging = true;
+
+    /// <summary>Raises the ends in the description of a topic to those of this replica.</summary>
+    /// <returns>False if this replica lags, or does not have that very topic.</returns>
+    public bool TryRefresh(TopicInfo known)
+    {
+        lock (state.Lock)
+        {
+            if (Find(known) is not { } topic)
+                return false;
+            foreach (Partition partition in topic.Partitions)
+            {
+                PartitionInfo range = known.Partitions[partition.Number];
+                range.End = Math.Max(range.End, partition.End);
+            }
+            return true;
+        }
+    }
+
+    /// <summary>
+    /// Unless some bytes follow the places already, has the loop call an action after each round that appends to one of
+    /// their partitions, until <see cref="Unwatch"/>. The action must not block.
+    /// </summary>
+    /// <returns>False if there is no reason to wait, or none that it could see the end of.</returns>
+    public bool TryWatch(TailPlace[] places, long bytesMin, Action appended)
+    {
+        lock (state.Lock)
+        {
+            foreach (TailPlace place in places)
+            {
+                if (Find(place.Topic)?.Partitions[place.Partition] is not { } partition
+                    || place.Offset < partition.First)
+                    return false;
+                bytesMin -= EstimateBytes(partition, place.Offset, bytesMin);
+                if (bytesMin <= 0)
+                    return false;
+            }
+            foreach ((ulong, int) key in places.Select(KeyOf))
+            {
+                if (!_waiting.TryGetValue(key, out HashSet<Action>? actions))
+                    _waiting[key] = actions = [];
+                actions.Add(appended);
+            }
+            return true;
+        }
+    }
+
+    public void Unwatch(TailPlace[] places, Action appended)
+    {
+        lock (state.Lock)
+        {
+            foreach ((ulong, int) key in places.Select(KeyOf))
+            {
+                if (_waiting.TryGetValue(key, out HashSet<Action>? actions) && actions.Remove(appended)
+                    && actions.Count == 0)
+                    _waiting.Remove(key);
+            }
+        }
+    }
+
+    /// <summary>
+    /// For each place a serialized <see cref="TopicPage"/> with messages, perhaps compressed; null where there is a
+    /// backlog, or the cache has none.
+    /// </summary>
+    public byte[]?[] Read(TailPlace[] places, int bytesMax)
+    {
+        byte[]?[] pages = new byte[places.Length][];
+        int leftBytes = Math.Min(bytesMax, ReadBytesMax);
+        lock (state.Lock)
+        {
+            for (int i = 0; i < places.Length && leftBytes > 0; i++)
+            {
+                pages[i] = Read(places[i], leftBytes);
+                if (pages[i] is not null)
+                    leftBytes = _page.RoomBytes;
+            }
+        }
+        return pages;
+    }
+
+    /// <summary>A batch is appended. The loop holds the lock.</summary>
+    public void Wake(ExtentKey key)
+    {
+        if (_waiting.Count > 0 && _waiting.TryGetValue((key.Files, key.Partition), out HashSet<Action>? actions))
+            _woken.UnionWith(actions);
+    }
+
+    /// <summary>Once a round of the loop, after applying and with the lock, so that readers get a whole round.
+    /// </summary>
+    public void Work(bool isLagging)
+    {
+        _isLagging = isLagging;
+        foreach (Action appended in _woken)
+            appended();
+        _woken.Clear();
+    }
+
+    private static (ulong, int) KeyOf(TailPlace place) => (place.Topic.Files, place.Partition);
+
+    // By the average size in each extent. It is 0 only if no message follows, and stops counting above a limit.
+    private static long EstimateBytes(Partition partition, ulong offset, long bytesMax)
+    {
+        long bytes = 0;
+        while (offset < partition.End && bytes <= bytesMax && partition.Find(offset, 0) is { } extent)
+        {
+            double share = (double)(extent.End - offset) / (extent.End - extent.Key.First);
+            bytes += (long)Math.Ceiling(share * extent.Bytes);
+            offset = extent.End;
+        }
+        return bytes;
+    }
+
+    private Topic? Find(TopicInfo known) =>
+        !_isLagging && state.Find(known.Name) is { } topic && topic.Id == known.Id ? topic : null;
+
+    private byte[]? Read(TailPlace place, int bytesMax)
+    {
+        if (Find(place.Topic)?.Partitions[place.Partition] is not { } partition || place.Offset < partition.First
+            || EstimateBytes(partition, place.Offset, bytesMax) > Math.Min(bytesMax, place.BytesMax))
+            return null;
+        _page.Begin(new TopicFetch { Offset = place.Offset, BytesMax = (uint)bytesMax, TakesCompressed = true });
+        TopicReads.FillFromCache(cache, _page, partition, notBeforeMicros: 0);
+        var range = new TopicPage { TopicId = place.Topic.Id, First = partition.First, End = partition.End };
+        return _page.IsEmpty ? null : _page.Finish(range).ToArray();
+    }
+}
