@@ -48,6 +48,9 @@ internal sealed class DealerLink : IDisposable
     /// <summary>The socket; null while there is none.</summary>
     internal DealerSocket? Socket { get; private set; }
 
+    /// <summary>Measures the connection; null while there is no socket.</summary>
+    internal LinkGauge? Gauge => _monitor?.Gauge;
+
     /// <summary>Goes after the connection, and logs what became of it. Cheap to call often.</summary>
     internal void LookAfter(LogLevel level = LogLevel.Debug)
     {
@@ -75,7 +78,8 @@ internal sealed class DealerLink : IDisposable
             Socket.Options.ReceiveHighWatermark = _receiveQueueFrames;
             Socket.Options.MaxMessageSizeBytes = _options.FrameSizeBytesMax;
             Socket.Options.DetectDeadServer(queueMayFill: _receiveQueueFrames > SendOnly);
-            _monitor = new SocketMonitor(Socket, _endpoint.IsName);
+            // The gauge must hear of a refused connection, or it takes a dead server for a distant one.
+            _monitor = new SocketMonitor(Socket, _endpoint.IsName || _receiveQueueFrames > SendOnly);
             Socket.Connect(_endpoint);
             _poller?.Add(Socket);
         }

@@ -15,8 +15,8 @@ internal sealed class NamedConnection : IDisposable
     // Between two addresses of which neither answers.
     private const int TurnMs = 100;
 
-    // Longer than libzmq takes to give up an attempt: for whoever accepts a connection and says nothing.
-    private const int PatienceMs = 3_000;
+    // For an address that accepts a connection and says nothing. It doubles, because the link may only be slow.
+    private const int PatienceMsMin = 3_000;
 
     private readonly ZmqSocket _socket;
     private readonly Endpoint _endpoint;
@@ -25,6 +25,7 @@ internal sealed class NamedConnection : IDisposable
     private IPAddress? _address;
     private long _turnedAtMs;
     private bool _isRefused;
+    private int _patienceMs = PatienceMsMin;
 
     internal NamedConnection(ZmqSocket socket, Endpoint endpoint)
     {
@@ -67,8 +68,8 @@ internal sealed class NamedConnection : IDisposable
             return;
         if (_address is null || !_name.Has(_address))
             Turn(addresses[0], nowMs);
-        else if (!Stands && addresses.Count > 1 && (_isRefused || nowMs - _turnedAtMs > PatienceMs))
-            Turn(Next(addresses), nowMs);
+        else if (!Stands && addresses.Count > 1 && (_isRefused || nowMs - _turnedAtMs > _patienceMs))
+            TurnToNext(addresses, nowMs);
         if (!Stands && addresses.Count > 1)
             DueMs = nowMs + TurnMs;
     }
@@ -84,6 +85,13 @@ internal sealed class NamedConnection : IDisposable
     }
 
     public void Dispose() => _resolver.Leave(_name);
+
+    private void TurnToNext(IReadOnlyList<IPAddress> addresses, long nowMs)
+    {
+        if (!_isRefused)
+            _patienceMs = Math.Min(2 * _patienceMs, ZmqSocket.HandshakeTimeoutMs);
+        Turn(Next(addresses), nowMs);
+    }
 
     private IPAddress Next(IReadOnlyList<IPAddress> addresses)
     {

@@ -52,13 +52,16 @@ public sealed class SocketMonitor : IDisposable
         watched.Monitor = this;
     }
 
+    /// <summary>Measures the connection that the socket has made. <see cref="LogNews"/> takes its samples.</summary>
+    internal LinkGauge Gauge => field ??= new LinkGauge(this);
+
     /// <summary>The socket to wait for in a <see cref="Poller"/>.</summary>
     public ZmqSocket Socket => _events;
 
     /// <summary>Whether an attempt to connect has failed. Known only if those are watched, as for a name.</summary>
     internal bool WasRefused { get; private set; }
 
-    /// <summary>The TCP connection that the socket has made; -1 without one, and with NetMQ.</summary>
+    /// <summary>The TCP connection that the socket has made; -1 without one.</summary>
     internal int Descriptor { get; private set; } = -1;
 
     /// <summary>Takes the next event.</summary>
@@ -93,6 +96,8 @@ public sealed class SocketMonitor : IDisposable
             }
             if (happened.Kind == SocketEventKind.Disconnected)
                 Descriptor = -1;
+            if (happened.Kind == SocketEventKind.HandshakeSucceeded && _watched.Driver is ManagedSocket managed)
+                Descriptor = managed.ConnectedDescriptor;
             _watched.Note(happened.Kind);
             WasRefused |= happened.Kind == SocketEventKind.ConnectRetried;
         }
@@ -144,5 +149,6 @@ public sealed class SocketMonitor : IDisposable
                 MessagingLog.ConnectionNews(logger, level, happened.Sentence(endpoint));
             }
         }
+        Gauge.Sample();
     }
 }

@@ -4,7 +4,7 @@ namespace Chorus.Common.Messaging;
 
 /// <summary>
 /// Options of one socket. Set before the first bind or connect, on the thread that owns the socket. Chorus's
-/// defaults, set when a socket is made: no linger, connect quickly again, two seconds for a connect.
+/// defaults, set when a socket is made: no linger, connect quickly again, four seconds for a connect.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SocketOptions
@@ -87,13 +87,15 @@ public sealed class SocketOptions
         }
     }
 
-    /// <summary>Ends a connection to a Chorus server within about four seconds after that has vanished.</summary>
+    /// <summary>Ends a connection to a Chorus server within about five seconds after that has vanished.</summary>
     /// <param name="queueMayFill">
     /// Whether the receive queue can fill up. libzmq may then abort if it sends pings (docs/design/sockets.md).
     /// </param>
     internal void DetectDeadServer(bool queueMayFill)
     {
-        if (queueMayFill && _socket.Context.IsNative)
+        // The pings of libzmq and NetMQ time out while a long message is under way, in either direction.
+        bool isLibraryOnLinux = _socket.Direct is null && OperatingSystem.IsLinux();
+        if (isLibraryOnLinux || (queueMayFill && _socket.Context.IsNative))
             Liveness = TcpLiveness.Quick;
         else
             (HeartbeatIntervalMs, HeartbeatTimeoutMs) = (1_000, 3_000);

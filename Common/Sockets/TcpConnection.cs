@@ -22,6 +22,7 @@ internal static unsafe partial class TcpConnection
     // Places in the system's struct tcp_info, which only ever grows at its end.
     private const int AcknowledgedAt = 120;
     private const int ReceivedAt = 128;
+    private const int RoundTripAt = 68;
     private const int InfoBytes = 136;
 
     private const int AddressBytesMax = 128;
@@ -59,6 +60,14 @@ internal static unsafe partial class TcpConnection
         received = isKnown ? *(long*)(info + ReceivedAt) : 0;
         acknowledged = isKnown ? *(long*)(info + AcknowledgedAt) : 0;
         return isKnown;
+    }
+
+    /// <summary>TCP's smoothed round trip; 0 if it is not known.</summary>
+    internal static long RoundTripMicros(int descriptor)
+    {
+        byte* info = stackalloc byte[InfoBytes];
+        int length = InfoBytes;
+        return GetOption(descriptor, TcpLevel, InfoOption, info, &length) == 0 ? *(uint*)(info + RoundTripAt) : 0;
     }
 
     /// <summary>The other side's <c>host:port</c>; null if the connection has ended.</summary>

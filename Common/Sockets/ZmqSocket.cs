@@ -9,6 +9,12 @@ namespace Chorus.Common.Messaging;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public abstract class ZmqSocket : IDisposable
 {
+    /// <summary>Longer than a slow round trip, but so short that TCP's retries do not back off far.</summary>
+    internal const int ConnectTimeoutMs = 4_000;
+
+    /// <summary>With CURVE, a handshake takes four round trips.</summary>
+    internal const int HandshakeTimeoutMs = 4 * ConnectTimeoutMs;
+
     private readonly ZmqContext _context;
     private readonly List<NamedConnection> _byName = [];
     private readonly ISocketDriver _driver;
@@ -24,8 +30,8 @@ public abstract class ZmqSocket : IDisposable
             LingerMs = 0,
             ReconnectIntervalMs = 20,
             ReconnectIntervalMaxMs = 250,
-            ConnectTimeoutMs = 2_000,
-            HandshakeTimeoutMs = 5_000,
+            ConnectTimeoutMs = ConnectTimeoutMs,
+            HandshakeTimeoutMs = HandshakeTimeoutMs,
         };
     }
 

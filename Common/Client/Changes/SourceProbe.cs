@@ -66,6 +66,9 @@ internal sealed class SourceProbe(ITransferClientTransport transport, IClock clo
 
     public void Disconnect(string address) => transport.Disconnect(address);
 
+    bool ITransferClientTransport.HasTimedOut(string address, long waitedMicros, long timeoutMicros) =>
+        transport.HasTimedOut(address, waitedMicros, timeoutMicros);
+
     private sealed class Probed
     {
         public LogDescription? Description { get; set; }

@@ -15,6 +15,7 @@ internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
     private const long TimeoutMicros = 3_000_000;
     private const long PieceTimeoutMicros = 10_000_000;
     private const long ConnectMicros = 5_000;
+    private const long PollMicros = 100_000;
     private const long PauseMicrosMin = 500_000;
     private const long PauseMicrosMax = 8_000_000;
 
@@ -45,17 +46,19 @@ internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
     {
         byte[] header = new byte[TransferHeader.SizeBytes];
         new TransferHeader { Type = type, ClusterId = clusterId, Stream = ++_id }.Encode(header);
-        long deadline = clock.MonotonicMicros + timeoutMicros;
+        long began = clock.MonotonicMicros;
+        ITransferClientTransport transport = pump.Transport;
         (bool isSent, bool isOver) = (false, false);
         byte[]? response = null;
         pump.WorkUntil(
             () => isOver,
             () =>
             {
-                isSent = isSent || pump.Transport.TrySend(address, header, body);
-                isOver = TryReceive(address, out response) || clock.MonotonicMicros >= deadline;
+                isSent = isSent || transport.TrySend(address, header, body);
+                isOver = TryReceive(address, out response)
+                    || transport.HasTimedOut(address, clock.MonotonicMicros - began, timeoutMicros);
             },
-            () => isSent ? deadline : clock.MonotonicMicros + ConnectMicros);
+            () => clock.MonotonicMicros + (isSent ? PollMicros : ConnectMicros));
         if (response is null)
             Avoid(address);
         else

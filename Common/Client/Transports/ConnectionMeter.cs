@@ -133,6 +133,9 @@ internal sealed class ConnectionMeter(
             line.TakenSeen = line.Traffic.MessagesTaken;
             line.Begin = received;
         }
+        if (isQuiet && received - line.ReceivedSeen > PingBytesPerSecond)
+            line.Traffic.PartsReceived++;
+        line.ReceivedSeen = received;
         line.Begin = Math.Min(received, line.Begin + ((nowMs - line.LookedAtMs) * PingBytesPerSecond / 1_000));
         line.LookedAtMs = nowMs;
         bool isSure = _isTold || _unknown.MessagesTaken == 0;
@@ -217,6 +220,8 @@ internal sealed class ConnectionMeter(
         internal long Begin { get; set; }
 
         internal long TakenSeen { get; set; }
+
+        internal long ReceivedSeen { get; set; }
 
         // Bytes behind the last message that was taken, as of the last look; those of a message without an end.
         internal long Held { get; set; }

@@ -83,6 +83,7 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
                 continue;
             }
 
+            source.Gauge!.NoteMessage();
             if (!TryReceiveRest(socket, out bool hasRecords))
             {
                 GarbageTotal++;
@@ -111,6 +112,9 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
         return false;
     }
 
+    bool IFeedInlet.HasTimedOut(string address, long waitedMicros, long timeoutMicros) =>
+        waitedMicros >= timeoutMicros && (GaugeOf(address)?.HasTimedOut(waitedMicros, timeoutMicros) ?? true);
+
     /// <summary>Closes all connections.</summary>
     public void Dispose()
     {
@@ -137,6 +141,8 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
         socket.SkipRest(_records);
         return complete;
     }
+
+    private LinkGauge? GaugeOf(string address) => _sources.Find(known => known.Address == address)?.Gauge;
 
     private void Leave(Source source)
     {
@@ -183,6 +189,8 @@ public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : I
         internal string Address => address;
 
         internal SubscriberSocket? Socket { get; private set; }
+
+        internal LinkGauge? Gauge => _monitor?.Gauge;
 
         internal void Want(FeedInterest interest)
         {

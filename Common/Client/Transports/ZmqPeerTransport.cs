@@ -113,7 +113,7 @@ public sealed class ZmqPeerTransport : IPeerTransport, IDisposable
                     continue;
                 }
 
-                frame = new PeerFrame(_header.Span, two ? _records.Span : default);
+                frame = new PeerFrame(_header.Span, two ? _records.Span : default) { Traffic = traffic };
                 return true;
             }
 

@@ -77,6 +77,7 @@ public sealed class ZmqTransferClient : ITransferClientTransport, IDisposable
                 continue;
             }
 
+            link.Gauge!.NoteMessage();
             bool two = _header.More && link.Socket.TryReceiveFrame(_body);
             if (!(two && _body.More))
             {
@@ -104,6 +105,10 @@ public sealed class ZmqTransferClient : ITransferClientTransport, IDisposable
         _links.RemoveAt(at);
         _fullTold = false;
     }
+
+    bool ITransferClientTransport.HasTimedOut(string address, long waitedMicros, long timeoutMicros) =>
+        waitedMicros >= timeoutMicros
+        && (_links.Find(link => link.Address == address)?.Gauge?.HasTimedOut(waitedMicros, timeoutMicros) ?? true);
 
     /// <summary>
     /// Goes after the connections; for an owner who does not look for messages all the time, and has no poller.

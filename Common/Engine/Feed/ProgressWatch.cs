@@ -39,7 +39,7 @@ internal sealed class ProgressWatch(SourceTable sources, HistoryFetch history, B
             _chosenMicros = now;
             return false;
         }
-        if (now - _chosenMicros < batches.StallMicros)
+        if (!sources.HasTimedOut(chosen, now - _chosenMicros, batches.StallMicros))
             return false;
         _chosenMicros = now;
         EndFetch(chosen, now);
@@ -52,7 +52,7 @@ internal sealed class ProgressWatch(SourceTable sources, HistoryFetch history, B
     private void EndFetch(FeedSource chosen, long now)
     {
         bool isOther = history.Source is not null && history.Source != chosen;
-        if (isOther && now - _fetchedMicros < batches.StallMicros)
+        if (isOther && !sources.HasTimedOut(history.Source!, now - _fetchedMicros, batches.StallMicros))
             return;
         if (isOther)
             sources.AvoidFetching(history.Source!, "it sends nothing", now);

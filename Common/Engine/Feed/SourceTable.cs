@@ -80,7 +80,13 @@ internal sealed class SourceTable(
 
     /// <summary>Whether a source has said something usable a short while ago.</summary>
     public bool IsHeard(FeedSource source, long nowMicros) =>
-        source.HasSpoken && nowMicros - source.HeardMicros <= options.SilenceMicros;
+        source.HasSpoken
+        && !inlet.HasTimedOut(source.Who.FeedAddress, nowMicros - source.HeardMicros, options.SilenceMicros);
+
+    /// <summary>Whether a wait for a source's records is to be given up, on its feed and its transfer port.</summary>
+    public bool HasTimedOut(FeedSource source, long waitedMicros, long timeoutMicros) =>
+        inlet.HasTimedOut(source.Who.FeedAddress, waitedMicros, timeoutMicros)
+        && transport.HasTimedOut(source.Who.TransferAddress, waitedMicros, timeoutMicros);
 
     /// <summary>The subscriber itself was not running for a while: nobody was silent in that time.</summary>
     public void Forgive(long pauseMicros)

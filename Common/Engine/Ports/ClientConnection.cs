@@ -55,6 +55,9 @@ internal sealed class ConnectionTraffic
     /// <summary>Whole messages taken from it.</summary>
     public long MessagesTaken { get; set; }
 
+    /// <summary>Rises while a long message arrives, before it can be taken.</summary>
+    public long PartsReceived { get; set; }
+
     /// <summary>What waits to be taken from it; only over libzmq.</summary>
     public ConnectionBacklog Backlog { get; } = new();
 

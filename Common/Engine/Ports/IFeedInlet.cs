@@ -15,6 +15,9 @@ public interface IFeedInlet
 
     /// <summary>Takes the next message of any source.</summary>
     bool TryReceive(out FeedMessage message);
+
+    /// <inheritdoc cref="Transfer.ITransferClientTransport.HasTimedOut"/>
+    internal bool HasTimedOut(string address, long waitedMicros, long timeoutMicros) => waitedMicros >= timeoutMicros;
 }
 
 /// <summary>What a subscriber wants from one source.</summary>

@@ -37,4 +37,7 @@ public readonly ref struct PeerFrame(ReadOnlySpan<byte> header, ReadOnlySpan<byt
 
     /// <summary>Records beside it; empty when there are none.</summary>
     public ReadOnlySpan<byte> Records { get; } = records;
+
+    /// <summary>The connection by which it came; null if the transport does not tell.</summary>
+    internal ConnectionTraffic? Traffic { get; init; }
 }

@@ -23,4 +23,10 @@ public interface ITransferClientTransport
 
     /// <summary>Closes the connection to a source and loses what is still on its way.</summary>
     void Disconnect(string address);
+
+    /// <summary>
+    /// Whether a wait for a source is to be given up. A transport that can measure its link adds the time for some
+    /// round trips, and goes on waiting while a long message arrives.
+    /// </summary>
+    internal bool HasTimedOut(string address, long waitedMicros, long timeoutMicros) => waitedMicros >= timeoutMicros;
 }

@@ -166,7 +166,7 @@ public sealed class LogRepair : IDisposable
         _stream.Poll(now);
         // Whatever becomes of the stream: what has come is verified.
         bool isComplete = _filling is { IsComplete: true };
-        bool hasNone = now - _broughtMicros >= _patienceMicros;
+        bool hasNone = _transport.HasTimedOut(_stream.Address, now - _broughtMicros, _patienceMicros);
         if (_stream.State == TransferStreamState.Open && !hasNone && !isComplete)
             return;
         string address = _stream.Address;

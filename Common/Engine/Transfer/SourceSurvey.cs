@@ -23,6 +23,8 @@ public sealed class SourceSurvey
     private readonly SurveyedSource[] _sources;
     private readonly long[] _askedMicros;
     private readonly long _graceMicros;
+    private readonly long _beganMicros;
+    private readonly long _patienceMicros;
     private long _endMicros;
 
     /// <summary>Prepares a survey.</summary>
@@ -39,7 +41,9 @@ public sealed class SourceSurvey
         (_transport, _clock) = (transport, clock);
         _sources = [.. addresses.Distinct().Select(address => new SurveyedSource(address, null))];
         _askedMicros = new long[_sources.Length];
-        _endMicros = clock.MonotonicMicros + patienceMicros;
+        _beganMicros = clock.MonotonicMicros;
+        _patienceMicros = patienceMicros;
+        _endMicros = _beganMicros + patienceMicros;
     }
 
     /// <summary>Whether nothing more is waited for.</summary>
@@ -73,13 +77,14 @@ public sealed class SourceSurvey
                 }
                 continue;
             }
-            if (_sources.All(source => source.Description is null))
-                _endMicros = Math.Min(_endMicros, now + _graceMicros);
+            if (_sources.All(source => source.Description is null)
+                && (now > _endMicros || now + _graceMicros < _endMicros))
+                _endMicros = now + _graceMicros;
             _sources[at] = new SurveyedSource(address, description);
         }
-        IsOver = now >= _endMicros
+        IsOver = (now >= _endMicros && !IsFirstAnswerUnderWay(now))
             || _sources.All(source => source.Description is not null || source.Objection.Length > 0);
-        NextWorkMicros = Math.Min(_endMicros, now + AgainMicros / 10);
+        NextWorkMicros = now + AgainMicros / 10;
         for (int i = 0; i < _sources.Length && !IsOver; i++)
         {
             // Lost questions and answers are not worth telling from slow ones: asked again now and then.
@@ -88,6 +93,10 @@ public sealed class SourceSurvey
                 _askedMicros[i] = now + AgainMicros;
         }
     }
+
+    private bool IsFirstAnswerUnderWay(long now) =>
+        _sources.All(source => source.Description is null)
+        && _sources.Any(source => !_transport.HasTimedOut(source.Address, now - _beganMicros, _patienceMicros));
 }
 
 /// <summary>What a source says of itself.</summary>

@@ -26,6 +26,7 @@ internal sealed class StreamLink
     private long _heardMicros;
     private long _saidMicros;
     private long _retryMicros;
+    private long _polledMicros;
 
     public StreamLink(ITransferClientTransport transport, uint lane, TransferStreamOptions options)
     {
@@ -61,6 +62,9 @@ internal sealed class StreamLink
             if (State != TransferStreamState.Open)
                 return long.MaxValue;
             long silent = IsAwaited ? _heardMicros + _options.SilenceMicros : long.MaxValue;
+            // The link has been given more time.
+            if (silent <= _polledMicros)
+                silent = _polledMicros + _options.RetryMicros;
             long say = MustSay ? _retryMicros : Math.Max(_retryMicros, _saidMicros + _options.KeepAliveMicros);
             return Math.Min(silent, say);
         }
@@ -180,7 +184,8 @@ internal sealed class StreamLink
     {
         if (State != TransferStreamState.Open)
             return;
-        if (IsAwaited && nowMicros - _heardMicros >= _options.SilenceMicros)
+        _polledMicros = nowMicros;
+        if (IsAwaited && _transport.HasTimedOut(Address, nowMicros - _heardMicros, _options.SilenceMicros))
         {
             Close();
             State = TransferStreamState.Silent;

@@ -37,4 +37,7 @@ internal sealed class FaultyFeedInlet(IFeedInlet inlet, FaultSwitch faults, IClo
         message = default;
         return false;
     }
+
+    bool IFeedInlet.HasTimedOut(string address, long waitedMicros, long timeoutMicros) =>
+        inlet.HasTimedOut(address, waitedMicros, timeoutMicros + (1_000L * faults.LinkTo(address).DelayFromMs));
 }

@@ -50,4 +50,10 @@ internal sealed class FaultyFetch(ITransferClientTransport fetch, FaultSwitch fa
 
     /// <inheritdoc/>
     public void Disconnect(string address) => fetch.Disconnect(address);
+
+    bool ITransferClientTransport.HasTimedOut(string address, long waitedMicros, long timeoutMicros)
+    {
+        LinkFaults link = faults.LinkTo(address);
+        return fetch.HasTimedOut(address, waitedMicros, timeoutMicros + (1_000L * (link.DelayToMs + link.DelayFromMs)));
+    }
 }

@@ -12,7 +12,8 @@ internal sealed class JoinAttempt : IDisposable
     private readonly SocketMonitor _monitor;
     private readonly Endpoint _target;
     private readonly byte[] _request;
-    private readonly long _untilMs;
+    private readonly long _beganMs = Environment.TickCount64;
+    private readonly int _timeoutMs;
     private readonly Keyring? _keys;
     private bool _isSent;
 
@@ -20,14 +21,15 @@ internal sealed class JoinAttempt : IDisposable
     /// <param name="context">Outlives the attempt.</param>
     /// <param name="target">Join socket of any member.</param>
     /// <param name="request">A join request.</param>
-    /// <param name="timeoutMs">After which it is over.</param>
+    /// <param name="timeoutMs">After which it is over; a slow link adds to that.</param>
     public JoinAttempt(ZmqContext context, Endpoint target, byte[] request, int timeoutMs)
     {
-        (_target, _request, _untilMs) = (target, request, Environment.TickCount64 + timeoutMs);
+        (_target, _request, _timeoutMs) = (target, request, timeoutMs);
         _keys = context.Keys;
         _socket = new DealerSocket(context);
         _socket.Options.Immediate = true;
-        _monitor = new SocketMonitor(_socket, target.IsName);
+        // Refused connections are watched as for a name, so that the gauge does not wait for a dead server.
+        _monitor = new SocketMonitor(_socket, isByName: true);
         _socket.Connect(target);
     }
 
@@ -65,7 +67,8 @@ internal sealed class JoinAttempt : IDisposable
         KeyFault? fault = _socket.Diagnosis?.Fault;
         if (fault is not null && _keys is null)
             throw ChorusException.Failed("key_refused", fault.Message, fault.Cure);
-        if (Environment.TickCount64 < _untilMs)
+        _monitor.Gauge.Sample();
+        if (!_monitor.Gauge.HasTimedOut((Environment.TickCount64 - _beganMs) * 1_000, _timeoutMs * 1_000L))
             return;
         IsOver = true;
         var before = SocketEventKind.None;

@@ -14,7 +14,7 @@ namespace Chorus.Common.Hosting;
 /// <param name="logger">Hears why it takes so long.</param>
 internal sealed class JoinClient(ZmqContext context, ILogger logger)
 {
-    /// <summary>How long a node looks for a cluster before it gives up.</summary>
+    /// <summary>How long a node goes without any answer before it gives up.</summary>
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
     private const int AnswerTimeoutMs = 2_000;
@@ -51,6 +51,9 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
             if (reply is { Code: Code.Ok })
                 return reply;
             ThrowIfRefused(target, reply);
+            // A member that answers is alive, and may only be slow.
+            if (reply is not null)
+                start = Stopwatch.GetTimestamp();
             lastObstacle = reply?.Message ?? (trouble.Length > 0 ? trouble : lastObstacle);
             if (_refusal is not null && Stopwatch.GetElapsedTime(start) > KeyPatience)
                 throw _refusal;

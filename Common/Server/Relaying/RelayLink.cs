@@ -86,7 +86,7 @@ internal sealed class RelayLink : IDisposable
         Watch();
         // A failed handshake is followed by the same event as a refused connection.
         bool isDown = _connection.Monitor.WasRefused && !_connection.Endpoint.IsName && _trouble is null;
-        if (!_isVerified && (isDown || nowMs - _usedAtMs > ConnectTimeoutMs))
+        if (!_isVerified && (isDown || HasConnectTimedOut(nowMs)))
             EndReason ??= _trouble ?? "it does not answer";
         if (_pending.Count == 0 && nowMs - _usedAtMs > IdleTimeoutMs)
             EndReason ??= "it is not used";
@@ -108,6 +108,13 @@ internal sealed class RelayLink : IDisposable
         _poller.Remove(_connection.Monitor.Socket);
         _connection.Dispose();
         _message.Dispose();
+    }
+
+    private bool HasConnectTimedOut(long nowMs)
+    {
+        LinkGauge gauge = _connection.Monitor.Gauge;
+        gauge.Sample();
+        return gauge.HasTimedOut((nowMs - _usedAtMs) * 1_000, ConnectTimeoutMs * 1_000L);
     }
 
     private void Watch()

@@ -19,6 +19,9 @@ internal sealed class SendBuffer
     /// <summary>Messages that wait, the one that is being written included.</summary>
     internal int Messages { get; private set; }
 
+    /// <summary>Counts the bytes that wait.</summary>
+    internal long CountBytes() => _pieces.Sum(piece => (long)piece.Length) - _written;
+
     /// <summary>Whether nothing waits.</summary>
     internal bool IsEmpty => _pieces.Count == 0;
 

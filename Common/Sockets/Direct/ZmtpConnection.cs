@@ -26,6 +26,9 @@ internal sealed class ZmtpConnection : IWatched
     private int _pauseMs;
     private long _heardAtMs;
     private long _askedAtMs;
+    // Positions in the outgoing stream: of the last ping, and up to where the other side had received at the last look.
+    private long _pingPosition;
+    private long _deliveredPosition;
     private bool _hasHeard;
     private long _silenceMaxMs = long.MaxValue;
     private bool _isDeaf;
@@ -395,6 +398,8 @@ internal sealed class ZmtpConnection : IWatched
         SocketSettings settings = _socket.Settings;
         int intervalMs = settings.HeartbeatIntervalMs;
         int patienceMs = settings.HeartbeatTimeoutMs > 0 ? settings.HeartbeatTimeoutMs : intervalMs;
+        if (_askedAtMs != 0 && nowMs >= _askedAtMs + patienceMs && HasPingAdvanced())
+            _askedAtMs = nowMs;
         if (nowMs >= SilentUntil(patienceMs))
         {
             // What waits in the system was not looked at yet where the whole process stood still.
@@ -416,12 +421,24 @@ internal sealed class ZmtpConnection : IWatched
         if (intervalMs > 0 && _askedAtMs == 0 && nowMs - _heardAtMs >= intervalMs)
         {
             _askedAtMs = nowMs;
+            _pingPosition = BytesWritten + _outlet.CountBytes();
+            _deliveredPosition = DeliveredPosition();
             Send([FrameFormat.Command, 7, 4, (byte)'P', (byte)'I', (byte)'N', (byte)'G', 0, 0]);
         }
 
         long pingAtMs = intervalMs > 0 && _askedAtMs == 0 ? _heardAtMs + intervalMs : long.MaxValue;
         return Math.Min(pingAtMs, SilentUntil(patienceMs));
     }
+
+    // A ping waits behind what was sent before it. Later bytes do not count: a stopped process's kernel takes them.
+    private bool HasPingAdvanced()
+    {
+        long before = _deliveredPosition;
+        _deliveredPosition = DeliveredPosition();
+        return before < _pingPosition && _deliveredPosition > before;
+    }
+
+    private long DeliveredPosition() => BytesWritten - TcpConnection.Unacknowledged(_descriptor);
 
     private long SilentUntil(int patienceMs) => Math.Min(
         _askedAtMs == 0 ? long.MaxValue : _askedAtMs + patienceMs,

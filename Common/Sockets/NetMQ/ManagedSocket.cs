@@ -331,6 +331,7 @@ internal sealed class ManagedSocket : ISocketDriver
             _monitor = new NetMQMonitor(_socket, endpoint: "");
             _monitor.EventReceived += (_, news) => _event = Translate(news);
             _monitor.Accepted += (_, news) => Watched?.SetUserTimeout(news.Socket);
+            _monitor.Connected += (_, news) => Watched?.NoteConnected(news.Socket);
         }
 
         if (!HasMessage)
@@ -354,7 +355,19 @@ internal sealed class ManagedSocket : ISocketDriver
         _socket.Dispose();
     }
 
-    // NetMQ has no such option, but its monitor hands over each accepted connection.
+    /// <summary>The descriptor of the last connection that it has made; -1 before the first, and off Linux.</summary>
+    internal int ConnectedDescriptor { get; private set; } = -1;
+
+    private void NoteConnected(AsyncIO.AsyncSocket? connected)
+    {
+        if (connected is null || !OperatingSystem.IsLinux())
+            return;
+        SetUserTimeout(connected);
+        SafeSocketHandle handle = SystemSocketOf(connected).SafeHandle;
+        ConnectedDescriptor = handle.IsClosed ? -1 : (int)handle.DangerousGetHandle();
+    }
+
+    // NetMQ has no such option, but its monitor hands over each connection.
     private void SetUserTimeout(AsyncIO.AsyncSocket? accepted)
     {
         try

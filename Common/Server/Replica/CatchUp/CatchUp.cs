@@ -227,7 +227,8 @@ internal sealed class CatchUp
     {
         if (!_isOpen)
             return;
-        bool isStuck = nowMicros - _broughtAt >= _options.CatchUpStream.SilenceMicros;
+        bool isStuck =
+            _transport.HasTimedOut(_stream.Address, nowMicros - _broughtAt, _options.CatchUpStream.SilenceMicros);
         if (_stream is { State: TransferStreamState.Refused, Refusal: TransferRefusal.NoLongerKept }
             && _stream.SnapshotIndex > _node.Commit && _snapshot is not null)
         {

@@ -37,7 +37,7 @@ internal sealed class ExtentFetch(
     private Action<FetchOutcome>? _done;
     private ExtentCopy _copy = null!;
     private string _source = "";
-    private long _deadlineMicros = long.MaxValue;
+    private long? _askedAtMicros;
     private int _patience = 1;
     private bool _hasTimedOut;
 
@@ -65,11 +65,11 @@ internal sealed class ExtentFetch(
     /// <summary>Takes a response, or gives up on a source.</summary>
     public void Work()
     {
-        if (_deadlineMicros == long.MaxValue)
+        if (_askedAtMicros is not { } askedAt)
             return;
         if (client!.TryReceive(out ReadOnlySpan<byte> body, out bool isRefused))
         {
-            _deadlineMicros = long.MaxValue;
+            _askedAtMicros = null;
             ExtentPiece? piece = isRefused ? null : ExtentPiece.Parser.ParseOrNull(body);
             if (piece is { Trimmed: true })
                 End(FetchOutcome.Trimmed);
@@ -78,9 +78,9 @@ internal sealed class ExtentFetch(
             else
                 AskNext();
         }
-        else if (clock.MonotonicMicros >= _deadlineMicros)
+        else if (client.HasTimedOut(clock.MonotonicMicros - askedAt, _patience * port.FetchTimeoutMicros))
         {
-            (_deadlineMicros, _hasTimedOut) = (long.MaxValue, true);
+            (_askedAtMicros, _hasTimedOut) = (null, true);
             _silent.Add(_source);
             client.Close();
             AskNext();
@@ -116,7 +116,7 @@ internal sealed class ExtentFetch(
 
     private void Ask(string source)
     {
-        (_source, _deadlineMicros) = (source, clock.MonotonicMicros + (_patience * port.FetchTimeoutMicros));
+        (_source, _askedAtMicros) = (source, clock.MonotonicMicros);
         client!.Send(source, _copy.RequestFor(_extent));
     }
 

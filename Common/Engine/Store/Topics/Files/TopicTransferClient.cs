@@ -47,6 +47,10 @@ internal sealed class TopicTransferClient(ITransferClientTransport transport, Gu
         return isRefused = false;
     }
 
+    /// <inheritdoc cref="ITransferClientTransport.HasTimedOut"/>
+    public bool HasTimedOut(long waitedMicros, long timeoutMicros) =>
+        transport.HasTimedOut(_address, waitedMicros, timeoutMicros);
+
     /// <summary>Closes the connection.</summary>
     public void Close()
     {
