@@ -101,6 +101,15 @@ tests:
           {labels: '{alertname="ChorusSlowFlushes",severity="warning"}', value: 1},
           {labels: '{alertname="ChorusVerySlowFlushes",severity="critical"}', value: 1},
           {labels: '{alertname="ChorusSlowMember",severity="warning"}', value: 1}]}
+  - name: flushes take 150 ms
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_flush_duration_seconds_bucket{job="chorus",instance="a",le="0.1024"}', values: '0+0x40'}
+      - {series: 'chorus_flush_duration_seconds_bucket{job="chorus",instance="a",le="0.2048"}', values: '0+60x40'}
+      - {series: 'chorus_flush_duration_seconds_bucket{job="chorus",instance="a",le="+Inf"}', values: '0+60x40'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="ChorusSlowFlushes",severity="warning"}', value: 1}]}
   - name: leaders change, writes fail and callers are refused
     interval: 1m
     input_series:

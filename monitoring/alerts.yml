@@ -41,8 +41,8 @@ groups:
           summary: "{{ $labels.instance }} has seen {{ $value | humanize }} changes of the leader in 15 minutes"
           description: Look for slow disks, busy machines and a network that loses packets. See Client doctor.
       - alert: ChorusSlowFlushes
-        expr: histogram_quantile(0.99, rate(chorus_flush_duration_seconds_bucket[5m])) > 0.5
-        for: 10m
+        expr: histogram_quantile(0.99, rate(chorus_flush_duration_seconds_bucket[5m])) > 0.1
+        for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a flush (p99)"
@@ -53,7 +53,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a flush (p99)"
-          description: The node may lose its leadership again and again. Look at the disk.
+          description: If a majority is so slow, each write takes seconds. Check whether the disk is throttled or failing.
       - alert: ChorusSlowMember
         expr: histogram_quantile(0.99, rate(chorus_peer_round_trip_seconds_bucket[5m])) > 0.15
         for: 10m

@@ -12,6 +12,7 @@ internal sealed class ClusterFaults
     private readonly double[,] _loss;
     private readonly uint[,] _delayMs;
     private readonly bool[] _silent;
+    private readonly uint[] _flushDelayMs;
 
     /// <summary>Takes over from the faults in force what concerns these members.</summary>
     public ClusterFaults(IEnumerable<Member> members, Faults inForce)
@@ -20,6 +21,7 @@ internal sealed class ClusterFaults
             .ThenBy(member => member.Id, StringComparer.Ordinal)];
         int count = _members.Length;
         (_loss, _delayMs, _silent) = (new double[count, count], new uint[count, count], new bool[count]);
+        _flushDelayMs = new uint[count];
         string[] known = [.. inForce.Members.Select(member => member.Member.Id)];
         int[] old = [.. _members.Select(member => Array.IndexOf(known, member.Id))];
         for (int from = 0; from < count; from++)
@@ -27,6 +29,7 @@ internal sealed class ClusterFaults
             if (old[from] < 0)
                 continue;
             _silent[from] = inForce.Members[old[from]].Silent;
+            _flushDelayMs[from] = inForce.Members[old[from]].FlushDelayMs;
             for (int to = 0; to < count; to++)
             {
                 int at = (old[from] * known.Length) + old[to];
@@ -50,6 +53,8 @@ internal sealed class ClusterFaults
     public void SetLoss(int from, int to, double share) => _loss[from, to] = from == to ? 0 : share;
 
     public void SetDelay(int from, int to, double ms) => _delayMs[from, to] = from == to ? 0 : (uint)ms;
+
+    public void SetFlushDelay(int member, double ms) => _flushDelayMs[member] = (uint)ms;
 
     /// <summary>Puts a matrix in place; one of the replicas alone leaves the observers as they are.</summary>
     public void Set(double[] matrix, Action<int, int, double> set)
@@ -75,14 +80,15 @@ internal sealed class ClusterFaults
         Array.Clear(_loss);
         Array.Clear(_delayMs);
         Array.Clear(_silent);
+        Array.Clear(_flushDelayMs);
     }
 
     /// <summary>For the servers.</summary>
     public Faults ToFaults(ulong version)
     {
         var faults = new Faults { Version = version };
-        faults.Members.AddRange(
-            _members.Select((member, i) => new FaultyMember { Member = member, Silent = _silent[i] }));
+        faults.Members.AddRange(_members.Select(
+            (member, i) => new FaultyMember { Member = member, Silent = _silent[i], FlushDelayMs = _flushDelayMs[i] }));
         faults.Loss.AddRange(_loss.Cast<double>());
         faults.DelayMs.AddRange(_delayMs.Cast<uint>());
         return faults;
@@ -98,6 +104,11 @@ internal sealed class ClusterFaults
         string[] silent = [.. names.Where((_, i) => _silent[i])];
         if (silent.Length > 0)
             parts.Add($"killed: {string.Join(", ", silent)}");
+        for (int i = 0; i < names.Length; i++)
+        {
+            if (_flushDelayMs[i] > 0)
+                parts.Add($"slow disk: {names[i]}, {Text(_flushDelayMs[i])} ms for each flush");
+        }
         return string.Join('\n', parts);
     }
 
@@ -107,6 +118,7 @@ internal sealed class ClusterFaults
         ["members"] = new JsonArray([.. _members.Select(member => JsonValue.Create(member.Id))]),
         ["loss"] = Rows((from, to) => JsonValue.Create(_loss[from, to])),
         ["delay_ms"] = Rows((from, to) => JsonValue.Create(_delayMs[from, to])),
+        ["flush_delay_ms"] = new JsonArray([.. _flushDelayMs.Select(delay => JsonValue.Create(delay))]),
         ["killed"] = new JsonArray([.. _members.Where((_, i) => _silent[i]).Select(one => JsonValue.Create(one.Id))]),
     };
 

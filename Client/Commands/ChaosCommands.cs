@@ -7,17 +7,17 @@ using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Commands;
 
-/// <summary><c>chaos</c>: breaks the network between the members of a cluster that was started for it.</summary>
+/// <summary><c>chaos</c>: breaks the network and slows the disks of a cluster that was started for it.</summary>
 internal sealed class ChaosCommands(CommandContext context)
 {
     private static readonly TimeSpan PatienceMax = TimeSpan.FromSeconds(2);
 
     public Command Create() => new Command(
-        "chaos", "Drops and delays messages between the members of a cluster whose replicas run with -chaos. "
+        "chaos", "Drops and delays messages, and slows disks, in a cluster whose replicas run with -chaos. "
             + "Members have names, or numbers from 0 in the order of 'Client chaos get'. Clients still reach all "
             + "members that are not killed.")
     {
-        Upload(), Edit(), Get(), Kill(), Revive(), KillRandom(), Partition(), Heal(),
+        Upload(), Edit(), Get(), Kill(), Revive(), KillRandom(), Partition(), SlowDisk(), Heal(),
         new ChaosTestCommand(context).Create(),
     }.WithExamples(
         new("Client chaos partition 2", "the leader and one other on one side"),
@@ -135,6 +135,28 @@ internal sealed class ChaosCommands(CommandContext context)
                 cluster.Faults.Partition(
                     [leader, .. Enumerable.Range(0, replicas).Where(member => member != leader).Take(wanted - 1)]);
             }).WithExamples(new CommandExample("Client chaos partition 1", "cut the leader off"));
+    }
+
+    private Command SlowDisk()
+    {
+        var delay = new Argument<string>("MS") { Description = "added to each flush; 0 ends the fault" };
+        Argument<string?> member = CommandParts.Optional("N", "name or number of one replica; default: all");
+        return Change(
+            new Command("slow-disk", "Delays each flush of the replicas' logs.") { delay, member },
+            (cluster, parsed) =>
+            {
+                double ms = MatrixText.Number(parsed.GetRequiredValue(delay), "MS", FaultSwitch.DelayMaxMs);
+                int replicas = cluster.Faults.ReplicaCount;
+                string? name = parsed.GetValue(member);
+                foreach (int slow in name is null ? Enumerable.Range(0, replicas) : [cluster.Find(name)])
+                {
+                    if (slow >= replicas)
+                        throw ChorusException.Usage($"N: {name} is an observer", "Name a voter or a learner");
+                    cluster.Faults.SetFlushDelay(slow, ms);
+                }
+            }).WithExamples(
+                new("Client chaos slow-disk 200", "each flush takes 200 ms longer, at all replicas"),
+                new("Client chaos slow-disk 2000 node0", "only at node0"));
     }
 
     private Command Heal() => Change(

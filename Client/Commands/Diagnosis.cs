@@ -224,12 +224,18 @@ internal static class Diagnosis
             yield return new(
                 node.Id, "its log is in memory: a restart loses the writes that it acknowledged",
                 "Start it without -inmem, except for benchmarks");
-        if (node.Durations.TryGetValue("chorus_flush_duration_seconds", out Durations? flushes)
+        if (node.SlowFlushMicros > 0)
+        {
+            yield return new(
+                node.Id, $"its disk is slow: flushes take {Units.Duration(node.SlowFlushMicros)} or longer",
+                "Every write waits for a flush on a majority. Check whether the disk is throttled or shared");
+        }
+        else if (node.Durations.TryGetValue("chorus_flush_duration_seconds", out Durations? flushes)
             && flushes.Counts.Any(count => count > 0) && Quantiles.SecondsAt(flushes, 0.99) is var seconds
             && seconds > FlushSecondsMax)
         {
             yield return new(
-                node.Id, $"1% of its disk flushes take {Units.Duration(seconds * 1e6)} or longer",
+                node.Id, $"1% of its disk flushes since its start took {Units.Duration(seconds * 1e6)} or longer",
                 "Every write waits for a flush on a majority. Give the log a dedicated SSD with power-loss protection");
         }
         if (node.Counters.GetValueOrDefault("chorus_loop_round_micros_max") is > LoopMicrosMax and var round)
@@ -305,12 +311,20 @@ internal static class Diagnosis
     {
         foreach (MemberStatus member in leader?.Members ?? [])
         {
-            if (member.RoundTrip is { } trips && trips.Counts.Any(count => count > 0)
+            if (member.SlowRoundTripMicros > 0)
+            {
+                yield return new(
+                    member.Member.Id,
+                    $"its link to {leader!.Id} is slow: round trips take "
+                        + $"{Units.Duration(member.SlowRoundTripMicros)} or longer",
+                    "Check the delay and the bandwidth between the two, and the load on both machines");
+            }
+            else if (member.RoundTrip is { } trips && trips.Counts.Any(count => count > 0)
                 && Quantiles.SecondsAt(trips, 0.99) is var seconds && seconds > TripSecondsMax)
             {
                 yield return new(
                     member.Member.Id,
-                    $"1% of its responses to {leader!.Id} take {Units.Duration(seconds * 1e6)} or longer",
+                    $"1% of its responses to {leader!.Id} so far took {Units.Duration(seconds * 1e6)} or longer",
                     "Check the network between the two, and the load on both machines");
             }
         }

@@ -62,12 +62,13 @@ public sealed class ReplicaFlags
     private readonly FlagOption<bool> _nonVoter = Flag.Switch(
         "nonvoter", "join as a replica that serves reads and gets no vote, also when it is replaced");
     private readonly FlagOption<int> _election = Flag.Milliseconds(
-        "election", "election timeout: a follower campaigns after one to two times this long without a leader; "
-            + "must be the same on every replica", 300, ElectionMsMin, 60_000);
+        "election", "minimum election timeout: a follower campaigns after one to two times this long without a "
+            + "leader; must be the same on every replica", 300, ElectionMsMin, 60_000);
     private readonly FlagOption<int> _heartbeat = Flag.Milliseconds(
         "heartbeat", "heartbeat interval; at most a third of -election", 50, TickMs, 20_000);
     private readonly FlagOption<int> _batchWait = Flag.Milliseconds(
-        "batch-wait", "maximum time that a write waits to be batched with others; 0: no wait", 4, 0, TickMs);
+        "batch-wait", "maximum time that a write waits to be batched with others, unless flushes take longer; "
+            + "0: no wait", 4, 0, TickMs);
     private readonly FlagOption<string?> _advertise = Flag.Text(
         "advertise", "HOST", "host name under which other machines reach this one, if -port and -raft do not name it");
     private readonly FlagOption<bool> _insecure = Flag.Switch(

@@ -10,11 +10,12 @@ internal sealed class Campaign(NodeState state)
     /// <summary>Ticks between two reports about a founder that is missing.</summary>
     private const ulong ReportTicks = 500;
 
-    private readonly List<NodeId> _granted = [];
-    private readonly List<NodeId> _refused = [];
+    private readonly Ballot _preVotes = new(state);
+    private readonly Ballot _votes = new(state);
+    private ulong _electionBeganAt;
     private ulong? _reportedAt;
 
-    private bool IsFounding => state.Configuration.AllVoters.Any(voter => !IsPinned(voter));
+    private bool IsFounding => state.Configuration.AllVoters.Any(voter => !_votes.IsPinned(voter));
 
     /// <summary>Starts: asks around first; the only voter need not ask.</summary>
     public void Start()
@@ -26,8 +27,10 @@ internal sealed class Campaign(NodeState state)
         }
         if (IsFounding)
             ReportMissingFounder();
+        if (state.Role == Role.Follower)
+            _votes.Close();
         state.BecomePreCandidate();
-        StartCount();
+        _preVotes.Open();
         foreach (NodeId voter in state.Configuration.AllVoters)
         {
             if (voter != state.Self)
@@ -51,7 +54,7 @@ internal sealed class Campaign(NodeState state)
     public void Tick()
     {
         state.Timer.Tick();
-        if (!state.Timer.HasExpired)
+        if (!state.HasTimedOut || state.IsSavingVote)
             return;
         if (state.MayCampaign)
             Start();
@@ -64,7 +67,7 @@ internal sealed class Campaign(NodeState state)
     {
         if (state.Role != Role.PreCandidate || (m.Granted && m.Term != state.Term.Next))
             return;
-        switch (Count(m.From, m.Granted))
+        switch (_preVotes.Count(m.From, m.Granted))
         {
             case VoteOutcome.Won when state.MayCampaign:
                 Elect(byTransfer: false);
@@ -76,16 +79,20 @@ internal sealed class Campaign(NodeState state)
     }
 
     /// <summary>Counts a vote of this term.</summary>
+    /// <remarks>
+    /// Late votes count while the candidate asks for pre-votes for the next term: asking changes neither its term nor
+    /// its log. So an election that is merely slow is not given up.
+    /// </remarks>
     public void OnVoteResponse(VoteResponse m)
     {
-        if (state.Role != Role.Candidate || m.Term != state.Term)
+        if (state.Role == Role.Follower || !_votes.IsOpen || m.Term != state.Term)
             return;
-        switch (Count(m.From, m.Granted))
+        switch (_votes.Count(m.From, m.Granted))
         {
             case VoteOutcome.Won:
-                state.BecomeLeader();
+                Win();
                 break;
-            case VoteOutcome.Lost:
+            case VoteOutcome.Lost when state.Role == Role.Candidate:
                 state.BecomeFollower(state.Term, NodeId.None);
                 break;
         }
@@ -97,14 +104,15 @@ internal sealed class Campaign(NodeState state)
     /// </summary>
     public void OnOwnVoteDurable()
     {
-        if (Tally() == VoteOutcome.Won)
-            state.BecomeLeader();
+        if (_votes.Tally() == VoteOutcome.Won)
+            Win();
     }
 
     private void Elect(bool byTransfer)
     {
         state.BecomeCandidate();
-        StartCount();
+        _votes.Open();
+        _electionBeganAt = state.Now;
         foreach (NodeId voter in state.Configuration.AllVoters)
         {
             if (voter != state.Self)
@@ -118,57 +126,26 @@ internal sealed class Campaign(NodeState state)
         }
     }
 
-    private void StartCount()
+    private void Win()
     {
-        _granted.Clear();
-        _refused.Clear();
-        _granted.Add(state.Self);
-    }
-
-    private VoteOutcome Count(NodeId from, bool granted)
-    {
-        if (state.Configuration.IsVoter(from) && !_granted.Contains(from) && !_refused.Contains(from))
-            (granted ? _granted : _refused).Add(from);
-        return Tally();
+        _votes.Close();
+        // The first responses to the new leader may take as long as the votes did.
+        state.Timeouts.Election.RaiseTo(2 * (state.Now - _electionBeganAt));
+        state.BecomeLeader();
     }
 
     /// <summary>Names a founder that did not answer when it was last asked.</summary>
     private void ReportMissingFounder()
     {
-        if (_granted.Count == 0 || (_reportedAt is { } last && state.Now - last < ReportTicks))
+        if (!_preVotes.IsOpen || (_reportedAt is { } last && state.Now - last < ReportTicks))
             return;
         foreach (NodeId voter in state.Configuration.AllVoters)
         {
-            if (_granted.Contains(voter) || _refused.Contains(voter))
+            if (_preVotes.HasAnswered(voter))
                 continue;
             _reportedAt = state.Now;
             state.Emit(RaftEventKind.AwaitsFounder, voter, LogIndex.Zero);
             return;
         }
     }
-
-    /// <remarks>Raft §6: a joint configuration wants a majority of each half.</remarks>
-    private VoteOutcome Tally()
-    {
-        Configuration configuration = state.Configuration;
-        VoteOutcome outcome = Tally(configuration, configuration.IsTargetVoter);
-        return configuration.Previous is not { } previous || Mutants.JointByNewMajority
-            ? outcome
-            : Quorum.Both(outcome, Tally(previous, configuration.IsPreviousVoter));
-    }
-
-    /// <remarks>
-    /// A founder that nobody has pinned may have lost its disk, this node included, and with it what it acknowledged:
-    /// its vote counts for something only together with those of all others.
-    /// </remarks>
-    private VoteOutcome Tally(Configuration half, Func<NodeId, bool> counts)
-    {
-        int voters = half.Voters.Count;
-        int granted = _granted.Count(counts);
-        int refused = _refused.Count(counts);
-        int pinned = Mutants.UnpinnedVotesCount ? granted : _granted.Count(voter => counts(voter) && IsPinned(voter));
-        return Quorum.Either(Quorum.Tally(voters, pinned, refused), Quorum.TallyAll(voters, granted, refused));
-    }
-
-    private bool IsPinned(NodeId voter) => state.Configuration.Find(voter) is { Incarnation: not 0 };
 }

@@ -14,6 +14,9 @@ public sealed class Effects
     /// </summary>
     public HardState? HardState { get; set; }
 
+    /// <summary>Whether <see cref="HardState"/> only moves the commit index. No message depends on that.</summary>
+    internal bool SavesOnlyCommit { get; set; }
+
     /// <summary>First index to drop from the log, with all behind it; null when nothing is dropped.</summary>
     public LogIndex? TruncateFrom { get; set; }
 
@@ -59,6 +62,7 @@ public sealed class Effects
     public void Clear()
     {
         HardState = null;
+        SavesOnlyCommit = false;
         TruncateFrom = null;
         AppendFrom = AppendUntil = LogIndex.Zero;
         OwnEntries.Clear();

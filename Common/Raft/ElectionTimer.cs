@@ -17,7 +17,8 @@ internal sealed class ElectionTimer(int electionTimeoutTicks, SplitMix random, b
     /// <summary>Most election timeouts that priority adds.</summary>
     public const int RanksMax = 3;
 
-    private int _elapsed;
+    private long _elapsed;
+    private int _rankTicks;
     private int _timeout = electionTimeoutTicks + random.Below(electionTimeoutTicks);
     private int _sinceHeard = mayHaveHeard && !Mutants.PromiseLostAtRestart ? 0 : electionTimeoutTicks;
 
@@ -33,13 +34,13 @@ internal sealed class ElectionTimer(int electionTimeoutTicks, SplitMix random, b
     public NodeId HeardFrom { get; private set; } = NodeId.None;
 
     /// <summary>Whether it is time to campaign.</summary>
-    public bool HasExpired => _elapsed >= _timeout;
+    /// <param name="backOff">Stretches the timeout and its random range.</param>
+    public bool HasExpired(BackOff backOff) => _elapsed >= _rankTicks + ((long)_timeout * backOff.Factor);
 
     /// <summary>One tick has passed.</summary>
     public void Tick()
     {
-        if (_elapsed < int.MaxValue)
-            _elapsed++;
+        _elapsed++;
         if (_sinceHeard < int.MaxValue)
             _sinceHeard++;
     }
@@ -53,6 +54,9 @@ internal sealed class ElectionTimer(int electionTimeoutTicks, SplitMix random, b
 
     /// <summary>Starts to wait again, as long as before.</summary>
     public void Restart() => _elapsed = 0;
+
+    /// <summary>Waits longer this time, but at most <paramref name="ticksMax"/> more than a whole timeout.</summary>
+    public void Extend(ulong ticks, ulong ticksMax) => _elapsed = Math.Max(_elapsed - (long)ticks, -(long)ticksMax);
 
     /// <summary>Starts to wait again, with a timeout newly drawn.</summary>
     /// <param name="self">The node that waits.</param>
@@ -68,7 +72,7 @@ internal sealed class ElectionTimer(int electionTimeoutTicks, SplitMix random, b
             if (member.Kind == MemberKind.Voter && member.Priority > priority && member.Id != leader)
                 ranks++;
         }
-        int least = electionTimeoutTicks * (1 + Math.Min(ranks, RanksMax));
-        _timeout = least + random.Below(electionTimeoutTicks);
+        _rankTicks = electionTimeoutTicks * Math.Min(ranks, RanksMax);
+        _timeout = electionTimeoutTicks + random.Below(electionTimeoutTicks);
     }
 }

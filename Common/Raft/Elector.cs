@@ -11,6 +11,9 @@ internal sealed class Elector(NodeState state)
     {
         bool granted = m.Term > state.Term && !IsLoyalAgainst(m.From) && IsWhole
             && state.Log.IsMatchedBy(m.LastTerm, m.LastIndex);
+        // The election in which this node is voting comes first. The pre-candidate asks again.
+        if (granted && state.IsSavingVote)
+            return;
         Term term = granted ? m.Term : state.Term;
         state.Send(
             new PreVoteResponse(state.Self, state.Incarnation, m.From, term, granted), afterHardState: false);

@@ -7,6 +7,9 @@ internal sealed class Follower(NodeState state, Campaign campaign)
     private bool _ackDue;
     private Term _ackTerm;
     private LogIndex _acked;
+    private Term _heardTerm;
+    private Term _lateTerm;
+    private ulong _signOfLifeAt;
 
     /// <summary>
     /// What may be acknowledged: durable, and verified to equal the leader's log. While acknowledged entries
@@ -39,9 +42,9 @@ internal sealed class Follower(NodeState state, Campaign campaign)
         // Who knows that more was committed than it has reads an old configuration, on an older copy of its data: there
         // is a leader, and it waits for that.
         bool decidesAlone = state.Configuration.IsOnlyVoter(state.Self) && state.LeaderCommit <= state.Log.Last;
-        if (!state.Timer.HasExpired && !decidesAlone)
+        if (!state.HasTimedOut && !decidesAlone)
             return;
-        if (state.MayCampaign)
+        if (state.MayCampaign && !state.IsSavingVote)
         {
             campaign.Start();
             return;
@@ -56,6 +59,7 @@ internal sealed class Follower(NodeState state, Campaign campaign)
     {
         if (m.Term < state.Term)
         {
+            NoteLateEntries(m);
             RefuseStaleLeader(m);
             return;
         }
@@ -108,6 +112,21 @@ internal sealed class Follower(NodeState state, Campaign campaign)
         }
         state.Send(
             new HeartbeatResponse(state.Self, state.Incarnation, m.From, state.Term, m.Round, last),
+            afterHardState: true);
+    }
+
+    /// <summary>Part of a message has arrived from the leader of a term. Its heartbeats wait behind that.</summary>
+    public void OnPartialMessage(Term term)
+    {
+        if (term != state.Term || term != _heardTerm)
+            return;
+        Hear(term, state.Timer.HeardFrom);
+        if (state.Now - _signOfLifeAt < (ulong)state.Options.HeartbeatTicks)
+            return;
+        _signOfLifeAt = state.Now;
+        // Round 0 keeps the leader's quorum, and confirms neither a read nor a lease.
+        state.Send(
+            new HeartbeatResponse(state.Self, state.Incarnation, state.Leader, term, Round: 0, state.Verified),
             afterHardState: true);
     }
 
@@ -209,9 +228,26 @@ internal sealed class Follower(NodeState state, Campaign campaign)
             state.Refused++;
             return false;
         }
-        state.BecomeFollower(m.Term, m.From);
-        state.Timer.Heard(m.From);
+        Hear(m.Term, m.From);
         return true;
+    }
+
+    private void Hear(Term term, NodeId leader)
+    {
+        if (term == _heardTerm && (ulong)state.Timer.SinceHeard >= state.Timeouts.Contact.Ticks)
+            state.Timeouts.Contact.Raise();
+        _heardTerm = term;
+        state.BecomeFollower(term, leader);
+        state.Timer.Heard(leader);
+    }
+
+    /// <summary>A leader that was replaced while its entries were under way was given up too early.</summary>
+    private void NoteLateEntries(AppendRequest m)
+    {
+        if (m.Entries.Count == 0 || m.Term <= _lateTerm)
+            return;
+        _lateTerm = m.Term;
+        state.Timeouts.Contact.Raise();
     }
 
     /// <summary>

@@ -13,6 +13,7 @@ internal sealed class Leader
     private readonly Replication _replication;
     private readonly Membership _membership;
     private readonly LeadershipTransfer _transfer;
+    private readonly CommitPace _pace;
     private readonly RoundWatch _watch = new();
     private ulong _round;
     private int _sinceHeartbeat;
@@ -24,7 +25,8 @@ internal sealed class Leader
         _gate = gate;
         _replication = new Replication(state);
         _membership = new Membership(state, _replication);
-        _transfer = new LeadershipTransfer(state, _replication);
+        _pace = new CommitPace(state);
+        _transfer = new LeadershipTransfer(state, _replication, _pace);
         _reads = new LeaderReads(state);
         _lease = new LeaderLease(state.Options.LeaseMicros);
     }
@@ -43,7 +45,10 @@ internal sealed class Leader
         {
             peers.Add(new PeerStatus(
                 peer.Id, peer.Match, peer.Next, peer.State, _replication.Answers(peer), _replication.Awaits(peer),
-                _membership.WaitOf(peer)));
+                _membership.WaitOf(peer))
+            {
+                HasCaughtUp = _membership.HasCaughtUp(peer),
+            });
         }
         return peers;
     }
@@ -58,6 +63,7 @@ internal sealed class Leader
         _sinceHeartbeat = 0;
         _roundDue = false;
         _watch.Reset();
+        _pace.Start();
         _lease.Start();
         _replication.Start(_state.AppendOwn(1));
         _state.Effects.OwnEntries.Add(new OwnEntry(_replication.TermStart, null));
@@ -81,12 +87,13 @@ internal sealed class Leader
         ? 0
         : (int)Math.Max(0, Math.Min(
             _state.Options.HeartbeatTicks - 1 - _sinceHeartbeat,
-            _state.Options.ElectionTimeoutTicks - (long)TicksSinceQuorum));
+            (long)_state.Timeouts.QuorumTicks - (long)TicksSinceQuorum));
 
     /// <summary>One tick has passed.</summary>
     public void Tick()
     {
-        if (_state.Disk.IsStalled(_state.Now))
+        bool isSlow = SlowMutants.StepDownIgnoresPeers ? _state.Disk.IsStalled(_state.Now) : _pace.IsOwnDiskSlow;
+        if (isSlow && !SlowMutants.SlowLeaderStays)
         {
             _state.Disk.TakeReport(_state.Now);
             _transfer.NameSuccessor();
@@ -95,6 +102,7 @@ internal sealed class Leader
         }
         if (!HasQuorum())
         {
+            _state.Timeouts.Contact.Raise();
             StepDown(RaftEventKind.LostQuorum);
             return;
         }
@@ -168,12 +176,13 @@ internal sealed class Leader
         switch (message)
         {
             case AppendAccepted m when peer.Accepted(m.Match, _state.Now):
+                peer.CatchUp.Advance(peer.Match, _state.Log.Last, _state.Now);
                 CountMatches();
                 break;
             case AppendRejected m:
                 _replication.OnRejected(peer, m);
                 break;
-            case HeartbeatResponse m:
+            case HeartbeatResponse { Round: > 0 } m:
                 _replication.OnHeartbeatResponse(peer, m);
                 _lease.CountFromReceipt(m.Round, _state.NowMicros);
                 _watch.Answered(AnsweredRound(), _state.Now);
@@ -190,6 +199,7 @@ internal sealed class Leader
                 _transfer.Begin(NodeId.None);
             _reads.AddBarrier();
         }
+        _pace.Update();
         _transfer.Advance();
         _reads.GrantCommitted();
         GrantReads();
@@ -233,8 +243,13 @@ internal sealed class Leader
     /// <summary>
     /// When the lease ends. It is over for good once a voter may campaign although it hears this leader.
     /// </summary>
-    private long LeaseEnd(ulong answered) =>
-        _transfer.HasBegun && !Mutants.LeaseSurvivesTransfer ? 0 : _lease.EndMicros(answered);
+    private long LeaseEnd(ulong answered)
+    {
+        long end = _transfer.HasBegun && !Mutants.LeaseSurvivesTransfer ? 0 : _lease.EndMicros(answered);
+        if (end > 0 && SlowMutants.LeaseUsesRaisedTimeout)
+            end += (_state.Timeouts.Longer.Factor - 1) * _state.Options.LeaseMicros;
+        return end;
+    }
 
     /// <summary>Newest heartbeat round that a quorum has answered; 0 when none was.</summary>
     private ulong AnsweredRound() => _replication.ReachedByQuorum(_round, static p => p.Round);
@@ -245,8 +260,8 @@ internal sealed class Leader
         _state.BecomeFollower(_state.Term, NodeId.None);
     }
 
-    /// <summary>Whether a quorum has answered within an election timeout.</summary>
-    private bool HasQuorum() => TicksSinceQuorum <= (ulong)_state.Options.ElectionTimeoutTicks;
+    /// <summary>Whether a quorum has answered recently enough.</summary>
+    private bool HasQuorum() => TicksSinceQuorum <= _state.Timeouts.QuorumTicks;
 
     private ulong TicksSinceQuorum => _state.Now - _replication.ReachedByQuorum(_state.Now, static p => p.AnsweredAt);
 

@@ -2,11 +2,14 @@ namespace Chorus.Raft;
 
 /// <summary>
 /// How a leader hands over: takes no more proposals, waits until the next leader has all entries, and tells it to
-/// campaign at once. What does not come about within an election timeout is given up.
+/// campaign at once. What does not come about within <see cref="TimeoutTicks"/> is given up.
 /// </summary>
 /// <remarks>Raft dissertation §3.10.</remarks>
-internal sealed class LeadershipTransfer(NodeState state, Replication replication)
+internal sealed class LeadershipTransfer(NodeState state, Replication replication, CommitPace pace)
 {
+    // The successor flushes two batches and then its vote, perhaps after a save of its commit index.
+    private const ulong CommitsPerTransfer = 8;
+
     private ulong _since;
     private bool _asked;
 
@@ -22,6 +25,9 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
     /// lately the voters have heard from this leader. Reads that ask a quorum are as safe as ever.
     /// </summary>
     public bool HasBegun { get; private set; }
+
+    /// <summary>How long the current or the last transfer may take.</summary>
+    public ulong TimeoutTicks { get; private set; } = (ulong)state.Options.ElectionTimeoutTicks;
 
     /// <summary>A leadership begins or ends.</summary>
     public void Reset()
@@ -45,6 +51,8 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
         Target = peer.Id;
         HasBegun = true;
         _since = state.Now;
+        ulong expectedTicks = Math.Min(CommitsPerTransfer * pace.CommitTicks, 2 * state.Timeouts.TicksMax);
+        TimeoutTicks = Math.Max(state.Timeouts.Longer.Ticks, expectedTicks);
         _asked = false;
         state.Emit(RaftEventKind.TransferBegun, Target, state.Log.Last);
         return TransferProposal.Accepted;
@@ -53,8 +61,11 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
     /// <summary>One tick has passed.</summary>
     public void Tick()
     {
-        if (!IsUnderWay || state.Now - _since < (ulong)state.Options.ElectionTimeoutTicks)
+        if (!IsUnderWay || state.Now - _since < TimeoutTicks)
             return;
+        // A successor that is alive but slower than the majority gets more time at the next attempt.
+        if (Answering(Target) is not null)
+            state.Timeouts.Election.RaiseTo(2 * TimeoutTicks);
         state.Emit(RaftEventKind.TransferAborted, Target, state.Log.Last);
         Target = NodeId.None;
     }
@@ -85,7 +96,7 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
     // Of a leadership that has just begun nobody may have answered yet: that says nothing against anybody.
     private Progress? Answering(NodeId id) =>
         replication.Find(id) is { IsVoter: true } peer
-        && state.Now - peer.AnsweredAt <= (ulong)state.Options.ElectionTimeoutTicks ? peer : null;
+        && state.Now - peer.AnsweredAt <= state.Timeouts.Longer.Ticks ? peer : null;
 
     private Progress? MostUpToDate()
     {

@@ -106,10 +106,22 @@ internal sealed class Membership(NodeState state, Replication replication)
     private bool IsSettled =>
         state.Configurations.Active.Index <= state.Commit && replication.TermStart <= state.Commit;
 
-    private bool HasCaughtUp(Progress peer) =>
-        peer.State == ProgressState.Replicate
-        && replication.Answers(peer)
-        && state.Log.Last - peer.Match <= state.Options.PromotionLagEntries;
+    /// <summary>Whether a member's lag is short, or as short as it gets. Writes may have to wait for a voter.</summary>
+    public bool HasCaughtUp(Progress peer)
+    {
+        if (peer.State != ProgressState.Replicate || !replication.Answers(peer))
+            return false;
+        if (peer.Match == state.Log.Last)
+            return true;
+        // A steady lag is latency if little is under way. Otherwise it may be a backlog on a saturated link.
+        bool isLatency = peer.Next > state.Log.Last && peer.Window.Bytes <= 2 * state.Options.MessageBytes;
+        ulong steadyTicksMax = isLatency ? state.Timeouts.TicksMax : (ulong)state.Options.DiskStallTicks;
+        if (peer.CatchUp.IsSteady && peer.CatchUp.IsWithin(steadyTicksMax, state.Now))
+            return true;
+        bool isQuick = peer.CatchUp.IsWithin((ulong)state.Options.ElectionTimeoutTicks, state.Now);
+        return (isQuick || SlowMutants.PromotionByCount)
+            && state.Log.Last - peer.Match <= state.Options.PromotionLagEntries;
+    }
 
     private void Activate(Configuration next)
     {

@@ -10,9 +10,6 @@ namespace Chorus.Raft;
 /// </remarks>
 internal sealed class NodeState
 {
-    /// <summary>Ticks after which a commit index that has moved is written down by itself.</summary>
-    public const ulong CommitSaveTicks = 100;
-
     /// <summary>
     /// A leader that names less than what was heard, by more entries than a cluster writes in two thousand years at a
     /// million a second, is believed.
@@ -21,7 +18,7 @@ internal sealed class NodeState
 
     private readonly LogIndex _lossBound;
     private HardState _saved;
-    private ulong _savedAt;
+    private bool _isElectionOpen;
 
     public NodeState(
         NodeId self, ulong incarnation, RecoveredState recovered,
@@ -34,6 +31,8 @@ internal sealed class NodeState
         Options = options;
         Sizes = sizes;
         Timer = new ElectionTimer(options.ElectionTimeoutTicks, new SplitMix(seed), !recovered.IsFirstStart);
+        Timeouts = new Timeouts(options);
+        Saves = new SaveSchedule(new SplitMix(seed + 1));
         Disk = new DiskWatch(options.DiskStallTicks);
         Log = new TermRuns(recovered.Log, recovered.Before);
         Configurations = new ConfigurationHistory(recovered);
@@ -62,6 +61,8 @@ internal sealed class NodeState
     public RaftOptions Options { get; }
     public ILogSizes Sizes { get; }
     public ElectionTimer Timer { get; }
+    public Timeouts Timeouts { get; }
+    public SaveSchedule Saves { get; }
     public DiskWatch Disk { get; }
     public TermRuns Log { get; }
     public ConfigurationHistory Configurations { get; }
@@ -136,9 +137,20 @@ internal sealed class NodeState
         && !Disk.IsStalled(Now)
         && !HasUntakenAppend;
 
+    /// <summary>The timeout that the node's election timer uses now.</summary>
+    public BackOff CurrentTimeout => Leader.IsNone ? Timeouts.Longer : Timeouts.Contact;
+
+    /// <summary>Whether it is time to campaign.</summary>
+    public bool HasTimedOut => Timer.HasExpired(CurrentTimeout);
+
+    /// <summary>Whether an election waits for this node's disk. Another one would only queue more flushes.</summary>
+    public bool IsSavingVote => Saves.IsSavingVote && !SlowMutants.TimerRunsDuringSave;
+
     public void AdvanceTime()
     {
         Now++;
+        if (!Leader.IsNone)
+            Timeouts.TickCalm();
         Disk.Update(Durable < Log.Last, Now);
     }
 
@@ -160,6 +172,7 @@ internal sealed class NodeState
         if (leader != Leader && !leader.IsNone)
             Emit(RaftEventKind.LeaderKnown, leader, LogIndex.Zero);
         Leader = leader;
+        _isElectionOpen &= leader.IsNone;
         if (redraw)
             Timer.Redraw(Self, Configuration, leader);
     }
@@ -204,7 +217,9 @@ internal sealed class NodeState
     /// <summary>Leads the term for which it campaigned.</summary>
     public void BecomeLeader()
     {
-        Check.That(Role == Role.Candidate && VotedFor == Self, "a leader was a candidate of its term");
+        Check.That(
+            Role is Role.Candidate or Role.PreCandidate && VotedFor == Self, "a leader was a candidate of its term");
+        _isElectionOpen = false;
         Role = Role.Leader;
         Leader = Self;
         Emit(RaftEventKind.BecameLeader, Self, Log.Last);
@@ -324,18 +339,35 @@ internal sealed class NodeState
         // Never beyond the own disk: a log that ends before the commit index written here has provably lost
         // entries.
         LogIndex commit = LogIndex.Max(_saved.Commit, LogIndex.Min(Commit, Durable));
-        bool due = commit > _saved.Commit && Now - _savedAt >= CommitSaveTicks;
+        bool due = commit > _saved.Commit && Saves.IsCommitDue(Now);
         bool isWholeNow = _saved.HasLostEntries && !HasLostEntries;
-        if (Term == _saved.Term && VotedFor == _saved.VotedFor && !due && !isWholeNow)
+        bool isCommitOnly = Term == _saved.Term && VotedFor == _saved.VotedFor && !isWholeNow;
+        if (isCommitOnly && !due)
             return;
         _saved = new HardState(Term, VotedFor, commit, HasLostEntries);
-        _savedAt = Now;
+        Saves.Begin(isCommitOnly, Now);
         Effects.HardState = _saved;
+        Effects.SavesOnlyCommit = isCommitOnly && !SlowMutants.CommitSavesHoldResponses;
+    }
+
+    /// <summary>The hard states of a term are durable.</summary>
+    public void HardStateDurable(Term term)
+    {
+        if (term < _saved.Term)
+            return;
+        bool wasVote = IsSavingVote;
+        ulong ticks = Saves.End(Now);
+        // The own save does not count, and the other voters may need two such saves: for the term, and for their vote.
+        if (wasVote && Leader.IsNone)
+            Timer.Extend(3 * ticks, Timeouts.TicksMax);
     }
 
     private void EnterTerm(Term term, NodeId votedFor)
     {
         Check.That(term > Term, "a vote is only forgotten when the term rises");
+        if (_isElectionOpen)
+            Timeouts.Election.Raise();
+        _isElectionOpen = true;
         Term = term;
         VotedFor = votedFor;
         Leader = NodeId.None;

@@ -12,7 +12,11 @@ namespace Chorus.Raft;
 /// <param name="Wait">Why it is not a voter yet, if it is a learner.</param>
 public readonly record struct PeerStatus(
     NodeId Id, LogIndex Match, LogIndex Next, ProgressState State, bool RecentlyActive, bool IsAwaited,
-    PromotionWait Wait);
+    PromotionWait Wait)
+{
+    /// <summary>Whether it could vote without holding up writes.</summary>
+    internal bool HasCaughtUp { get; init; }
+}
 
 /// <summary>What a learner waits for before it becomes a voter.</summary>
 public enum PromotionWait : byte

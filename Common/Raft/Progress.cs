@@ -17,6 +17,10 @@ internal sealed class Progress(NodeId id, LogIndex next, ulong now)
     private ulong _trickleSince;
     private long _trickled;
 
+    // A heartbeat round whose response shows whether the entries up to an index have arrived; 0: none is awaited.
+    private ulong _checkRound;
+    private LogIndex _checkIndex;
+
     /// <summary>The member.</summary>
     public NodeId Id { get; } = id;
 
@@ -34,6 +38,9 @@ internal sealed class Progress(NodeId id, LogIndex next, ulong now)
 
     /// <summary>What is on its way, while replicating.</summary>
     public InflightWindow Window { get; } = new();
+
+    /// <summary>How long it takes to reach the end of the log.</summary>
+    public CatchUpRounds CatchUp { get; } = new(next.Previous, now);
 
     /// <summary>Whether a probe is on its way.</summary>
     public bool ProbeOutstanding { get; private set; }
@@ -80,12 +87,10 @@ internal sealed class Progress(NodeId id, LogIndex next, ulong now)
     public bool AcknowledgementWanted { get; set; }
 
     /// <summary>
-    /// Bytes that may be read from the disk for it now: none while a message is on its way, and so many in an interval.
+    /// Bytes that may be read from the disk for it now: so many in an interval.
     /// </summary>
     public long TrickleRoom(ulong now, ulong intervalTicks, long bytesMax)
     {
-        if (Window.Count > 0)
-            return 0;
         if (now - _trickleSince >= intervalTicks)
         {
             _trickleSince = now;
@@ -131,6 +136,27 @@ internal sealed class Progress(NodeId id, LogIndex next, ulong now)
         return true;
     }
 
+    /// <summary>A heartbeat leaves, behind everything that was sent so far.</summary>
+    public void SentHeartbeat(ulong round)
+    {
+        if (_checkRound != 0)
+            return;
+        _checkRound = round;
+        _checkIndex = Next.Previous;
+    }
+
+    /// <summary>
+    /// The last entry that must have arrived when a round is answered. Null if the round proves nothing, because it
+    /// may have left before the entries or the probe that are under way.
+    /// </summary>
+    public LogIndex? TakeExpected(ulong round)
+    {
+        if (_checkRound == 0 || round < _checkRound)
+            return null;
+        _checkRound = 0;
+        return _checkIndex;
+    }
+
     /// <summary>An acknowledgement seems lost: the next message asks for it again.</summary>
     public void AskForAcknowledgement(ulong now)
     {
@@ -153,6 +179,7 @@ internal sealed class Progress(NodeId id, LogIndex next, ulong now)
     {
         Check.That(State == ProgressState.Probe && !ProbeOutstanding, "one probe at a time");
         ProbeOutstanding = true;
+        _checkRound = 0;
         AdvancedAt = now;
     }
 
@@ -211,6 +238,7 @@ internal sealed class Progress(NodeId id, LogIndex next, ulong now)
     private void Enter(ProgressState state)
     {
         State = state;
+        _checkRound = 0;
         Window.Clear();
         ProbeOutstanding = false;
         ProbeRetried = false;

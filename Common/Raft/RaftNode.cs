@@ -133,6 +133,23 @@ public sealed class RaftNode
         _ => 0,
     };
 
+    /// <summary>The election timeout that is in force: the configured one, or more after a back-off.</summary>
+    internal long ElectionTimeoutTicks => (long)_state.CurrentTimeout.Ticks;
+
+    /// <summary>How long the current or the last transfer of the leadership may take.</summary>
+    internal long TransferTimeoutTicks => (long)_leader.Transfer.TimeoutTicks;
+
+    /// <summary>The current interval between saves of the commit index.</summary>
+    internal long CommitSaveTicks => (long)_state.Saves.IntervalTicks;
+
+    /// <summary>Part of a message has arrived on the connection of the leader of a term.</summary>
+    internal void ReceivePartial(Term term)
+    {
+        BeginInput();
+        if (_state.Role is Role.Follower or Role.PreCandidate)
+            _follower.OnPartialMessage(term);
+    }
+
     /// <summary>One tick of time has passed.</summary>
     public void Tick()
     {
@@ -237,7 +254,8 @@ public sealed class RaftNode
     }
 
     /// <summary>
-    /// Asks this leader to hand its leadership over. What comes of it shows within an election timeout.
+    /// Asks this leader to hand its leadership over. What comes of it shows within an election timeout, or within the
+    /// time of a few commits if that is longer.
     /// </summary>
     /// <param name="target">Who is to lead; none: the voter that answers and has most of the log.</param>
     public TransferProposal TryTransferLeadership(NodeId target)
@@ -355,6 +373,7 @@ public sealed class RaftNode
     public void HardStateDurable(Term term)
     {
         BeginInput();
+        _state.HardStateDurable(term);
         if (_state.Role == Role.Candidate && term == _state.Term)
             _campaign.OnOwnVoteDurable();
         SettleLeadership();

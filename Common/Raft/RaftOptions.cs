@@ -6,7 +6,8 @@ namespace Chorus.Raft;
 public sealed record RaftOptions
 {
     /// <summary>
-    /// Ticks without a leader before an election; the real one is drawn from [this, 2 × this). Default 30.
+    /// Ticks without a leader before an election; the real one is drawn from [this, 2 × this). Default 30. It is
+    /// the minimum: on slow disks and links the timeout grows to at most 32 times as much.
     /// </summary>
     public int ElectionTimeoutTicks { get; init; } = 30;
 
@@ -14,8 +15,9 @@ public sealed record RaftOptions
     public int HeartbeatTicks { get; init; } = 5;
 
     /// <summary>
-    /// Ticks without progress of the own disk, while something waits for it, after which a leader steps down
-    /// and a voter does not campaign. Default 100.
+    /// Ticks without progress of the own disk, while something waits for it, after which a voter does not campaign.
+    /// Also the least that a leader waits before it steps down, because its disk alone is slow or its quorum is silent.
+    /// Default 100.
     /// </summary>
     public int DiskStallTicks { get; init; } = 100;
 
@@ -37,7 +39,16 @@ public sealed record RaftOptions
     /// </summary>
     public long TrickleBytes { get; init; } = 256 << 10;
 
-    /// <summary>A learner that lags by at most this many entries is promoted. Default 1,000.</summary>
+    /// <summary>
+    /// A follower that lags by at most this many entries does not fetch them elsewhere. It gets the trickle without a
+    /// wait for each acknowledgement, or it could never catch up over a slow link.
+    /// </summary>
+    internal ulong NearEntries { get; init; }
+
+    /// <summary>
+    /// A learner is promoted when it lags by at most this many entries and one election timeout, or when its lag has
+    /// stopped shrinking. Default 1,000.
+    /// </summary>
     public ulong PromotionLagEntries { get; init; } = 1_000;
 
     /// <summary>

@@ -78,7 +78,7 @@ internal sealed class Replication(NodeState state)
     /// <summary>Whether a member may yet give its first answer in time.</summary>
     public bool Awaits(Progress peer) => !peer.HasAnswered && IsRecent(peer.AnsweredAt);
 
-    private bool IsRecent(ulong tick) => state.Now - tick <= (ulong)state.Options.ElectionTimeoutTicks;
+    private bool IsRecent(ulong tick) => state.Now - tick <= state.Timeouts.Longer.Ticks;
 
     /// <summary>
     /// Largest v such that a majority of the voters has a value ≥ v; of a joint configuration, of each half.
@@ -174,11 +174,14 @@ internal sealed class Replication(NodeState state)
         int place = 0;
         foreach (Progress other in _peers)
             place += other.Round >= m.Round ? 1 : 0;
-        if (!peer.NoteRound(m.Round, place, m.LastIndex, state.Now) || state.Now - peer.AdvancedAt < ResendTicks)
+        if (!peer.NoteRound(m.Round, place, m.LastIndex, state.Now))
+            return;
+        LogIndex? expected = SlowMutants.ResendsWhatIsUnderWay ? peer.Next.Previous : peer.TakeExpected(m.Round);
+        if (expected is null || state.Now - peer.AdvancedAt < ResendTicks)
             return;
         if (peer.State == ProgressState.Probe)
             peer.RetryProbe();
-        else if (peer.Claimed < peer.Next.Previous)
+        else if (peer.Claimed < expected)
             peer.Backtrack(LogIndex.Max(peer.Claimed, peer.Match).Next, state.Now);
         else if (peer.Next > peer.Match.Next)
             peer.AskForAcknowledgement(state.Now);
@@ -231,6 +234,7 @@ internal sealed class Replication(NodeState state)
         LogIndex proven = Mutants.CommitBeyondMatch ? state.Commit : peer.Match;
         LogIndex commit = LogIndex.Min(state.Commit, proven);
         peer.CommitTold = LogIndex.Max(peer.CommitTold, commit);
+        peer.SentHeartbeat(round);
         state.Send(
             new HeartbeatRequest(state.Self, state.Incarnation, peer.Id, state.Term, commit, round),
             TermMayBeForgotten);
@@ -294,8 +298,8 @@ internal sealed class Replication(NodeState state)
             long bytesMax = Math.Min(room, state.Options.MessageBytes);
             LogIndex until = state.Sizes.Fit(peer.Next, end, bytesMax, out long bytes);
             Check.That(until > peer.Next && until <= end, "a message takes one entry at least, and none too many");
-            // A single entry larger than the room left waits until the window is empty.
-            if (bytes > room && peer.Window.Count > 0)
+            // A single entry larger than the room left in the window waits until that is empty.
+            if (bytes > state.Options.WindowBytes - peer.Window.Bytes && peer.Window.Count > 0)
                 break;
             SendEntries(peer, until);
             peer.SentEntries(until, bytes, state.Now);
@@ -308,8 +312,14 @@ internal sealed class Replication(NodeState state)
             SendEntries(peer, peer.Next);
     }
 
-    private long TrickleRoom(Progress peer) =>
-        peer.TrickleRoom(state.Now, (ulong)state.Options.HeartbeatTicks, state.Options.TrickleBytes);
+    private long TrickleRoom(Progress peer)
+    {
+        RaftOptions options = state.Options;
+        if (peer.Window.Count > 0 && state.Log.Last - peer.Match > options.NearEntries)
+            return 0;
+        long room = peer.TrickleRoom(state.Now, (ulong)options.HeartbeatTicks, options.TrickleBytes);
+        return Math.Min(room, options.WindowBytes - peer.Window.Bytes);
+    }
 
     /// <summary>Sends the entries <c>[Next, until)</c>, which may be none.</summary>
     private void SendEntries(Progress peer, LogIndex until)

@@ -49,6 +49,9 @@ internal sealed class BatchPlanner(SegmentCatalog catalog, SegmentPreparer prepa
             switch (operation.Kind)
             {
                 case PendingKind.HardState:
+                    // A hard state replaces the one before it, so saves do not pile up at a slow disk.
+                    if (batch.Operations is [.., { Kind: DiskOperationKind.HardState }])
+                        batch.Operations.RemoveAt(batch.Operations.Count - 1);
                     batch.Operations.Add(DiskOperation.Save(operation.State));
                     HardStates++;
                     queue.Remove();

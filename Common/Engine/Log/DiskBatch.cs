@@ -6,6 +6,7 @@ namespace Chorus.Common.Log;
 internal sealed class DiskBatch(SegmentWriter writer, HardStateFile hardState) : IDiskJob
 {
     private long _beganMicros;
+    private long _advancedMicros;
     private volatile bool _finished;
 
     /// <summary>What to do, in order.</summary>
@@ -32,6 +33,9 @@ internal sealed class DiskBatch(SegmentWriter writer, HardStateFile hardState) :
     /// <summary>How long the disk took for it; 0 where nobody measures.</summary>
     public long Micros { get; private set; }
 
+    /// <summary>How long its current step has taken. A batch can have a dozen flushes, a step at most three.</summary>
+    public long StepMicros => (Clock?.Invoke() ?? 0) - Volatile.Read(ref _advancedMicros);
+
     /// <summary>Whether it has ended; everything else is visible with it.</summary>
     public bool IsFinished => _finished;
 
@@ -41,6 +45,7 @@ internal sealed class DiskBatch(SegmentWriter writer, HardStateFile hardState) :
         Operations.Clear();
         Bytes = 0;
         _finished = false;
+        Advance();
     }
 
     /// <summary>Gives the memory back that it was written from.</summary>
@@ -56,7 +61,7 @@ internal sealed class DiskBatch(SegmentWriter writer, HardStateFile hardState) :
     /// <inheritdoc/>
     public void Write()
     {
-        _beganMicros = Clock?.Invoke() ?? 0;
+        _beganMicros = Advance();
         foreach (ref readonly DiskOperation operation in
             System.Runtime.InteropServices.CollectionsMarshal.AsSpan(Operations))
         {
@@ -64,7 +69,11 @@ internal sealed class DiskBatch(SegmentWriter writer, HardStateFile hardState) :
             {
                 writer.Execute(operation);
                 if (operation.Kind == DiskOperationKind.Start)
+                {
+                    Advance();
                     hardState.NoteSegment(operation.Segment!.Header.Sequence);
+                    Advance();
+                }
                 continue;
             }
             if (Mutants.EntriesBeforeTerm)
@@ -72,6 +81,7 @@ internal sealed class DiskBatch(SegmentWriter writer, HardStateFile hardState) :
             // In order: what was queued before is durable before, and the hard state before what follows it.
             writer.Sync();
             hardState.Save(operation.State);
+            Advance();
         }
         writer.Drain();
     }
@@ -97,6 +107,13 @@ internal sealed class DiskBatch(SegmentWriter writer, HardStateFile hardState) :
     {
         Error = error;
         _finished = true;
+    }
+
+    private long Advance()
+    {
+        long now = Clock?.Invoke() ?? 0;
+        Volatile.Write(ref _advancedMicros, now);
+        return now;
     }
 }
 

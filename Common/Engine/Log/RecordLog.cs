@@ -112,8 +112,8 @@ public sealed class RecordLog : ILogSizes, IDisposable
     public RecoveredState Recovered { get; }
 
     /// <summary>
-    /// Number of the hard state that was there when the log was opened. It rises by one at least with each that is
-    /// saved.
+    /// Number of the hard state that was there when the log was opened. It rises with each write of the hard
+    /// state.
     /// </summary>
     public ulong HardStateNumber { get; }
 
@@ -166,6 +166,9 @@ public sealed class RecordLog : ILogSizes, IDisposable
     /// <summary>Whether the disk's thread has a batch of records or votes.</summary>
     public bool IsWriting => _underWay;
 
+    /// <summary>For how long that batch has made no progress; 0 without one.</summary>
+    internal long StalledMicros => _underWay && !_batch.IsFinished ? _batch.StepMicros : 0;
+
     /// <summary>Whether the disk has work of ours.</summary>
     public bool IsBusy => _underWay || _remover.IsBusy;
 
@@ -211,7 +214,7 @@ public sealed class RecordLog : ILogSizes, IDisposable
     {
         if (_failed)
             return;
-        _preparer.Tick(nowMicros);
+        _preparer.Tick(nowMicros, _underWay, LastFlushMicros);
         _preparer.Retry(nowMicros);
         _remover.Work(nowMicros, IsDiskFull);
         Pump();

@@ -15,6 +15,8 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
     // The next file is full of zeros when this one is half full. Behind the small first one it gets only some.
     private const int ZerosPerByte = 2;
     private const long RestMicros = 100_000;
+    // Each step costs a flush. On a disk as slow as this, that is more than the zeros save.
+    private const long SlowFlushMicros = 50_000;
 
     private readonly PrepareJob _job = new(storage);
     private bool _working;
@@ -26,6 +28,7 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
     // When the log was first seen without a newer batch; null: there is one.
     private long? _quietSinceMicros;
     private bool _rests;
+    private bool _isDiskSlow;
 
     /// <summary>Bytes of the file that is ready; 0 when there is none.</summary>
     public long ReadyBytes { get; private set; }
@@ -64,7 +67,16 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
     }
 
     /// <summary>Time passes: a log that gets no batches leaves the disk to the zeros.</summary>
-    public void Tick(long nowMicros) => _rests = nowMicros - (_quietSinceMicros ??= nowMicros) >= RestMicros;
+    /// <param name="nowMicros">Monotonic time.</param>
+    /// <param name="isWriting">Whether a batch is at the disk.</param>
+    /// <param name="flushMicros">How long the last batch took.</param>
+    public void Tick(long nowMicros, bool isWriting, long flushMicros)
+    {
+        if (isWriting || _quietSinceMicros is null)
+            _quietSinceMicros = nowMicros;
+        _rests = nowMicros - _quietSinceMicros >= RestMicros;
+        _isDiskSlow = flushMicros >= SlowFlushMicros;
+    }
 
     /// <summary>Looks for the end of a step and begins the next one. True when something has changed.</summary>
     /// <param name="urgent">Whether a batch waits for the file: then it gets it with the zeros that it has.</param>
@@ -79,6 +91,8 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
             Begin();
         else if (urgent || IsFull)
             _job.StopFilling();
+        else if (_isDiskSlow)
+            return changed;
         else if (_zerosDue >= options.FillStepBytes)
             _zerosDue -= options.FillStepBytes;
         else if (!_rests)

@@ -17,15 +17,18 @@ public sealed class FaultSwitch(string id)
     /// <summary>Longest delay.</summary>
     public const int DelayMaxMs = 60_000;
 
-    private volatile Plan _plan = new(new Faults(), false, []);
+    private volatile Plan _plan = new(new Faults(), false, 0, []);
 
-    private sealed record Plan(Faults Faults, bool IsSilent, Dictionary<string, LinkFaults> Links);
+    private sealed record Plan(Faults Faults, bool IsSilent, uint FlushDelayMs, Dictionary<string, LinkFaults> Links);
 
     /// <summary>What is in force; not to be changed.</summary>
     public Faults Faults => _plan.Faults;
 
     /// <summary>Whether the node neither says nor hears anything.</summary>
     public bool IsSilent => _plan.IsSilent;
+
+    /// <summary>What is added to each flush of the node's log.</summary>
+    internal uint FlushDelayMs => _plan.FlushDelayMs;
 
     /// <summary>What becomes of messages between this node and an address of another member.</summary>
     public LinkFaults LinkTo(string address) => _plan.Links.GetValueOrDefault(address);
@@ -42,7 +45,8 @@ public sealed class FaultSwitch(string id)
             return $"{count} members need {count * count} numbers for delays, not {faults.DelayMs.Count}";
         if (faults.Loss.Any(share => share is not (>= 0 and <= 1)))
             return "a loss rate must be from 0 to 1";
-        return faults.DelayMs.Any(delay => delay > DelayMaxMs) ? $"a delay must be at most {DelayMaxMs} ms" : null;
+        IEnumerable<uint> delays = faults.DelayMs.Concat(faults.Members.Select(member => member.FlushDelayMs));
+        return delays.Any(delay => delay > DelayMaxMs) ? $"a delay must be at most {DelayMaxMs} ms" : null;
     }
 
     /// <summary>Puts other faults in force.</summary>
@@ -64,7 +68,8 @@ public sealed class FaultSwitch(string id)
             links[MemberAddresses.TransferOf(member)] = link;
             links[MemberAddresses.FeedOf(member)] = link;
         }
-        _plan = new Plan(faults, own >= 0 && faults.Members[own].Silent, links);
+        FaultyMember self = own >= 0 ? faults.Members[own] : new FaultyMember();
+        _plan = new Plan(faults, self.Silent, self.FlushDelayMs, links);
     }
 
     private static T At<T>(IReadOnlyList<T> values, int index)

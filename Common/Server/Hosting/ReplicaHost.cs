@@ -212,7 +212,8 @@ public sealed class ReplicaHost(
         {
             Covered = hasPeers && !_readsWholeLog ? snapshots.Covered : null,
         };
-        using RecordLog? opened = repair.Open(storage, disk, snapshots, wakeup, _hasStarted ? null : WaitsFor, stop);
+        IStorage logStorage = _faults is null ? storage : new SlowStorage(storage, _faults);
+        using RecordLog? opened = repair.Open(logStorage, disk, snapshots, wakeup, _hasStarted ? null : WaitsFor, stop);
         if (opened is not { } log)
             return ExitCodes.Ok;
         // First to end: no file is closed under the disk's hands.

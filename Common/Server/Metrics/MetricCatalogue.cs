@@ -19,6 +19,8 @@ public static class MetricCatalogue
         new("chorus_is_voter", MetricKind.Gauge, "", "1 if the node is a voter."),
         new("chorus_voters", MetricKind.Gauge, "", "Number of voters in the node's configuration."),
         new("chorus_term", MetricKind.Gauge, "", "Current Raft term."),
+        new("chorus_election_timeout_seconds", MetricKind.Gauge, "",
+            "Election timeout in force: -election, or a multiple of it after slow elections or late heartbeats."),
         new("chorus_commit_index", MetricKind.Gauge, "", "Highest log index known to be committed."),
         new("chorus_applied_index", MetricKind.Gauge, "", "Highest log index applied to the state."),
         new("chorus_last_index", MetricKind.Gauge, "", "Highest index in the log."),

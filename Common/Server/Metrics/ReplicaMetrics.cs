@@ -35,6 +35,7 @@ public static class ReplicaMetrics
             member.Member.Id == status.Id && member.Member.Kind == Member.Types.Kind.Voter));
         set.Add("chorus_voters", status.Members.Count(member => member.Member.Kind == Member.Types.Kind.Voter));
         set.Add("chorus_term", status.Term);
+        set.Add("chorus_election_timeout_seconds", status.ElectionTimeoutMs / 1e3);
         set.Add("chorus_commit_index", status.CommitIndex);
         set.Add("chorus_applied_index", status.AppliedIndex);
         set.Add("chorus_last_index", status.LastIndex);

@@ -7,7 +7,7 @@ namespace Chorus.Common.Replica;
 /// again together, and one batch for all of them costs half as much as two that take turns. So the first writes wait
 /// for the others, as long as that has lately been worth it.
 /// </summary>
-/// <param name="microsMax">Longest that an entry waits; 0: none does.</param>
+/// <param name="microsMax">Longest that an entry waits, unless flushes take longer; 0: none does.</param>
 internal sealed class BatchWait(long microsMax)
 {
     /// <summary>Fewer writes under way than this are not waited for: they meet by chance.</summary>
@@ -35,6 +35,9 @@ internal sealed class BatchWait(long microsMax)
 
     /// <summary>When the entries that wait leave at the latest; never while there are none.</summary>
     public long NextWorkMicros { get; private set; } = long.MaxValue;
+
+    /// <summary>How long the disk took for its last batch.</summary>
+    public long FlushMicros { get; set; }
 
     /// <summary>Whether entries wait.</summary>
     public bool IsHolding => NextWorkMicros != long.MaxValue;
@@ -71,14 +74,28 @@ internal sealed class BatchWait(long microsMax)
         (_releasedMicros, _committedMicros) = (now, null);
     }
 
-    // Who needs longer to come back than the last commit took is better served by a batch of its own.
-    private long Deadline => Math.Min(
-        _heldMicros + microsMax, _committedMicros + (_committedMicros - _releasedMicros) ?? long.MaxValue);
+    // A slow disk is busy with the last batch for most of this time. Without the wait, callers form two groups that
+    // take turns, and each write takes two flushes.
+    private long LongestMicros => microsMax == 0 ? 0 : Math.Max(microsMax, FlushMicros + (FlushMicros / 4));
+
+    private long Deadline
+    {
+        get
+        {
+            long latest = _heldMicros + LongestMicros;
+            if (_committedMicros is not { } committed)
+                return latest;
+            // The disks are idle now, so this part of the wait must be short.
+            latest = Math.Min(latest, Math.Max(_heldMicros + microsMax, committed + (FlushMicros / 4)));
+            // A caller that needs longer to come back than the last commit took is better served by its own batch.
+            return Math.Min(latest, committed + (committed - _releasedMicros));
+        }
+    }
 
     private void Judge(long now, bool wasWorthIt)
     {
         _doubt = Math.Clamp(_doubt + (wasWorthIt ? -1 : DoubtOfMiss), 0, DoubtMax);
         if (!wasWorthIt && _doubt > DoubtOfMiss)
-            _pausedUntilMicros = now + (microsMax << (_doubt - DoubtOfMiss - 1));
+            _pausedUntilMicros = now + (LongestMicros << (_doubt - DoubtOfMiss - 1));
     }
 }

@@ -87,11 +87,11 @@ internal sealed class EventLines(NodeId node, IClock clock, ILogger logger)
     {
         RaftEventKind.LostQuorum => (
             LogLevel.Warning,
-            "Too few voters responded within an election timeout. Check them and the network: this node has stepped "
+            "Too few voters responded in time. Check them and the network: this node has stepped "
                 + "down, and the others elect a leader if they are a majority"),
         RaftEventKind.DiskStalled => (
             LogLevel.Warning,
-            "Its disk makes no progress: this node neither leads nor campaigns until it does. Check the disk"),
+            "It leaves the leadership to voters whose disks are faster. Check the disk"),
         RaftEventKind.WrongIncarnation => (
             LogLevel.Warning,
             "Its data directory is not the one that this member had. If that one is lost: Client members replace "

@@ -18,8 +18,8 @@ internal static partial class LogMessages
         ulong index, string text, string cure);
 
     [LoggerMessage(15, LogLevel.Warning,
-        "has had no leader for {Seconds} s: too few voters respond or grant their vote. Check the voters and the "
-            + "network between them")]
+        "has had no leader for {Seconds} s: too few voters respond or grant their vote. Check the voters, their "
+            + "disks, and the network between them")]
     public static partial void NoLeader(this ILogger logger, NodeId node, long seconds);
 
     [LoggerMessage(16, LogLevel.Warning, "is no longer a member: {Why}. {Cure}")]

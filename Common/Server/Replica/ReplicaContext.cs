@@ -25,7 +25,12 @@ internal sealed record ReplicaContext(
         var counters = new ReplicaCounters { WriteTimes = new WriteTimes(clock) };
         var time = new LogClock(options.Id, clock, log, logger);
         RecoveredState recovered = Recover(options, log, ports.Snapshots, out long hardStates);
-        RaftOptions raft = options.Raft with { LeaseMicros = LeaseLength.Micros(options, TickSchedule.LateTicksMax) };
+        RaftOptions raft = options.Raft with
+        {
+            LeaseMicros = LeaseLength.Micros(options, TickSchedule.LateTicksMax),
+            // The leader sees a larger lag than the follower does, by what is under way.
+            NearEntries = 2 * options.CatchUpLagEntries,
+        };
         var node = new RaftNode(options.Id, options.Incarnation, recovered, raft, log, options.Seed);
         var link = new PeerLink(ports.Peers, options, log);
         link.HardStateQueued(hardStates);

@@ -31,12 +31,14 @@ internal sealed class ReplicaLoop
     private readonly IReplicaExtension _extension;
     private readonly ReplicaTelemetry _telemetry;
     private readonly EventLines _lines;
+    private readonly SlowParts _slow;
     private readonly BatchWait _batch;
     private readonly TickSchedule _ticks;
     private readonly FeedPublisher? _feed;
     private readonly PeerIntake _intake;
     private readonly StartKeeper _starts;
     private readonly PeerLiveness _liveness;
+    private readonly LeaderConnection _leaderConnection;
     private readonly MembershipChangeHandler _membership;
     private readonly LeadershipTransferHandler _leadershipTransfers;
     private readonly OperatorRequestHandler _operators;
@@ -62,6 +64,7 @@ internal sealed class ReplicaLoop
         (_applier, _responder, _counters) = (context.Applier, context.Responder, context.Counters);
         _telemetry = new ReplicaTelemetry(_node, _counters, _counters.WriteTimes!, _clock);
         _lines = new EventLines(_options.Id, _clock, _logger);
+        _slow = new SlowParts(_node, _log, _telemetry.Trips, _clock, _logger);
         _batch = new BatchWait(_options.BatchWaitMicros);
         _log.MeasureBy(() => _clock.MonotonicMicros);
         UseConfiguration();
@@ -71,6 +74,7 @@ internal sealed class ReplicaLoop
         _rejoin = _options.IsRestored ? new Rejoin(_options, _node, _log, _link, _starts, _logger) : null;
         _intake = new PeerIntake(_options, Processes, _link, context.Forwarding, _counters, _logger);
         _liveness = new PeerLiveness(_clock);
+        _leaderConnection = new LeaderConnection(_node);
         if (_ports.Snapshots is not null)
             Snapshots = new SnapshotCoordinator(context, extension.Files, () => _hardStateTerms.Count == 0);
         if (_ports.Fetch is { } fetch)
@@ -90,9 +94,9 @@ internal sealed class ReplicaLoop
 
         (_quota, _disks) = LimitWrites();
         _applier.Due = _due = new DueCommands(context, extension);
-        var report = new StatusReport(context, extension, _removal, _telemetry.Trips, _liveness);
+        var report = new StatusReport(context, extension, _removal, _telemetry.Trips, _slow, _liveness);
         if (_ports.Shown is { } shown)
-            _telemetry.Status = new(shown, _options.Id, _node, _log, _applier, report, _counters, _clock);
+            _telemetry.Status = new(shown, _options.Id, _node, _log, _applier, report, _clock);
         _writes = new WriteRequests(context, extension);
         _requests = new ClientRequestHandler(context, extension, _writes, _operators, report);
 
@@ -173,6 +177,7 @@ internal sealed class ReplicaLoop
         bool hasSlept = CountTicks(_ticks.TakeSlept(now));
         bool worked = TakeDiskCompletions();
         worked |= ReceiveFromPeers(now, out peersLeft);
+        _leaderConnection.Work();
         worked |= Tick(hasSlept);
         _telemetry.Reached(WriteStage.Committed, _node.Commit);
         _time.Work(_node.LeaderCommit, _node.Role == Role.Leader);
@@ -254,6 +259,7 @@ internal sealed class ReplicaLoop
         if (_node.Role == Role.Leader)
         {
             long bytes = _log.BytesBetween(_batch.Released.Next, _log.LastIndex.Next);
+            _batch.FlushMicros = _log.LastFlushMicros;
             _batch.Lead(_clock.MonotonicMicros, _node.LastIndex, _node.Commit, bytes);
         }
         else
@@ -282,12 +288,14 @@ internal sealed class ReplicaLoop
             while (_hardStateTerms.Count > 0 && _hardStateTerms.Peek().HardStates <= completion.HardStates)
             {
                 HardState stored = _hardStateTerms.Dequeue().State;
-                _node.HardStateDurable(stored.Term);
+                if (_hardStateTerms.Count == 0)
+                    _node.HardStateDurable(stored.Term);
                 _extension.NoteStoredCommit(stored.HasLostEntries ? LogIndex.Zero : stored.Commit);
             }
             if (completion.LastIndex > LogIndex.Zero)
                 _node.LogDurable(completion.LastIndex, completion.LastTerm);
             _telemetry.Flushed(completion.LastIndex, _log.LastFlushMicros);
+            _slow.Flushed(_log.LastFlushMicros);
         }
         if (_rejoin is { IsDone: true })
             (_rejoin, _link.IsMarkWithheld) = (null, false);
@@ -355,6 +363,7 @@ internal sealed class ReplicaLoop
             LogIndex before = _log.LastIndex;
             long begin = frame.Records.IsEmpty ? 0 : _telemetry.BeginAppend();
             Receive(message.Message, frame.Records);
+            _leaderConnection.Note(message.Message, frame.Traffic);
             ApplyEffects(frame.Records, (message.Message as AppendRequest)?.Entries);
             _telemetry.Appended(begin, before, _log.LastIndex, isLeader: false);
         }
@@ -448,10 +457,11 @@ internal sealed class ReplicaLoop
         _context.Forwarding.Expire();
         Introduce(now);
         _rejoin?.Work(now);
-        _starts.Work(now);
+        _starts.Work(now, _node.CommitSaveTicks * _options.TickMicros);
         _context.Survey.Work();
         _log.MaintainRoom(now);
         _lines.NoteWait(_log.WaitsFor);
+        _slow.Work(now);
         Flush();
         return true;
     }
@@ -493,11 +503,12 @@ internal sealed class ReplicaLoop
     private void ApplyEffects(ReadOnlySpan<byte> records, EntryRange? entries = null)
     {
         Effects effects = _node.TakeEffects();
-        _starts.BeforeEffects(_node, effects.HardState is not null);
+        _starts.BeforeEffects(_node, effects);
         if (effects.HardState is { } state)
         {
             long hardStates = _log.SaveHardState(state);
-            _link.HardStateQueued(hardStates);
+            if (!effects.SavesOnlyCommit)
+                _link.HardStateQueued(hardStates);
             _hardStateTerms.Enqueue((hardStates, state));
         }
         if (effects.TruncateFrom is { } from)

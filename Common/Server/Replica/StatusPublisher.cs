@@ -6,14 +6,13 @@ namespace Chorus.Common.Replica;
 /// <summary>Shows the figures of a replica to other threads, every now and then at the end of a round.</summary>
 internal sealed class StatusPublisher(
     ReplicaView view, NodeId self, RaftNode node, RecordLog log, Applier applier, StatusReport report,
-    ReplicaCounters counters, IClock clock)
+    IClock clock)
 {
     /// <summary>Pause between two of them: making one takes some hundredth of a millisecond.</summary>
     public const long EveryMicros = 200_000;
 
     private long _nextMicros;
-    private long _batches = -1;
-    private long _busySince;
+    private long _waitedAt;
     private long _leaderlessSince = clock.MonotonicMicros;
     private long _stalledSince = clock.MonotonicMicros;
     private LogIndex _applied;
@@ -28,9 +27,8 @@ internal sealed class StatusPublisher(
             return;
         _nextMicros = now + EveryMicros;
         // A disk that waits for room or for descriptors does its work: it says what it waits for.
-        if (!log.IsWriting || log.WaitsFor is not null || counters.DiskBatches != _batches)
-            _busySince = now;
-        _batches = counters.DiskBatches;
+        if (log.WaitsFor is not null)
+            _waitedAt = now;
         if (!node.Leader.IsNone)
             _leaderlessSince = now;
         if (applier.AppliedIndex != _applied || _applied >= LogIndex.Max(node.Commit, node.LeaderCommit))
@@ -39,7 +37,7 @@ internal sealed class StatusPublisher(
         {
             Status = report.Describe(),
             AtMicros = now,
-            DiskBusyMicros = now - _busySince,
+            DiskBusyMicros = Math.Min(log.StalledMicros, now - _waitedAt),
             LeaderlessMicros = now - _leaderlessSince,
             ApplyStallMicros = now - _stalledSince,
             HasCaughtUp = HasCaughtUp(),

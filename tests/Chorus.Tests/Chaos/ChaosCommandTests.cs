@@ -45,6 +45,27 @@ public sealed class ChaosCommandTests : IDisposable
     }
 
     [Fact]
+    public void A_slow_disk_takes_writes_and_is_named_until_it_is_healed()
+    {
+        using RunningReplica a = Start("a", null);
+        Await(() => Leader(a) == "a");
+        Assert.Equal(2, _program.Run("chaos", "slow-disk", "60001", "-servers", a.ClientAddress));
+        Assert.Equal(0, _program.Run("chaos", "slow-disk", "150", "-servers", a.ClientAddress));
+        Assert.Contains("slow disk: a, 150 ms", _program.Out, StringComparison.Ordinal);
+
+        Await(IsNamed);
+        Assert.Equal(0, _program.Run("chaos", "heal", "-servers", a.ClientAddress));
+        Await(() => !IsNamed());
+
+        bool IsNamed()
+        {
+            Assert.Equal(0, _program.Run("set", "k", "v", "-servers", a.ClientAddress, "-timeout", "20"));
+            _program.Run("doctor", "-servers", a.ClientAddress);
+            return _program.Out.Contains("its disk is slow", StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
     public void A_server_that_was_started_without_chaos_refuses()
     {
         using RunningReplica a = Start("a", null, chaos: false);

@@ -98,7 +98,7 @@ public sealed class LookingTests : IDisposable
         Assert.Equal(
             [
                 "b: its log is in memory: a restart loses the writes that it acknowledged",
-                "b: 1% of its disk flushes take 204 ms or longer",
+                "b: 1% of its disk flushes since its start took 204 ms or longer",
                 "b: its clock is 4.0 s ahead of that of a",
                 "cluster: its members run several versions: 0.1.0 (b), 0.2.0 (a, c)",
                 "b: the name nowhere does not resolve on this machine",

@@ -87,7 +87,7 @@ public sealed class ElectionTests
         var cluster = new TestCluster(3);
         TestNode leader = cluster.Elect();
         cluster.Isolate(leader);
-        for (int i = 0; i <= cluster.Options.ElectionTimeoutTicks; i++)
+        for (int i = 0; i <= cluster.Options.DiskStallTicks; i++)
             leader.Tick();
         Assert.Equal(Role.Follower, leader.Node.Role);
         Assert.True(leader.Node.Leader.IsNone);
@@ -102,7 +102,7 @@ public sealed class ElectionTests
         TestNode leader = cluster.Elect();
         foreach (TestNode dead in cluster.Followers.Take(3).ToList())
             dead.Crash();
-        cluster.Tick(cluster.Options.ElectionTimeoutTicks + 1);
+        cluster.Tick(cluster.Options.DiskStallTicks + 1);
         Assert.NotEqual(Role.Leader, leader.Node.Role);
     }
 

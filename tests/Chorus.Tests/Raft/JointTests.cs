@@ -62,7 +62,7 @@ public sealed class JointTests
         cluster.Deliver();
         Assert.Empty(leader.Reads);
         // Check-quorum: a leader that only one half hears steps down.
-        cluster.Tick(2 * cluster.Options.ElectionTimeoutTicks);
+        cluster.Tick(cluster.Options.DiskStallTicks + 1);
         Assert.DoesNotContain(cluster.Nodes, node => node.Node.Role == Role.Leader);
         cluster.Heal();
         cluster.TickUntil(

@@ -15,6 +15,7 @@ internal sealed class TestNode : ILogSizes
     private readonly Queue<Action> _diskWork = new();
     private readonly List<(Message Message, IReadOnlyList<TestEntry> Entries, int HardStates)> _held = [];
     private int _hardStatesQueued;
+    private int _hardStatesAwaited;
     private int _hardStatesDurable;
     private ulong _seed;
 
@@ -78,7 +79,7 @@ internal sealed class TestNode : ILogSizes
         _proposed.Clear();
         _diskWork.Clear();
         _held.Clear();
-        _hardStatesQueued = _hardStatesDurable = 0;
+        _hardStatesQueued = _hardStatesAwaited = _hardStatesDurable = 0;
         var recovered = new RecoveredState(
             DurableState, RangeOf(Log, (int)Base + 1, Log.Count + 1), Node is null,
             Base == 0 ? Term.Zero : Log[(int)Base - 1].Term, Base == 0 ? null : MarkAt(Log, (int)Base));
@@ -265,6 +266,8 @@ internal sealed class TestNode : ILogSizes
         {
             DiskOrder.Add("hard state");
             _hardStatesQueued++;
+            if (!effects.SavesOnlyCommit)
+                _hardStatesAwaited = _hardStatesQueued;
             _diskWork.Enqueue(() => DurableState = state);
         }
         if (effects.TruncateFrom is { } from)
@@ -349,8 +352,8 @@ internal sealed class TestNode : ILogSizes
         IReadOnlyList<TestEntry> entries = [];
         if (outgoing.Message is AppendRequest append)
             entries = Log[((int)append.Entries.From.Value - 1)..((int)append.Entries.Until.Value - 1)];
-        if (outgoing.AfterHardState && _hardStatesDurable < _hardStatesQueued)
-            _held.Add((outgoing.Message, entries, _hardStatesQueued));
+        if (outgoing.AfterHardState && _hardStatesDurable < _hardStatesAwaited)
+            _held.Add((outgoing.Message, entries, _hardStatesAwaited));
         else
             _send(this, outgoing.Message, entries);
     }

@@ -23,6 +23,14 @@ public sealed class BatchWaitTests
         Assert.Equal(0, hasty.LongestWait);
     }
 
+    [Fact]
+    public void Callers_share_one_batch_also_if_a_flush_takes_longer_than_the_wait()
+    {
+        Load load = new Load(WaitMicros, flushMicros: 200_000).Closed(callers: 8, turnMicros: 10_000);
+
+        Assert.InRange(load.MeanMicros, 200_000, 240_000);
+    }
+
     [Theory]
     [InlineData(1)]
     [InlineData(3)]
@@ -100,7 +108,7 @@ public sealed class BatchWaitTests
     }
 
     /// <summary>Callers, and a disk that commits one batch at a time.</summary>
-    private sealed class Load(long waitMicros)
+    private sealed class Load(long waitMicros, long flushMicros = CommitMicros)
     {
         private readonly Random _random = new(1);
         private readonly PriorityQueue<long, long> _arrivals = new();
@@ -133,7 +141,7 @@ public sealed class BatchWaitTests
 
         private Load Run(Action<long> answered)
         {
-            var wait = new BatchWait(waitMicros);
+            var wait = new BatchWait(waitMicros) { FlushMicros = flushMicros };
             (int flushing, int released, long flushedAt) = (0, 0, long.MaxValue);
             for (long now = 0; now < RunMicros;)
             {
@@ -149,7 +157,7 @@ public sealed class BatchWaitTests
                     LongestWait = Math.Max(LongestWait, now - _log[released]);
                 if (Writes == flushing)
                 {
-                    (flushing, flushedAt) = (released, released > Writes ? now + CommitMicros : long.MaxValue);
+                    (flushing, flushedAt) = (released, released > Writes ? now + flushMicros : long.MaxValue);
                     Flushes += released > Writes ? 1 : 0;
                 }
                 now = Math.Min(NextArrival, Math.Min(flushedAt, wait.NextWorkMicros));

@@ -10,7 +10,8 @@ namespace Chorus.Common.Replica;
 
 /// <summary>Describes a node to those who ask for its status.</summary>
 internal sealed class StatusReport(
-    ReplicaContext replica, IReplicaExtension extension, RemovalWatch? removal, RoundTrips trips, PeerLiveness hearing)
+    ReplicaContext replica, IReplicaExtension extension, RemovalWatch? removal, RoundTrips trips, SlowParts slow,
+    PeerLiveness hearing)
 {
     // An observer reports at least every second.
     private const long ReportPatienceMicros = 2_500_000;
@@ -65,6 +66,8 @@ internal sealed class StatusReport(
             Lease = _node.LeaseEndMicros > _clock.MonotonicMicros,
             Repair = _node.HasLostEntries ? LossText : removal?.Removal ?? "",
             ClockAheadMs = replica.Time.WallAheadMicros / 1_000,
+            SlowFlushMicros = (ulong)slow.FlushMicros,
+            ElectionTimeoutMs = (ulong)(_node.ElectionTimeoutTicks * _options.TickMicros / 1_000),
         };
         status.OpenPorts.AddRange(_options.OpenPorts);
         _options.AddToStatus?.Invoke(status);
@@ -113,6 +116,8 @@ internal sealed class StatusReport(
             status.WaitsFor = member.IsNonVoter ? ""
                 : (member.IsHeld ? null : replica.Survey.Learners?.WaitOf(member)) ?? Text(peer);
             status.RoundTrip = trips.Of(peer.Id)?.Describe();
+            status.SlowRoundTripMicros =
+                (ulong)(trips.SlownessOf(peer.Id)?.RecentSlowMicros(_clock.MonotonicMicros) ?? 0);
         }
         if (member.Kind == MemberKind.Observer && replica.Ports.Reports?.Find(member) is { } report)
         {
@@ -132,10 +137,8 @@ internal sealed class StatusReport(
         PromotionWait.Held => $"held back: Client members promote {peer.Id}",
         PromotionWait.FirstContact => "not heard from yet: start it with -join",
         PromotionWait.Answer => "does not answer",
-        PromotionWait.Entries => string.Create(
-            CultureInfo.InvariantCulture,
-            $"{Plural.Of(_node.LastIndex.Value - peer.Match.Value, "entry")} behind, "
-                    + $"votes at {_options.Raft.PromotionLagEntries}"),
+        PromotionWait.Entries =>
+            $"{Plural.Of(_node.LastIndex.Value - peer.Match.Value, "entry")} behind, votes when it has caught up",
         PromotionWait.OtherChange => "another membership change is in progress",
         _ => "",
     };

@@ -54,7 +54,7 @@ internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension ex
 
     private void ReleaseHeld()
     {
-        long patienceMicros = 3 * replica.Options.TickMicros * replica.Options.Raft.ElectionTimeoutTicks;
+        long patienceMicros = 3 * replica.Options.TickMicros * _node.TransferTimeoutTicks;
         bool isSettled = _node.Role == Role.Leader || !_node.Leader.IsNone
             || replica.Clock.MonotonicMicros - _held.SinceMicros > patienceMicros;
         if (!_node.TransferTarget.IsNone || !isSettled || (_node.Role == Role.Leader && extension.DefersWrites))

@@ -13,7 +13,7 @@ internal sealed class LeadershipTransferHandler(ReplicaOptions options, RaftNode
     public bool IsUnderWay => !node.TransferTarget.IsNone || _waiting.Count > 0;
 
     // How long the next leader may take to make itself known.
-    private long PatienceMicros => 2 * options.TickMicros * options.Raft.ElectionTimeoutTicks;
+    private long PatienceMicros => 2 * options.TickMicros * node.TransferTimeoutTicks;
 
     /// <summary>Begins a transfer.</summary>
     /// <param name="target">Who is to lead; none: whoever has most of the log.</param>
@@ -53,7 +53,7 @@ internal sealed class LeadershipTransferHandler(ReplicaOptions options, RaftNode
         if (node.Role == Role.Leader)
         {
             End(new(
-                Code.Refused, "the other node did not become leader within an election timeout",
+                Code.Refused, "the other node did not become leader in time",
                 "Check its lag with Client status, then try again or name another one"));
         }
         else if (!node.Leader.IsNone)

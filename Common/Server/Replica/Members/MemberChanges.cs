@@ -9,7 +9,7 @@ namespace Chorus.Common.Replica;
 /// What a list of changes makes of a configuration, all of them together or none: the rules that can be told from the
 /// configuration and from how far the members are.
 /// </summary>
-internal sealed class MemberChanges(ReplicaOptions options, RaftNode node)
+internal sealed class MemberChanges(RaftNode node)
 {
     /// <summary>What a new node may be called.</summary>
     public const string NameRule = "1 to 64 of A-Z a-z 0-9 . _ -, no leading hyphen, and is not . or ..";
@@ -120,7 +120,7 @@ internal sealed class MemberChanges(ReplicaOptions options, RaftNode node)
     // One that lags becomes a voter by itself as soon as it has caught up.
     private Member Promoted(Member known)
     {
-        bool isReady = known.Incarnation != 0 && node.Peers.Any(peer => peer.Id == known.Id && HasCaughtUp(peer));
+        bool isReady = known.Incarnation != 0 && node.Peers.Any(peer => peer.Id == known.Id && peer.HasCaughtUp);
         return known with
         {
             IsHeld = false,
@@ -128,8 +128,4 @@ internal sealed class MemberChanges(ReplicaOptions options, RaftNode node)
             Kind = known.Kind == MemberKind.Voter || isReady ? MemberKind.Voter : MemberKind.Learner,
         };
     }
-
-    private bool HasCaughtUp(in PeerStatus peer) =>
-        peer is { RecentlyActive: true, State: ProgressState.Replicate }
-        && node.LastIndex.Value - peer.Match.Value <= options.Raft.PromotionLagEntries;
 }

@@ -18,7 +18,7 @@ internal sealed class MembershipChangeHandler(
         Code.OutcomeUnknown, "the leader was replaced before the change was committed",
         "See Client members list, then try again");
 
-    private readonly MemberChanges _rules = new(options, node);
+    private readonly MemberChanges _rules = new(node);
 
     // A leader that has just been elected knows neither what is committed nor who answers: over in a round trip or,
     // where a member is down, in an election timeout.

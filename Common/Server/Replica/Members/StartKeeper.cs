@@ -9,8 +9,7 @@ namespace Chorus.Common.Replica;
 /// </summary>
 internal sealed class StartKeeper
 {
-    // Longer than the interval at which a node under load saves its commit index.
-    private const long DelayMicros = 2_000_000;
+    private const long DelayMicrosMin = 2_000_000;
 
     private readonly RecordLog _log;
     private readonly PeerLink _link;
@@ -30,18 +29,22 @@ internal sealed class StartKeeper
 
     /// <summary>Called for each step of the core, before its hard state is queued and its messages are sent.</summary>
     /// <param name="node">The core.</param>
-    /// <param name="savesHardState">Whether the step has a hard state to save.</param>
-    public void BeforeEffects(RaftNode node, bool savesHardState)
+    /// <param name="effects">The effects of the step.</param>
+    public void BeforeEffects(RaftNode node, Effects effects)
     {
         _link.HasLostEntries = node.HasLostEntries;
-        if (savesHardState)
+        if (effects.HardState is not null)
             _dueMicros = long.MaxValue;
         if (_notes.HasHadLeader || node.Leader.IsNone)
             return;
         Note(_notes with { HasHadLeader = true });
         // Acknowledgements wait for this write, so a process that has acknowledged anything is in the history.
-        if (!savesHardState && new StartHistory(_log.DurableStarts?.History).Latest.Process != _link.Process)
-            _link.HardStateQueued(_log.SaveHardStateAgain());
+        bool messagesWaitAnyway = effects.HardState is not null && !effects.SavesOnlyCommit;
+        if (messagesWaitAnyway || new StartHistory(_log.DurableStarts?.History).Latest.Process == _link.Process)
+            return;
+        long hardStates = _log.SaveHardStateAgain();
+        if (!SlowMutants.FirstSaveHoldsNothing)
+            _link.HardStateQueued(hardStates);
     }
 
     /// <summary>A restored directory begins a new history with the first hard state of a term.</summary>
@@ -53,11 +56,14 @@ internal sealed class StartKeeper
     }
 
     /// <summary>Once a tick: saves a peer's new start at once, and its progress after a delay.</summary>
-    public void Work(long nowMicros)
+    /// <param name="nowMicros">Monotonic time.</param>
+    /// <param name="commitSaveMicros">The interval at which this node saves its commit index under load.</param>
+    public void Work(long nowMicros, long commitSaveMicros)
     {
         if (_gate.Changes != _changes)
         {
-            _dueMicros = Math.Min(_dueMicros, _gate.Starts != _starts ? nowMicros : nowMicros + DelayMicros);
+            long delayMicros = _gate.Starts != _starts ? 0 : Math.Max(DelayMicrosMin, 2 * commitSaveMicros);
+            _dueMicros = Math.Min(_dueMicros, nowMicros + delayMicros);
             (_changes, _starts) = (_gate.Changes, _gate.Starts);
             Note(_notes with { Heard = [.. _gate.Heard] });
         }
@@ -68,7 +74,7 @@ internal sealed class StartKeeper
     /// <summary>Queues what is not saved yet, before the process ends.</summary>
     public void Finish(long nowMicros)
     {
-        Work(nowMicros);
+        Work(nowMicros, commitSaveMicros: 0);
         if (_dueMicros != long.MaxValue)
             Save();
     }

@@ -1,0 +1,118 @@
+using Chorus.Raft;
+
+namespace Chorus.Tests.Raft;
+
+/// <summary>Single rules for slow disks and links. The simulator checks that together they give progress.</summary>
+public sealed class SlowTests
+{
+    [Fact]
+    public void The_only_voter_waits_for_its_vote_however_long_that_takes()
+    {
+        var cluster = new TestCluster(1);
+        TestNode node = cluster["a"];
+        node.DiskIsPrompt = false;
+        cluster.Tick(2_000);
+        node.Flush();
+        Assert.Equal((Role.Leader, Say.In(2)), (node.Node.Role, node.Node.Term));
+    }
+
+    [Fact]
+    public void A_vote_that_arrives_after_the_timeout_still_elects()
+    {
+        var cluster = new TestCluster(3) { Drops = message => message is VoteResponse };
+        TestNode node = cluster["a"];
+        TickAloneUntil(Role.Candidate);
+        cluster.Drops = _ => true;
+        TickAloneUntil(Role.PreCandidate);
+
+        node.Receive(Say.Voted("b", "a", term: 2));
+        Assert.Equal((Role.Leader, Say.In(2)), (node.Node.Role, node.Node.Term));
+
+        // A term is led once, even if its votes arrive again.
+        TickAloneUntil(Role.PreCandidate);
+        node.Receive(Say.Voted("b", "a", term: 2));
+        node.Receive(Say.Voted("c", "a", term: 2));
+        Assert.Equal(Role.PreCandidate, node.Node.Role);
+
+        void TickAloneUntil(Role role)
+        {
+            for (int i = 0; i < 5_000 && node.Node.Role != role; i++)
+            {
+                node.Tick();
+                cluster.Deliver();
+            }
+            Assert.Equal(role, node.Node.Role);
+        }
+    }
+
+    [Fact]
+    public void A_leader_stays_if_all_disks_stall_just_after_the_others_have_flushed()
+    {
+        var cluster = new TestCluster(3);
+        TestNode leader = cluster.Elect();
+        leader.DiskIsPrompt = false;
+        leader.Propose(1);
+        cluster.Deliver();
+        foreach (TestNode follower in cluster.Followers)
+            follower.DiskIsPrompt = false;
+        leader.Propose(2);
+        cluster.Tick(500);
+        Assert.Equal(Role.Leader, leader.Node.Role);
+    }
+
+    [Fact]
+    public void Leaders_that_die_do_not_slow_the_next_fail_over()
+    {
+        var cluster = new TestCluster(3);
+        for (int i = 0; i < 10; i++)
+        {
+            TestNode leader = cluster.Elect();
+            cluster.Tick(10);
+            Assert.All(cluster.Followers, node => Assert.Equal(30, node.Node.ElectionTimeoutTicks));
+            leader.Crash();
+            cluster.Elect();
+            leader.Start();
+        }
+    }
+
+    [Fact]
+    public void A_long_message_keeps_the_leader_but_confirms_no_read()
+    {
+        var cluster = new TestCluster(3);
+        TestNode leader = cluster.Elect();
+        Term term = leader.Node.Term;
+        cluster.Drops = message => message.From == leader.Id;
+        leader.Read(out _);
+        for (int i = 0; i < 500; i++)
+        {
+            foreach (TestNode follower in cluster.Followers)
+                follower.Node.ReceivePartial(term);
+            cluster.Tick();
+        }
+        Assert.Equal((Role.Leader, term), (leader.Node.Role, leader.Node.Term));
+        Assert.Empty(leader.Reads);
+    }
+
+    [Fact]
+    public void Entries_cross_a_link_with_a_long_round_trip_once()
+    {
+        const int DelayTicks = 20;
+        var cluster = new TestCluster(3);
+        TestNode leader = cluster.Elect();
+        cluster.Tick(10);
+        cluster.Sent.Clear();
+        Queue<List<TestCluster.Envelope>> underWay = [];
+        for (ulong tick = 0; tick < 1_000; tick++)
+        {
+            if (tick % 100 == 0)
+                leader.Propose(tick);
+            foreach (TestNode node in cluster.Nodes)
+                node.Tick();
+            underWay.Enqueue(cluster.TakeNetwork());
+            if (underWay.Count > DelayTicks)
+                underWay.Dequeue().ForEach(cluster.Hand);
+        }
+        Assert.True(cluster.HasConverged());
+        Assert.Equal(2 * 10, cluster.Sent.OfType<AppendRequest>().Sum(append => (int)append.Entries.Count));
+    }
+}
