@@ -9,6 +9,7 @@ namespace Chorus.Simulation.Network;
 internal sealed class Connection
 {
     private const long RedialMicros = 100_000;
+    private const int HandshakeRoundTrips = 4;
 
     private readonly EventQueue _world;
     private readonly SimulatedNetwork _network;
@@ -30,7 +31,7 @@ internal sealed class Connection
         Machine = machine;
         Address = address;
         Number = network.NextConnection();
-        _world.After(network.Delay(random), Dial);
+        _world.After(network.Delay(random) + (HandshakeRoundTrips * RoundTripMicros), Dial);
     }
 
     /// <summary>Distinguishes connections.</summary>
@@ -50,6 +51,18 @@ internal sealed class Connection
 
     /// <summary>Messages on their way to the one who dialled.</summary>
     public int CountBack => _back?.Count ?? 0;
+
+    private long RoundTripMicros =>
+        2 * (_network.SlowLinks.GetValueOrDefault((Machine, SimulatedNetwork.MachineOf(Address)))?.DelayMicros ?? 0);
+
+    /// <summary>What the gauge of a real socket says to the side that dials.</summary>
+    public bool HasTimedOut(long waitedMicros, long timeoutMicros)
+    {
+        if (_back is { PartArrivedAt: > 0 })
+            waitedMicros = Math.Min(waitedMicros, _world.Now - _back.PartArrivedAt);
+        return waitedMicros >= timeoutMicros
+            && waitedMicros >= timeoutMicros + ((HandshakeRoundTrips + 2) * RoundTripMicros);
+    }
 
     /// <summary>Sends to the one who was dialled; lost while the connection does not stand.</summary>
     public void SendThere(params byte[][] frames) => _there?.Send(frames);

@@ -14,16 +14,17 @@ internal sealed class PeerPort(
     : IPeerTransport, IEndpoint
 {
     private const int WaitingMax = 20_000;
-    private readonly Queue<(byte[] Header, byte[] Records)> _waiting = new();
+    private readonly Queue<(string Sender, byte[] Header, byte[] Records)> _waiting = new();
+    private readonly Dictionary<string, ConnectionTraffic> _traffic = [];
 
     public long DroppedTotal { get; private set; }
 
     public bool TryReceive(out PeerFrame frame)
     {
-        bool any = _waiting.TryDequeue(out (byte[] Header, byte[] Records) next);
+        bool any = _waiting.TryDequeue(out (string Sender, byte[] Header, byte[] Records) next);
         if (any)
             received(next.Header, next.Records);
-        frame = any ? new PeerFrame(next.Header, next.Records) : default;
+        frame = any ? new PeerFrame(next.Header, next.Records) { Traffic = TrafficOf(next.Sender) } : default;
         return any;
     }
 
@@ -45,7 +46,17 @@ internal sealed class PeerPort(
             DroppedTotal++;
             return;
         }
-        _waiting.Enqueue((first, second));
+        _waiting.Enqueue((sender, first, second));
         wake();
+    }
+
+    /// <summary>Part of a long message has arrived.</summary>
+    public void ArrivePart(string sender) => TrafficOf(sender).PartsReceived++;
+
+    private ConnectionTraffic TrafficOf(string sender)
+    {
+        if (!_traffic.TryGetValue(sender, out ConnectionTraffic? traffic))
+            _traffic[sender] = traffic = new ConnectionTraffic();
+        return traffic;
     }
 }

@@ -26,10 +26,15 @@ internal sealed class Pipe(EventQueue world, SimulatedNetwork network, SeededRan
     /// <summary>Messages on their way.</summary>
     public int Count => _onTheWay.Count;
 
+    /// <summary>When part of a long message last arrived; 0: never.</summary>
+    public long PartArrivedAt { get; private set; }
+
     /// <summary>Sends a message.</summary>
     public void Send(byte[][] frames)
     {
-        _lastArrival = Math.Max(world.Now + network.Delay(random), _lastArrival + 1);
+        _lastArrival = network.SlowLinks.TryGetValue((from, to), out SlowLink? link)
+            ? link.Carry(world, _lastArrival, frames[^1].Length, () => PartArrivedAt = world.Now)
+            : Math.Max(world.Now + network.Delay(random), _lastArrival + 1);
         _onTheWay.Enqueue((_lastArrival, frames));
         if (_onTheWay.Count == 1)
             world.At(_lastArrival, Deliver);

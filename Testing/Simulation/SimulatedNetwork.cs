@@ -19,6 +19,9 @@ internal sealed class SimulatedNetwork(EventQueue world, SeededRandom random)
 
     public LinkRules Rules { get; set; } = new();
 
+    /// <summary>The links that are slow for good. They keep the order of messages.</summary>
+    public Dictionary<(string From, string To), SlowLink> SlowLinks { get; } = [];
+
     /// <summary>How feeds are treated.</summary>
     public FeedRules Feed { get; set; } = new();
 
@@ -92,9 +95,9 @@ internal sealed class SimulatedNetwork(EventQueue world, SeededRandom random)
     /// <summary>Carries a message between replicas.</summary>
     public void SendBetweenPeers(string from, string address, byte[] first, byte[] second)
     {
-        Send(from, address, address, first, second, Rules.PeerLoss);
+        Send(from, from, address, first, second, Rules.PeerLoss);
         if (random.Chance(Rules.PeerDuplication))
-            Send(from, address, address, first, second, Rules.PeerLoss);
+            Send(from, from, address, first, second, Rules.PeerLoss);
     }
 
     /// <summary>
@@ -118,8 +121,19 @@ internal sealed class SimulatedNetwork(EventQueue world, SeededRandom random)
         void Arrival() => Arrive(from, to, sender, address, first, second);
         if (_held.TryGetValue((from, to), out List<Action>? waiting) && waiting.Count < HeldMax)
             waiting.Add(Arrival);
+        else if (SlowLinks.TryGetValue((from, to), out SlowLink? link))
+            world.At(SlowArrivalTime(link, from, address, second.Length), Arrival);
         else
             world.At(ArrivalTime(from, to), Arrival);
+    }
+
+    private long SlowArrivalTime(SlowLink link, string from, string address, int bytes)
+    {
+        (string, string) way = (from, MachineOf(address));
+        _lastArrival[way] = link.Carry(
+            world, _lastArrival.GetValueOrDefault(way), bytes,
+            () => (_endpoints.GetValueOrDefault(address) as PeerPort)?.ArrivePart(from));
+        return _lastArrival[way];
     }
 
     private long ArrivalTime(string from, string to)
@@ -149,7 +163,7 @@ internal sealed class SimulatedNetwork(EventQueue world, SeededRandom random)
 internal interface IEndpoint
 {
     /// <summary>A message has arrived.</summary>
-    /// <param name="sender">Address to which an answer would go.</param>
+    /// <param name="sender">Address to which an answer would go; of a replica's peer, its machine.</param>
     /// <param name="first">First part.</param>
     /// <param name="second">Second part; empty when there is none.</param>
     void Arrive(string sender, byte[] first, byte[] second);

@@ -54,6 +54,9 @@ internal sealed class TransferClientPort(
             connection.Abandon();
     }
 
+    bool ITransferClientTransport.HasTimedOut(string address, long waitedMicros, long timeoutMicros) =>
+        _sources.GetValueOrDefault(address)?.HasTimedOut(waitedMicros, timeoutMicros) ?? waitedMicros >= timeoutMicros;
+
     public void Opened(Connection connection) => wake();
 
     public void Closed(Connection connection)

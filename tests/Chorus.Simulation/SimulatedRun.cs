@@ -3,6 +3,7 @@ using Chorus.Simulation.Checks;
 using Chorus.Simulation.Clients;
 using Chorus.Simulation.Faults;
 using Chorus.Simulation.Nodes;
+using Chorus.Simulation.Slow;
 using Chorus.Simulation.Topics;
 using ReadMode = Chorus.Common.Protocol.ReadMode;
 
@@ -25,8 +26,9 @@ internal sealed class SimulatedRun
     private readonly Cluster _cluster;
     private readonly Operator _operator;
     private readonly LoggerOperator _loggerOperator;
-    private readonly Nemesis _nemesis;
-    private readonly FaultMix _mix;
+    private readonly Nemesis? _nemesis;
+    private readonly FaultMix? _mix;
+    private readonly SlowScenario? _slow;
     private readonly LinkFaults? _links;
     private readonly LateVoter? _lateVoter;
     private readonly TopicWorkload? _topics;
@@ -39,6 +41,11 @@ internal sealed class SimulatedRun
         _cluster = new Cluster(_context);
         _operator = new Operator(_cluster);
         _loggerOperator = new LoggerOperator(_cluster);
+        if (Plan.KindOf(seed) == RunKind.Slow)
+        {
+            _slow = new SlowScenario(_cluster, _operator, _loggerOperator);
+            return;
+        }
         _mix = new FaultMix(
             _context.Random.Fork(), _context.Plan.ElectionMicros, options.BitFlips, _cluster.Observers.Count > 0);
         _nemesis = new Nemesis(_cluster, _operator, _loggerOperator, _mix);
@@ -57,13 +64,13 @@ internal sealed class SimulatedRun
     {
         if (Plan.KindOf(seed) == RunKind.KafkaClients)
             return KafkaClients.KafkaClientRun.Run(seed, options);
-        if (Plan.KindOf(seed) is not (RunKind.Cluster or RunKind.Topics))
+        if (Plan.KindOf(seed) is not (RunKind.Cluster or RunKind.Slow or RunKind.Topics))
             return Shards.ShardedRun.Run(seed, options);
         SimulatedRun simulation = new(seed, options);
         string? failure = null;
         try
         {
-            options.Live?.WriteLine($"seed {seed}: {simulation._context.Plan}; {simulation._mix}");
+            options.Live?.WriteLine($"seed {seed}: {simulation.Setting}");
             simulation.RunAll();
         }
         catch (Violation violation)
@@ -77,7 +84,9 @@ internal sealed class SimulatedRun
         return simulation.Result(failure);
     }
 
-    private void RunAll()
+    private string Setting => $"{_context.Plan}; {_slow?.ToString() ?? _mix!.ToString()}";
+
+    private void RunFaults()
     {
         _operator.AddAll(_cluster.Begin());
         if (_context.Plan.LosesFounder)
@@ -88,7 +97,15 @@ internal sealed class SimulatedRun
         _lateVoter?.Stop();
         _topics?.StopFaults();
         _archives?.StopFaults();
-        _nemesis.Stop();
+        _nemesis!.Stop();
+    }
+
+    private void RunAll()
+    {
+        if (_slow is null)
+            RunFaults();
+        else
+            _slow.Run(Describe);
         RunUntil(_context.Events.Now + _context.Plan.ElectionMicros * 5);
         _context.Plan.Workload.IsRunning = false;
         _topics?.Drain();
@@ -224,13 +241,13 @@ internal sealed class SimulatedRun
             _context.History.ReadsAnswered, _context.History.AnsweredBy[(int)ReadMode.Lease],
             _context.History.AnsweredBy[(int)ReadMode.Log], _context.History.AnsweredBy[(int)ReadMode.Stale],
             _context.Invariants.StepsWithLease, _context.Invariants.Committed.Last, _context.Invariants.Elections,
-            _nemesis.Strikes, _operator.Changes + _loggerOperator.Changes, _operator.Several, _operator.Transfers,
-            _context.Invariants.Dropped,
+            _nemesis?.Strikes ?? 0, _operator.Changes + _loggerOperator.Changes, _operator.Several,
+            _operator.Transfers, _context.Invariants.Dropped,
             _cluster.Observers.Aggregate(0UL, (sum, observer) => sum + observer.Reached), _context.Network.Feed.Lost,
-            _nemesis.Lies, _context.Invariants.Fetched, _context.Invariants.Snapshots,
+            _nemesis?.Lies ?? 0, _context.Invariants.Fetched, _context.Invariants.Snapshots,
             _context.Invariants.SnapshotsForMembers, _context.Invariants.Restored,
             _context.Invariants.Installed, _context.Invariants.Cuts, _context.Invariants.Repaired),
-        failure is null ? [] : [$"{_context.Plan}; {_mix}", .. _context.Trace.Tail()],
+        failure is null ? [] : [Setting, .. _context.Trace.Tail()],
         _context.Invariants.Situations);
 }
 

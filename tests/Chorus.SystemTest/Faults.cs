@@ -23,6 +23,8 @@ internal sealed class Faults(Run run, World world)
         ["cut-slots"] = CutSlotsAsync,
         ["full-memory"] = FullMemoryAsync,
         ["full-disk"] = FullDiskAsync,
+        ["slow-disks"] = () => OnBothAsync((cluster, _) => new SlowFaults(run, cluster).SlowDisksAsync()),
+        ["slow-links"] = () => OnBothAsync((cluster, _) => new SlowFaults(run, cluster).SlowLinksAsync()),
     };
 
     /// <summary>The faults of the run: rounds of all that are allowed, each round in a new order.</summary>

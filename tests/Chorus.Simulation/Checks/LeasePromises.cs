@@ -58,7 +58,7 @@ internal sealed class LeasePromises(long promisedMicros)
         }
     }
 
-    private static PeerMessageType TypeOf(byte[] header) => (PeerMessageType)header[7];
+    public static PeerMessageType TypeOf(byte[] header) => (PeerMessageType)header[7];
 
     private Voter Of(string node)
     {

@@ -13,6 +13,7 @@ internal sealed record Arguments
           scripts/simulate --seeds 1..500 --mutant CommitOldTerms
                                                      until the mutant is found; exit code 4 when it is not
           scripts/simulate --seeds 1..500 --mutant all
+          scripts/simulate --seeds 900001..900100    seeds above 900,000 have a disk or a link that stays slow
           scripts/simulate --seeds 1000001..1000300  seeds above a million run a sharded store of three groups
           scripts/simulate --seeds 2000001..2000300  above two million: a cluster with topics
           scripts/simulate --seeds 2200001..2200300  the same, each with work queues

@@ -55,7 +55,7 @@ internal static class MutantSwitch
     private static readonly Type[] Types =
     [
         typeof(Mutants), typeof(ShardMutants), typeof(TopicMutants), typeof(KafkaGroupMutants),
-        typeof(KafkaClientMutants),
+        typeof(KafkaClientMutants), typeof(SlowMutants),
     ];
 
     /// <summary>The names of all mutants.</summary>
@@ -65,6 +65,7 @@ internal static class MutantSwitch
     public static IReadOnlyList<string> NamesOf(RunKind kind) => kind switch
     {
         RunKind.Cluster => NamesIn(typeof(Mutants)),
+        RunKind.Slow => NamesIn(typeof(SlowMutants)),
         RunKind.Sharded => NamesIn(typeof(ShardMutants)),
         RunKind.Topics => [.. NamesIn(typeof(TopicMutants)).Where(name => name != OfShardedTopics)],
         RunKind.KafkaGroups => NamesIn(typeof(KafkaGroupMutants)),

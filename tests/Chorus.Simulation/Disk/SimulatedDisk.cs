@@ -24,6 +24,11 @@ internal sealed class SimulatedDisk(EventQueue world, SeededRandom random, DiskP
     /// </summary>
     public SimulatedDisk? Companion { get; init; }
 
+    /// <summary>The directory whose flushes take time; null: each job takes the time of one.</summary>
+    public SimulatedStorage? Storage { get; init; }
+
+    private long Flushes => Storage?.Flushes ?? 0;
+
     public void Post(IDiskJob job)
     {
         _jobs.Enqueue(job);
@@ -50,11 +55,34 @@ internal sealed class SimulatedDisk(EventQueue world, SeededRandom random, DiskP
         if (!_jobs.TryDequeue(out IDiskJob? job))
             return;
         _isBusy = true;
-        Later(random.Exponential(pace.WriteMicros), () => Step(job, job.Write, () => Sync(job)));
+        Later(random.Exponential(pace.WriteMicros), () => Write(job));
     }
 
-    private void Sync(IDiskJob job) =>
-        Later(random.Exponential(pace.SyncMicros), () => Step(job, job.Sync, Finish));
+    // A job is complete as soon as its second step has run, so the flush of that step is charged in advance.
+    private void Write(IDiskJob job)
+    {
+        long before = Flushes;
+        Step(job, job.Write, () =>
+        {
+            long charged = Math.Max(1, Flushes - before + (Storage is { IsDirty: true } ? 1 : 0));
+            Later(charged * FlushMicros(), () => Sync(job));
+        });
+    }
+
+    private void Sync(IDiskJob job)
+    {
+        long before = Flushes;
+        Step(job, job.Sync, () =>
+        {
+            long uncharged = Flushes - before - 1;
+            if (uncharged > 0)
+                Later(uncharged * FlushMicros(), Finish);
+            else
+                Finish();
+        });
+    }
+
+    private long FlushMicros() => random.Exponential(pace.SyncMicros) + (Storage is null ? 0 : pace.SteadyFlushMicros);
 
     private void Finish()
     {
@@ -104,4 +132,7 @@ internal sealed class DiskPace
 
     /// <summary>Mean time of a sync, in microseconds.</summary>
     public double SyncMicros { get; set; } = 500;
+
+    /// <summary>What each flush takes in addition, on a disk that is slow for good.</summary>
+    public long SteadyFlushMicros { get; set; }
 }

@@ -258,8 +258,16 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
             throw new CrashException();
     }
 
+    /// <summary>The flushes so far, of files and of the directory.</summary>
+    internal long Flushes { get; private set; }
+
+    /// <summary>Whether something was written since the last flush.</summary>
+    internal bool IsDirty { get; set; }
+
     internal void BeforeSync()
     {
+        Flushes++;
+        IsDirty = false;
         if (!FailsNextSync && !HasFailedSync)
             return;
         SyncsAfterFailure += HasFailedSync ? 1 : 0;
@@ -278,6 +286,7 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
 
     internal void BeforeGrowth(FileImage image, long length)
     {
+        IsDirty = true;
         if (length > image.Length && length - image.Length > FreeBytes)
             throw NoSpace(location);
     }

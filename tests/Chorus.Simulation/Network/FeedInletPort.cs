@@ -57,6 +57,10 @@ internal sealed class FeedInletPort(
         return any;
     }
 
+    bool IFeedInlet.HasTimedOut(string address, long waitedMicros, long timeoutMicros) =>
+        waitedMicros >= timeoutMicros
+        && (_sources.GetValueOrDefault(address).Connection?.HasTimedOut(waitedMicros, timeoutMicros) ?? true);
+
     public void Opened(Connection connection)
     {
         if (_sources.TryGetValue(connection.Address, out (Connection Connection, FeedInterest Interest) source))

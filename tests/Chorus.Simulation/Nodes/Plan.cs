@@ -43,6 +43,9 @@ internal sealed class Plan
     /// <summary>Above it, nodes that join a cluster of three or more voters are non-voters.</summary>
     public const ulong LastSeedWithoutNonVoters = 70_000;
 
+    /// <summary>Seeds after this one have a lasting slow disk or link: see <see cref="Slow.SlowScenario"/>.</summary>
+    public const ulong LastSeedWithoutSlowParts = 900_000;
+
     /// <summary>Seeds after this one are runs of a sharded store: see <see cref="Shards.ShardedRun"/>.</summary>
     public const ulong LastUnshardedSeed = 1_000_000;
 
@@ -179,9 +182,37 @@ internal sealed class Plan
         Topics = hasTopics ? new TopicPlan(random) : null;
     }
 
+    // The default timeouts, and limits in proportion to entries of a kilobyte.
+    private Plan(SeededRandom random)
+    {
+        Voters = random.Pick([1, 3, 3, 5]);
+        StartsFixed = Voters > 1 && random.Chance(0.7);
+        FoundersMeet = StartsFixed;
+        (TickMicros, IdleAfterMicros, BatchWaitMicros) = (10_000, 200_000, 4_000);
+        Raft = new RaftOptions { MessageBytes = 1 << 10, WindowBytes = 16 << 10, TrickleBytes = 256 };
+        Log = new LogOptions
+        {
+            SegmentSizeBytes = 64 << 10,
+            CacheBytes = 64 << 10,
+            ChunkBytes = 4 << 10,
+            PayloadBytesMax = 2 << 10,
+            FillStepBytes = 4 << 10,
+        };
+        (FramesPerRound, OutstandingRequestsMax, ApplyBytesPerRound) = (256, 1_000, 4 << 20);
+        (CatchUpLagEntries, CatchUpBytesPerRound) = ((ulong)random.Pick([20, 256]), 512 << 10);
+        State = new StatePlan(random);
+        Workload = new Workload { IsRunning = false, Clients = 1 };
+        Following = new FollowingPlan(loggers: random.Pick([0, 0, 1]));
+        Reads = random.Pick([ReadMode.Index, ReadMode.Lease]);
+        Sessions = new SessionLimits();
+        Snapshots = new SnapshotPlan(random, isFollowed: Following.Loggers > 0, everyBytesMin: 40_000);
+    }
+
     /// <summary>The plan of a seed; all groups of a sharded store share it.</summary>
     public static Plan Of(SeededRandom random, ulong seed)
     {
+        if (KindOf(seed) == RunKind.Slow)
+            return new Plan(random);
         Plan plan = KindOf(seed) is not (RunKind.Cluster or RunKind.Topics)
             ? new Plan(random, hasTopics: seed > LastUnshardedTopicSeed)
             : new Plan(random, seed);
@@ -203,7 +234,8 @@ internal sealed class Plan
     /// <summary>What a seed runs.</summary>
     public static RunKind KindOf(ulong seed) => seed switch
     {
-        <= LastUnshardedSeed => RunKind.Cluster,
+        <= LastSeedWithoutSlowParts => RunKind.Cluster,
+        <= LastUnshardedSeed => RunKind.Slow,
         <= LastSeedWithoutTopics => RunKind.Sharded,
         <= LastUnshardedTopicSeed => RunKind.Topics,
         <= LastSeedWithoutKafkaGroups => RunKind.ShardedTopics,
@@ -345,6 +377,7 @@ internal sealed class Plan
 internal enum RunKind
 {
     Cluster,
+    Slow,
     Sharded,
     Topics,
     ShardedTopics,
@@ -458,6 +491,15 @@ internal sealed class FollowingPlan
 {
     /// <summary>Size of the segments of a logger that does not keep everything.</summary>
     public const long SegmentBytes = 16 << 10;
+
+    /// <summary>Loggers with the default limits.</summary>
+    public FollowingPlan(int loggers)
+    {
+        Loggers = loggers;
+        HeldBytesMax = 8 << 20;
+        Fetch = new TransferStreamOptions();
+        Serve = new TransferServerOptions();
+    }
 
     public FollowingPlan(SeededRandom random)
     {

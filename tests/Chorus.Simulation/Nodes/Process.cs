@@ -72,11 +72,13 @@ internal sealed class Process : IMachineProcess
         {
             Crashed = crashed,
             Companion = messages,
+            Storage = node.Storage,
         };
         _snapshots = new SimulatedDisk(context.Events, random.Fork(), node.Pace, _loop.Wake)
         {
             Crashed = crashed,
             Companion = _checkpoints,
+            Storage = node.Storage,
         };
         _apply = new SimulatedDisk(context.Events, random.Fork(), node.Pace, _loop.Wake)
         {
@@ -87,6 +89,7 @@ internal sealed class Process : IMachineProcess
         {
             Crashed = crashed,
             Companion = _apply,
+            Storage = node.Storage,
         };
         _peers = new PeerPort(context.Network, node.Name, _loop.Wake, Received, Sent);
         _clients = new ClientPort(context.Network, node.ClientAddress, _loop.Wake);
@@ -524,6 +527,15 @@ internal sealed class Process : IMachineProcess
             _context.Invariants.Promises.Sent(Replica.Node, _node.Clock, header);
             if (_watch is not null)
                 _context.Invariants.Spoke(_watch, header);
+            CheckStartIsStored(header);
         }
+    }
+
+    // Otherwise a copy from before this start could not be told from the directory that has acknowledged.
+    private void CheckStartIsStored(byte[] header)
+    {
+        if (LeasePromises.TypeOf(header) == PeerMessageType.AppendAccepted
+            && new StartHistory(DurableStarts?.History).Latest.Process != Replica.Context.Link.Process)
+            throw new Violation("a process that acknowledges is in the stored history", $"{_node.Name} is not");
     }
 }

@@ -75,7 +75,7 @@ internal static class Mutants
     }
 
     // Mutants are static, so each runs in a process of its own.
-    private static bool IsFound(string mutant, string seeds, out string said)
+    public static bool IsFound(string mutant, string seeds, out string said)
     {
         List<string> lines = [];
         int code = MutantHunt.RunChild(["--seeds", seeds, "--mutant", mutant, "--jobs", "1"], lines.Add);
