@@ -15,7 +15,6 @@ internal sealed class JoinAttempt : IDisposable
     private readonly long _beganMs = Environment.TickCount64;
     private readonly int _timeoutMs;
     private readonly Keyring? _keys;
-    private bool _isSent;
 
     /// <summary>Connects; <see cref="Look"/> asks.</summary>
     /// <param name="context">Outlives the attempt.</param>
@@ -35,6 +34,9 @@ internal sealed class JoinAttempt : IDisposable
 
     /// <summary>The socket to wait for.</summary>
     public ZmqSocket Socket => _socket;
+
+    /// <summary>Whether a server has accepted the connection, and the request has left.</summary>
+    public bool IsSent { get; private set; }
 
     /// <summary>Whether an answer has come, or is given up.</summary>
     public bool IsOver { get; private set; }
@@ -57,9 +59,9 @@ internal sealed class JoinAttempt : IDisposable
     {
         _monitor.Collect();
         _socket.Tend();
-        _isSent = _isSent || _socket.TrySendFrame(_request);
+        IsSent = IsSent || _socket.TrySendFrame(_request);
         using var answer = new ZmqMessage();
-        if (_isSent && _socket.TryReceiveFrame(answer))
+        if (IsSent && _socket.TryReceiveFrame(answer))
         {
             (Reply, IsOver) = (Read(answer), true);
             return;

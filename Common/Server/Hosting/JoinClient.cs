@@ -22,10 +22,14 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
     private const int PauseMs = 100;
     private const int LookMs = 10;
 
+    // A member that is starting accepts connections at once, but answers only after some twenty flushes.
+    private const int ConnectedPatienceFactor = 4;
+
     // Servers notice within two seconds that a key is trusted.
     private static readonly TimeSpan KeyPatience = TimeSpan.FromSeconds(4);
 
     private ChorusException? _refusal;
+    private bool _isConnected;
 
     /// <summary>Told what the join waits for, whenever that changes.</summary>
     public Action<string>? Waits { get; init; }
@@ -40,7 +44,6 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
     public JoinReply? Join(
         Endpoint target, JoinRequest request, CancellationToken stop, TimeSpan? patience = null)
     {
-        TimeSpan limit = patience ?? Patience;
         byte[] bytes = request.ToByteArray();
         long start = Stopwatch.GetTimestamp();
         string lastObstacle = "no member answers there";
@@ -62,6 +65,7 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
                 logger.JoinWaits(target.ToString(), said = lastObstacle);
                 Waits?.Invoke(lastObstacle);
             }
+            TimeSpan limit = (patience ?? Patience) * (_isConnected ? ConnectedPatienceFactor : 1);
             if (Stopwatch.GetElapsedTime(start) > limit)
             {
                 throw new ChorusException(
@@ -119,6 +123,7 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
         {
             attempt.Look();
             trouble = attempt.Trouble;
+            _isConnected = attempt.IsSent;
             _refusal = attempt.KeyError ?? attempt.Refusal;
             if (attempt.IsOver)
                 return attempt.Reply;
