@@ -65,12 +65,12 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
                 logger.JoinWaits(target.ToString(), said = lastObstacle);
                 Waits?.Invoke(lastObstacle);
             }
-            TimeSpan limit = (patience ?? Patience) * (_isConnected ? ConnectedPatienceFactor : 1);
-            if (Stopwatch.GetElapsedTime(start) > limit)
+            double limitSeconds = (patience ?? Patience).TotalSeconds * (_isConnected ? ConnectedPatienceFactor : 1);
+            if (Stopwatch.GetElapsedTime(start).TotalSeconds > limitSeconds)
             {
                 throw new ChorusException(
                     ExitCodes.Unreachable, "join_unreachable",
-                        $"joining through {target} failed for {limit.TotalSeconds:0} s: {lastObstacle}",
+                        $"joining through {target} failed for {limitSeconds:0} s: {lastObstacle}",
                     "Start a member with -hjoin at that address first, or correct -join");
             }
             stop.WaitHandle.WaitOne(PauseMs);
