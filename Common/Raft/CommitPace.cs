@@ -10,6 +10,9 @@ internal sealed class CommitPace(NodeState state)
     // A new segment and a save of the hard state can cost twelve flushes in a row, on a disk as fast as the others.
     private const ulong SlowerFactor = 16;
 
+    // A commit may have waited for hours for this very disk, until another voter returned.
+    private const ulong StallsMax = 40;
+
     private LogIndex _uncommitted;
     private ulong _uncommittedSince;
     private ulong _lastCommitTicks;
@@ -27,7 +30,8 @@ internal sealed class CommitPace(NodeState state)
     {
         get
         {
-            ulong limit = Math.Max((ulong)state.Options.DiskStallTicks, SlowerFactor * _slowestCommitTicks);
+            ulong stallTicks = (ulong)state.Options.DiskStallTicks;
+            ulong limit = Math.Clamp(SlowerFactor * _slowestCommitTicks, stallTicks, StallsMax * stallTicks);
             return _unflushed > state.Durable && state.Now - _unflushedSince >= limit;
         }
     }

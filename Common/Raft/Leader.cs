@@ -87,7 +87,7 @@ internal sealed class Leader
         ? 0
         : (int)Math.Max(0, Math.Min(
             _state.Options.HeartbeatTicks - 1 - _sinceHeartbeat,
-            (long)_state.Timeouts.QuorumTicks - (long)TicksSinceQuorum));
+            (long)QuorumTicks - (long)TicksSinceQuorum));
 
     /// <summary>One tick has passed.</summary>
     public void Tick()
@@ -261,7 +261,11 @@ internal sealed class Leader
     }
 
     /// <summary>Whether a quorum has answered recently enough.</summary>
-    private bool HasQuorum() => TicksSinceQuorum <= _state.Timeouts.QuorumTicks;
+    private bool HasQuorum() => TicksSinceQuorum <= QuorumTicks;
+
+    // A lost packet or a small TCP window holds all responses up for a round trip or two.
+    private ulong QuorumTicks =>
+        Math.Max(_state.Timeouts.QuorumTicks, Math.Min(2 * _watch.RoundTripTicks, _state.Timeouts.TicksMax));
 
     private ulong TicksSinceQuorum => _state.Now - _replication.ReachedByQuorum(_state.Now, static p => p.AnsweredAt);
 

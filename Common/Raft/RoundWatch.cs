@@ -15,8 +15,11 @@ internal sealed class RoundWatch
     /// <summary>Whether the last round that was watched had its quorum before two ticks had passed.</summary>
     public bool IsQuick { get; private set; }
 
+    /// <summary>How long the last round that was watched took to get its quorum.</summary>
+    public ulong RoundTripTicks { get; private set; }
+
     /// <summary>A leadership begins: nothing is known of the others.</summary>
-    public void Reset() => (IsQuick, _round) = (false, 0);
+    public void Reset() => (IsQuick, RoundTripTicks, _round) = (false, 0, 0);
 
     /// <summary>A round begins. One is watched at a time, a wide one rather than a narrow one.</summary>
     public void Begun(ulong round, bool isNarrow, ulong now)
@@ -32,7 +35,8 @@ internal sealed class RoundWatch
     {
         if (_round == 0 || answered < _round)
             return;
-        IsQuick = now - _since < QuickTicks;
+        RoundTripTicks = now - _since;
+        IsQuick = RoundTripTicks < QuickTicks;
         _round = 0;
     }
 

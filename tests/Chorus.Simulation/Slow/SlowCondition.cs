@@ -11,6 +11,12 @@ internal sealed class SlowCondition
 
     public SlowCondition(SeededRandom random)
     {
+        // One very slow disk would be too rare otherwise.
+        if (random.Chance(0.1))
+        {
+            FlushMicros = random.Between(1_000_000, 3_000_000);
+            return;
+        }
         int kind = random.Next(4);
         FlushMicros = kind is 0 or 3 ? Draw(random) : 0;
         RoundTripMicros = kind is 1 or 3 ? Draw(random) : 0;

@@ -61,6 +61,22 @@ public sealed class SlowTests
     }
 
     [Fact]
+    public void A_leader_whose_disk_hangs_leaves_soon_after_the_others_can_commit_again()
+    {
+        var cluster = new TestCluster(3);
+        TestNode leader = cluster.Elect();
+        TestNode absent = cluster.Followers.First();
+        absent.Crash();
+        leader.DiskIsPrompt = false;
+        leader.Propose(1);
+        cluster.Tick(3_000);
+        Assert.Equal(Role.Leader, leader.Node.Role);
+
+        absent.Start();
+        cluster.TickUntil(() => leader.Node.Role != Role.Leader, "a handover", ticksMax: 4_100);
+    }
+
+    [Fact]
     public void Leaders_that_die_do_not_slow_the_next_fail_over()
     {
         var cluster = new TestCluster(3);
