@@ -139,9 +139,10 @@ internal sealed class ClientLoop
     }
 
     /// <summary>See <see cref="Operation.SilenceMs"/>. With a strict deadline, messages might never pass.</summary>
-    internal long SilenceMsOf(Traffic traffic) => traffic != Traffic.Other || _options.Timeout >= Deadlines.StrictBelow
-        ? Math.Max(0, (long)_options.Timeout.TotalMilliseconds)
-        : 0;
+    internal long SilenceMsOf(Traffic traffic) =>
+        traffic != Traffic.Other || _options.Timeout >= Deadlines.StrictBelow || _options.WaitsForSlowLinks
+            ? Math.Max(0, (long)_options.Timeout.TotalMilliseconds)
+            : 0;
 
     /// <summary>Asks for an operation to be ended. Any thread.</summary>
     internal void Cancel(Operation operation, short version)

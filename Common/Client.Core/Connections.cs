@@ -217,8 +217,8 @@ internal sealed class Connection : IDisposable
             Socket.Options.ReceiveHighWatermark = context.IsNative && !isShort ? 0 : receiveQueueFrames;
             Socket.Options.MaxMessageSizeBytes = AnswerSizeBytesMax;
             Socket.Options.DetectDeadServer(queueMayFill: isShort);
-            // ClusterChoice does not wait for a named server that refuses the connection.
-            Monitor = new SocketMonitor(Socket, endpoint.IsName || configured);
+            // Neither ClusterChoice nor Deadlines waits for a server that refuses the connection.
+            Monitor = new SocketMonitor(Socket, watchesRefusals: true);
             if (connects)
                 Socket.Connect(endpoint);
         }
@@ -333,7 +333,8 @@ internal sealed class Connection : IDisposable
         if (descriptor < 0)
             return;
         if (!IsConnected && !Progress.IsInHandshake)
-            Progress.NoteReached(nowMs);
+            Progress.NoteReached(
+                nowMs, OperatingSystem.IsLinux() ? TcpConnection.RoundTripMicros(descriptor) / 1_000 : 0);
         if (nowMs >= Progress.SampleAtMs && OperatingSystem.IsLinux()
             && TcpConnection.TryMeasure(descriptor, out long received, out long acknowledged))
             Progress.Sample(new(received, acknowledged, TcpConnection.Unacknowledged(descriptor)), nowMs);

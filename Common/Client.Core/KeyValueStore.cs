@@ -210,8 +210,9 @@ public sealed class KeyValueStore : IKeyValueStore, ITopics, IAsyncDisposable, I
         [.. (await _topicRequests.ListAsync(prefix, cancellation).ConfigureAwait(false)).Select(TopicDescription.Of)];
 
     /// <summary>
-    /// Sends the messages that wait, for up to a minute, and then closes the connections, unless a client was passed
-    /// in. It only logs a failed publish; <see cref="FlushAsync"/> throws it.
+    /// Sends the messages that wait, until each is acknowledged or has timed out; without a timeout, for up to a
+    /// minute. Then it closes the connections, unless a client was passed in.
+    /// It only logs a failed publish; <see cref="FlushAsync"/> throws it.
     /// </summary>
     public async ValueTask DisposeAsync()
     {

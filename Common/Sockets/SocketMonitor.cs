@@ -17,7 +17,7 @@ public sealed class SocketMonitor : IDisposable
         SocketEventKind.AcceptFailed | SocketEventKind.BindFailed | SocketEventKind.Accepted;
 
     // Where a name has several addresses, the next one is tried as soon as one refuses.
-    private const SocketEventKind WatchedByName = Watched | SocketEventKind.ConnectRetried;
+    private const SocketEventKind WatchedWithRefusals = Watched | SocketEventKind.ConnectRetried;
 
     private const int LookIntervalMs = 200;
 
@@ -31,18 +31,18 @@ public sealed class SocketMonitor : IDisposable
 
     /// <summary>Starts to watch.</summary>
     public SocketMonitor(ZmqSocket watched)
-        : this(watched, isByName: false)
+        : this(watched, watchesRefusals: false)
     {
     }
 
     /// <summary>Starts to watch a socket that will be connected with one endpoint.</summary>
     /// <param name="watched">The socket.</param>
-    /// <param name="isByName">Whether that is given by name.</param>
-    internal SocketMonitor(ZmqSocket watched, bool isByName)
+    /// <param name="watchesRefusals">Whether refused connections are watched too, as a host name needs.</param>
+    internal SocketMonitor(ZmqSocket watched, bool watchesRefusals)
     {
         _watched = watched;
         string address = $"inproc://chorus-monitor-{Interlocked.Increment(ref _made)}";
-        watched.Driver.Watch(address, (isByName ? WatchedByName : Watched) | SocketEventKind.Connected);
+        watched.Driver.Watch(address, (watchesRefusals ? WatchedWithRefusals : Watched) | SocketEventKind.Connected);
         // Without a limit: libzmq's I/O thread would stop at it until somebody looks.
         _events = new PairSocket(watched.Context);
         _events.Options.ReceiveHighWatermark = 0;

@@ -1,3 +1,5 @@
+using Chorus.Common.Messaging;
+
 namespace Chorus.Common.Client;
 
 /// <summary>
@@ -17,11 +19,12 @@ internal sealed class Deadlines(Connections connections, LeaderSearch search)
         if (RouteOf(operation) is { } route)
         {
             ExtendOn(route, operation);
+            ExtendForOpening(route.Direct, operation);
         }
         else if (operation.Target is null)
         {
             foreach (Connection connection in connections.All)
-                Raise(operation, connection.Progress.OpenedAtMs + operation.SilenceMs);
+                ExtendForOpening(connection, operation);
         }
         return operation.ExtendedMs;
     }
@@ -41,6 +44,15 @@ internal sealed class Deadlines(Connections connections, LeaderSearch search)
         Raise(operation, Math.Max(operation.DeadlineMs, progressMs + operation.SilenceMs) + link.ResponseMs);
         operation.IsOvertaken = operation.State == OperationState.Sent
             && link.AnsweredUpToMs > operation.SentAtMs + operation.SilenceMs;
+    }
+
+    // Also while a relay stands in: a server that takes long to connect to is far from the relay, too.
+    private static void ExtendForOpening(Connection direct, Operation operation)
+    {
+        LinkProgress link = direct.Progress;
+        if (link.IsUntried && !direct.Monitor.WasRefused)
+            Raise(operation, link.CreatedAtMs + ZmqSocket.ConnectTimeoutMs);
+        Raise(operation, link.OpenedAtMs + operation.SilenceMs + link.ResponseMs);
     }
 
     private static void Raise(Operation operation, long deadlineMs) =>

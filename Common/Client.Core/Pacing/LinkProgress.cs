@@ -30,6 +30,12 @@ internal sealed class LinkProgress
     private long? _reachedAtMs;
     private bool _hasBroken;
 
+    /// <summary>When the first attempt to connect began.</summary>
+    public long CreatedAtMs { get; } = Environment.TickCount64;
+
+    /// <summary>Whether TCP has never connected.</summary>
+    public bool IsUntried => OpenedAtMs == Never && !_hasBroken;
+
     /// <summary>When the first handshake last advanced. Later ones do not count, since they may never end.</summary>
     public long OpenedAtMs { get; private set; } = Never;
 
@@ -49,8 +55,9 @@ internal sealed class LinkProgress
     public long ResponseMs => _peakMs + Math.Min(_peakMs, MarginMsMax);
 
     /// <summary>TCP has connected.</summary>
-    public void NoteReached(long nowMs)
+    public void NoteReached(long nowMs, long roundTripMs = 0)
     {
+        NoteDuration(nowMs - roundTripMs, nowMs);
         _reachedAtMs = nowMs;
         NoteOpening(nowMs);
     }

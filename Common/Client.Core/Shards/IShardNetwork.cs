@@ -33,7 +33,7 @@ internal interface IShardNetwork
 
 /// <summary>How a request to a group is made.</summary>
 /// <param name="Reads">The read mode; null: the client's default.</param>
-/// <param name="DeadlineMs">When it ends at the latest; null: after the client's timeout.</param>
+/// <param name="DeadlineMs">When it ends, unless a slow link puts that off; null: after the client's timeout.</param>
 /// <param name="Cancellation">Cancels the wait.</param>
 internal readonly record struct ShardCall(
     ReadMode? Reads = null, long? DeadlineMs = null, CancellationToken Cancellation = default)

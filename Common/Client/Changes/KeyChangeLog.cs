@@ -234,6 +234,7 @@ public sealed class KeyChangeLog
             Servers = [list.Listed],
             Keys = Keys,
             Timeout = TimeSpan.FromSeconds(SilentSecondsMax),
+            WaitsForSlowLinks = true,
             ThrowsWhenCancelled = true,
         };
         await using var client = new ChorusClient(options);

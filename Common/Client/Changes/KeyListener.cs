@@ -78,9 +78,13 @@ internal sealed class KeyListener : IDisposable
     /// <summary>Reads at most one message; without a change, it leaves a feed that is silent or behind.</summary>
     public KeyChange? Receive()
     {
-        if (_socket.TryReceiveFrame(_topic) && (_clientPorts is null ? ReadFeed() : ReadClientPort()) is { } change)
-            return change;
-        if (Stopwatch.GetElapsedTime(_heardTimestamp) > KeyWatch.Patience
+        if (_socket.TryReceiveFrame(_topic))
+        {
+            _monitor!.Gauge.NoteMessage();
+            if ((_clientPorts is null ? ReadFeed() : ReadClientPort()) is { } change)
+                return change;
+        }
+        if (IsSilent()
             || (Stopwatch.GetElapsedTime(_movedTimestamp) > KeyWatch.Patience && _survey?.IsBehind(Feed) == true))
             Move();
         return null;
@@ -95,6 +99,20 @@ internal sealed class KeyListener : IDisposable
         _topic.Dispose();
         _header.Dispose();
         _records.Dispose();
+    }
+
+    private bool IsSilent()
+    {
+        TimeSpan waited = Stopwatch.GetElapsedTime(_heardTimestamp);
+        LinkGauge gauge = _monitor!.Gauge;
+        if (waited < KeyWatch.Patience / 4)
+            return false;
+        // The gauge must hear of a connection that has ended.
+        while (_monitor.TryReceive(out _))
+        {
+        }
+        gauge.Sample();
+        return gauge.HasTimedOut((long)waited.TotalMicroseconds, (long)KeyWatch.Patience.TotalMicroseconds);
     }
 
     private ChangesUnavailableException? Silence(TimeSpan after) => Stopwatch.GetElapsedTime(_anyTimestamp) < after
@@ -222,7 +240,7 @@ internal sealed class KeyListener : IDisposable
         Endpoint endpoint = Endpoint.Parse(feed);
         ZmqSocket socket = _clientPorts is null ? new SubscriberSocket(_context) : new DealerSocket(_context);
         // Tells which of a name's addresses answers, and which CURVE key fails.
-        _monitor = new SocketMonitor(socket, endpoint.IsName);
+        _monitor = new SocketMonitor(socket, watchesRefusals: true);
         socket.Options.MaxMessageSizeBytes = FrameSizeBytesMax;
         socket.Options.ReconnectIntervalMaxMs = ReconnectIntervalMaxMs;
         if (socket is SubscriberSocket subscriber)

@@ -41,8 +41,8 @@ internal sealed class ServerList(string listed, ChorusClient? client = null)
         if (others is [])
             return listed;
 
-        await using var probe =
-            new ChorusClient(new ChorusClientOptions { Servers = [listed], Keys = keys, Timeout = Patience });
+        await using var probe = new ChorusClient(
+            new ChorusClientOptions { Servers = [listed], Keys = keys, Timeout = Patience, WaitsForSlowLinks = true });
         if (await FirstToRespondAsync(probe, [.. named.Select(address => new Member(address, null))], cancellation)
             .ConfigureAwait(false) is not null)
             return listed;

@@ -11,6 +11,7 @@ namespace Chorus.Common.Client;
 internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
 {
     private const int TicketIdLength = 32;
+    private const int SlowRenewalsMax = 10;
 
     // Stored as the flags of the lock's key, to recognize it if the response to its creation is lost.
     private readonly uint _mark = (uint)RandomNumberGenerator.GetInt32(1, int.MaxValue);
@@ -124,8 +125,16 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
         }
         ulong version = other?.Version ?? result.Index;
         // The lease may have begun long ago. A holder must not start with its last moments.
+        int renewals = 0;
         while (other is not null || (result.IsOk && owner.Leases.GetElapsedTime(sent) > owner.Lease / 3))
         {
+            renewals++;
+            if (renewals > SlowRenewalsMax)
+            {
+                throw new ChorusClientException(
+                    $"the lock {owner.Name} cannot be held, because each write takes more than a third of its lease. "
+                        + "Choose a longer lease, and see Client doctor for what is slow");
+            }
             other = null;
             sent = owner.Leases.GetTimestamp();
             result = await owner.Requests.WriteAsync("lock", owner.Renewal(owner.Key, version), cancellation)

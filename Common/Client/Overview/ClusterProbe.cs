@@ -45,6 +45,7 @@ public sealed class ClusterProbe : IAsyncDisposable
         {
             Servers = servers,
             Timeout = Timeout,
+            WaitsForSlowLinks = true,
             UseSession = false,
         });
         _cluster = ClusterId?.Invoke();

@@ -96,14 +96,30 @@ public sealed record ClusterStatus
                 grace ??= Task.Delay(graceMax ?? GraceDefault);
             if (open.Length > 0)
                 await Task.WhenAny(grace is null ? open : [.. open, grace]).ConfigureAwait(false);
-            if (grace is { IsCompleted: true })
+            if (grace is not { IsCompleted: true })
+                continue;
+            string[] awaited = [.. asked.Where(one => !one.Answer.IsCompleted).Select(one => one.Address)];
+            if (only || !await IsAnyAliveAsync(ask, Nodes(), awaited).ConfigureAwait(false))
                 break;
+            grace = null;
         }
         RefuseTwoClusters(Nodes());
         // One node may have been named twice, by two of its names.
         List<NodeStatus> distinct = [.. Nodes().DistinctBy(node => node.Status?.Id ?? node.Address)];
         List<Member> members = [.. distinct.SelectMany(Members).Select(member => member.Member).DistinctBy(m => m.Id)];
         return new ClusterStatus { Nodes = [.. distinct.Select(node => Named(node, members, distinct))] };
+    }
+
+    // A member that the others still hear is only far away. The witness is asked again, in case it has just died.
+    private static async Task<bool> IsAnyAliveAsync(
+        Func<string, Task<Status?>> ask, NodeStatus[] nodes, string[] addresses)
+    {
+        NodeStatus? witness = Array.Find(nodes, node => HearsAny(node.Status));
+        return witness is not null && HearsAny(await ask(witness.Address).ConfigureAwait(false));
+
+        bool HearsAny(Status? status) => status is not null && status.Members.Any(member =>
+            addresses.Contains(member.Member.ClientAddress)
+            && (member.RecentlyActive || member.Member.Id == status.Leader));
     }
 
     /// <summary>What is not as it should be, a sentence for each; empty: all is well.</summary>

@@ -101,7 +101,7 @@ public sealed class ReplicaDigests(Func<IReadOnlyList<Status>> ask)
     private static async Task<Status[]> AskAsync(string[] addresses)
     {
         await using var client = new ChorusClient(
-            new ChorusClientOptions { Servers = addresses, Timeout = AnswerTimeout });
+            new ChorusClientOptions { Servers = addresses, Timeout = AnswerTimeout, WaitsForSlowLinks = true });
         List<Status> answers = [.. await AskAllAsync(client, addresses).ConfigureAwait(false)];
         string[] others =
         [

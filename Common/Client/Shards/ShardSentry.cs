@@ -19,7 +19,7 @@ internal sealed partial class ShardSentry(
     /// <summary>Pause between two checks.</summary>
     public const long IntervalMs = 1_000;
 
-    /// <summary>How long a check waits for a group. That is the longest time for which it holds writes.</summary>
+    /// <summary>How long a check waits for a silent group, and so holds writes.</summary>
     public const long PatienceMs = 3_000;
 
     private const long PollMs = 50;

@@ -27,8 +27,8 @@ internal sealed class JoinAttempt : IDisposable
         _keys = context.Keys;
         _socket = new DealerSocket(context);
         _socket.Options.Immediate = true;
-        // Refused connections are watched as for a name, so that the gauge does not wait for a dead server.
-        _monitor = new SocketMonitor(_socket, isByName: true);
+        // The gauge must not take a dead server for a distant one.
+        _monitor = new SocketMonitor(_socket, watchesRefusals: true);
         _socket.Connect(target);
     }
 

@@ -65,6 +65,7 @@ internal sealed class GroupSurvey(Keyring? keys) : IDisposable
         FollowsRestoredCluster = false,
         Keys = keys,
         Timeout = Timeout,
+        WaitsForSlowLinks = true,
     });
 
     private async Task<HostEndpoint?> JoinOfAsync(ShardGroup group)

@@ -72,6 +72,17 @@ public sealed class WrongPortTests : IDisposable
         }
     }
 
+    [Fact]
+    public void A_join_without_a_time_limit_outlasts_a_server_that_does_not_answer()
+    {
+        using var silent = new RouterSocket(_context);
+        Endpoint at = silent.Bind(new Endpoint(Endpoint.Loopback, 0), "-hjoin");
+        using var stop = new CancellationTokenSource();
+        var client = new JoinClient(_context, NullLogger.Instance) { Waits = _ => stop.Cancel() };
+
+        Assert.Null(client.Join(at, new JoinRequest { ProtocolVersion = 1 }, stop.Token, TimeSpan.MaxValue));
+    }
+
     private ChorusException Join(HostEndpoint at, JoinRequest request) => Assert.Throws<ChorusException>(
         () => new JoinClient(_context, NullLogger.Instance).Join(
             new Endpoint(at.Host, at.Port), request, CancellationToken.None, TimeSpan.FromSeconds(10)));

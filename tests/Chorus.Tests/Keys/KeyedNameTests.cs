@@ -25,7 +25,7 @@ public sealed class KeyedNameTests
         other.Bind(at with { Host = "127.0.0.2" });
         using SocketMonitor left = new(old);
         using DealerSocket dealer = new(context);
-        using SocketMonitor monitor = new(dealer, isByName: true);
+        using SocketMonitor monitor = new(dealer, watchesRefusals: true);
         Poller poller = new();
         poller.Add(dealer);
         dealer.Options.Immediate = true;

@@ -82,7 +82,7 @@ public sealed class NamedConnectionTests : IDisposable
     public void A_connection_follows_a_name_to_another_machine()
     {
         using DealerSocket dealer = new(_context);
-        using SocketMonitor monitor = new(dealer, isByName: true);
+        using SocketMonitor monitor = new(dealer, watchesRefusals: true);
         using RouterSocket old = new(_context);
         using RouterSocket other = new(_context);
         Endpoint at = old.Bind(AnyPort);
