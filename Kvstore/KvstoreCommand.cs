@@ -46,6 +46,9 @@ internal sealed class KvstoreCommand
         "kafka-group-delay", "how long the first members of a Kafka consumer group wait for more", 3_000, 0, 600_000);
     private readonly FlagOption<bool> _history = Flag.Switch(
         "history", "serve trimmed messages at -kafka and -http from the Loggers, and wait for one that is down");
+    private readonly FlagOption<bool> _initNewest = Flag.Switch(
+        "init-newest", "begin a new cluster with the newest command version, which programs of earlier releases "
+            + "cannot read; give it to all founders; it does nothing in a cluster that exists");
     private readonly FlagOption<HostEndpoint?> _cs733 = Flag.Endpoint(
         "cs733", "serve the protocol of the cs733 course project at this address (default: off)");
 
@@ -58,7 +61,7 @@ internal sealed class KvstoreCommand
             "Kvstore", "Kvstore: one replica of a replicated key-value store.",
             command._preload, command._discard, command._keyMax, command._valueMax, command._maxMemory,
             command._memcached, command._flush, command._kafka, command._kafkaAdvertise, command._kafkaPartitions,
-            command._kafkaGroupDelay, command._history, command._cs733);
+            command._kafkaGroupDelay, command._history, command._initNewest, command._cs733);
         root.SetAction((parsed, stop) =>
         {
             KvstoreOptions options = command.Read(parsed);
@@ -87,6 +90,7 @@ internal sealed class KvstoreCommand
             {
                 StateBase = discards ? DiscardingStateMachine.Base : preload.Base,
                 MemoryQuotaBytes = parsed.GetValue(_maxMemory),
+                FoundsAtNewestVersion = parsed.GetValue(_initNewest),
                 // Not what this replica's limits say: others may propose longer ones, which must still be stored.
                 Log = new LogOptions { PayloadBytesMax = KeyBytesMost + ValueBytesMost + CommandOverheadBytes },
             }),

@@ -248,6 +248,27 @@ tests:
           {labels: '{alertname="ChorusCertificateExpires",severity="warning"}', value: 1},
           {labels: '{alertname="ChorusCertificateInvalid",severity="critical"}', value: 1}]}
 
+  - name: the jobs of a queue fail for over an hour, some die, and all are replayed while one replica is cut off
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x100'}
+      - {series: 'chorus_consumer_stalled_seconds{job="chorus",instance="a",topic="jobs",consumer="mail"}', values: '0+60x79 0x20'}
+      - {series: 'chorus_consumer_stalled_seconds{job="chorus",instance="b",topic="jobs",consumer="mail"}', values: '0+60x100'}
+      - {series: 'chorus_consumer_oldest_job_seconds{job="chorus",instance="a",topic="jobs",consumer="mail"}', values: '0+60x79 0x20'}
+      - {series: 'chorus_consumer_at_limit{job="chorus",instance="a",topic="jobs",consumer="mail"}', values: '0x54 1x24 0x20'}
+      - {series: 'chorus_consumer_dead_letter_time_seconds{job="chorus",instance="a",topic="jobs",consumer="mail"}', values: '0x69 4200x19 0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: []}
+      - {expr: *firing, eval_time: 20m, exp_samples: [
+          {labels: '{alertname="ChorusConsumerStalled",severity="warning"}', value: 1}]}
+      - {expr: *firing, eval_time: 65m, exp_samples: [
+          {labels: '{alertname="ChorusConsumerStalled",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusOldJob",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusConsumerAtLimit",severity="critical"}', value: 1}]}
+      - {expr: *firing, eval_time: 85m, exp_samples: [
+          {labels: '{alertname="ChorusNewDeadLetters",severity="warning"}', value: 1}]}
+      - {expr: *firing, eval_time: 95m, exp_samples: []}
+
   - name: a certificate nears its end, and its successor is not valid yet
     interval: 1m
     input_series:

@@ -181,6 +181,34 @@ groups:
         annotations:
           summary: "{{ $labels.observer }} has trouble with its bucket"
           description: Client status names the cause. Until it is fixed, a restore may lack the newest writes, the Logger's disk may fill, and readers of old messages may wait.
+      # Every replica reports the consumers. Client doctor and the live page have the same thresholds.
+      - alert: ChorusNewDeadLetters
+        expr: max by (job, topic, consumer) (chorus_consumer_dead_letter_time_seconds > 0) > time() - 24 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumer {{ $labels.consumer }} of topic {{ $labels.topic }} has new dead letters"
+          description: Client consumer jobs with -state dead shows their errors, and Client consumer replay runs them again.
+      - alert: ChorusOldJob
+        expr: min by (job, topic, consumer) (chorus_consumer_oldest_job_seconds) >= 3600
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A job of consumer {{ $labels.consumer }} of topic {{ $labels.topic }} is {{ $value | humanizeDuration }} old"
+          description: The topic keeps all later messages. Client consumer jobs shows whether the job keeps failing.
+      # A replica that is cut off sees no progress either.
+      - alert: ChorusConsumerStalled
+        expr: min by (job, topic, consumer) (chorus_consumer_stalled_seconds) >= 900
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumer {{ $labels.consumer }} of topic {{ $labels.topic }} finishes nothing, although messages wait"
+          description: Start its processes or read their logs, or delete the consumer if it is not used.
+      - alert: ChorusConsumerAtLimit
+        expr: max by (job, topic, consumer) (chorus_consumer_at_limit) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "A limit stops consumer {{ $labels.consumer }} of topic {{ $labels.topic }}, or that topic's producers"
+          description: Client doctor names the limit, the job and the cure.
       - alert: ChorusClockDiffers
         expr: chorus_clock_ahead_seconds < -1
         for: 5m

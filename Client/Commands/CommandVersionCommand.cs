@@ -14,37 +14,44 @@ internal static class CommandVersionCommand
 {
     private const byte Newest = CommandVersions.Newest;
 
-    private const string Consequences =
+    private const string ConsequencesOf5 =
         "Programs of 0.4.0 and earlier then stop working with this cluster's log: replicas cannot go back, change "
         + "readers (Client watch, KeyChangeLog) end with unknown_command, Client backup, Client restore and Recovery "
         + "refuse the data, and a Logger can neither begin at a snapshot nor copy compressed messages. Other clients "
         + "are not affected.";
 
+    private const string ConsequencesOf6 =
+        "Replicas then cannot go back to 0.5.0. Its Client backup, Client restore and Recovery refuse the data, and "
+        + "its Loggers refuse the snapshots: they cannot begin at one, and their buckets get no new bases. Change "
+        + "readers of 0.5.0 and other clients go on. Version 6 includes version 5, which stops those of 0.4.0.";
+
     /// <summary>Makes the command.</summary>
     public static Command Create(CommandContext context)
     {
-        Argument<string?> wanted = CommandParts.Optional("VERSION", $"the version to switch on: {Newest}");
+        Argument<string?> wanted = CommandParts.Optional("VERSION", "the version to switch on: 5 or 6");
         FlagOption<bool> confirmed = Flag.Switch("yes", "switch it on; without this, print what would stop working")
             .WithoutVariable();
         return new Command(
-            "command-version", "Shows which version of commands the cluster may write, or switches the newest one on, "
-                + "in every group of a sharded store. That cannot be undone. " + Consequences)
+            "command-version", "Shows which version of commands the cluster may write, or switches a newer one on, "
+                + "in every group of a sharded store. That cannot be undone. Without -yes it says which programs "
+                + "would stop working.")
         {
             wanted,
         }
             .WithFlags([.. context.ClusterFlags, confirmed])
             .WithExamples(
                 new("Client command-version", "show the version"),
-                new($"Client command-version {Newest} -yes", "after an upgrade of all servers and change readers"))
+                new($"Client command-version {Newest} -yes", "after an upgrade of all servers, Loggers and backups"))
             .Does(async (parsed, stop) =>
             {
                 Answer answer = context.AnswerFor(parsed);
-                bool switches = IsSwitch(parsed.GetValue(wanted), parsed.GetValue(confirmed));
+                byte? target = TargetOf(parsed.GetValue(wanted), parsed.GetValue(confirmed));
                 await using ClusterAccess cluster = context.Open(parsed, stop);
                 try
                 {
-                    List<GroupVersion> groups = await RunAsync(cluster, switches, stop).ConfigureAwait(false);
-                    answer.Tell(string.Join('\n', groups.Select(LineOf)), () => JsonOf(groups));
+                    List<GroupVersion> groups = await RunAsync(cluster, target, stop).ConfigureAwait(false);
+                    IEnumerable<string> lines = groups.Select(one => LineOf(one, isSwitch: target is not null));
+                    answer.Tell(string.Join('\n', lines), () => JsonOf(groups));
                     return ExitCodes.Ok;
                 }
                 catch (ShardException error)
@@ -67,22 +74,26 @@ internal static class CommandVersionCommand
             : $"command version {enabled}; Client command-version {status.CommandVersion} switches the newer one on";
     }
 
-    private static bool IsSwitch(string? version, bool isConfirmed)
+    private static byte? TargetOf(string? version, bool isConfirmed)
     {
         if (version is null && !isConfirmed)
-            return false;
-        if (version != $"{Newest}")
-            throw ChorusException.Usage($"the only version that this program can switch on is {Newest}", "Name it");
+            return null;
+        (byte target, string consequences) = version switch
+        {
+            "5" => (CommandVersions.Settings, ConsequencesOf5),
+            "6" => (CommandVersions.Jobs, ConsequencesOf6),
+            _ => throw ChorusException.Usage("this program can switch on the versions 5 and 6", "Name one"),
+        };
         if (!isConfirmed)
         {
             throw ChorusException.Usage(
-                $"command version {Newest} cannot be switched off again. {Consequences}",
-                $"Upgrade those programs, and then run: Client command-version {Newest} -yes");
+                $"command version {target} cannot be switched off again. {consequences}",
+                $"Upgrade those programs, and then run: Client command-version {target} -yes");
         }
-        return true;
+        return target;
     }
 
-    private static async Task<List<GroupVersion>> RunAsync(ClusterAccess cluster, bool switches, CancellationToken stop)
+    private static async Task<List<GroupVersion>> RunAsync(ClusterAccess cluster, byte? target, CancellationToken stop)
     {
         var calls = new ShardCalls(cluster.Groups!, stop);
         Status first = await calls.StatusAsync(null).ConfigureAwait(false);
@@ -99,19 +110,26 @@ internal static class CommandVersionCommand
                     "refused", $"{status.Id} has no command version to switch on",
                     "Install Kvstore 0.5.0 or later on every member first");
             }
-            if (switches && status.EnabledCommandVersion < Newest)
+            if (target is { } version && status.EnabledCommandVersion < version)
             {
-                await EnableAsync(cluster, group, stop).ConfigureAwait(false);
-                status.EnabledCommandVersion = Newest;
+                if (status.CommandVersion < version)
+                {
+                    throw ChorusException.Failed(
+                        "refused", $"{status.Id} supports command versions up to {status.CommandVersion}",
+                        "Install the newer program on every member first");
+                }
+                await EnableAsync(cluster, group, version, stop).ConfigureAwait(false);
+                status.EnabledCommandVersion = version;
             }
             versions.Add(new GroupVersion(group?.Name, status));
         }
         return versions;
     }
 
-    private static async Task EnableAsync(ClusterAccess cluster, ShardGroup? group, CancellationToken stop)
+    private static async Task EnableAsync(
+        ClusterAccess cluster, ShardGroup? group, byte version, CancellationToken stop)
     {
-        byte[] command = CommandVersions.Enable(Newest);
+        byte[] command = CommandVersions.Enable(version);
         if (group is not null)
             command = RouteStamp.Of(group).AddTo(command);
         var call = new ShardCall(ReadMode.Index, null, stop);
@@ -120,8 +138,11 @@ internal static class CommandVersionCommand
             throw Answer.Explain(result);
     }
 
-    private static string LineOf(GroupVersion one) =>
-        one.Group is null ? Describe(one.Status) : $"{one.Group}: {Describe(one.Status)}";
+    private static string LineOf(GroupVersion one, bool isSwitch)
+    {
+        string text = isSwitch ? $"command version {one.Status.EnabledCommandVersion}" : Describe(one.Status);
+        return one.Group is null ? text : $"{one.Group}: {text}";
+    }
 
     private static JsonObject JsonOf(List<GroupVersion> groups) => new()
     {

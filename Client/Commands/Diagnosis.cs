@@ -17,7 +17,6 @@ internal static class Diagnosis
     private const ulong LoopMicrosMax = 100_000;
     private const double QuotaShareMax = 0.8;
     private const double QuotaLikeness = 0.9;
-    private const int JobHoursMax = 24;
 
     /// <summary>All findings.</summary>
     public static IEnumerable<Finding> Of(ClusterStatus status) =>
@@ -33,7 +32,7 @@ internal static class Diagnosis
                KeyText.Printable(limit.Value)),
         .. TopicSpace(status),
         .. History(status),
-        .. OldJobs(status),
+        .. Consumers(status),
         .. status.Answered.SelectMany(node => OfNode(node.Status!)),
         .. Clocks(status),
         .. Versions(status),
@@ -154,17 +153,10 @@ internal static class Diagnosis
                 + $"disk has room for {ShardText.Size(topics.RoomBytes)}, after which publishes are refused",
             "Lower them with Client topic set NAME -size SIZE, lower -keep, or enlarge the disk");
 
-    private static IEnumerable<Finding> OldJobs(ClusterStatus status) =>
+    private static IEnumerable<Finding> Consumers(ClusterStatus status) =>
         from consumer in TopicStatus.Of(status)?.Lags.AsEnumerable() ?? []
-        let age = consumer.Jobs?.AgeOfOldest(DateTimeOffset.UtcNow) ?? TimeSpan.Zero
-        where age.TotalHours >= JobHoursMax
-        select new Finding(
-            "cluster",
-            KeyText.Printable(
-                $"the oldest job of consumer {consumer.Consumer} of topic {consumer.Topic} is {(long)age.TotalHours} "
-                    + "hours old; the topic keeps all later messages, and refuses publishes when it is full"),
-            KeyText.Printable(
-                $"Run its workers, or delete the consumer. Client consumer list {consumer.Topic} shows the offset"));
+        from trouble in ConsumerTroubles.Of(consumer, DateTimeOffset.UtcNow)
+        select new Finding("cluster", KeyText.Printable(trouble.Text), KeyText.Printable(trouble.Cure));
 
     private static IEnumerable<Finding> History(ClusterStatus status)
     {

@@ -13,10 +13,24 @@ internal static class ClusterIds
     // Ids of earlier releases are random throughout, so one in 2^32 has this by chance.
     private static ReadOnlySpan<byte> Mark => [0xc4, 0x0a, 0x05, 0xec];
 
+    // In place of that, if the first leader switches the version on.
+    private static ReadOnlySpan<byte> EagerMark => [0xc4, 0x0a, 0x06, 0xec];
+
     /// <summary>A new id.</summary>
     /// <param name="foundingVersion">See <see cref="FoundingVersionOf"/>.</param>
     public static Guid Draw(byte foundingVersion = CommandVersions.Newest) =>
         WithVersion(new Guid(RandomNumberGenerator.GetBytes(IdBytes)), foundingVersion);
+
+    /// <summary>The same id for a cluster that does not wait for the first use of its founding version.</summary>
+    public static Guid AsEager(Guid drawn)
+    {
+        byte[] id = drawn.ToByteArray();
+        EagerMark.CopyTo(id.AsSpan(IdBytes - 1 - EagerMark.Length));
+        return new Guid(id);
+    }
+
+    /// <summary>Whether an id is from <see cref="AsEager"/>.</summary>
+    public static bool IsEager(Guid clusterId) => clusterId.ToByteArray().AsSpan(..^1).EndsWith(EagerMark);
 
     /// <summary>Replaces the end of a random id.</summary>
     public static Guid WithVersion(Guid random, byte foundingVersion)
@@ -31,6 +45,6 @@ internal static class ClusterIds
     public static byte FoundingVersionOf(Guid clusterId)
     {
         byte[] id = clusterId.ToByteArray();
-        return id.AsSpan(..^1).EndsWith(Mark) ? id[^1] : CommandVersions.AlwaysEnabled;
+        return id.AsSpan(..^1).EndsWith(Mark) || IsEager(clusterId) ? id[^1] : CommandVersions.AlwaysEnabled;
     }
 }

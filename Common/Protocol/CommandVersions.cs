@@ -31,8 +31,11 @@ internal static class CommandVersions
     /// <summary>Kafka's settings of a topic, compressed batches, work queues, and resumed producers.</summary>
     public const byte Settings = 5;
 
+    /// <summary>Fair shares for retries, counted crashes, pauses, and an operator's steps for one job.</summary>
+    public const byte Jobs = 6;
+
     /// <summary>The highest that this program knows.</summary>
-    public const byte Newest = Settings;
+    public const byte Newest = Jobs;
 
     private const Operation FirstKeyless = (Operation)30;
     private const Operation LastKeyless = (Operation)99;
@@ -73,8 +76,20 @@ internal static class CommandVersions
         Kind.PublishCompressed or Kind.AppendCompressed => Settings,
         Kind.Settle when TopicMutants.JobStepsInOldVersion => Topics,
         Kind.Share or Kind.Take or Kind.Settle or Kind.Wake => Settings,
+        Kind.Pause or Kind.Unpause or Kind.Retry or Kind.Claim or Kind.Skip or Kind.Unshare or Kind.Mark =>
+            TopicMutants.OperatorStepsInOldVersion ? Settings : Jobs,
         _ => null,
     };
+
+    /// <summary>What a cluster does worse before it has the newest version, with the cure; null if nothing.</summary>
+    public static string? LossesAt(uint enabled)
+    {
+        if (enabled >= Newest)
+            return null;
+        string compression = enabled < Settings ? "new topics drop the compression of Kafka's producers, " : "";
+        return $"{compression}retries can take all workers of a queue for a while, and a message that crashes an "
+            + $"ordered consumer never becomes a dead letter. Client command-version {Newest} changes that";
+    }
 
     /// <summary>Encodes the command that switches a version on.</summary>
     public static byte[] Enable(byte version) =>

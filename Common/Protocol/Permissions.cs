@@ -98,12 +98,15 @@ internal static class Permissions
         ("GET" or "HEAD", "/key/{**key}" or "/keys" or "/watch") or ("POST", "/keys") => Rights.Read,
         ("PUT" or "DELETE", "/key/{**key}") or ("POST", "/key") => Rights.Write,
         ("GET" or "HEAD", "/topics" or "/topic/{topic}" or "/topic/{topic}/messages"
-            or "/topic/{topic}/consumer/{consumer}") => Rights.Read,
+            or "/topic/{topic}/consumer/{consumer}" or "/topic/{topic}/consumer/{consumer}/jobs") => Rights.Read,
         ("PUT" or "DELETE", "/topic/{topic}" or "/topic/{topic}/consumer/{consumer}")
             or ("POST", "/topic/{topic}/messages") => Rights.Write,
         ("POST", "/topic/{topic}/consumer/{consumer}/take" or "/topic/{topic}/consumer/{consumer}/ack"
             or "/topic/{topic}/consumer/{consumer}/release" or "/topic/{topic}/consumer/{consumer}/extend"
             or "/topic/{topic}/consumer/{consumer}/reject") => Rights.Write,
+        ("POST", "/topic/{topic}/consumer/{consumer}/pause" or "/topic/{topic}/consumer/{consumer}/resume"
+            or "/topic/{topic}/consumer/{consumer}/retry" or "/topic/{topic}/consumer/{consumer}/give-up"
+            or "/topic/{topic}/consumer/{consumer}/replay") => Rights.Write,
         ("POST", "/join") => Rights.Administer,
         _ => Rights.Unlisted,
     };

@@ -55,6 +55,8 @@ internal static class TopicStatus
             ["consumer"] = consumer.Consumer,
             ["lag"] = consumer.Lag,
             ["members"] = consumer.Members,
+            ["troubles"] = new JsonArray([.. ConsumerTroubles.Of(consumer, DateTimeOffset.UtcNow)
+                .Select(trouble => (JsonNode)$"{trouble.Text}. {trouble.Cure}")]),
         }.WithJobs(consumer.Jobs))]),
     };
 }

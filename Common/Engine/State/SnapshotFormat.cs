@@ -228,6 +228,9 @@ public enum SnapshotSection : byte
     /// </summary>
     Version5 = 8,
 
+    /// <summary>As <see cref="Version5"/>, with command version 6.</summary>
+    Version6 = 9,
+
     /// <summary>The footer, always the last piece.</summary>
     End = 255,
 }

@@ -24,11 +24,21 @@ internal static class JobRules
     /// <summary>Longest delay of a retry, seven days.</summary>
     public const int DelayMsMax = 7 * 86_400_000;
 
-    /// <summary>Checks a SHARE, TAKE, SETTLE or WAKE.</summary>
+    /// <summary>Most messages of a partition that are committed out of order. Another SKIP is then refused.</summary>
+    public const int SkippedMax = 1024;
+
+    private const string ReplayerPrefix = "replay/";
+
+    /// <summary>Whether a step is one of those for consumers that came with command version 6.</summary>
+    public static bool IsControl(this Kind kind) => kind is >= Kind.Pause and <= Kind.Mark;
+
+    /// <summary>Checks a SHARE, TAKE, SETTLE or WAKE, or a step of <see cref="IsControl"/>.</summary>
     public static string? Check(TopicStep step) => TopicRules.CheckName("consumer", step.Consumer) ?? step.Kind switch
     {
         Kind.Take when step.Count is 0 or > CountMax => $"a TAKE must ask for 1 to {CountMax} jobs",
-        Kind.Take => TopicRules.CheckLease(step.LeaseMs),
+        Kind.Take or Kind.Claim => TopicRules.CheckLease(step.LeaseMs),
+        Kind.Skip when step.Offset <= step.From || step.Offset - step.From > 2 => "a SKIP is for one or two messages",
+        Kind.Mark when step.Member.Length > 0 => TopicRules.CheckName("member", step.Member),
         Kind.Settle when step.Receipts.Count is 0 or > CountMax => $"a SETTLE must have 1 to {CountMax} receipts",
         Kind.Settle => step.Receipts.Select(Check).FirstOrDefault(error => error is not null),
         _ => null,
@@ -45,6 +55,8 @@ internal static class JobRules
             TopicStep step = steps.Steps[i];
             if (step.Kind == Kind.Take && i + 1 < steps.Steps.Count)
                 return "a TAKE must be the last step";
+            if (step.Kind == Kind.Skip && (i > 0 || steps.Steps.Skip(1).Any(other => !other.Kind.IsPublish())))
+                return "a SKIP must be the first step, and only publishes can follow it";
             if (step.Kind != Kind.Settle)
                 continue;
             if (HasEffects(steps, isEdit) && step.Receipts.Any(receipt => receipt.Action != Action.Ack))
@@ -63,11 +75,22 @@ internal static class JobRules
     /// <summary>The consumer of a dead-letter topic that records how far the letters of another are replayed.</summary>
     public static string ReplayerOf(string topic, string consumer)
     {
-        string name = $"replay/{topic}/{consumer}";
+        string name = $"{ReplayerPrefix}{topic}/{consumer}";
         return TopicRules.CheckName("consumer", name) is null
             ? name
-            : $"replay/{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)))}";
+            : $"{ReplayerPrefix}{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)))}";
     }
+
+    /// <summary>Whether the name of a consumer is from <see cref="ReplayerOf"/>.</summary>
+    public static bool IsReplayer(string consumer) => consumer.StartsWith(ReplayerPrefix, StringComparison.Ordinal);
+
+    /// <summary>The usual dead-letter topic of a consumer: a name in the slot of its topic.</summary>
+    public static string DeadLettersOf(string topic, string consumer) =>
+        $"{(topic.Contains('{') ? topic : $"{{{topic}}}")}.{consumer}.dead";
+
+    /// <summary>Whether the owner of a partition must send a MARK before it handles a message.</summary>
+    public static bool Suspects(this CrashWatch? watch, ulong offset) =>
+        watch is { Lapses: >= 2 } && offset < watch.Until;
 
     /// <summary>The age of the oldest unfinished job; zero if there is none.</summary>
     public static TimeSpan AgeOfOldest(this JobCounts jobs, DateTimeOffset now) => TimeSpan.FromMilliseconds(

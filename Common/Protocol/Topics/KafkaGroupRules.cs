@@ -80,8 +80,15 @@ internal static class KafkaGroupRules
     {
         if (position.HasUntaken)
             return end - position.Untaken + position.OpenJobs;
-        return position.Kafka is { Uncommitted: true } && !topic.UntilConsumed
-            ? 0
-            : end - Math.Min(end, Math.Max(first, position.Offset));
+        if (position.Kafka is { Uncommitted: true } && !topic.UntilConsumed)
+            return 0;
+        ulong from = Math.Min(end, Math.Max(first, position.Offset));
+        ulong lag = end - from;
+        for (int i = 0; i < position.Skipped.Count; i++)
+        {
+            if (position.Skipped[i] >= from)
+                lag--;
+        }
+        return lag;
     }
 }

@@ -133,6 +133,24 @@ internal static class TopicMutants
         IdleWorkersTake = false,
         // A queue at its limit of open jobs says that it has more.
         FullQueuesOffer = false,
+        // Retries are always handed out before new jobs.
+        RetriesComeFirst = false,
+        // New jobs are always handed out before retries.
+        RetriesComeLast = false,
+        // Retries get every second job, however many workers they occupy.
+        RetriesTakeAllWorkers = false,
+        // A paused consumer hands out jobs.
+        PausesIgnored = false,
+        // A job that an operator claims keeps the receipt of its worker.
+        ClaimsKeepReceipts = false,
+        // A worker that is killed while it stops uses an attempt.
+        StoppingUsesAttempt = false,
+        // An operator's steps have the version that replicas of 0.5.0 know.
+        OperatorStepsInOldVersion = false,
+        // A member that leaves an ordered consumer counts as crashed.
+        LeavingCountsAsCrash = false,
+        // Leaders let the other readers of a dead-letter topic use its letters up.
+        DeadLettersUsedUp = false,
         // A group lets a slot move that has a topic.
         SlotsWithTopicsMove = false;
 }

@@ -32,6 +32,9 @@ internal static class TopicRules
         ? $"the lease must be between {TopicLimits.LeaseMsMin} ms and one hour"
         : null;
 
+    /// <summary>How every refusal of a publish by a full topic begins.</summary>
+    public static string FullText(string topic) => $"topic {topic} is full of messages that are not consumed yet";
+
     /// <summary>The refusal of a GROW that adds no partition.</summary>
     public static string HasPartitionsText(string topic, int partitions) =>
         $"topic {topic} already has {Plural.Grouped(partitions, "partition")}, and their number can only be raised";
@@ -78,7 +81,8 @@ internal static class TopicRules
         HashSet<string> published = [];
         foreach (TopicStep step in steps.Steps)
         {
-            bool isCombinable = step.Kind.IsPublish() || step.Kind is Kind.Commit or Kind.Settle or Kind.Take;
+            bool isCombinable =
+                step.Kind.IsPublish() || step.Kind is Kind.Commit or Kind.Settle or Kind.Take or Kind.Skip;
             if (!isCombinable || step.Producer.Length > 0)
                 return "a transaction can only commit, settle and take jobs, and publish without a producer";
             if (step.Kind == Kind.Commit && !commits.Add((step.Topic, step.Consumer, step.Partition)))
@@ -110,6 +114,7 @@ internal static class TopicRules
         Kind.Commit when !step.HasOffset || step.Offset < step.From => "a commit must not lower the offset; use reset",
         Kind.Commit or Kind.Reset or Kind.DeleteConsumer => CheckName("consumer", step.Consumer),
         Kind.Share or Kind.Take or Kind.Settle or Kind.Wake => JobRules.Check(step),
+        _ when step.Kind.IsControl() => JobRules.Check(step),
         Kind.Join when CheckLease(step.LeaseMs) is { } error => error,
         Kind.Join or Kind.Leave => CheckName("consumer", step.Consumer) ?? CheckName("member", step.Member),
         _ => "the command has a topic step that this version does not know",

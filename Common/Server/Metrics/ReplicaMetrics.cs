@@ -88,7 +88,22 @@ public static class ReplicaMetrics
             set.Add("chorus_consumer_members", one.Members, ("topic", one.Topic), ("consumer", one.Consumer));
             if (one.Jobs is { } jobs)
                 AddJobs(set, jobs, ("topic", one.Topic), ("consumer", one.Consumer));
+            if (one.Progress is not null)
+                AddProgress(set, one, ("topic", one.Topic), ("consumer", one.Consumer));
         }
+    }
+
+    private static void AddProgress(MetricSet set, ConsumerLag one, (string, string) topic, (string, string) consumer)
+    {
+        ConsumerProgress progress = one.Progress;
+        set.Add("chorus_consumer_finished_total", progress.Finished, topic, consumer);
+        if (one.Jobs is not null)
+            set.Add("chorus_consumer_failed_attempts_total", progress.Failed, topic, consumer);
+        set.Add("chorus_consumer_dead_letters", progress.Dead, topic, consumer);
+        set.Add("chorus_consumer_dead_letter_time_seconds", progress.DeadMicros / 1e6, topic, consumer);
+        set.Add("chorus_consumer_stalled_seconds", progress.StalledSeconds, topic, consumer);
+        set.Add("chorus_consumer_paused", progress.Paused ? 1 : 0, topic, consumer);
+        set.Add("chorus_consumer_at_limit", progress.Limits.Count > 0 ? 1 : 0, topic, consumer);
     }
 
     private static void AddJobs(MetricSet set, JobCounts jobs, (string, string) topic, (string, string) consumer)

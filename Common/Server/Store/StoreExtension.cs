@@ -148,7 +148,7 @@ internal sealed class StoreExtension : IReplicaExtension
 
     public void Use(Configuration members) => Topics?.Use(members);
 
-    public bool Work(LogIndex applied) => Topics?.Work(applied) ?? false;
+    public bool Work(LogIndex applied) => (Topics?.Work(applied) ?? false) | (_versions?.Work() ?? false);
 
     public void Describe(Status status)
     {

@@ -1,6 +1,8 @@
 using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Raft;
 
 namespace Chorus.Common.Store;
 
@@ -11,6 +13,9 @@ namespace Chorus.Common.Store;
 internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
 {
     private readonly byte _foundingVersion = ClusterIds.FoundingVersionOf(replica.Options.ClusterId);
+    private readonly bool _isEager = ClusterIds.IsEager(replica.Options.ClusterId);
+    private Term _switchedIn;
+    private bool _hasToldLosses;
 
     /// <summary>The version that is switched on.</summary>
     public byte Enabled => state.EnabledVersion;
@@ -18,12 +23,46 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
     /// <summary>Whether a valid command may be appended; refuses it if not.</summary>
     public bool Admits(in ReplyTarget target, ReadOnlySpan<byte> command, byte version)
     {
+        // Not left to the next round: a topic keeps the defaults of the version that has created it.
+        SwitchIfEager();
         if (version <= CommandVersions.AlwaysEnabled)
             return true;
         Code code = Check(KvCommandView.OperationOf(command), version, out string message, out string cure);
         if (code != Code.Ok)
             replica.Responder.Fail(target, code, message, cure);
         return code == Code.Ok;
+    }
+
+    /// <summary>Once a round of the loop.</summary>
+    /// <returns>Whether it has appended a command.</returns>
+    public bool Work()
+    {
+        if (Enabled >= CommandVersions.Newest || replica.Node.Role != Role.Leader
+            || replica.Applier.AppliedTerm != replica.Node.Term)
+            return false;
+        if (!_hasToldLosses && state.LastId != 0 && CommandVersions.LossesAt(Enabled) is { } losses)
+        {
+            _hasToldLosses = true;
+            replica.Logger.UsesOldCommands(replica.Options.Id, Enabled, losses);
+        }
+        return SwitchIfEager();
+    }
+
+    // A leader that has not applied the log yet may repeat the switch, which changes nothing.
+    private bool SwitchIfEager()
+    {
+        RaftNode node = replica.Node;
+        if (!_isEager || Enabled >= _foundingVersion || _foundingVersion > CommandVersions.Newest)
+            return false;
+        if (node.Role != Role.Leader || !node.TransferTarget.IsNone || _switchedIn == node.Term)
+            return false;
+        byte[] command = CommandVersions.Enable(_foundingVersion);
+        if (replica.Survey.Check(_foundingVersion, out _, out _) != Code.Ok
+            || !replica.Log.HasRoom(RecordHeader.SizeBytes + command.Length))
+            return false;
+        _switchedIn = node.Term;
+        replica.Proposals.Append(RecordKind.Command, replica.Time.NowMicros, command, _foundingVersion);
+        return true;
     }
 
     private Code Check(KvCommand.Types.Operation operation, byte version, out string message, out string cure)

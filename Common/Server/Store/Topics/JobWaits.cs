@@ -48,7 +48,7 @@ internal sealed class JobWaits(
         else if (fetch.WaitMs > 0 && _count < _waitingMax)
             Wait(target, queue, fetch);
         else if (queue.CountAvailable(fetch.TakesSuspect) > 0 is var hasJobs && (hasJobs || fetch.WaitMs == 0))
-            Reply(target, queue.Topic.Epoch, hasJobs);
+            Reply(target, queue.Topic.Epoch, hasJobs, hasJobs ? null : queue);
         else
             responder.Fail(target, Code.Overloaded, $"{_waitingMax} workers are waiting here", "Use another replica");
     }
@@ -80,11 +80,18 @@ internal sealed class JobWaits(
             JobQueue? queue = Find(key);
             if (queue is not null)
                 Offer(queue, line, now);
-            Dismiss(line, worker => queue is null || now >= worker.EndMicros || worker.IsGone);
+            Dismiss(line, queue, worker => queue is null || now >= worker.EndMicros || worker.IsGone);
             if (line.Workers.Count == 0 && now >= line.OfferEndMicros)
                 _lines.Remove(key);
         }
     }
+
+    private static string HindranceOf(JobQueue? queue) => queue switch
+    {
+        null => "",
+        { IsPaused: true } => $"the consumer is paused until Client consumer resume {queue.Topic.Name} {queue.Name}",
+        _ => ConsumerLimits.OfOpenJobs(queue) is { } trouble ? $"{trouble.Text}. {trouble.Cure}" : "",
+    };
 
     private JobQueue? Find((string Topic, string Consumer) key) =>
         state.Find(key.Topic)?.Consumers.GetValueOrDefault(key.Consumer)?.Queue;
@@ -121,29 +128,29 @@ internal sealed class JobWaits(
         }
     }
 
-    private void Dismiss(Line line, Func<Worker, bool> isOver)
+    private void Dismiss(Line line, JobQueue? queue, Func<Worker, bool> isOver)
     {
         for (LinkedListNode<Worker>? node = line.Workers.First; node is not null;)
         {
             LinkedListNode<Worker>? next = node.Next;
             if (isOver(node.Value))
-                Answer(line, node, hasJobs: false);
+                Answer(line, node, hasJobs: false, queue);
             node = next;
         }
     }
 
-    private void Answer(Line line, LinkedListNode<Worker> node, bool hasJobs)
+    private void Answer(Line line, LinkedListNode<Worker> node, bool hasJobs, JobQueue? idle = null)
     {
         line.Workers.Remove(node);
         _count--;
-        Reply(node.Value.Target, node.Value.Epoch, hasJobs);
+        Reply(node.Value.Target, node.Value.Epoch, hasJobs, idle);
     }
 
     private void ReplyMissing(in ReplyTarget target, string topic) =>
         Reply(target, new TopicPage { State = state.Find(topic) is null ? PageState.NoTopic : PageState.Ok });
 
-    private void Reply(in ReplyTarget target, ulong epoch, bool hasJobs) =>
-        Reply(target, new TopicPage { TopicId = epoch, HasJobs = hasJobs });
+    private void Reply(in ReplyTarget target, ulong epoch, bool hasJobs, JobQueue? idle) =>
+        Reply(target, new TopicPage { TopicId = epoch, HasJobs = hasJobs, Hindrance = HindranceOf(idle) });
 
     // The time of the request is not measured: waiting is what the worker asked for.
     private void Reply(in ReplyTarget target, TopicPage page)

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Store;
 
-/// <summary>What a replica logs about the files of topics.</summary>
+/// <summary>What a replica logs about topics and their files.</summary>
 #pragma warning disable SYSLIB1015 // the node is a field of every event; the line shows it already, before the message
 internal static partial class TopicLog
 {
@@ -42,4 +42,10 @@ internal static partial class TopicLog
 
     [LoggerMessage(4408, LogLevel.Information, "asks the remaining voters to verify their messages before a removal")]
     public static partial void VerifiesBeforeRemoval(this ILogger logger, NodeId node);
+
+    [LoggerMessage(4430, LogLevel.Information, "the cluster has command version {Version}, so {Losses}")]
+    public static partial void UsesOldCommands(this ILogger logger, NodeId node, byte version, string losses);
+
+    [LoggerMessage(4431, LogLevel.Warning, "{Trouble}. {Cure}")]
+    public static partial void ConsumerAtLimit(this ILogger logger, NodeId node, string trouble, string cure);
 }

@@ -37,6 +37,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     private readonly ExtentReplay? _replay;
     private readonly TopicReads _reads;
     private readonly JobWaits _jobWaits;
+    private readonly ConsumerMonitor _consumers;
     private readonly LogIndex _commitAtStart;
     private (Term Term, long SinceMicros) _leadership;
     private VerifyFiles? _verifying;
@@ -75,6 +76,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         _store.Appended += LocalPages.Tail.Wake;
         _jobWaits = new JobWaits(state, _responder, options.OutstandingRequestsMax, IsLagging, clock);
         state.QueuesChanged = _jobWaits.Note;
+        _consumers = new ConsumerMonitor(state, options.Id, clock, logger);
     }
 
     /// <summary>For the other threads of this process.</summary>
@@ -250,6 +252,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
                     _hadRoomAtMicros = _clock.MonotonicMicros;
             }
             _jobWaits.Work();
+            _consumers.Work(_node.Role == Role.Leader);
             _outlines.Work();
             LocalPages.Tail.Work(IsLagging());
             _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex));
@@ -312,7 +315,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     {
         long logBytes = _log.BytesBetween(_log.FirstIndex, _log.LastIndex.Next);
         long reservedBytes = _port.ReserveBytes + Math.Max(0, _options.Snapshots.KeepBytes - logBytes);
-        return TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes);
+        return TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes, _consumers.Describe());
     }
 
     private bool IsLagging() => _node.Leader.IsNone || _node.LeaderCommit.Value > _applied.Value + LagEntriesMax;

@@ -13,20 +13,25 @@ internal static class TopicSummaries
     /// <param name="store">Their files.</param>
     /// <param name="fetchedFiles">Files that were completed from other nodes.</param>
     /// <param name="claimedBytes">The free space that is not for messages.</param>
-    public static TopicSummary Of(TopicState state, MessageStore store, long fetchedFiles, long claimedBytes) => new()
+    /// <param name="consumers">All consumers.</param>
+    public static TopicSummary Of(
+        TopicState state, MessageStore store, long fetchedFiles, long claimedBytes, IEnumerable<ConsumerLag> consumers)
     {
-        AtReserve = store.IsShortOfSpace,
-        RoomBytes = (ulong)Math.Max(
-            0, (decimal)store.FreeBytes - claimedBytes + state.Topics.Sum(topic => topic.Bytes)),
-        FetchedFiles = (ulong)fetchedFiles,
-        Topics = (uint)state.Topics.Count,
-        Bytes = (ulong)state.Topics.Sum(topic => topic.Bytes),
-        MissingBytes = store.MissingBytes,
-        LimitBytes = (ulong)Math.Min(state.Topics.Sum(topic => (decimal)topic.Settings.Bytes), long.MaxValue),
-        FreeBytes = (ulong)Math.Max(0, store.FreeBytes),
-        Largest = { state.Topics.OrderByDescending(topic => topic.Bytes).Take(ListedMax).Select(UsageOf) },
-        Lags = { LagsOf(state).OrderByDescending(lag => lag.Lag + (lag.Jobs?.Dead ?? 0)).Take(ListedMax) },
-    };
+        return new()
+        {
+            AtReserve = store.IsShortOfSpace,
+            RoomBytes = (ulong)Math.Max(
+                0, (decimal)store.FreeBytes - claimedBytes + state.Topics.Sum(topic => topic.Bytes)),
+            FetchedFiles = (ulong)fetchedFiles,
+            Topics = (uint)state.Topics.Count,
+            Bytes = (ulong)state.Topics.Sum(topic => topic.Bytes),
+            MissingBytes = store.MissingBytes,
+            LimitBytes = (ulong)Math.Min(state.Topics.Sum(topic => (decimal)topic.Settings.Bytes), long.MaxValue),
+            FreeBytes = (ulong)Math.Max(0, store.FreeBytes),
+            Largest = { state.Topics.OrderByDescending(topic => topic.Bytes).Take(ListedMax).Select(UsageOf) },
+            Lags = { Listed(consumers) },
+        };
+    }
 
     private static TopicUsage UsageOf(Topic topic) => new()
     {
@@ -36,16 +41,16 @@ internal static class TopicSummaries
         Published = (ulong)topic.Partitions.Sum(partition => (long)partition.End),
     };
 
-    private static IEnumerable<ConsumerLag> LagsOf(TopicState state) =>
-        from topic in state.Topics
-        from consumer in topic.Consumers.Values
-        select new ConsumerLag
-        {
-            Topic = topic.Name,
-            Consumer = consumer.Info.Name,
-            Lag = consumer.LagOf(state.IsArchived),
-            Trimmed = consumer.Info.Kafka is null ? 0 : consumer.LagOf(true) - consumer.LagOf(false),
-            Members = (uint)(consumer.Info.Members.Count + KafkaOffsets.MembersOf(state, consumer.Info)),
-            Jobs = consumer.Queue?.Describe(),
-        };
+    // A busy consumer must not displace one that an alert is about.
+    private static IEnumerable<ConsumerLag> Listed(IEnumerable<ConsumerLag> consumers) => consumers
+        .OrderByDescending(UrgencyOf).ThenByDescending(BacklogOf).Take(ListedMax).OrderByDescending(BacklogOf);
+
+    private static int UrgencyOf(ConsumerLag consumer) => consumer switch
+    {
+        { Progress: { Limits.Count: > 0 } or { Dead: > 0 } } or { Jobs.OldestMicros: > 0 } => 2,
+        { Progress.StalledSeconds: > 0 } => 1,
+        _ => 0,
+    };
+
+    private static ulong BacklogOf(ConsumerLag consumer) => consumer.Lag + (consumer.Jobs?.Dead ?? 0);
 }

@@ -11,6 +11,44 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicEntry
     /// <summary>Its jobs; null unless it is a shared consumer.</summary>
     public JobQueue? Queue { get; set; }
 
+    public Topic Topic => topic;
+
+    /// <summary>See <see cref="JobRules.ReplayerOf"/>.</summary>
+    public string ReplayerName => field ??= JobRules.ReplayerOf(topic.Name, info.Name);
+
+    /// <summary>Its dead-letter topic, as far as the state knows it.</summary>
+    public string DeadLetters => info.Shared is { DeadLetters.Length: > 0 } shared
+        ? shared.DeadLetters
+        : field ??= JobRules.DeadLettersOf(topic.Name, info.Name);
+
+    /// <summary>The messages that it has passed, in any way.</summary>
+    public ulong FinishedCount =>
+        (ulong)info.Positions.Sum(one => (long)(one.HasUntaken ? one.Untaken - one.OpenJobs : one.Offset));
+
+    /// <summary>Moves the offset of an ordered consumer forward.</summary>
+    public void Commit(uint partition, ulong offset)
+    {
+        ConsumerPosition position = info.Positions[(int)partition];
+        position.Offset = offset;
+        if (offset >= position.Watch?.Until)
+            position.Watch = null;
+        for (int i = position.Skipped.Count - 1; i >= 0; i--)
+        {
+            if (position.Skipped[i] < offset)
+                position.Skipped.RemoveAt(i);
+        }
+    }
+
+    /// <summary>Begins anew at an offset of a partition.</summary>
+    public void Reset(Partition partition, ulong offset)
+    {
+        ConsumerPosition position = info.Positions[partition.Number];
+        position.Offset = offset;
+        position.Watch = null;
+        position.Skipped.Clear();
+        Queue?.Reset(partition, offset);
+    }
+
     /// <summary>A copy for a query.</summary>
     public ConsumerInfo Describe()
     {

@@ -26,6 +26,12 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     private readonly SortedSet<Job> _leased = new(Job.ByDeadline);
     private readonly SortedSet<Job> _delayed = new(Job.ByDeadline);
 
+    // The leased jobs that were handed out before.
+    private int _leasedRetries;
+
+    // The retries that were handed out ahead of new jobs, and not made up for. Not replicated.
+    private long _retriesAhead;
+
     public Topic Topic => topic;
 
     /// <summary>The name of the consumer.</summary>
@@ -40,12 +46,27 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>The jobs that this node has seen handed out. Not replicated.</summary>
     public long TakenCount { get; private set; }
 
+    /// <summary>The attempts that this node has seen fail. Not replicated.</summary>
+    public ulong FailedCount { get; private set; }
+
+    public int OpenCount => _ready.Count + _suspects.Count + _leased.Count + _delayed.Count;
+
+    /// <summary>Whether new jobs wait because too many are open.</summary>
+    public bool IsCrowded => Room <= 0 && CountUntaken() > 0;
+
+    /// <summary>The jobs that neither run nor are delayed.</summary>
+    public long WaitingCount => _ready.Count + _suspects.Count + CountUntaken();
+
+    public bool IsPaused => consumer.Info.Paused && !TopicMutants.PausesIgnored;
+
     private IList<ConsumerPosition> Positions => consumer.Info.Positions;
 
     // How many new jobs may be opened.
-    private int Room => Math.Min(
-        JobRules.OpenJobsMax - _ready.Count - _suspects.Count - _leased.Count - _delayed.Count,
-        JobRules.AllOpenJobsMax - state.JobCount);
+    private int Room => Math.Min(JobRules.OpenJobsMax - OpenCount, JobRules.AllOpenJobsMax - state.JobCount);
+
+    // Before version 6 a TAKE prefers retries. So the leader ends no more delays until new jobs have had their turn.
+    private bool HoldsRetriesBack =>
+        !state.HasVersion6 && _ready.Count + _retriesAhead > 0 && Room > 0 && CountUntaken() > 0;
 
     /// <summary>The oldest job of a partition that is not finished.</summary>
     public ulong FloorOf(Partition partition) => Positions[partition.Number].Offset;
@@ -53,13 +74,15 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>How many jobs takes would get now.</summary>
     public long CountAvailable(bool withSuspects)
     {
+        if (IsPaused)
+            return 0;
         long room = TopicMutants.FullQueuesOffer ? long.MaxValue : Room;
         return _ready.Count + (withSuspects ? _suspects.Count : 0) + Math.Min(CountUntaken(), room);
     }
 
     /// <summary>When a WAKE would first change something; <see cref="long.MaxValue"/>: never.</summary>
     public long DueMicros(bool sparesLeases) => Math.Min(
-        TopicMutants.RetriesNeverCome ? long.MaxValue : FirstDeadline(_delayed),
+        TopicMutants.RetriesNeverCome || HoldsRetriesBack ? long.MaxValue : FirstDeadline(_delayed),
         sparesLeases ? long.MaxValue : FirstDeadline(_leased));
 
     /// <summary>What would come of a receipt.</summary>
@@ -77,44 +100,68 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>Carries out a TAKE.</summary>
     public void Take(TopicStep step, LogIndex index, long timeMicros, TopicResult result)
     {
+        if (IsPaused)
+            return;
         long dueMicros = Deadline(timeMicros, step.LeaseMs);
-        if (step.TakesSuspect && _suspects.Min is { } suspect)
-            Lease(suspect);
-        while (result.Jobs.Count < step.Count && _ready.Min is { } retry)
-            Lease(retry);
+        bool takesSuspect = step.TakesSuspect;
 
         // Takes stay with a partition for a moment, so that workers need few pages.
-        int first = (int)TopicConditions.AnyPartition(topic, (ulong)(timeMicros / TickMicros));
-        for (int i = 0; i < Positions.Count && result.Jobs.Count < step.Count; i++)
+        int partition = (int)TopicConditions.AnyPartition(topic, (ulong)(timeMicros / TickMicros));
+        long newJobs = Math.Min(CountUntaken(), Room);
+        while (result.Jobs.Count < step.Count)
         {
-            ConsumerPosition position = Positions[(first + i) % Positions.Count];
-            ulong end = topic.Partitions[position.Partition].End;
-            while (result.Jobs.Count < step.Count && position.Untaken < end && Room > 0)
-                Lease(Open(position));
+            Job? retry = (takesSuspect ? _suspects.Min : null) ?? _ready.Min;
+            if (retry is not null && (newJobs <= 0 || IsTurnOfRetry()))
+            {
+                takesSuspect &= !retry.IsSuspect;
+                _retriesAhead = newJobs > 0 ? _retriesAhead + 1 : 0;
+                result.Jobs.Add(HandOut(retry, isRetry: true, index, dueMicros));
+                continue;
+            }
+            if (newJobs <= 0)
+                break;
+            while (Positions[partition].Untaken >= topic.Partitions[partition].End)
+                partition = (partition + 1) % Positions.Count;
+            newJobs--;
+            _retriesAhead = newJobs > 0 ? Math.Max(0, _retriesAhead - 1) : 0;
+            result.Jobs.Add(HandOut(Open(Positions[partition]), isRetry: false, index, dueMicros));
         }
         TakenCount += result.Jobs.Count;
         result.HasMore = CountAvailable(withSuspects: false) > 0;
-
-        void Lease(Job job)
-        {
-            TopicRecord.Types.Job info = job.Info;
-            info.Attempts++;
-            info.Receipt = index.Value;
-            Move(job, JobState.Leased, dueMicros);
-            result.Jobs.Add(new TakenJob
-            {
-                Receipt = new()
-                {
-                    Partition = info.Partition,
-                    Offset = info.Offset,
-                    Epoch = topic.Epoch,
-                    Index = index.Value,
-                },
-                Attempt = info.Attempts,
-                Suspect = job.IsSuspect,
-            });
-        }
     }
+
+    /// <summary>Carries out a CLAIM.</summary>
+    public TakenJob Claim(TopicStep step, LogIndex index, long timeMicros)
+    {
+        Job job = Find(step.Partition, step.Offset)!;
+        // As a take whose worker stops, so that the job loses nothing if the operator's command ends here.
+        if (!job.Info.Excused)
+            job.Info.Attempts++;
+        job.Info.Excused = true;
+        LogIndex receipt = TopicMutants.ClaimsKeepReceipts && job.Info.Receipt != 0 ? new(job.Info.Receipt) : index;
+        return Lease(job, receipt, Deadline(timeMicros, step.LeaseMs));
+    }
+
+    /// <summary>Carries out a RETRY, and returns the number of its jobs.</summary>
+    public uint Retry(TopicStep step, long timeMicros)
+    {
+        Job[] jobs = step.HasOffset
+            ? [Find(step.Partition, step.Offset)!]
+            : [.. _delayed.Where(job => !step.HasPartition || job.Info.Partition == step.Partition)];
+        // A single job goes before all other retries.
+        long dueMicros = step.HasOffset ? Math.Min(timeMicros, FirstDeadline(_ready) - 1) : timeMicros;
+        foreach (Job job in jobs)
+            Move(job, JobState.Ready, dueMicros);
+        return (uint)jobs.Length;
+    }
+
+    /// <summary>Finds an open job.</summary>
+    public Job? Find(uint partition, ulong offset) =>
+        _byPartition.GetValueOrDefault(partition)?.GetValueOrDefault(offset);
+
+    /// <summary>The open jobs for a query.</summary>
+    public IEnumerable<TopicRecord.Types.Job> List() =>
+        Jobs.Select(job => new TopicRecord.Types.Job(job.Info) { Files = 0, Consumer = "", Receipt = 0 });
 
     /// <summary>Carries out a SETTLE.</summary>
     public void Settle(TopicStep step, long timeMicros, TopicResult result)
@@ -134,6 +181,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         }
         if (step.DeadLetters.Length == 0)
             return;
+        FailedCount += (ulong)step.Receipts.Count;
         consumer.Info.Shared.DeadLetters = step.DeadLetters;
         state.Digest.Change(consumer);
     }
@@ -146,7 +194,11 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         while (!sparesLeases && FirstDeadline(_leased) <= timeMicros)
         {
             Job job = _leased.Min!;
-            job.Info.Lapses++;
+            if (!job.Info.Excused)
+            {
+                job.Info.Lapses++;
+                FailedCount++;
+            }
             if (TopicMutants.CrashesUseNoAttempt)
                 job.Info.Attempts--;
             Move(job, JobState.Ready, job.Info.DueMicros);
@@ -195,7 +247,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         var job = new Job(info);
         if (info.Partition >= Positions.Count || !TryAdd(job))
             return false;
-        SetOf(job).Add(job);
+        Enter(job);
         state.Digest.Change(job);
         return true;
     }
@@ -203,7 +255,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>Counts the jobs for a query or the status.</summary>
     public JobCounts Describe() => new()
     {
-        Waiting = (ulong)(_ready.Count + _suspects.Count + CountUntaken()),
+        Waiting = (ulong)WaitingCount,
         Running = (ulong)_leased.Count,
         Delayed = (ulong)_delayed.Count,
         Dead = CountDeadLetters(),
@@ -215,6 +267,49 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     private static long Deadline(long timeMicros, uint afterMs) =>
         (timeMicros + (afterMs * 1_000L) + TickMicros - 1) / TickMicros * TickMicros;
 
+    // While new jobs wait, retries get at most every second job, and half of the workers: they often fail slowly.
+    private bool IsTurnOfRetry()
+    {
+        if (!state.HasVersion6 || TopicMutants.RetriesComeFirst)
+            return true;
+        if (consumer.Info.Shared.TookRetry || TopicMutants.RetriesComeLast)
+            return false;
+        return _leasedRetries <= _leased.Count - _leasedRetries || TopicMutants.RetriesTakeAllWorkers;
+    }
+
+    private TakenJob HandOut(Job job, bool isRetry, LogIndex index, long dueMicros)
+    {
+        if (!job.Info.Excused)
+            job.Info.Attempts++;
+        job.Info.Excused = false;
+        if (state.HasVersion6)
+        {
+            job.Info.Repeated = isRetry;
+            consumer.Info.Shared.TookRetry = isRetry;
+            state.Digest.Change(consumer);
+        }
+        return Lease(job, index, dueMicros);
+    }
+
+    private TakenJob Lease(Job job, LogIndex index, long dueMicros)
+    {
+        TopicRecord.Types.Job info = job.Info;
+        info.Receipt = index.Value;
+        Move(job, JobState.Leased, dueMicros);
+        return new TakenJob
+        {
+            Receipt = new()
+            {
+                Partition = info.Partition,
+                Offset = info.Offset,
+                Epoch = topic.Epoch,
+                Index = index.Value,
+            },
+            Attempt = info.Attempts,
+            Suspect = job.IsSuspect,
+        };
+    }
+
     private void Settle(Job job, JobReceipt receipt, long timeMicros)
     {
         switch (receipt.Action)
@@ -225,12 +320,16 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
             case Action.Extend when TopicMutants.ExtendedLeasesEnd:
                 break;
             case Action.Extend:
+                job.Info.Excused = receipt.Stopping && state.HasVersion6 && !TopicMutants.StoppingUsesAttempt;
                 Move(job, JobState.Leased, Deadline(timeMicros, receipt.AfterMs));
                 break;
             default:
                 job.Info.Receipt = 0;
+                job.Info.Excused = false;
                 if (receipt.Action == Action.Refund)
                     job.Info.Attempts--;
+                else
+                    FailedCount++;
                 if (receipt.AfterMs == 0)
                     Move(job, JobState.Ready, timeMicros);
                 else
@@ -251,13 +350,12 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     {
         if (state.Find(consumer.Info.Shared.DeadLetters) is not { } letters)
             return 0;
-        return letters.Consumers.TryGetValue(JobRules.ReplayerOf(topic.Name, Name), out Consumer? replayer)
+        return letters.Consumers.TryGetValue(consumer.ReplayerName, out Consumer? replayer)
             ? replayer.LagOf(isArchived: false)
             : (ulong)letters.Partitions.Sum(partition => (long)(partition.End - partition.First));
     }
 
-    private Job? Find(JobReceipt receipt) =>
-        _byPartition.GetValueOrDefault(receipt.Partition)?.GetValueOrDefault(receipt.Offset);
+    private Job? Find(JobReceipt receipt) => Find(receipt.Partition, receipt.Offset);
 
     private IEnumerable<Job> JobsOf(ConsumerPosition position) =>
         _byPartition.GetValueOrDefault(position.Partition)?.Values ?? Enumerable.Empty<Job>();
@@ -268,6 +366,20 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         JobState.Delayed => _delayed,
         _ => job.IsSuspect ? _suspects : _ready,
     };
+
+    private void Enter(Job job)
+    {
+        SetOf(job).Add(job);
+        if (job.Info is { State: JobState.Leased, Repeated: true })
+            _leasedRetries++;
+    }
+
+    private void Exit(Job job)
+    {
+        SetOf(job).Remove(job);
+        if (job.Info is { State: JobState.Leased, Repeated: true })
+            _leasedRetries--;
+    }
 
     private bool TryAdd(Job job)
     {
@@ -297,15 +409,15 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
     private void Move(Job job, JobState next, long dueMicros)
     {
-        SetOf(job).Remove(job);
+        Exit(job);
         job.MoveTo(next, dueMicros);
-        SetOf(job).Add(job);
+        Enter(job);
         state.Digest.Change(job);
     }
 
     private void Close(Job job, ConsumerPosition position)
     {
-        SetOf(job).Remove(job);
+        Exit(job);
         _byPartition[position.Partition].Remove(job.Info.Offset);
         position.OpenJobs--;
         state.JobCount--;

@@ -60,6 +60,9 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             case Kind.Wake:
                 QueueOf(topic, step).Wake(timeMicros, step.SparesLeases);
                 break;
+            case var kind when kind.IsControl():
+                new ConsumerControl(state, topic.Consumers[step.Consumer], step).Apply(index, timeMicros, result);
+                break;
         }
         if (topic.Queues.Count > 0)
             state.QueuesChanged?.Invoke(topic);
@@ -187,12 +190,11 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             },
         });
         if (step.Kind == Kind.Commit)
-            consumer.Info.Positions[(int)step.Partition].Offset = step.Offset;
+            consumer.Commit(step.Partition, step.Offset);
         foreach (Partition partition in isNew || step.Kind == Kind.Reset ? Named(topic, step) : [])
         {
             ulong offset = step.HasOffset ? Math.Min(step.Offset, partition.End) : partition.First;
-            consumer.Info.Positions[partition.Number].Offset = offset;
-            consumer.Queue?.Reset(partition, offset);
+            consumer.Reset(partition, offset);
         }
         if (step.Kind == Kind.Share && consumer.Queue is null)
             state.Share(topic, consumer);
@@ -200,7 +202,8 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         {
             if (Renew(consumer, step) | RemoveMembers(consumer, leaving: ""))
                 consumer.Rebalance(index.Value);
-            result.Assigned.Add(consumer.Info.Positions.Where(one => one.Owner == step.Member));
+            if (!consumer.Info.Paused)
+                result.Assigned.Add(consumer.Info.Positions.Where(one => one.Owner == step.Member));
         }
         else if (step.Kind == Kind.Leave && RemoveMembers(consumer, step.Member))
             consumer.Rebalance(index.Value);
@@ -227,6 +230,8 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     {
         IList<ConsumerMember> members = consumer.Info.Members;
         int before = members.Count;
+        if (state.HasVersion6)
+            CrashWatches.NoteLapses(consumer, leaving, timeMicros);
         for (int i = before - 1; i >= 0; i--)
         {
             if (members[i].Name == leaving || members[i].ExpiresMicros <= timeMicros)

@@ -30,7 +30,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
                 failure = Fail(Failure.NoTopic, $"there is no topic {step.Topic}");
             if (failure is null && step.Kind == Kind.Settle && JobRules.HasEffects(steps, isEdit))
                 failure = CheckReceipts(step);
-            if (failure is null || (failure.Failure == Failure.Full && SettlesJobOf(step.Topic, steps)))
+            if (failure is null || (failure.Failure == Failure.Full && FinishesMessageOf(step.Topic, steps)))
                 continue;
             failure.Step = (uint)i;
             return failure;
@@ -54,10 +54,6 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     /// <summary>What every result says.</summary>
     public static TopicResult ResultOf(Topic topic) =>
         new() { TopicId = topic.Id, Partitions = topic.Settings.Partitions, Partitioner = topic.Settings.Partitioner };
-
-    // Only acknowledgements make room in a topic that jobs have filled, so theirs must not wait for room in it.
-    private static bool SettlesJobOf(string topic, TopicSteps steps) =>
-        steps.Steps.Any(step => step.Kind == Kind.Settle && step.Topic == topic);
 
     private static bool IsCreation(TopicStep step) =>
         step.Kind is Kind.Create or Kind.CreateWithPartitioner or Kind.CreateConfigured;
@@ -134,6 +130,18 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             ? WrongOffset(end, $"the next offset of topic {step.Topic} is {end}, not {step.Offset}")
         : null;
 
+    // Only its consumers make room in a topic that is full, so their effects must not wait for room in it.
+    private bool FinishesMessageOf(string topic, TopicSteps steps) => steps.Steps.Any(step => step.Topic == topic
+        && (step.Kind == Kind.Settle || (state.HasVersion6 && step.Kind == Kind.Commit && step.Offset > step.From)));
+
+    // Sessions store the response, so its text is a part of the state that older replicas must agree with.
+    private TopicReply Full(Topic topic) => Fail(
+        Failure.Full,
+        state.HasVersion6 && ConsumerLimits.OfSize(topic) is { Trouble: var trouble }
+            ? $"{trouble.Text}. {trouble.Cure}"
+            : $"{TopicRules.FullText(topic.Name)}; run its consumers, delete those that are not used, or raise its "
+                + "size");
+
     private TopicReply? CheckNew(TopicStep step, HashSet<string> created)
     {
         if (slots.IsLeaving(ShardSlots.Of(Encoding.ASCII.GetBytes(step.Topic))))
@@ -178,6 +186,9 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
                 CheckKind(topic, step) ?? CheckConsumer(topic, step),
             Kind.Take or Kind.Settle or Kind.Wake =>
                 topic.Consumers.ContainsKey(step.Consumer) ? CheckKind(topic, step) : NoQueue(topic, step),
+            _ when step.Kind.IsControl() => topic.Consumers.TryGetValue(step.Consumer, out Consumer? consumer)
+                ? new ConsumerControl(state, consumer, step).Check()
+                : NoConsumer(step),
             _ => null,
         };
     }
@@ -195,9 +206,8 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         ulong last = step.Producer.Length == 0 ? 0 : state.Producers.Find(partition, step.Producer)?.Sequences[^1] ?? 0;
         if (step.Sequences.Count > 0 && step.Sequences[^1] <= last)
             return null;
-        return CheckOrder(step, last, partition.End) ?? (!Retention.IsFull(partition.Topic) ? null : Fail(
-            Failure.Full, $"topic {step.Topic} is full of messages that are not consumed yet; run its consumers, "
-                + "delete those that are not used, or raise its size"));
+        return CheckOrder(step, last, partition.End)
+            ?? (Retention.IsFull(partition.Topic) ? Full(partition.Topic) : null);
     }
 
     private TopicReply? CheckConsumer(Topic topic, TopicStep step)

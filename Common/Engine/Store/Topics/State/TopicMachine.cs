@@ -141,6 +141,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         lock (_state.Lock)
         {
             _state.Unread.Clear();
+            AddReplayers(commands);
             foreach (Topic topic in _state.Topics.Where(IsServed).TakeWhile(_ => commands.Count < DueCommandsMax))
             {
                 foreach (TopicStep step in DueSteps(topic, timeMicros))
@@ -155,6 +156,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     {
         SnapshotSection since = _state switch
         {
+            { EnabledVersion: >= CommandVersions.Jobs } => SnapshotSection.Version6,
             { EnabledVersion: CommandVersions.Settings } => SnapshotSection.Version5,
             { KeepsOldestExtents: true } => SnapshotSection.Retention,
             _ => SnapshotSection.Topics,
@@ -177,6 +179,35 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         bool isKnown = command.View.Delta is > CommandVersions.AlwaysEnabled and <= CommandVersions.Newest;
         message = isKnown ? "" : $"this program cannot switch command version {command.View.Delta} on";
         return isKnown ? Code.Ok : Code.BadRequest;
+    }
+
+    // Dead letters stay until their replayer has committed them. Workers before 0.6.0 have not created it, so the other
+    // readers of their topic would use them up. This must come before an EXPIRE.
+    private void AddReplayers(List<byte[]> commands)
+    {
+        Dictionary<string, Topic> candidates = _state.Topics
+            .Where(topic => topic is { Settings.UntilConsumed: true, Bytes: > 0 } && IsServed(topic))
+            .ToDictionary(topic => topic.Name);
+        if (candidates.Count == 0 || TopicMutants.DeadLettersUsedUp)
+            return;
+        foreach (Consumer consumer in _state.Topics.SelectMany(topic => topic.Consumers.Values))
+        {
+            if (!candidates.TryGetValue(consumer.DeadLetters, out Topic? letters)
+                || letters.Consumers.ContainsKey(consumer.ReplayerName))
+                continue;
+            var create = new TopicStep
+            {
+                Kind = TopicStep.Types.Kind.Reset,
+                Topic = letters.Name,
+                TopicId = letters.Id,
+                Consumer = consumer.ReplayerName,
+            };
+            // At the limit of consumers it would be written again and again.
+            if (Conditions.Check(new TopicSteps { Steps = { create } }, LogIndex.Zero, isEdit: false) is null)
+                commands.Add(slots.RouteOf(letters.Slot).AddTo(TopicCommand.Write(create)));
+            if (commands.Count >= DueCommandsMax)
+                return;
+        }
     }
 
     // The most overdue first, so that no consumer starves.
@@ -228,8 +259,12 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         bool isNamed = query.Consumer.Length > 0;
         TopicInfo info = topic.Describe(query.Consumers && !isNamed);
         info.RestoredMicros = topic.RestoredMicros;
+        if (_state.HasVersion6)
+            info.CommandVersion = _state.EnabledVersion;
         if (topic.Consumers.TryGetValue(query.Consumer, out Consumer? named))
             info.Consumers.Add(named.Describe());
+        if (query is { OpenJobs: true, Prefix: false })
+            info.OpenJobs = new OpenJobs { Jobs = { named?.Queue?.List() ?? [] } };
         foreach (ConsumerInfo consumer in info.Consumers)
             KafkaOffsets.Describe(_state, consumer, withMetadata: isNamed);
         if (query.Search is { } search && search.Partition < topic.Partitions.Length)

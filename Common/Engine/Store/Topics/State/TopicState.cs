@@ -36,6 +36,9 @@ internal sealed class TopicState
     /// <summary>The command version that is switched on. May be read without the lock.</summary>
     public byte EnabledVersion => _rules?.Version ?? CommandVersions.AlwaysEnabled;
 
+    /// <summary>Whether consumers follow the rules of command version 6.</summary>
+    public bool HasVersion6 => EnabledVersion >= CommandVersions.Jobs;
+
     /// <summary>The extents whose outlines this node needs as leader, each with the topic's newest time.</summary>
     public Queue<(Extent Extent, long UntilMicros)> Unread { get; } = new();
 
@@ -250,7 +253,19 @@ internal sealed class TopicState
         consumer.Info.Shared = new SharedConsumer();
         JobQueue queue = AddQueue(topic, consumer);
         foreach (Partition partition in topic.Partitions)
-            queue.Reset(partition, queue.FloorOf(partition));
+            consumer.Reset(partition, queue.FloorOf(partition));
+    }
+
+    /// <summary>Makes a shared consumer an ordered one, which begins at its oldest unfinished jobs.</summary>
+    public void Unshare(Topic topic, Consumer consumer)
+    {
+        consumer.Queue!.Clear();
+        topic.Queues.Remove(consumer.Queue);
+        consumer.Queue = null;
+        consumer.Info.Shared = null;
+        foreach (ConsumerPosition position in consumer.Info.Positions)
+            position.ClearUntaken();
+        Digest.Change(consumer);
     }
 
     /// <summary>Removes a consumer.</summary>

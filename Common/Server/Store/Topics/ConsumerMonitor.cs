@@ -1,0 +1,131 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Raft;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Store;
+
+/// <summary>
+/// Notices the consumers that make no progress, logs the limits that they reach, and describes them for the status.
+/// Needs the lock of the state.
+/// </summary>
+internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock clock, ILogger logger)
+{
+    private const long SecondMicros = 1_000_000;
+    private const long LookMicros = 2 * SecondMicros;
+    private const long RemindMicros = 600 * SecondMicros;
+
+    private readonly Dictionary<Consumer, Observation> _observed = [];
+    private long _lookAtMicros;
+
+    /// <summary>Once a round of the loop.</summary>
+    /// <param name="leads">Only the leader logs, because another replica may be applying old records.</param>
+    public void Work(bool leads)
+    {
+        long now = clock.MonotonicMicros;
+        if (now < _lookAtMicros)
+            return;
+        _lookAtMicros = now + LookMicros;
+        foreach (Topic topic in state.Topics)
+        {
+            foreach (Consumer consumer in topic.Consumers.Values)
+                Observe(consumer, now);
+            foreach ((Consumer consumer, ConsumerTrouble trouble) in leads ? LimitsOf(topic) : [])
+                Log(_observed[consumer], trouble, now);
+        }
+        foreach ((Consumer consumer, Observation seen) in _observed)
+        {
+            if (seen.AtMicros != now)
+                _observed.Remove(consumer);
+        }
+    }
+
+    /// <summary>Describes all consumers.</summary>
+    public IEnumerable<ConsumerLag> Describe()
+    {
+        Consumer[] all = [.. state.Topics.SelectMany(topic => topic.Consumers.Values)];
+        ILookup<string, Consumer> replayers =
+            all.Where(one => JobRules.IsReplayer(one.Info.Name)).ToLookup(one => one.Info.Name);
+        ILookup<Consumer, ConsumerTrouble> limits =
+            state.Topics.SelectMany(LimitsOf).ToLookup(one => one.Consumer, one => one.Trouble);
+        return all.Select(consumer => new ConsumerLag
+        {
+            Topic = consumer.Topic.Name,
+            Consumer = consumer.Info.Name,
+            Lag = consumer.LagOf(state.IsArchived && !JobRules.IsReplayer(consumer.Info.Name)),
+            Trimmed = consumer.Info.Kafka is null ? 0 : consumer.LagOf(true) - consumer.LagOf(false),
+            Members = (uint)(consumer.Info.Members.Count + KafkaOffsets.MembersOf(state, consumer.Info)),
+            Jobs = consumer.Queue?.Describe(),
+            Progress = JobRules.IsReplayer(consumer.Info.Name)
+                ? null
+                : ProgressOf(consumer, replayers[consumer.ReplayerName], limits),
+        });
+    }
+
+    private static IEnumerable<(Consumer Consumer, ConsumerTrouble Trouble)> LimitsOf(Topic topic)
+    {
+        if (ConsumerLimits.OfSize(topic) is { } full)
+            yield return full;
+        foreach (JobQueue queue in topic.Queues)
+        {
+            if (ConsumerLimits.OfOpenJobs(queue) is { } trouble)
+                yield return (topic.Consumers[queue.Name], trouble);
+        }
+    }
+
+    private void Observe(Consumer consumer, long now)
+    {
+        if (!_observed.TryGetValue(consumer, out Observation? seen))
+            _observed[consumer] = seen = new Observation();
+        bool hasWork = consumer.Queue is { } queue ? queue.WaitingCount > 0 : consumer.LagOf(state.IsArchived) > 0;
+        ulong finished = consumer.FinishedCount;
+        if (!hasWork || consumer.Info.Paused || finished != seen.Finished)
+            seen.StalledSinceMicros = null;
+        else
+            seen.StalledSinceMicros ??= now;
+        seen.Finished = finished;
+        seen.AtMicros = now;
+    }
+
+    private void Log(Observation seen, ConsumerTrouble trouble, long now)
+    {
+        if (now < seen.QuietUntilMicros)
+            return;
+        seen.QuietUntilMicros = now + RemindMicros;
+        logger.ConsumerAtLimit(node, trouble.Text, trouble.Cure);
+    }
+
+    private ConsumerProgress ProgressOf(
+        Consumer consumer, IEnumerable<Consumer> replayers, ILookup<Consumer, ConsumerTrouble> limits)
+    {
+        long stalledMicros = clock.MonotonicMicros - _observed.GetValueOrDefault(consumer)?.StalledSinceMicros ?? 0;
+        var progress = new ConsumerProgress
+        {
+            Paused = consumer.Info.Paused,
+            Finished = consumer.FinishedCount,
+            Failed = consumer.Queue?.FailedCount ?? 0,
+            StalledSeconds = (uint)(stalledMicros / SecondMicros),
+            Limits = { limits[consumer] },
+        };
+        foreach (Consumer replayer in replayers.Where(one => one.LagOf(isArchived: false) > 0))
+        {
+            long newestMicros = replayer.Topic.Partitions.Max(one => one.Extents.LastOrDefault()?.LastMicros) ?? 0;
+            progress.Dead += replayer.LagOf(isArchived: false);
+            progress.DeadMicros = Math.Max(progress.DeadMicros, newestMicros);
+            progress.Limits.Add(limits[replayer]);
+        }
+        return progress;
+    }
+
+    private sealed class Observation
+    {
+        public long AtMicros { get; set; }
+
+        public ulong Finished { get; set; }
+
+        public long? StalledSinceMicros { get; set; }
+
+        public long QuietUntilMicros { get; set; } = long.MinValue;
+    }
+}
