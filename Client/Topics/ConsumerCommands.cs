@@ -13,11 +13,15 @@ internal sealed class ConsumerCommands(CommandContext context)
     private readonly Argument<string> _topic = TopicCommandParts.TopicArgument();
     private readonly Argument<string> _name = new("NAME") { Description = "name of the consumer" };
 
-    public Command Create() => new(
-        "consumer", "Shows and changes the offsets of consumers; replays dead letters.")
+    public Command Create()
     {
-        List().AlsoCalled("ls", "show", "describe"), Set(), Reset(), Delete(), Replay(),
-    };
+        var jobs = new JobCommands(context);
+        return new("consumer", "Shows, changes and pauses consumers; lists, retries, gives up and replays their jobs.")
+        {
+            List().AlsoCalled("ls", "show", "describe"), Set(), Reset(), Delete(), jobs.Pause(), jobs.Resume(),
+            jobs.List(), jobs.Retry(), jobs.GiveUp(), jobs.Replay(),
+        };
+    }
 
     private Command List()
     {
@@ -37,23 +41,26 @@ internal sealed class ConsumerCommands(CommandContext context)
 
     private Command Set()
     {
-        FlagOption<bool> shared = Flag.Switch("shared", "make it a work queue; required").WithoutVariable();
+        FlagOption<bool> shared = Flag.Switch("shared", "make it a work queue, and create it if it is missing")
+            .WithoutVariable();
+        FlagOption<bool> ordered = Flag.Switch("ordered", "make a work queue an ordered consumer again")
+            .WithoutVariable();
         return new Command(
-            "set", "Makes a consumer a shared one, which continues at its offsets, and creates it if it is missing. "
+            "set", "Makes a consumer a shared or an ordered one, which continues at its offsets. "
                 + "Stop its processes first.")
         {
             _topic, _name,
         }
             .Does(
-                context, [shared],
+                context, [shared, ordered],
                 [new("Client consumer set jobs mail -shared", "from now on the topic keeps its unfinished jobs")],
                 async (parsed, topics) =>
                 {
-                    if (!parsed.GetValue(shared))
-                        throw ChorusException.Usage("there is nothing to set", "Pass -shared");
+                    if (parsed.GetValue(shared) == parsed.GetValue(ordered))
+                        throw ChorusException.Usage("name one kind of consumer", "Pass -shared or -ordered");
                     var share = new TopicStep
                     {
-                        Kind = TopicStep.Types.Kind.Share,
+                        Kind = parsed.GetValue(shared) ? TopicStep.Types.Kind.Share : TopicStep.Types.Kind.Unshare,
                         Topic = topics.Topic(parsed.GetRequiredValue(_topic)).Name,
                         Consumer = NameOf(parsed),
                         Converts = true,
@@ -88,11 +95,13 @@ internal sealed class ConsumerCommands(CommandContext context)
                 {
                     TopicClient topic = topics.Topic(parsed.GetRequiredValue(_topic));
                     string name = NameOf(parsed);
-                    bool isNew = await topics.FindConsumerAsync(topic.Name, name).ConfigureAwait(false) is null;
+                    ConsumerDescription? old = await topics.FindConsumerAsync(topic.Name, name).ConfigureAwait(false);
                     await topic.ResetConsumerAsync(name, parsed.GetValue(to)!, parsed.GetValue(partition), topics.Stop)
                         .ConfigureAwait(false);
-                    if (isNew)
+                    if (old is null)
                         topics.NoteNewConsumer(topic.Name, name);
+                    else
+                        await NoteSkippedAsync(topics, topic.Name, old).ConfigureAwait(false);
                     return await topics.ListConsumersAsync(topic.Name, name).ConfigureAwait(false);
                 });
     }
@@ -108,34 +117,21 @@ internal sealed class ConsumerCommands(CommandContext context)
                     await topic.DeleteConsumerAsync(name, topics.Stop).ConfigureAwait(false), topic.Name, name);
             });
 
-    private Command Replay()
+    private static async Task NoteSkippedAsync(TopicOperations topics, string topic, ConsumerDescription old)
     {
-        FlagOption<bool> all = Flag.Switch("all", "publish to TOPIC although its other consumers get the messages too")
-            .WithoutVariable();
-        FlagOption<string?> to = TopicFlag("to", "publish to this topic (default: TOPIC)");
-        FlagOption<string?> source =
-            TopicFlag("dead-letters", "the topic of the letters (default: a work queue's own, or {TOPIC}.NAME.dead)");
-        return new Command("replay", "Publishes the dead letters of a consumer to its topic again, each of them once.")
+        if (await topics.FindConsumerAsync(topic, old.Name).ConfigureAwait(false) is not { } now)
+            return;
+        foreach ((int partition, (long before, long after)) in old.Offsets.Zip(now.Offsets).Index())
         {
-            _topic, _name,
+            long skipped = Math.Min(after - before, old.Lags[partition]);
+            if (skipped <= 0)
+                continue;
+            // Which jobs between the two offsets were finished is not known here.
+            string most = old.Jobs is not null && now.Lags[partition] > 0 ? "up to " : "";
+            string count = Plural.Grouped(skipped, old.Jobs is null ? "message" : "unfinished job");
+            topics.Warn($"note: skipped {most}{count} of partition {partition}, from offset {before} on");
         }
-            .Does(
-                context, [all, to, source],
-                [
-                    new("Client consumer replay orders kitchen", "after the cause is fixed"),
-                    new("Client consumer replay orders kitchen -to '{orders}.retry'", "spare the other consumers"),
-                ],
-                (parsed, topics) =>
-                    new DeadLetterReplay(topics, topics.Topic(parsed.GetRequiredValue(_topic)).Name, NameOf(parsed))
-                    {
-                        Source = parsed.GetValue(source),
-                        Target = parsed.GetValue(to),
-                        ReachesAllConsumers = parsed.GetValue(all),
-                    }.RunAsync());
     }
-
-    private static FlagOption<string?> TopicFlag(string name, string help) =>
-        Flag.Value<string?>(name, "TOPIC", help, text => TopicWords.Name("topic", text), null, null).WithoutVariable();
 
     private string NameOf(ParseResult parsed) => TopicWords.Name("consumer", parsed.GetRequiredValue(_name));
 }

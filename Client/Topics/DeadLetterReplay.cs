@@ -2,7 +2,6 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
-using Google.Protobuf;
 
 namespace Chorus.Client.Topics;
 
@@ -32,13 +31,19 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
     /// <summary>Whether the topic's other consumers may get the messages a second time.</summary>
     public bool ReachesAllConsumers { get; init; }
 
+    /// <summary>The offset at which the one job to replay has failed; null for all jobs.</summary>
+    public ulong? Job { get; init; }
+
+    /// <summary>The partition of that job.</summary>
+    public uint? Partition { get; init; }
+
     private string TargetName => Target ?? topic;
 
     public async Task<int> RunAsync()
     {
         TopicDescription origin = await topics.DescribeAsync(topic).ConfigureAwait(false);
         string? used = origin.Consumers.FirstOrDefault(one => one.Name == consumer)?.DeadLetters;
-        string usual = DeadLetters.DefaultNameOf(topic, consumer);
+        string usual = JobRules.DeadLettersOf(topic, consumer);
         _source = topics.Topic(Source ?? used ?? usual);
         if (Source is null && _source.Name != usual)
             topics.Warn($"note: reading {_source.Name}, which got the last dead letter; -dead-letters names another");
@@ -47,7 +52,13 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
             : await topics.DescribeAsync(Source).ConfigureAwait(false);
         Check(origin, letters);
         _partitions = origin.Partitions.Count;
-        if (letters is null)
+        if (Job is { } job)
+        {
+            await new ConsumerAdmin(topics.Cluster.Topics, topic, consumer, topics.Stop)
+                .ReplayAsync(Partition, job, _source.Name, TargetName).ConfigureAwait(false);
+            _replayed = 1;
+        }
+        else if (letters is null)
             topics.Warn($"note: there is no topic {_source.Name}; -dead-letters names another one");
         else
         {
@@ -83,7 +94,7 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
         }
         if (TargetName == _source.Name)
             throw ChorusException.Usage($"the letters would go back to {TargetName}", "Name two different topics");
-        string[] others = [.. origin.Consumers.Select(one => one.Name).Where(name => name != consumer)];
+        string[] others = ConsumerAdmin.OthersAmong(origin.Consumers.Select(one => one.Name), consumer);
         if (TargetName == topic && others.Length > 0 && !ReachesAllConsumers)
         {
             throw ChorusException.Failed(
@@ -143,14 +154,14 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
             if (origin is not null && i + 1 < page.Count && DeadLetters.AreSplit(stored, page[i + 1]))
                 message = TopicMessage.Parser.ParseFrom(page[++i].Bytes.Span);
             // A Logger still serves the letters that an operator has trimmed to discard them.
-            if (stored.Offset < range.First)
+            if (stored.Offset < range.First || owned.Assignment.Skipped.Contains((ulong)stored.Offset))
                 continue;
             if (origin is not null && (origin.Topic != topic || origin.Consumer != consumer))
             {
                 await KeepForAsync(origin).ConfigureAwait(false);
                 continue;
             }
-            TopicStep publish = PublishOf(message, origin);
+            TopicStep publish = DeadLetters.ReplayOf(TargetName, message, origin, _partitions);
             if (publishes.Count == RecordLettersMax || bytes + publish.Messages.Length > RecordBytesMax)
             {
                 await CommitAsync(owned, stored.Offset, publishes).ConfigureAwait(false);
@@ -161,20 +172,6 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
             bytes += publish.Messages.Length;
         }
         await CommitAsync(owned, page[^1].Offset + 1, publishes).ConfigureAwait(false);
-    }
-
-    // A key chooses the partition anew, because the topic may have got more of them.
-    private TopicStep PublishOf(TopicMessage message, LetterOrigin? origin)
-    {
-        var publish = new TopicStep
-        {
-            Kind = TopicStep.Types.Kind.Publish,
-            Topic = TargetName,
-            Messages = new TopicMessages { Messages = { message } }.ToByteString(),
-        };
-        if (!message.HasKey && TargetName == topic && origin?.Partition < _partitions)
-            publish.Partition = origin.Partition;
-        return publish;
     }
 
     // The topic drops what all its consumers have committed. So the letters of another consumer need their reader now.

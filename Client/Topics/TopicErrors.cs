@@ -38,6 +38,7 @@ internal static class TopicErrors
         TopicError.NoTopic => "Client topic list shows the topics",
         TopicError.NoConsumer => "Client consumer reset creates a consumer",
         TopicError.NoPartition or TopicError.WrongOffset => "Client topic show prints the partitions and offsets",
+        TopicError.NoJob => "Client consumer jobs lists the jobs",
         TopicError.Unavailable => "Check the servers with Client status",
         _ => "",
     };

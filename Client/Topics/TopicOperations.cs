@@ -108,7 +108,8 @@ internal sealed record TopicOperations(
     private async Task<TopicDescription[]> AllAsync(string prefix) =>
         [.. (await Cluster.Topics.ListAsync(prefix, Stop).ConfigureAwait(false)).Select(TopicDescription.Of)];
 
-    private int Print(Func<string> table, IEnumerable<JsonObject> nodes)
+    /// <summary>Prints a table, or a line of JSON for each row.</summary>
+    public int Print(Func<string> table, IEnumerable<JsonObject> nodes)
     {
         foreach (string line in Answer.IsJson ? nodes.Select(Answer.Line) : [table()])
             Terminal.Out.Write(line + "\n");

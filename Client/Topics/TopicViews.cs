@@ -51,7 +51,7 @@ internal static class TopicViews
                     topic.Name, consumer.Name, $"{number}",
                     consumer.Uncommitted[number] ? "-" : $"{consumer.Offsets[number]}", $"{partition.End}",
                     Units.Count(consumer.Lags[number]),
-                    consumer.Owners[number] ?? OwnerOf(consumer));
+                    consumer.IsPaused ? "paused" : consumer.Owners[number] ?? OwnerOf(consumer));
             }
         }
         return consumers.Any(one => one.Consumer.Jobs is not null) ? $"{table}\n\n{Jobs(consumers)}" : table.ToString();
@@ -94,6 +94,7 @@ internal static class TopicViews
         ["topic"] = topic.Name,
         ["consumer"] = consumer.Name,
         ["members"] = consumer.Members,
+        ["paused"] = consumer.IsPaused,
         ["lag"] = consumer.Lag,
         ["partitions"] = new JsonArray([.. topic.Partitions.Select((partition, number) => new JsonObject
         {

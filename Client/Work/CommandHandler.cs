@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Globalization;
 using Chorus.Client.Commands;
 using Chorus.Client.Topics;
@@ -12,10 +13,8 @@ namespace Chorus.Client.Work;
 /// <param name="options">The worker's settings.</param>
 /// <param name="deadLetters">The name of the dead-letter topic.</param>
 /// <param name="processes">Runs the command.</param>
-/// <param name="folder">A private folder for the files of running jobs.</param>
 internal sealed class CommandHandler(
-    TopicOperations topics, WorkerOptions options, string deadLetters, JobProcesses processes, string folder)
-    : IJobHandler
+    TopicOperations topics, WorkerOptions options, string deadLetters, JobProcesses processes) : IJobHandler
 {
     // EX_DATAERR of sysexits.h.
     private const int RejectCode = 65;
@@ -28,74 +27,87 @@ internal sealed class CommandHandler(
     private static readonly TimeSpan SignalPatience = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan GraceMax = TimeSpan.FromSeconds(5);
 
-    private long _files;
     private long _quietUntilMs = long.MinValue;
+    private int _runningCount;
+
+    public bool CanHang => false;
+
+    /// <summary>Whether a command runs, or its files are still there.</summary>
+    public bool IsBusy => Volatile.Read(ref _runningCount) > 0;
 
     public async Task<FailedAttempt?> HandleAsync(StoredMessage message, HeldJob job)
     {
-        string input = Path.Combine(folder, $"{Interlocked.Increment(ref _files)}");
-        string effects = $"{input}.effects";
+        Interlocked.Increment(ref _runningCount);
         try
         {
-            await File.WriteAllBytesAsync(input, message.Field(TopicMessage.ValueFieldNumber) ?? default)
-                .ConfigureAwait(false);
-            await File.WriteAllBytesAsync(effects, []).ConfigureAwait(false);
-            int? code = await RunAsync(input, VariablesOf(message, job, effects), job).ConfigureAwait(false);
-            if (code > SignalCodeBase)
-                await Task.Delay(SignalPatience, topics.Stop).ConfigureAwait(false);
+            using JobFiles files = JobFiles.Write(message);
+            long start = Stopwatch.GetTimestamp();
+            int? code = await RunAsync(files.Input, VariablesOf(message, job, files), job).ConfigureAwait(false);
+            if (code is not (null or 0 or RejectCode))
+                await AwaitSignalAsync(code.Value, Stopwatch.GetElapsedTime(start)).ConfigureAwait(false);
             if (code is null && job.Lost.IsCancellationRequested)
                 topics.Warn($"warning: {NameOf(message)} is no longer this worker's, and its command was ended");
             return code switch
             {
-                0 => await CommitAsync(job, effects).ConfigureAwait(false),
-                null => Failure($"the command has run past its time limit of {TopicWords.AgeText(options.Timeout)}"),
-                _ => Failure($"the command has ended with code {code}") with { IsFinal = code == RejectCode },
+                0 => await CommitAsync(job, files.Effects).ConfigureAwait(false),
+                null => FailedAttempt.Of(
+                    $"the command has run past its time limit of {TopicWords.AgeText(options.Timeout)}"),
+                _ => FailedAttempt.Of($"the command has ended with code {code}") with { IsFinal = code == RejectCode },
             };
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // A fault of this machine says nothing about the job.
+            return FailedAttempt.Of($"its command was not started: {error.Message}") with { Counts = false };
         }
         finally
         {
-            File.Delete(input);
-            File.Delete(effects);
+            Interlocked.Decrement(ref _runningCount);
         }
     }
 
     public void Retries(StoredMessage message, TimeSpan delay, FailedAttempt failure) => topics.Warn(
         $"warning: {NameOf(message)} comes again "
-            + (delay == TimeSpan.Zero ? "at once" : $"in {TopicWords.AgeText(delay)}")
+            + (delay == TimeSpan.Zero ? "at once" : $"in {TopicWords.AgeText(Rounded(delay))}")
             + $": {failure.Cause}");
 
     public void GaveUp(StoredMessage message, FailedAttempt failure) =>
         topics.Warn($"warning: {NameOf(message)} is now a dead letter in {deadLetters}: {failure.Cause}");
 
     /// <summary>Says now and then what the worker waits for. Throws if waiting cannot help.</summary>
-    public void Report(bool awaitsTopic, ChorusClientException? outage)
+    public void Report(string? hindrance, ChorusClientException? outage)
     {
         if (outage is ClientException { Result.IsDenied: true })
             throw outage;
-        if ((outage is null && !awaitsTopic) || Environment.TickCount64 < _quietUntilMs)
+        if ((outage is null && hindrance is null) || Environment.TickCount64 < _quietUntilMs)
             return;
         _quietUntilMs = Environment.TickCount64 + RemindMs;
-        topics.Warn($"note: waiting: {outage?.Message ?? $"there is no topic {options.Topic} yet"}");
+        topics.Warn($"note: waiting: {outage?.Message ?? hindrance}");
     }
 
     private static string NameOf(StoredMessage message) => $"job {message.Offset} of partition {message.Partition}";
 
-    private static FailedAttempt Failure(string cause) =>
-        new(new ChorusClientException(cause), IsFinal: false) { Cause = cause };
+    private static TimeSpan Rounded(TimeSpan delay) =>
+        delay.TotalSeconds < 10 ? delay : TimeSpan.FromSeconds(Math.Round(delay.TotalSeconds));
 
-    private static Dictionary<string, string> VariablesOf(StoredMessage message, HeldJob job, string effects)
+    private static Dictionary<string, string> VariablesOf(StoredMessage message, HeldJob job, JobFiles files)
     {
         // An environment cannot hold every key.
         ReadOnlySpan<byte> key = (message.Field(TopicMessage.KeyFieldNumber) ?? default).Span;
         return new()
         {
-            ["CHORUS_EFFECTS"] = effects,
+            ["CHORUS_EFFECTS"] = files.Effects,
+            ["CHORUS_JOB_HEADERS"] = files.Headers,
             ["CHORUS_JOB_ATTEMPT"] = job.Attempt.ToString(CultureInfo.InvariantCulture),
             ["CHORUS_JOB_PARTITION"] = message.Partition.ToString(CultureInfo.InvariantCulture),
             ["CHORUS_JOB_OFFSET"] = message.Offset.ToString(CultureInfo.InvariantCulture),
             ["CHORUS_JOB_KEY"] = key.Length > KeyBytesMax || key.Contains((byte)0) ? "" : ByteText.Decode(key),
         };
     }
+
+    // Throws if the worker stops. A command that has failed at once has hardly been ended by that, and waits less.
+    private Task AwaitSignalAsync(int code, TimeSpan runTime) =>
+        Task.Delay(code > SignalCodeBase ? SignalPatience : RetrySchedule.Min(runTime, SignalPatience), topics.Stop);
 
     private async Task<int?> RunAsync(string input, Dictionary<string, string> variables, HeldJob job)
     {
@@ -117,7 +129,7 @@ internal sealed class CommandHandler(
                 return null;
             }
             return await JobRunner.CommitAsync(job, effects).ConfigureAwait(false) == CommitOutcome.ConditionFailed
-                ? Failure("a condition of its effects does not hold")
+                ? FailedAttempt.Of("a condition of its effects does not hold")
                 : null;
         }
         catch (Exception error)

@@ -12,6 +12,7 @@ namespace Chorus.Client.Work;
 internal sealed class JobProcesses : IDisposable
 {
     private const int NoSuchFile = 2;
+    private const int FileBeingWritten = 26;
 
     private readonly Terminal _terminal;
     private readonly string[] _words;
@@ -23,13 +24,14 @@ internal sealed class JobProcesses : IDisposable
     private readonly CommandGuard? _guard;
     private long _startedCount;
     private bool _isDisposed;
+    private volatile bool _hasStarted;
 
     /// <summary>Checks that the program exists, so that a worker without jobs also notices a typing error.</summary>
     public JobProcesses(Terminal terminal, string[] words)
     {
         _terminal = terminal;
         _words = words;
-        if (!OperatingSystem.IsWindows() && !PlacesOf(words[0]).Any(File.Exists))
+        if (IsMissing)
             throw IRunningCommand.NotStarted(words[0], new Win32Exception(NoSuchFile));
         try
         {
@@ -41,13 +43,16 @@ internal sealed class JobProcesses : IDisposable
         }
     }
 
+    private bool IsMissing => !OperatingSystem.IsWindows() && !PlacesOf(_words[0]).Any(File.Exists);
+
     /// <summary>Runs the command.</summary>
     /// <param name="input">The file for its standard input.</param>
     /// <param name="variables">Added to its environment.</param>
     /// <param name="grace">The time between SIGTERM and SIGKILL.</param>
     /// <param name="end">Ends it with all its processes.</param>
     /// <returns>Its exit code; null if it was ended.</returns>
-    /// <exception cref="Common.Hosting.ChorusException">It cannot be started.</exception>
+    /// <exception cref="Common.Hosting.ChorusException">It has never been possible to start it.</exception>
+    /// <exception cref="IOException">It cannot be started now, perhaps because it is being replaced.</exception>
     public async Task<int?> RunAsync(
         string input, Dictionary<string, string> variables, TimeSpan grace, CancellationToken end)
     {
@@ -58,7 +63,9 @@ internal sealed class JobProcesses : IDisposable
         }
         catch (Win32Exception error)
         {
-            throw IRunningCommand.NotStarted(_words[0], error);
+            Exception failure = IRunningCommand.NotStarted(_words[0], error);
+            bool mayPass = _hasStarted || IsMissing || error.NativeErrorCode == FileBeingWritten;
+            throw mayPass ? new IOException(failure.Message, error) : failure;
         }
     }
 
@@ -92,6 +99,7 @@ internal sealed class JobProcesses : IDisposable
             ObjectDisposedException.ThrowIf(_isDisposed, this);
             id = LinuxProcess.Start(_words, _terminal.Folder, variables, input);
             _running.Add(id);
+            _hasStarted = true;
             _guard!.Watch(_running);
         }
         var processes = new CommandProcesses(id, mark);
@@ -137,6 +145,7 @@ internal sealed class JobProcesses : IDisposable
         foreach ((string name, string value) in variables)
             start.Environment[name] = value;
         using Process process = Process.Start(start)!;
+        _hasStarted = true;
         Task feeding = FeedAsync(process.StandardInput.BaseStream, input, end);
         await process.WaitForExitAsync(end).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         bool isEnded = !process.HasExited;

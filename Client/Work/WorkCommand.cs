@@ -15,6 +15,8 @@ internal sealed class WorkCommand(CommandContext context)
 
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan LeaveTime = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan CleanUpTime = TimeSpan.FromSeconds(6);
+    private static readonly TimeSpan CleanUpPause = TimeSpan.FromMilliseconds(20);
 
     private readonly Argument<string> _topic = TopicCommandParts.TopicArgument();
 
@@ -25,7 +27,7 @@ internal sealed class WorkCommand(CommandContext context)
         RareFlags =
         [
             "-servers", "-consumer", "-parallel", "-tries", "-retry-delay", "-time-limit", "-lease", "-dead-letters",
-            "-stop-at-end", "-keyring", "-zmq",
+            "-stop-at-end", "-retry-for", "-grace", "-keyring", "-zmq",
         ],
     };
 
@@ -43,6 +45,14 @@ internal sealed class WorkCommand(CommandContext context)
     private readonly FlagOption<double> _retryDelay = Flag.Seconds(
         "retry-delay", "the delay after the first failure; it doubles with each, up to 64 times this",
         WorkerOptions.DefaultRetryDelay.TotalSeconds, 0, HourSeconds).WithoutVariable();
+
+    private readonly FlagOption<double> _retryFor = Flag.Seconds(
+        "retry-for", "retry a job for at least this long, such as 24h, with as many tries as that takes, and with "
+            + "jitter; 0: only -tries counts", 0, 0, RetrySchedule.SpanMax.TotalSeconds).WithoutVariable();
+
+    private readonly FlagOption<double> _grace = Flag.Seconds(
+        "grace", "how long commands may go on after SIGTERM; then they are ended, and get their attempts back",
+        24 * HourSeconds, 0, 24 * HourSeconds).WithoutVariable();
 
     private readonly FlagOption<double> _timeLimit = Flag.Seconds(
         "time-limit", "ends a command that runs longer, which fails its attempt", HourSeconds, 0.001, 24 * HourSeconds)
@@ -71,11 +81,11 @@ internal sealed class WorkCommand(CommandContext context)
         }
             .WithFlags(
             [
-                .. context.ClusterFlags, _consumer, _parallel, _tries, _retryDelay, _timeLimit, _lease, _deadLetters,
-                _stopAtEnd,
+                .. context.ClusterFlags, _consumer, _parallel, _tries, _retryDelay, _retryFor, _timeLimit, _grace,
+                _lease, _deadLetters, _stopAtEnd,
             ])
             .WithExamples(
-                new("Client work jobs -consumer mail -parallel 4 -- ./send.sh", "start as many of these as you like"),
+                new("Client work jobs -consumer mail -parallel 4 -retry-for 24h -- ./send.sh", "start any number"),
                 new("Client work jobs -consumer mail -stop-at-end -- cat", "work off the backlog"));
         // Not Does: SIGTERM is the usual end of a worker, and its exit code is then 0.
         command.SetAction((parsed, stop) => TopicErrors.GuardAsync(RunAsync(parsed, stop)));
@@ -83,15 +93,13 @@ internal sealed class WorkCommand(CommandContext context)
     }
 
     private static async Task CheckDeadLettersAsync(
-        TopicOperations topics, string topic, string deadLetters, CommandHandler handler)
+        TopicOperations topics, DeadLetterTopic deadLetters, CommandHandler handler)
     {
-        while (true)
+        for (int failures = 1; ; failures++)
         {
             try
             {
-                await DeadLetters
-                    .CheckAsync(topics.Cluster.Topics, topic, deadLetters, "-dead-letters topic", topics.Stop)
-                    .ConfigureAwait(false);
+                await deadLetters.CheckAsync("-dead-letters topic", topics.Stop).ConfigureAwait(false);
                 return;
             }
             catch (InvalidOperationException error)
@@ -100,9 +108,10 @@ internal sealed class WorkCommand(CommandContext context)
             }
             catch (ChorusClientException error) when (TopicResponses.IsOutage(error))
             {
-                handler.Report(awaitsTopic: false, error);
+                handler.Report(hindrance: null, error);
             }
-            await Task.Delay(Pause, topics.Stop).ConfigureAwait(false);
+            long pauseMs = MemberRequests.PauseMsAfter(failures, (long)Pause.TotalMilliseconds);
+            await Task.Delay(TimeSpan.FromMilliseconds(pauseMs), topics.Stop).ConfigureAwait(false);
         }
     }
 
@@ -124,10 +133,11 @@ internal sealed class WorkCommand(CommandContext context)
     }
 
     private static async Task WorkAsync(
-        TopicOperations topics, WorkerOptions options, JobRunner runner, bool stopsAtEnd)
+        TopicOperations topics, WorkerOptions options, JobRunner runner, bool stopsAtEnd, TimeSpan grace)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(topics.Stop);
         using var abort = new CancellationTokenSource();
+        using CancellationTokenRegistration deadline = topics.Stop.Register(() => abort.CancelAfter(grace));
         Task running = runner.RunAsync(stop.Token, abort.Token);
         try
         {
@@ -160,11 +170,12 @@ internal sealed class WorkCommand(CommandContext context)
             Concurrency = parsed.GetValue(_parallel),
             Tries = parsed.GetValue(_tries),
             RetryDelay = TimeSpan.FromSeconds(parsed.GetValue(_retryDelay)),
+            RetryFor = TimeSpan.FromSeconds(parsed.GetValue(_retryFor)),
             Timeout = TimeSpan.FromSeconds(parsed.GetValue(_timeLimit)),
             Lease = TimeSpan.FromSeconds(parsed.GetValue(_lease)),
         };
         string deadLetters =
-            parsed.GetValue(_deadLetters) ?? DeadLetters.DefaultNameOf(options.Topic, options.Consumer);
+            parsed.GetValue(_deadLetters) ?? JobRules.DeadLettersOf(options.Topic, options.Consumer);
         if (deadLetters == options.Topic || TopicRules.CheckName("topic", deadLetters) is not null)
             throw ChorusException.Usage($"{deadLetters} cannot take the dead letters", "Name a topic in -dead-letters");
 
@@ -173,13 +184,14 @@ internal sealed class WorkCommand(CommandContext context)
         await using ClusterAccess cluster = context.Open(parsed, CancellationToken.None);
         var topics = new TopicOperations(
             context.Terminal, cluster, context.AnswerFor(parsed), context.KeyTextFor(parsed), stop);
-        DirectoryInfo folder = Directory.CreateTempSubdirectory("chorus-work-");
+        var handler = new CommandHandler(topics, options, deadLetters, processes);
         try
         {
-            var handler = new CommandHandler(topics, options, deadLetters, processes, folder.FullName);
-            await CheckDeadLettersAsync(topics, options.Topic, deadLetters, handler).ConfigureAwait(false);
+            var letters = new DeadLetterTopic(topics.Cluster.Topics, deadLetters, options.Topic, options.Consumer);
+            await CheckDeadLettersAsync(topics, letters, handler).ConfigureAwait(false);
+            TimeSpan grace = TimeSpan.FromSeconds(parsed.GetValue(_grace));
             var runner = new JobRunner(topics.Cluster.Topics, options, deadLetters, handler);
-            await WorkAsync(topics, options, runner, parsed.GetValue(_stopAtEnd)).ConfigureAwait(false);
+            await WorkAsync(topics, options, runner, parsed.GetValue(_stopAtEnd), grace).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
@@ -187,7 +199,9 @@ internal sealed class WorkCommand(CommandContext context)
         }
         finally
         {
-            folder.Delete(recursive: true);
+            // Commands that were ended have some seconds to clean up, and their files must not stay behind.
+            for (TimeSpan waited = TimeSpan.Zero; handler.IsBusy && waited < CleanUpTime; waited += CleanUpPause)
+                await Task.Delay(CleanUpPause, CancellationToken.None).ConfigureAwait(false);
         }
         return ExitCodes.Ok;
     }

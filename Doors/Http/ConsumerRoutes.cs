@@ -17,6 +17,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         ["consumer"] = consumer.Name,
         ["lag"] = consumer.Positions.Sum(position => TopicDescription.LagOf(topic, position)),
         ["members"] = TopicDescription.MembersOf(consumer),
+        ["paused"] = consumer.Paused,
     }.WithJobs(consumer.Shared?.Jobs);
 
     public async Task GetAsync(HttpContext context)

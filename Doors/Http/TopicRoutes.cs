@@ -42,6 +42,13 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         routes.MapPost(Consumer + "/release", guard.Wrap(jobs.ReleaseAsync));
         routes.MapPost(Consumer + "/extend", guard.Wrap(jobs.ExtendAsync));
         routes.MapPost(Consumer + "/reject", guard.Wrap(jobs.RejectAsync));
+        var admin = new OperatorRoutes(requests, guard.Budget);
+        routes.MapMethods(Consumer + "/jobs", reads, guard.Wrap(admin.ListAsync));
+        routes.MapPost(Consumer + "/pause", guard.Wrap(admin.PauseAsync));
+        routes.MapPost(Consumer + "/resume", guard.Wrap(admin.ResumeAsync));
+        routes.MapPost(Consumer + "/retry", guard.Wrap(admin.RetryAsync));
+        routes.MapPost(Consumer + "/give-up", guard.Wrap(admin.GiveUpAsync));
+        routes.MapPost(Consumer + "/replay", guard.Wrap(admin.ReplayAsync));
     }
 
     /// <summary>Applies steps, all or none.</summary>

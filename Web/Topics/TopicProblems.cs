@@ -19,6 +19,7 @@ internal static class TopicProblems
         Failure.NoTopic => new(404, "no_topic", "Topic not found", detail, "GET /topics lists those that exist"),
         Failure.NoPartition => new(404, "no_partition", "Partition not found", detail, "Partitions count from 0"),
         Failure.NoConsumer => new(404, "no_consumer", "Consumer not found", detail, "Create it with PUT and no body"),
+        Failure.NoJob => new(404, "no_job", "Job not found", detail, "GET the consumer's /jobs to list them"),
         Failure.Exists => new(412, "condition_failed", "Condition failed", detail),
         Failure.WrongOffset => new(412, "wrong_offset", "Condition failed", detail, "Read the offsets again"),
         Failure.Limit => new(409, "limit_reached", "Limit reached", detail),

@@ -4,10 +4,11 @@ using Google.Protobuf;
 
 namespace Chorus.Common.Client;
 
-/// <summary>Where a dead letter has failed.</summary>
-internal sealed record LetterOrigin(string Topic, string Consumer, uint Partition);
+/// <summary>Where and why a dead letter has failed. It tells its attempts from command version 6 on.</summary>
+internal sealed record LetterOrigin(
+    string Topic, string Consumer, uint Partition, ulong Offset, string Cause, long? Attempts);
 
-/// <summary>The topic for the messages that a consumer has given up.</summary>
+/// <summary>The form of the messages that a consumer has given up.</summary>
 internal static class DeadLetters
 {
     private const int CauseLengthMax = 2_000;
@@ -15,45 +16,19 @@ internal static class DeadLetters
     // The tag and the length of a message in its batch.
     private const int FramingBytesMax = 4;
 
+    // Stands before the others, because replays of 0.5.0 look for those at the end.
+    private const string AttemptsHeader = "chorus-attempts";
+
     // In the order in which they end the headers of a letter.
     private static readonly string[] HeaderNames =
         ["chorus-error", "chorus-topic", "chorus-consumer", "chorus-partition", "chorus-offset"];
 
-    // Retention must not drop what nobody has looked at. A full topic stalls the consumer, which reports that.
-    private static readonly TopicOptions Settings = new() { Age = TimeSpan.Zero, UntilConsumed = true };
-
-    /// <summary>A name in the slot of the topic.</summary>
-    public static string DefaultNameOf(string topic, string consumer) =>
-        $"{(topic.Contains('{') ? topic : $"{{{topic}}}")}.{consumer}.dead";
-
     /// <summary>Checks the name that was given, or the default.</summary>
     public static string NameOf(string topic, string consumer, string? given)
     {
-        string name = given ?? DefaultNameOf(topic, consumer);
+        string name = given ?? JobRules.DeadLettersOf(topic, consumer);
         string? error = name == topic ? "it is the topic itself" : TopicRules.CheckName("topic", name);
         return error is null ? name : throw new ArgumentException($"set a valid DeadLetterTopic: {error}");
-    }
-
-    /// <summary>Throws at the start what would otherwise hold a consumer up at its first dead letter.</summary>
-    /// <param name="requests">The cluster.</param>
-    /// <param name="topic">The consumer's topic.</param>
-    /// <param name="name">Its dead-letter topic.</param>
-    /// <param name="setting">What the user calls that.</param>
-    /// <param name="cancellation">Ends the wait.</param>
-    public static async ValueTask CheckAsync(
-        TopicRequests requests, string topic, string name, string setting, CancellationToken cancellation)
-    {
-        try
-        {
-            await requests.PollAsync(name, cancellation).ConfigureAwait(false);
-        }
-        catch (ClientException error) when (error.Result is { IsDenied: true, IsKeyFault: false })
-        {
-            throw new InvalidOperationException(
-                $"it may not use {name}; set a {setting} that its key allows. {error.Message}");
-        }
-        if (AreInDifferentSlots(requests.Client, name, topic))
-            throw new InvalidOperationException($"its {setting} {name} needs the same {{tag}} as {topic}");
     }
 
     /// <summary>The header <c>chorus-error</c> for an exception.</summary>
@@ -64,44 +39,26 @@ internal static class DeadLetters
     public static string CauseOfExhaustion(int tries) =>
         $"the job has had its {Plural.Grouped(tries, "attempt")}; its last worker has crashed, hung, or not said why";
 
-    /// <summary>Creates a dead-letter topic, unless it exists.</summary>
-    public static async ValueTask CreateAsync(TopicRequests requests, string name, CancellationToken cancellation)
-    {
-        if (await requests.PollAsync(name, cancellation).ConfigureAwait(false) is not null)
-            return;
-        var topic = new TopicClient(requests, name, JsonStateSerializer.Default);
-        await topic.CreateAsync(Settings, cancellation).ConfigureAwait(false);
-    }
-
-    /// <summary>The steps that publish a message with the cause of its failure.</summary>
-    /// <param name="name">The dead-letter topic.</param>
-    /// <param name="topic">The topic of the message.</param>
-    /// <param name="consumer">The consumer that gives it up.</param>
-    /// <param name="stored">The message.</param>
-    /// <param name="cause">Why.</param>
-    public static TopicStep[] StepsOf(string name, string topic, string consumer, StoredMessage stored, string cause) =>
-    [
-        .. LettersOf(topic, consumer, stored, cause).Select(letter => new TopicStep
-        {
-            Kind = TopicStep.Types.Kind.Publish,
-            Topic = name,
-            Partition = 0,
-            KnowsPartitioner = letter.HasKey,
-            Messages = new TopicMessages { Messages = { letter } }.ToByteString(),
-        }),
-    ];
-
     /// <summary>Removes the headers of a dead letter from a message.</summary>
     /// <returns>Where it has failed; null if it has no such headers.</returns>
     public static LetterOrigin? TakeOrigin(TopicMessage letter)
     {
         TopicHeader[] last = [.. letter.Headers.TakeLast(HeaderNames.Length)];
         if (!last.Select(header => header.Name.ToStringUtf8()).SequenceEqual(HeaderNames)
-            || !uint.TryParse(last[3].Value.Span, out uint partition))
+            || !uint.TryParse(last[3].Value.Span, out uint partition)
+            || !ulong.TryParse(last[4].Value.Span, out ulong offset))
             return null;
         for (int i = 0; i < last.Length; i++)
             letter.Headers.RemoveAt(letter.Headers.Count - 1);
-        return new LetterOrigin(last[1].Value.ToStringUtf8(), last[2].Value.ToStringUtf8(), partition);
+        long? attempts = null;
+        if (letter.Headers is [.., var header] && header.Name.ToStringUtf8() == AttemptsHeader
+            && long.TryParse(header.Value.Span, out long count))
+        {
+            attempts = count;
+            letter.Headers.RemoveAt(letter.Headers.Count - 1);
+        }
+        string[] texts = [.. last.Select(one => one.Value.ToStringUtf8())];
+        return new LetterOrigin(texts[1], texts[2], partition, offset, texts[0], attempts);
     }
 
     /// <summary>Whether the first message has only the headers for which the second one had no room.</summary>
@@ -114,18 +71,40 @@ internal static class DeadLetters
     public static bool AreInDifferentSlots(ICommandClient client, string one, string other) =>
         client is RoutedClient { IsSharded: true } && SlotOf(one) != SlotOf(other);
 
-    private static int SlotOf(string topic) => ShardSlots.Of(Encoding.UTF8.GetBytes(topic));
+    /// <summary>The step that publishes a letter again, after <see cref="TakeOrigin"/>.</summary>
+    /// <param name="target">The topic that gets it.</param>
+    /// <param name="message">The letter.</param>
+    /// <param name="origin">Where it has failed.</param>
+    /// <param name="partitions">How many that topic has now.</param>
+    public static TopicStep ReplayOf(string target, TopicMessage message, LetterOrigin? origin, int partitions)
+    {
+        var publish = new TopicStep
+        {
+            Kind = TopicStep.Types.Kind.Publish,
+            Topic = target,
+            Messages = new TopicMessages { Messages = { message } }.ToByteString(),
+        };
+        // A key chooses the partition anew, because the topic may have got more of them.
+        if (!message.HasKey && target == origin?.Topic && origin.Partition < partitions)
+            publish.Partition = origin.Partition;
+        return publish;
+    }
 
-    // A message that has no room for more headers stays as it is, and follows one that has only those.
-    private static TopicMessage[] LettersOf(string topic, string consumer, StoredMessage stored, string cause)
+    /// <summary>The letter for a message. One that has no room for more headers follows one with only those.</summary>
+    public static TopicMessage[] LettersOf(
+        string topic, string consumer, StoredMessage stored, string cause, long? attempts)
     {
         string shortened = cause[..Math.Min(cause.Length, CauseLengthMax)];
         string[] values = [shortened, topic, consumer, $"{stored.Partition}", $"{stored.Offset}"];
-        TopicHeader[] headers = [.. HeaderNames.Zip(values, PublishOptions.HeaderOf)];
+        List<TopicHeader> headers = [.. HeaderNames.Zip(values, PublishOptions.HeaderOf)];
+        if (attempts is not null)
+            headers.Insert(0, PublishOptions.HeaderOf(AttemptsHeader, $"{attempts}"));
         TopicMessage original = TopicMessage.Parser.ParseFrom(stored.Bytes.Span);
         var letter = new TopicMessage(original) { Headers = { headers } };
         return new TopicMessages { Messages = { letter } }.CalculateSize() <= TopicLimits.BatchBytesMax
             ? [letter]
             : [new TopicMessage { Headers = { headers } }, original];
     }
+
+    private static int SlotOf(string topic) => ShardSlots.Of(Encoding.UTF8.GetBytes(topic));
 }

@@ -40,6 +40,9 @@ public enum TopicError
 
     /// <summary>The consumer is a shared one, and was used as an ordered one, or the reverse.</summary>
     WrongKind,
+
+    /// <summary>The job that was named is finished, or not in the state that the operation needs.</summary>
+    NoJob,
 }
 
 /// <summary>An operation on a topic was refused, and has changed nothing.</summary>

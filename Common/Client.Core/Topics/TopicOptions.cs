@@ -110,6 +110,7 @@ public sealed record TopicDescription(
         MembersOf(consumer), consumer.Positions.Sum(position => LagOf(topic, position)))
     {
         Jobs = consumer.Shared?.Jobs,
+        IsPaused = consumer.Paused,
         DeadLetters = consumer.Shared is { DeadLetters.Length: > 0 } shared ? shared.DeadLetters : null,
         Lags = [.. consumer.Positions.Select(position => LagOf(topic, position))],
         Uncommitted = [.. consumer.Positions.Select(position => position.Kafka is { Uncommitted: true })],
@@ -136,6 +137,9 @@ public sealed record ConsumerDescription(
 
     /// <summary>The topic of a shared consumer's last dead letter; null if there is none.</summary>
     internal string? DeadLetters { get; init; }
+
+    /// <summary>Whether it hands out nothing until an operator resumes it.</summary>
+    internal bool IsPaused { get; init; }
 
     /// <summary>The lag in each partition.</summary>
     internal IReadOnlyList<long> Lags { get; init; } = [];

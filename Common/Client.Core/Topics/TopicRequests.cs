@@ -65,10 +65,14 @@ internal sealed class TopicRequests(ICommandClient client)
     }
 
     /// <summary>The same without a span, for a caller that polls.</summary>
-    public async ValueTask<TopicInfo?> PollAsync(string name, CancellationToken cancellation)
+    public ValueTask<TopicInfo?> PollAsync(string name, CancellationToken cancellation) =>
+        PollAsync(name, new TopicQuery(), cancellation);
+
+    /// <summary>The same with any query.</summary>
+    public async ValueTask<TopicInfo?> PollAsync(string name, TopicQuery query, CancellationToken cancellation)
     {
         ClientResult result =
-            await client.ReadAsync(TopicCommand.Query(name, new TopicQuery()), cancellation).ConfigureAwait(false);
+            await client.ReadAsync(TopicCommand.Query(name, query), cancellation).ConfigureAwait(false);
         cancellation.ThrowIfCancellationRequested();
         return TopicResponses.ListOf(result).FirstOrDefault();
     }

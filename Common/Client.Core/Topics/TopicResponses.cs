@@ -43,6 +43,11 @@ internal static class TopicResponses
         error is ClientException { Result: { IsDenied: true, IsKeyFault: false } }
         || (error.InnerException is { } inner && IsDenial(inner));
 
+    /// <summary>Whether a publish was refused because a certain topic is full.</summary>
+    public static bool IsFull(Exception? error, string topic) => error is TopicException { Error: TopicError.Full }
+        ? error.Message.StartsWith(TopicRules.FullText(topic), StringComparison.Ordinal)
+        : error is not null && IsFull(error.InnerException, topic);
+
     // Older servers, and DiskStorage, only say that they do not know the operation.
     private static ClientResult Explain(in ClientResult result) =>
         result is { Code: Code.BadRequest, Message: KvCommandView.UnknownOperation }

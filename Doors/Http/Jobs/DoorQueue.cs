@@ -16,6 +16,12 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
 
     public string Consumer { get; } = TopicRequest.NameOf(context, "consumer");
 
+    /// <summary>The epoch of the topic in which this request has last seen the consumer.</summary>
+    public ulong? SeenIn { get; set; }
+
+    /// <summary>See <see cref="TopicPage.Hindrance"/>.</summary>
+    public string Hindrance { get; set; } = "";
+
     public TopicStep StepOf(Kind kind) => new() { Kind = kind, Topic = Topic, Consumer = Consumer };
 
     /// <summary>The dead-letter topic, if the caller may write to it in one record with this topic.</summary>
@@ -23,7 +29,7 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
     {
         const string Cure = "Name another topic with ?dead_letters= in the take";
         string name =
-            settings.DeadLetters.Length > 0 ? settings.DeadLetters : DeadLetters.DefaultNameOf(Topic, Consumer);
+            settings.DeadLetters.Length > 0 ? settings.DeadLetters : JobRules.DeadLettersOf(Topic, Consumer);
         if ((name == Topic ? "it is the topic itself" : TopicRules.CheckName("topic", name)) is { } error)
             throw new ProblemException(Problem.BadRequest($"the dead-letter topic is not valid: {error}", Cure));
         if (DeadLetters.AreInDifferentSlots(requests.Client, name, Topic))
@@ -69,8 +75,9 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
     public async Task<JobOutcome> GiveUpAsync(PostedReceipt receipt, StoredMessage message, string cause)
     {
         string name = DeadLettersOf(receipt.Settings);
-        await DeadLetters.CreateAsync(requests, name, CancellationToken.None).ConfigureAwait(false);
-        TopicStep[] letters = DeadLetters.StepsOf(name, Topic, Consumer, message, cause);
+        long attempts = Math.Min(receipt.Job.Attempt, receipt.Settings.Tries);
+        TopicStep[] letters = await new DeadLetterTopic(requests, name, Topic, Consumer)
+            .PrepareAsync(message, cause, attempts, CancellationToken.None).ConfigureAwait(false);
         return (await SettleAsync([receipt.For(JobAction.Ack)], null, letters, name).ConfigureAwait(false)).Outcomes[0];
     }
 }

@@ -30,7 +30,10 @@ internal static class JobTimes
     public static string? TextOf(JsonFields fields, string name) =>
         fields[name] is { ValueKind: JsonValueKind.Number } number ? number.GetRawText() : fields.Text(name);
 
-    /// <summary>The delay before a retry if the worker names none.</summary>
-    public static TimeSpan DelayAfter(PostedReceipt receipt) =>
-        WorkerOptions.DelayAfter(receipt.Job.Attempt, WorkerOptions.DefaultRetryDelay);
+    /// <summary>The delay before a retry.</summary>
+    /// <param name="receipt">Of the attempt that has failed.</param>
+    /// <param name="asked">What the worker has asked for.</param>
+    public static TimeSpan DelayAfter(PostedReceipt receipt, TimeSpan? asked = null) =>
+        new RetrySchedule(receipt.Settings.Tries, WorkerOptions.DefaultRetryDelay, receipt.Settings.RetryFor)
+            .DelayAfter(receipt.Job.Attempt, asked, Random.Shared.NextDouble());
 }

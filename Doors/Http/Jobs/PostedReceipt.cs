@@ -12,7 +12,8 @@ namespace Chorus.Doors;
 /// <param name="Tries">After this many attempts a job is a dead letter.</param>
 /// <param name="LeaseMs">The length of its lease.</param>
 /// <param name="DeadLetters">The dead-letter topic; empty for the default.</param>
-internal sealed record TakeSettings(int Tries, uint LeaseMs, string DeadLetters);
+/// <param name="RetryFor">The time over which the tries are spread; zero: they are not.</param>
+internal sealed record TakeSettings(int Tries, uint LeaseMs, string DeadLetters, TimeSpan RetryFor);
 
 /// <summary>
 /// A receipt as HTTP workers see it. It carries the settings of its take, so that any server can settle it. Its
@@ -44,6 +45,9 @@ internal sealed record PostedReceipt(TakenJob Job, TakeSettings Settings)
         foreach (ulong number in numbers)
             writer.Write7BitEncodedInt64((long)number);
         writer.Write(Settings.DeadLetters);
+        // Last, where a server of 0.5.0 ignores it.
+        if (Settings.RetryFor > TimeSpan.Zero)
+            writer.Write7BitEncodedInt64(Settings.RetryFor.Ticks);
         writer.Write(ChecksumOf(bytes.ToArray(), topic, consumer));
         return Base64Url.EncodeToString(bytes.ToArray());
     }
@@ -74,7 +78,10 @@ internal sealed record PostedReceipt(TakenJob Job, TakeSettings Settings)
         ulong Next() => (ulong)reader.Read7BitEncodedInt64();
         var place = new JobReceipt { Epoch = Next(), Partition = (uint)Next(), Offset = Next(), Index = Next() };
         var job = new TakenJob { Receipt = place, Attempt = (uint)Next() };
-        return new PostedReceipt(job, new TakeSettings((int)Next(), (uint)Next(), reader.ReadString()));
+        var settings = new TakeSettings((int)Next(), (uint)Next(), reader.ReadString(), TimeSpan.Zero);
+        if (reader.BaseStream.Position < fields.Length)
+            settings = settings with { RetryFor = TimeSpan.FromTicks((long)Next()) };
+        return new PostedReceipt(job, settings);
     }
 
     private static byte[] ChecksumOf(byte[] fields, string topic, string consumer) =>

@@ -13,6 +13,8 @@ internal sealed class SettleRoutes(TopicRequests requests, JobPages pages, BodyB
 {
     private const string NoCause = "the worker has given no reason";
 
+    private readonly RefundDelays _refunds = new();
+
     public async Task AckAsync(HttpContext context)
     {
         Settlement request = await ReadAsync(context, "set", "delete", "publish").ConfigureAwait(false);
@@ -58,13 +60,21 @@ internal sealed class SettleRoutes(TopicRequests requests, JobPages pages, BodyB
         if (rest.Length > 0)
         {
             TopicResult result = await request.Queue
-                .SettleAsync(rest.Select(one => one.For(action, delay ?? JobTimes.DelayAfter(one))))
+                .SettleAsync(rest.Select(one => one.For(action, DelayOf(one))))
                 .ConfigureAwait(false);
             foreach ((PostedReceipt receipt, JobOutcome outcome) in rest.Zip(result.Outcomes))
                 outcomes[receipt] = outcome;
         }
         await RespondAsync(context, [.. request.Receipts.Select(one => outcomes[one])], needsOpenJobs: false)
             .ConfigureAwait(false);
+
+        TimeSpan DelayOf(PostedReceipt receipt)
+        {
+            if (!refunds)
+                return JobTimes.DelayAfter(receipt, delay);
+            var job = JobId.Of(request.Queue.Consumer, receipt.Job.Receipt);
+            return delay ?? RetrySchedule.Max(JobTimes.DelayAfter(receipt), _refunds.Next(job));
+        }
     }
 
     public async Task RejectAsync(HttpContext context)
@@ -122,6 +132,9 @@ internal sealed class SettleRoutes(TopicRequests requests, JobPages pages, BodyB
         if (context.Request.Query.Keys.Any(name => name != "_"))
             throw JsonFields.Invalid("this request has no parameters; put its fields into the body");
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
+        // An error may quote anything, and its request has no text that must stay exact.
+        if (known.Contains("error") && JsonFields.TryParse(body) is null)
+            body = LenientJson.ReplaceInvalidText(body);
         var fields = new JsonFields(JsonFields.Parse(body), ["receipts", .. known]);
         string rule = $"receipts must be an array of 1 to {JobRules.CountMax} receipts";
         JsonElement[] texts = [.. PostedEffects.ItemsOf(fields["receipts"], rule).Take(JobRules.CountMax + 1)];

@@ -26,16 +26,19 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     public async Task AnswerAsync(HttpContext context)
     {
         var queue = new DoorQueue(context, requests, pages);
-        TopicRequest.AllowOnly(context, "limit", "wait", "lease", "tries", "dead_letters");
+        TopicRequest.AllowOnly(context, "limit", "wait", "lease", "tries", "retry_for", "dead_letters");
         byte[] body = await KeyRequest.BodyOfAsync(context, guard.Budget).ConfigureAwait(false);
         if (JsonFields.TryParse(body) is not { ValueKind: JsonValueKind.Object } json || json.GetPropertyCount() > 0)
             throw JsonFields.Invalid("a take has no body; put its settings into the URL, as in take?limit=10");
         IQueryCollection query = context.Request.Query;
         TimeSpan wait = JobTimes.Parse("wait", query["wait"].FirstOrDefault(), TimeSpan.Zero, WaitMax) ?? default;
         TimeSpan lease = JobTimes.LeaseOf(query["lease"].FirstOrDefault()) ?? WorkerOptions.DefaultLease;
+        int tries = (int)(TopicRequest.IntegerOf(context, "tries", 1, int.MaxValue) ?? WorkerOptions.DefaultTries);
+        TimeSpan retryFor =
+            JobTimes.Parse("retry_for", query["retry_for"].FirstOrDefault(), default, RetrySchedule.SpanMax) ?? default;
         var settings = new TakeSettings(
-            (int)(TopicRequest.IntegerOf(context, "tries", 1, int.MaxValue) ?? WorkerOptions.DefaultTries),
-            (uint)lease.TotalMilliseconds, query["dead_letters"].FirstOrDefault() ?? "");
+            new RetrySchedule(tries, WorkerOptions.DefaultRetryDelay, retryFor).Tries, (uint)lease.TotalMilliseconds,
+            query["dead_letters"].FirstOrDefault() ?? "", retryFor);
         queue.DeadLettersOf(settings);
         TopicStep take = queue.StepOf(Kind.Take);
         take.Count = (uint)(TopicRequest.IntegerOf(context, "limit", 1, JobRules.CountMax) ?? 1);
@@ -54,6 +57,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         foreach (Job job in jobs)
             Write(json, queue, job);
         json.WriteEndArray();
+        if (jobs.Count == 0 && queue.Hindrance.Length > 0)
+            json.WriteString("note", queue.Hindrance);
         json.WriteEndObject();
     });
 
@@ -163,6 +168,10 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         for (bool isCurrent = false; ;)
         {
             TopicPage answer = await AskAsync(take, isCurrent ? Left() : TimeSpan.Zero, stop).ConfigureAwait(false);
+            queue.Hindrance = answer.Hindrance;
+            // Before that, this replica may still show a consumer that the caller has deleted.
+            if (isCurrent && answer.HasHasJobs)
+                queue.SeenIn = answer.TopicId;
             bool isBehind = answer.State != PageState.Ok || answer.Lagging;
             bool mayHaveJobs = answer.HasJobs || !answer.HasHasJobs;
             if (isBehind || !(mayHaveJobs || isCurrent))
@@ -214,6 +223,14 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             return reply.Results[0];
         if (reply.Failure != Failure.NoConsumer)
             throw new ProblemException(TopicProblems.Of(reply));
+        if (reply.Results is [var topic] && topic.TopicId == queue.SeenIn)
+        {
+            string cause = $"consumer {queue.Consumer} of topic {queue.Topic} was deleted while this take was waiting";
+            throw new ProblemException(TopicProblems.Of(Failure.NoConsumer, cause) with
+            {
+                Cure = "Stop this worker: another take creates the consumer anew, which runs finished jobs again",
+            });
+        }
         await TopicRoutes.ApplyAsync(requests, queue.StepOf(Kind.Share)).ConfigureAwait(false);
         return (await TopicRoutes.ApplyAsync(requests, take).ConfigureAwait(false))[0];
     }

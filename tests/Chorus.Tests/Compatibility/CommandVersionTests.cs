@@ -15,7 +15,7 @@ using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
 namespace Chorus.Tests.Compatibility;
 
-/// <summary>Which version a command has, and when a cluster begins to write version 5.</summary>
+/// <summary>Which version a command has, and when a cluster begins to write a new one.</summary>
 public sealed class CommandVersionTests : IDisposable
 {
     private static readonly byte[] OfVersion5 = TopicCommand.Write(new TopicStep
@@ -41,6 +41,7 @@ public sealed class CommandVersionTests : IDisposable
     {
         Assert.Equal(Enumerable.Range(1, 11), KindsOf(3));
         Assert.Equal(Enumerable.Range(12, 5), KindsOf(4));
+        Assert.Equal([17, 18, 19, 20, 21, 30, 31, 32, 33], KindsOf(5));
         Assert.Equal(
             [5, 20, 21, 30, 42, 45],
             Enum.GetValues<Operation>().Where(one => CommandVersions.Of(one) is > 0 and <= 4).Select(one => (int)one));
@@ -87,7 +88,7 @@ public sealed class CommandVersionTests : IDisposable
             Assert.Equal(2, program.Run("command-version", "5", "-servers", replica.ClientAddress));
             Assert.Contains("change readers", program.Error, StringComparison.Ordinal);
             program.Run("doctor", "-servers", replica.ClientAddress);
-            Assert.Contains("command version 4; Client command-version 5", program.Out, StringComparison.Ordinal);
+            Assert.Contains("command version 4; Client command-version 6", program.Out, StringComparison.Ordinal);
             Assert.Equal(0, program.Run("command-version", "5", "-yes", "-servers", replica.ClientAddress));
             Assert.Equal("command version 5\n", program.Out);
         }
@@ -97,12 +98,47 @@ public sealed class CommandVersionTests : IDisposable
     }
 
     [Fact]
-    public void The_switch_marks_snapshots_so_that_older_replicas_refuse_them()
+    public async Task A_cluster_that_is_founded_at_the_newest_version_has_it_for_its_first_topic()
+    {
+        using var replica = new RunningReplica(
+            "a", Path.Combine(_folder.Path, "a"), change: options => options with { FoundsAtNewestVersion = true });
+        await using ChorusClient client = Connect(replica);
+        await using var store = new KeyValueStore(client);
+
+        await store.PublishAsync("first", 1);
+
+        Assert.Equal(TopicCompression.Producer, (await store.Topic("first").DescribeAsync())!.Compression);
+        Assert.Equal(CommandVersions.Newest, (await replica.StatusAsync())!.EnabledCommandVersion);
+    }
+
+    [Fact]
+    public void A_cluster_with_version_5_needs_the_switch_whatever_its_flags_say()
+    {
+        using var replica = new RunningReplica(
+            FormatsWriter.Founder, StoredFormats.Copy(5, SettingsFormats.Directory, _folder.Path),
+            change: options => options with { FoundsAtNewestVersion = true });
+        using var program = new ProgramRun { Connect = ClusterAccess.Connect };
+        int Run(params string[] words) => program.Run([.. words, "-servers", replica.ClientAddress, "-timeout", "30"]);
+
+        Assert.NotEqual(0, Run("consumer", "pause", "orders", "mail"));
+        Assert.Contains("Client command-version 6", program.Error, StringComparison.Ordinal);
+        Assert.Equal(2, Run("command-version", "6"));
+        Assert.Contains("no new bases", program.Error, StringComparison.Ordinal);
+        Assert.Equal(0, Run("command-version", "6", "-yes"));
+        Assert.Equal(0, Run("consumer", "pause", "orders", "mail"));
+        Assert.Equal(0, Run("command-version", "5", "-yes"));
+        Assert.Equal("command version 6\n", program.Out);
+    }
+
+    [Theory]
+    [InlineData(5, SnapshotSection.Version5)]
+    [InlineData(6, SnapshotSection.Version6)]
+    public void The_switch_marks_snapshots_so_that_older_replicas_refuse_them(byte version, SnapshotSection section)
     {
         var store = new KvStateMachine();
         Assert.Equal(Code.BadRequest, store.Validate(CommandVersions.Enable(CommandVersions.Newest + 1), out _));
-        Assert.Equal(Code.Ok, store.Apply(new(1), 1, CommandVersions.Enable(5), new ArrayBufferWriter<byte>()));
-        Assert.Equal(SnapshotSection.Version5, store.BeginSnapshot().Section);
+        Assert.Equal(Code.Ok, store.Apply(new(1), 1, CommandVersions.Enable(version), new ArrayBufferWriter<byte>()));
+        Assert.Equal(section, store.BeginSnapshot().Section);
     }
 
     [Fact]

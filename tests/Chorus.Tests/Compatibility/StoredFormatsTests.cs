@@ -112,6 +112,20 @@ public sealed class StoredFormatsTests : IDisposable
     }
 
     [Fact]
+    public void Stored_consumers_have_their_turns_crashes_and_skipped_messages()
+    {
+        string data = StoredFormats.Copy(6, JobFormats.Directory, _folder.Path);
+        KvStateMachine store = StateReplay.Run(data, null, withUncommitted: false, default).Store;
+
+        Assert.Equal(StoredFormats.Expected(6, JobFormats.Directory), $"{store.Digest:x16}");
+        Topic topic = store.Topics.Find("jobs")!;
+        Assert.Equal(
+            [(true, false), (true, false), (false, true)],
+            topic.Consumers["mail"].Queue!.Jobs.Select(job => (job.Info.Repeated, job.Info.Excused)));
+        Assert.True(topic.Consumers["billing"].Info.Positions is [{ Skipped: [3], Watch: { Lapses: 2, Crashes: 1 } }]);
+    }
+
+    [Fact]
     public void A_stored_topic_has_its_declared_settings_and_its_resumed_producer()
     {
         const string Directory = SettingsFormats.Directory;

@@ -64,7 +64,7 @@ public sealed class JobRouteTests(DoorServers servers)
         JsonArray letters = (await GetAsync($"%7B{_topic}%7D.c.dead/messages"))["messages"]!.AsArray();
         Assert.Equal(
             ["rejected: malformed", "failing: no tea", "exhausted: the job has had its 1 attempt"],
-            letters.Select(one => $"{one!["value"]}: {one["headers"]![0]!["value"]}".Split(';')[0]));
+            letters.Select(one => $"{one!["value"]}: {one["headers"]!.AsArray()[^5]!["value"]}".Split(';')[0]));
         JsonNode counts = (await GetAsync($"{_topic}/consumer/c"))["jobs"]!;
         Assert.Equal((0, 1, 3), ((int)counts["waiting"]!, (int)counts["delayed"]!, (int)counts["dead"]!));
     }
@@ -121,6 +121,37 @@ public sealed class JobRouteTests(DoorServers servers)
         Assert.Contains("-shared", (string?)(await PostAsync("consumer/ordered/take", "", 409))["detail"]);
 
         Assert.Equal("ok", OutcomesOf(await SettleAsync("ack", [job])));
+    }
+
+    [Fact]
+    public async Task An_operator_lists_pauses_retries_gives_up_and_replays()
+    {
+        await PublishAsync("a", "b", "c");
+        JsonNode[] jobs = await TakeAsync("limit=3&lease=600&tries=1&retry_for=24h");
+        await PostAsync("consumer/c/pause", "");
+        await SettleAsync("release", [jobs[0]], """ "delay": 3600 """);
+        await PostAsync(
+            "consumer/c/reject",
+            $$"""{"receipts": ["{{jobs[1]["receipt"]}}"], "error": "\udce9 \\ud800 \ud83d\ude00"}""");
+
+        JsonArray listed = (await GetAsync($"{_topic}/consumer/c/jobs"))["jobs"]!.AsArray();
+        Assert.Equal(
+            ["running 2 1 ", "delayed 0 1 ", "dead 1 1 \uFFFD \\ud800 \U0001F600"],
+            listed.Select(job => $"{job!["state"]} {job["offset"]} {job["attempt"]} {job["error"]}"));
+        Assert.InRange(((DateTimeOffset)listed[1]!["due"]! - DateTimeOffset.UtcNow).TotalMinutes, 55, 61);
+        Assert.True((bool)(await GetAsync($"{_topic}/consumer/c/jobs?skip=1&limit=1"))["more"]!);
+
+        await PostAsync("consumer/c/retry?offset=0", "", 400);
+        await PostAsync("consumer/c/retry", """{"offset": 2}""", 404);
+        await PostAsync("consumer/c/retry", """{"offset": 0}""");
+        await PostAsync("consumer/c/give-up", """{"offset": 2}""");
+        Assert.Equal("settled", OutcomesOf(await SettleAsync("ack", [jobs[2]])));
+        await PostAsync("consumer/c/replay", """{"offset": 2}""");
+        await PostAsync("consumer/c/replay", """{"offset": 2}""", 404);
+        Assert.Contains("paused", (string?)(await PostAsync("consumer/c/take", ""))["note"]);
+        await PostAsync("consumer/c/resume", "");
+
+        Assert.Equal(["a 2", "c 1"], (await TakeAsync("limit=9")).Select(job => $"{job["value"]} {job["attempt"]}"));
     }
 
     private static string OutcomesOf(JsonNode response) => string.Join(' ', response["outcomes"]!.AsArray());

@@ -1,8 +1,12 @@
 using System.Buffers;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
+using Chorus.Common.Store;
 using Chorus.Raft;
+using Chorus.Tests.Recovery;
 using Google.Protobuf;
+using Microsoft.Extensions.Logging.Abstractions;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
 using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
@@ -219,12 +223,132 @@ public sealed class JobStateTests
     }
 
     [Fact]
-    public void Arbitrary_commands_leave_a_state_that_its_snapshot_restores()
+    public void Before_version_6_a_leader_ends_no_delay_until_new_jobs_have_had_their_turn()
+    {
+        Publish(10);
+        Write(Step(Kind.Share));
+        List<ulong> order = [];
+        for (int i = 0; i < 5; i++)
+        {
+            TakenJob job = Take(1)[0];
+            order.Add(job.Receipt.Offset);
+            Settle(job, job.Receipt.Offset == 0 ? JobAction.Release : JobAction.Ack, afterMs: 1);
+            _timeMicros += Second;
+            Array.ForEach(Due(), step => Write(step));
+        }
+
+        Assert.Equal([0ul, 0, 1, 0, 2], order);
+        Assert.False(_store.Topics.HasVersion6);
+    }
+
+    [Fact]
+    public void A_leader_keeps_the_letters_of_an_older_worker_from_their_other_readers()
+    {
+        const string Dead = "{t}.c.dead";
+        Publish(1);
+        Write(Step(Kind.Reset));
+        Write(new TopicStep { Kind = Kind.Create, Topic = Dead, Settings = new() { UntilConsumed = true } });
+        for (int i = 0; i < 6; i++)
+            Write(new TopicStep(PublishStep(1, 900_000)) { Topic = Dead });
+        Write(new TopicStep { Kind = Kind.Reset, Topic = Dead, Consumer = "alerts", Offset = 6 });
+
+        Assert.Equal([Kind.Reset, Kind.Expire], Due().Select(step => step.Kind));
+        Array.ForEach(Due(), step => Write(step));
+
+        Assert.Equal(0ul, _store.Topics.Find(Dead)!.Partitions[0].First);
+        Assert.Empty(Due());
+    }
+
+    [Fact]
+    public void Only_version_6_changes_the_refusal_of_a_full_topic_and_lets_its_ordered_consumer_publish()
+    {
+        var settings = new TopicSettings { Bytes = 1 << 20, UntilConsumed = true };
+        Write(new TopicStep { Kind = Kind.Create, Topic = "t", Settings = settings });
+        Write(Step(Kind.Reset));
+        Publish(1, 600_000);
+        Publish(1, 600_000);
+        byte[] followUp = TopicCommand.Write(new TopicStep(Step(Kind.Commit)) { Offset = 1 }, PublishStep(1, 0));
+        Assert.Equal(
+            "topic t is full of messages that are not consumed yet; run its consumers, delete those that are not used, "
+                + "or raise its size",
+            Publish(1).Message);
+        Assert.Equal(Code.ConditionFailed, Apply(followUp, new()));
+
+        Apply(CommandVersions.Enable(CommandVersions.Jobs), new());
+
+        Assert.Contains("consumer c has not finished message 0 of partition 0", Publish(1).Message);
+        Assert.Equal(Code.Ok, Apply(followUp, new()));
+    }
+
+    [Fact]
+    public void A_queue_becomes_ordered_again_only_if_that_repeats_no_job()
+    {
+        Publish(3);
+        Write(Step(Kind.Share));
+        TakenJob[] jobs = Take(2);
+        Assert.Equal(Failure.Fenced, Write(Step(Kind.Unshare)).Failure);
+        Settle(jobs[0], JobAction.Release);
+        Settle(jobs[1], JobAction.Ack);
+        Assert.Equal(Failure.WrongOffset, Write(Step(Kind.Unshare)).Failure);
+        Settle(Take(1)[0], JobAction.Ack);
+
+        Write(Step(Kind.Unshare));
+
+        Assert.Equal(2ul, Write(new TopicStep(Step(Kind.Join)) { Member = "m" }).Results[0].Assigned[0].Offset);
+        Assert.Equal(1ul, Jobs.Consumers["c"].LagOf(isArchived: false));
+    }
+
+    [Fact]
+    public void A_message_is_skipped_once_and_the_oldest_one_even_at_the_limit()
+    {
+        Publish(2_000);
+        Write(Step(Kind.Reset));
+        Failure Skip(ulong from) => Write(new TopicStep(Step(Kind.Skip)) { From = from, Offset = from + 1 }).Failure;
+        for (ulong offset = 1; offset <= JobRules.SkippedMax; offset++)
+            Assert.Equal(Failure.None, Skip(offset));
+
+        Assert.Equal([Failure.NoJob, Failure.Limit, Failure.None], [Skip(7), Skip(1_500), Skip(0)]);
+        Assert.Equal(new ConsumerPosition { Offset = JobRules.SkippedMax + 1 }, Jobs.Consumers["c"].Info.Positions[0]);
+    }
+
+    [Fact]
+    public void A_consumer_is_stalled_while_it_finishes_none_of_the_jobs_that_wait()
+    {
+        var clock = new ManualClock();
+        var monitor = new ConsumerMonitor(_store.Topics, new NodeId("a"), clock, NullLogger.Instance);
+        string TroublesAfter(int minutes)
+        {
+            for (int i = 0; i < minutes; i++)
+            {
+                clock.MonotonicMicros += 60 * Second;
+                monitor.Work(leads: true);
+            }
+            var now = DateTimeOffset.FromUnixTimeMilliseconds((_timeMicros + clock.MonotonicMicros) / 1_000);
+            return string.Join('\n', ConsumerTroubles.Of(monitor.Describe().Single(), now).Select(one => one.Text));
+        }
+        Publish(2);
+        Write(Step(Kind.Share));
+
+        Assert.Empty(TroublesAfter(10));
+        Assert.Contains("stalled", TroublesAfter(10));
+        Settle(Take(1)[0], JobAction.Ack);
+        Assert.Empty(TroublesAfter(10));
+        Settle(Take(1)[0], JobAction.Release, afterMs: 86_400_000);
+        Assert.Empty(TroublesAfter(20));
+        Assert.StartsWith("the oldest job", TroublesAfter(20));
+        Assert.True(monitor.Describe().Single().Progress is { Finished: 1, Failed: 1 });
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Arbitrary_commands_leave_a_state_that_its_snapshot_restores(bool hasVersion6)
     {
         Kind[] kinds =
         [
             Kind.Publish, Kind.Publish, Kind.Share, Kind.Take, Kind.Take, Kind.Take, Kind.Settle, Kind.Settle,
             Kind.Settle, Kind.Wake, Kind.Reset, Kind.Trim, Kind.Grow, Kind.DeleteConsumer, Kind.Expire,
+            .. Enum.GetValues<Kind>().Where(kind => hasVersion6 && kind.IsControl()),
         ];
         var random = new Random(1);
         List<JobReceipt> receipts = [new()];
@@ -233,6 +357,9 @@ public sealed class JobStateTests
             var step = new TopicStep(PublishStep(3, 1)) { Offset = (ulong)random.Next(i / 10), Converts = true };
             step.MergeFrom(Step(kinds[random.Next(kinds.Length)]));
             step.Count = 3;
+            if (step.Kind is Kind.Retry or Kind.Claim)
+                step.Offset = receipts[^1].Offset;
+            step.From = step.Kind == Kind.Skip ? step.Offset - 1 : 0;
             step.Settings = new() { Partitions = (uint)random.Next(5) };
             step.Receipts.Add(new JobReceipt(receipts[^random.Next(1, Math.Min(9, receipts.Count + 1))])
             {
@@ -256,7 +383,7 @@ public sealed class JobStateTests
             Assert.Equal(_store.Topics.JobCount, restored.JobCount);
         }
 
-        Assert.InRange(receipts.Count, 300, 3_000);
+        Assert.InRange(receipts.Count, hasVersion6 ? 100 : 300, 3_000);
     }
 
     private static TopicStep Step(Kind kind) =>

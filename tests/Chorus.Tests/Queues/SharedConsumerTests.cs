@@ -1,9 +1,6 @@
-using System.Collections.Concurrent;
 using Chorus.Common.Client;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Store;
-using Chorus.Testing;
 using Google.Protobuf;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -11,35 +8,8 @@ using Microsoft.Extensions.Hosting;
 namespace Chorus.Tests.Queues;
 
 /// <summary>Shared hosted consumers with careless handlers, against replicas in memory.</summary>
-public sealed class SharedConsumerTests : IAsyncLifetime
+public sealed class SharedConsumerTests : ConsumerTestBase
 {
-    private const string Dead = "{jobs}.c.dead";
-
-    private static readonly HostedConsumerOptions Quick = new() { Shared = true, Tries = 3, RetryDelay = default };
-
-    private readonly List<IHost> _hosts = [];
-    private readonly ConcurrentQueue<(int Job, int Attempt)> _calls = [];
-    private readonly TaskCompletionSource _gate = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private ChorusTestCluster _cluster = null!;
-    private KeyValueStore _store = null!;
-
-    private delegate Task Script(ReceivedMessage<int> message, KeyValueTransaction effects, CancellationToken token);
-
-    private TopicClient Jobs => _store.Topic("jobs");
-
-    public async Task InitializeAsync()
-    {
-        _cluster = await ChorusTestCluster.StartAsync(3, () => new KvStateMachine());
-        _store = new KeyValueStore(_cluster.Client);
-    }
-
-    public async Task DisposeAsync()
-    {
-        _gate.TrySetResult();
-        _hosts.ForEach(host => host.Dispose());
-        await _cluster.DisposeAsync();
-    }
-
     [Theory]
     [InlineData(TopicCompression.None)]
     [InlineData(TopicCompression.Zstd)]
@@ -49,7 +19,7 @@ public sealed class SharedConsumerTests : IAsyncLifetime
         Script script = async (message, effects, _) =>
         {
             if (message.Value == 0)
-                await _gate.Task;
+                await Gate.Task;
             effects.Publish("done", message.Value);
         };
         await StartAsync(script);
@@ -58,10 +28,10 @@ public sealed class SharedConsumerTests : IAsyncLifetime
         await PublishAsync(100);
 
         await UntilAsync(consumer => consumer is { Lag: 1, Offsets: [0] });
-        _gate.SetResult();
+        Gate.SetResult();
         await UntilAsync(consumer => consumer is { Lag: 0, Offsets: [100] });
         Assert.Equal(Enumerable.Range(0, 100), (await ReadAsync("done")).Select(one => one.Value).Order());
-        Assert.Equal(100, _calls.Count);
+        Assert.Equal(100, Calls.Count);
     }
 
     [Fact]
@@ -69,14 +39,14 @@ public sealed class SharedConsumerTests : IAsyncLifetime
     {
         // A page has about 60 of these.
         await Task.WhenAll(Enumerable.Range(0, 200).Select(number => Jobs.PublishAsync($"{number}".PadLeft(4_000))));
-        var client = new SlowPages(_cluster.Client);
+        var client = new SlowPages(Cluster.Client);
 
         await StartAsync(
             (message, effects, _) => Task.FromResult(effects.Set($"{message.Value}", "done")),
             Quick with { Concurrency = 32, Lease = TimeSpan.FromMinutes(10) }, client);
 
         await UntilAsync(consumer => consumer.Lag == 0);
-        Assert.Equal(200, _calls.Count);
+        Assert.Equal(200, Calls.Count);
         Assert.False(client.HasOverlapped);
     }
 
@@ -84,22 +54,22 @@ public sealed class SharedConsumerTests : IAsyncLifetime
     public async Task Jobs_that_cannot_be_read_come_ever_more_rarely_and_keep_their_attempts()
     {
         await PublishAsync(1);
-        var client = new LostPages(_cluster.Client);
+        var client = new LostPages(Cluster.Client);
         await StartAsync((_, _, _) => Task.CompletedTask, Quick with { Concurrency = 1 }, client);
 
-        DateTimeOffset start = _cluster.Now;
+        DateTimeOffset start = Cluster.Now;
         for (int i = 0; i < 16; i++)
         {
-            _cluster.Advance(TimeSpan.FromSeconds(1.5));
+            Cluster.Advance(TimeSpan.FromSeconds(1.5));
             await UntilAsync(consumer => consumer.Jobs!.Delayed == 1);
         }
         int takes = client.Fetches / 3;
-        Assert.InRange(takes, 2, Math.Log2((_cluster.Now - start).TotalSeconds) + 2);
+        Assert.InRange(takes, 2, Math.Log2((Cluster.Now - start).TotalSeconds) + 2);
         client.IsLost = false;
-        _cluster.Advance(TimeSpan.FromSeconds(64));
+        Cluster.Advance(TimeSpan.FromSeconds(64));
 
         await UntilAsync(consumer => consumer.Lag == 0);
-        Assert.Equal([(0, 1)], _calls);
+        Assert.Equal([(0, 1)], Calls);
     }
 
     [Fact]
@@ -108,12 +78,12 @@ public sealed class SharedConsumerTests : IAsyncLifetime
         await StartAsync((_, _, _) => Task.CompletedTask);
         await PublishAsync(1);
         await UntilAsync(consumer => consumer.Lag == 0);
-        ulong before = await _store.SetAsync("k", 1);
+        ulong before = await Store.SetAsync("k", 1);
 
-        DateTimeOffset start = _cluster.Now;
-        Waiting.Poll(() => _cluster.Now - start > TimeSpan.FromMilliseconds(150), "the worker has asked for jobs");
+        DateTimeOffset start = Cluster.Now;
+        Waiting.Poll(() => Cluster.Now - start > TimeSpan.FromMilliseconds(150), "the worker has asked for jobs");
 
-        Assert.Equal(before + 1, await _store.SetAsync("k", 2));
+        Assert.Equal(before + 1, await Store.SetAsync("k", 2));
     }
 
     [Theory]
@@ -139,7 +109,7 @@ public sealed class SharedConsumerTests : IAsyncLifetime
             Quick with { Shared = isShared });
 
         await UntilAsync(consumer => consumer.Lag == 0);
-        Assert.Equal([(0, 1), (0, 2), (0, 3), (1, 1), (2, 1), (2, 2)], _calls.Order());
+        Assert.Equal([(0, 1), (0, 2), (0, 3), (1, 1), (2, 1), (2, 2)], Calls.Order());
         Assert.Equal(2, Assert.Single(await ReadAsync("done")).Value);
         Assert.Equal(
             ["IOException", "RejectMessageException", "ValueFormatException"],
@@ -158,7 +128,7 @@ public sealed class SharedConsumerTests : IAsyncLifetime
         await StartAsync((_, _, _) => throw (blocks ? new AggregateException(error) : error));
 
         await UntilAsync(consumer => consumer is { Lag: 0, Jobs.Dead: 1 });
-        Assert.Equal([(0, 1), (0, 2), (0, 3)], _calls);
+        Assert.Equal([(0, 1), (0, 2), (0, 3)], Calls);
     }
 
     [Fact]
@@ -169,12 +139,12 @@ public sealed class SharedConsumerTests : IAsyncLifetime
             message.Attempt == 1 ? throw new RetryAfterException(TimeSpan.FromHours(1)) : Task.CompletedTask);
         await UntilAsync(consumer => consumer.Jobs!.Delayed == 1);
 
-        _cluster.Advance(TimeSpan.FromMinutes(59));
+        Cluster.Advance(TimeSpan.FromMinutes(59));
         await UntilAsync(consumer => consumer.Jobs!.Delayed == 1);
-        _cluster.Advance(TimeSpan.FromMinutes(1));
+        Cluster.Advance(TimeSpan.FromMinutes(1));
 
         await UntilAsync(consumer => consumer.Lag == 0);
-        Assert.Equal([(0, 1), (0, 2)], _calls);
+        Assert.Equal([(0, 1), (0, 2)], Calls);
     }
 
     [Fact]
@@ -185,14 +155,14 @@ public sealed class SharedConsumerTests : IAsyncLifetime
         for (int crash = 0; crash < Quick.Tries; crash++)
         {
             Assert.Single((await Jobs.Requests.ApplyAsync(Step(TopicStep.Types.Kind.Take), default)).Jobs);
-            _cluster.Advance(TimeSpan.FromSeconds(crash == 0 ? 6 : 1));
+            Cluster.Advance(TimeSpan.FromSeconds(crash == 0 ? 6 : 1));
         }
 
         await StartAsync((_, _, _) => Task.CompletedTask);
 
         await UntilAsync(consumer => consumer is { Lag: 0, Jobs.Dead: 1 });
         Assert.Contains("3 attempts", Assert.Single(await ReadAsync(Dead)).Headers["chorus-error"]);
-        Assert.Empty(_calls);
+        Assert.Empty(Calls);
     }
 
     [Fact]
@@ -202,19 +172,19 @@ public sealed class SharedConsumerTests : IAsyncLifetime
         await StartAsync(
             async (_, effects, _) =>
             {
-                await _gate.Task;
+                await Gate.Task;
                 effects.Set("done", 1);
             },
             Quick with { Lease = TimeSpan.FromMinutes(1) });
         await UntilAsync(consumer => consumer.Jobs!.Running == 1);
 
-        _cluster.Kill(_cluster.Leader!);
-        _cluster.Advance(TimeSpan.FromSeconds(8));
-        _gate.SetResult();
+        Cluster.Kill(Cluster.Leader!);
+        Cluster.Advance(TimeSpan.FromSeconds(8));
+        Gate.SetResult();
 
         await UntilAsync(consumer => consumer.Lag == 0);
-        Assert.Equal([(0, 1)], _calls);
-        Assert.Equal(1, await _store.GetAsync<int?>("done"));
+        Assert.Equal([(0, 1)], Calls);
+        Assert.Equal(1, await Store.GetAsync<int?>("done"));
     }
 
     [Fact]
@@ -223,17 +193,17 @@ public sealed class SharedConsumerTests : IAsyncLifetime
         await PublishAsync(1);
         HostedConsumerOptions options =
             Quick with { Lease = TimeSpan.FromMilliseconds(300), Timeout = TimeSpan.FromMilliseconds(50) };
-        IHost host = await StartAsync(
-            async (message, effects, _) =>
-            {
-                if (message.Attempt == 1)
-                    await _gate.Task;
-                effects.Publish("done", message.Attempt);
-            },
-            options with { Tries = 100 });
+        Script script = async (message, effects, _) =>
+        {
+            if (message.Attempt == 1)
+                await Gate.Task;
+            effects.Publish("done", message.Attempt);
+        };
+        IHost host = await StartAsync(script, options with { Tries = 1_000 });
+        await StartAsync(script, options with { Tries = 1_000 });
 
         await UntilAsync(consumer => consumer.Lag == 0);
-        _gate.SetResult();
+        Gate.SetResult();
         await host.StopAsync();
 
         Assert.NotEqual(1, Assert.Single(await ReadAsync("done")).Value);
@@ -243,15 +213,15 @@ public sealed class SharedConsumerTests : IAsyncLifetime
     public async Task A_host_that_runs_out_of_time_to_stop_gives_its_jobs_back_with_their_attempts()
     {
         await PublishAsync(2);
-        IHost host = await StartAsync((_, _, token) => _gate.Task.WaitAsync(token));
-        Waiting.Until(() => _calls.Count == 2, "both jobs run");
+        IHost host = await StartAsync((_, _, token) => Gate.Task.WaitAsync(token));
+        Waiting.Until(() => Calls.Count == 2, "both jobs run");
 
         await host.StopAsync(new CancellationToken(canceled: true));
 
         await UntilAsync(consumer => consumer.Jobs is { Waiting: 2, Running: 0 });
         await StartAsync((_, _, _) => Task.CompletedTask);
         await UntilAsync(consumer => consumer.Lag == 0);
-        Assert.All(_calls, call => Assert.Equal(1, call.Attempt));
+        Assert.All(Calls, call => Assert.Equal(1, call.Attempt));
     }
 
     [Theory]
@@ -259,9 +229,9 @@ public sealed class SharedConsumerTests : IAsyncLifetime
     [InlineData("done")]
     public async Task A_full_topic_holds_up_only_the_jobs_that_need_it_and_uses_no_tries(string full)
     {
-        await _store.Topic(full).CreateAsync(new TopicOptions { Bytes = 1 << 20, UntilConsumed = true });
-        await _store.PublishAsync(full, new byte[600_000]);
-        await _store.PublishAsync(full, new byte[600_000]);
+        await Store.Topic(full).CreateAsync(new TopicOptions { Bytes = 1 << 20, UntilConsumed = true });
+        await Store.PublishAsync(full, new byte[600_000]);
+        await Store.PublishAsync(full, new byte[600_000]);
         await PublishAsync(5);
 
         await StartAsync(
@@ -274,10 +244,10 @@ public sealed class SharedConsumerTests : IAsyncLifetime
             Quick with { Tries = 1, Concurrency = full == Dead ? 1 : 2 });
 
         await UntilAsync(consumer => consumer.Lag == 1);
-        await _store.Topic(full).TrimAsync(TopicPosition.End);
+        await Store.Topic(full).TrimAsync(TopicPosition.End);
         await UntilAsync(consumer => consumer.Lag == 0);
-        Assert.Equal(5, _calls.Count);
-        Assert.Equal(3, (await _store.Topic(full).DescribeAsync())!.Partitions[0].End);
+        Assert.Equal(5, Calls.Count);
+        Assert.Equal(3, (await Store.Topic(full).DescribeAsync())!.Partitions[0].End);
     }
 
     [Theory]
@@ -306,30 +276,27 @@ public sealed class SharedConsumerTests : IAsyncLifetime
         await Jobs.DeleteConsumerAsync("c");
 
         Assert.Contains("was deleted", await FailureOfAsync(host));
-        Assert.Equal(2, _calls.Count);
+        Assert.Equal(2, Calls.Count);
     }
 
     [Fact]
     public async Task A_worker_goes_on_when_its_topic_grows_or_is_replaced()
     {
         await PublishAsync(1);
-        await StartAsync((_, _, _) => _gate.Task);
+        await StartAsync((_, _, _) => Gate.Task);
         await UntilAsync(consumer => consumer.Jobs!.Running == 1);
 
         await Jobs.ConfigureAsync(new TopicOptions { Partitions = 3 });
-        _gate.SetResult();
-        await using var other = new KeyValueStore(_cluster.Client);
+        Gate.SetResult();
+        await using var other = new KeyValueStore(Cluster.Client);
         await other.Topic("jobs").PublishAsync(1, new() { Partition = 2 });
         await UntilAsync(consumer => consumer.Lag == 0);
         await Jobs.DeleteAsync();
-        await new KeyValueStore(_cluster.Client).PublishAsync("jobs", 2);
+        await new KeyValueStore(Cluster.Client).PublishAsync("jobs", 2);
         await UntilAsync(consumer => consumer.Lag == 0);
 
-        Assert.Equal([(0, 1), (1, 1), (2, 1)], _calls.Order());
+        Assert.Equal([(0, 1), (1, 1), (2, 1)], Calls.Order());
     }
-
-    private static TopicStep Step(TopicStep.Types.Kind kind) =>
-        new() { Kind = kind, Topic = "jobs", Consumer = "c", Count = 1, LeaseMs = 100, TakesSuspect = true };
 
     private static async Task<string> FailureOfAsync(IHost host)
     {
@@ -338,26 +305,6 @@ public sealed class SharedConsumerTests : IAsyncLifetime
         Environment.ExitCode = 0;
         return failure.Message;
     }
-
-    private async Task<IHost> StartAsync(
-        Script script, HostedConsumerOptions? options = null, ICommandClient? client = null)
-    {
-        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Services.AddSingleton(script).AddSingleton(_calls)
-            .AddChorusClient(client ?? _cluster.Client).AddChorusConsumer<int, Handler>("jobs", "c", options ?? Quick);
-        _hosts.Add(builder.Build());
-        await _hosts[^1].StartAsync();
-        return _hosts[^1];
-    }
-
-    private Task<PublishResult[]> PublishAsync(int count) =>
-        Task.WhenAll(Enumerable.Range(0, count).Select(number => Jobs.PublishAsync(number)));
-
-    private Task UntilAsync(Func<ConsumerDescription, bool> holds) => Waiting.UntilAsync(
-        async () => await Jobs.DescribeAsync() is { Consumers: [var consumer] } && holds(consumer), "the consumer");
-
-    private Task<List<ReceivedMessage<int>>> ReadAsync(string topic) =>
-        _store.Topic(topic).ReadAsync<int>(TopicPosition.At(0), new() { StopAtEnd = true }).ToListAsync().AsTask();
 
     private sealed class SlowPages(ICommandClient client) : ICommandClient
     {
@@ -401,16 +348,6 @@ public sealed class SharedConsumerTests : IAsyncLifetime
             Fetches++;
             byte[] page = new TopicPage { State = TopicPage.Types.State.Unavailable }.ToByteArray();
             return new(new ClientResult(Code.Ok, page, 0, "", ""));
-        }
-    }
-
-    private sealed class Handler(Script script, ConcurrentQueue<(int, int)> calls) : IMessageHandler<int>
-    {
-        public Task HandleAsync(
-            ReceivedMessage<int> message, KeyValueTransaction effects, CancellationToken cancellation)
-        {
-            calls.Enqueue((message.Value, message.Attempt));
-            return script(message, effects, cancellation);
         }
     }
 }

@@ -173,6 +173,47 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
         Assert.Equal(ExitCodes.Failed, sharded.Program.Run([.. work, "-dead-letters", "far", "--", "true"]));
     }
 
+    [LinuxFact]
+    public void A_letter_that_was_replayed_alone_is_left_out_of_the_next_replay()
+    {
+        foreach (string job in (string[])["a", "b", "c"])
+            Store.Run("publish", "single", job);
+        Store.Run("command-version", "6", "-yes");
+        Work("single", "--", "sh", "-c", "exit 65");
+        Assert.Matches(@"dead +0 +1 +1 +\S+Z +.*code 65", Store.Run("consumer", "jobs", "single", "c"));
+        Waiting.Poll(
+            () => Store.TryRun("doctor") != 0 && Store.Program.Out.Contains("single has 3 dead letters"), "a finding");
+
+        Store.Run("consumer", "replay", "single", "c", "-job", "1");
+        Assert.Equal(2, (int)Jobs("single")["dead"]!);
+        Store.Run("consumer", "replay", "single", "c");
+
+        Assert.Equal(["a", "a", "b", "b", "c", "c"], Values("single"));
+        Store.Run("consumer", "reset", "single", "c", "-to", "end");
+        Assert.Contains("skipped 3 unfinished jobs", Store.Program.Error);
+        Assert.DoesNotContain("shared", Store.Run("consumer", "set", "single", "c", "-ordered"));
+    }
+
+    [LinuxFact]
+    [System.Runtime.Versioning.SupportedOSPlatform("linux")]
+    public void A_command_gets_headers_and_may_be_missing_for_a_moment_or_lose_its_folder()
+    {
+        string script = Path.Combine(Store.Program.Folder, "job.sh");
+        File.WriteAllText(script, """
+            #!/bin/sh
+            echo "$CHORUS_JOB_ATTEMPT $(cat "$CHORUS_JOB_HEADERS")" >> seen
+            rm -r "$(dirname "$CHORUS_EFFECTS")"
+            [ "$CHORUS_JOB_OFFSET" = 1 ] || { mv job.sh away; (sleep 0.5; mv away job.sh) & }
+            """);
+        File.SetUnixFileMode(script, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        Store.Run("publish", "replaced", "0", "-header", "to=ann");
+        Store.Run("publish", "replaced", "1");
+
+        Assert.Equal(ExitCodes.Ok, Work("replaced", "-tries", "1", "--", "./job.sh"));
+
+        Assert.Equal("1 {\"to\":\"ann\"}\n1 {}", Read("seen"));
+    }
+
     private string Read(string name)
     {
         try

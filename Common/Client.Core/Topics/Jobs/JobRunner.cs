@@ -17,11 +17,18 @@ internal sealed record FailedAttempt(Exception Error, bool IsFinal)
 
     /// <summary>False after an outage of the cluster, which says nothing about the message.</summary>
     public bool Counts { get; init; } = !TopicResponses.IsOutage(Error);
+
+    /// <summary>A failure that no exception has caused.</summary>
+    public static FailedAttempt Of(string cause) =>
+        new(new ChorusClientException(cause), IsFinal: false) { Cause = cause };
 }
 
 /// <summary>What a <see cref="JobRunner"/> runs, and where it reports. Called on the thread pool.</summary>
 internal interface IJobHandler
 {
+    /// <summary>Whether an attempt can run on after its timeout, because nothing can end it by force.</summary>
+    bool CanHang { get; }
+
     /// <summary>Makes one attempt, and acknowledges or commits the job if that succeeds.</summary>
     /// <returns>Null unless it has failed. A job that is then still in hand comes again at once.</returns>
     /// <remarks>Any exception but a cancellation ends the runner, and uses no attempt.</remarks>
@@ -34,9 +41,9 @@ internal interface IJobHandler
     void GaveUp(StoredMessage message, FailedAttempt failure);
 
     /// <summary>What the runner waits for has changed.</summary>
-    /// <param name="awaitsTopic">Whether the topic does not exist.</param>
+    /// <param name="hindrance">Why it gets no jobs; null if nothing is in the way.</param>
     /// <param name="outage">Why requests are repeated; null if none is.</param>
-    void Report(bool awaitsTopic, ChorusClientException? outage);
+    void Report(string? hindrance, ChorusClientException? outage);
 }
 
 /// <summary>
@@ -50,7 +57,7 @@ internal sealed class JobRunner
     // The time of a test cluster passes only during requests. With these, it passes about as fast as real time.
     private const uint PollMs = 20;
 
-    // After a failure of the cluster, or of the dead-letter topic.
+    // After a failure of the dead-letter topic.
     private static readonly TimeSpan OutageDelay = TimeSpan.FromSeconds(1);
 
     private readonly TopicRequests _requests;
@@ -59,6 +66,8 @@ internal sealed class JobRunner
     private readonly IJobHandler _handler;
     private readonly JobPages _pages;
     private readonly JobWorker _worker;
+    private readonly RefundDelays _refunds = new();
+    private readonly RunningCalls _calls = new();
 
     // How long jobs wait for the messages of earlier ones, which may be unreadable. A test cluster can be slow.
     private readonly TimeSpan _turnPatience;
@@ -69,6 +78,7 @@ internal sealed class JobRunner
     private WorkerStatus _status;
     private ChorusClientException? _readOutage;
     private Exception? _failure;
+    private CancellationToken _stopping;
 
     /// <summary>Makes a runner.</summary>
     /// <param name="requests">The cluster.</param>
@@ -104,6 +114,7 @@ internal sealed class JobRunner
     /// <param name="aborted">After this, the running jobs are given back, too.</param>
     public async Task RunAsync(CancellationToken stopping, CancellationToken aborted)
     {
+        _stopping = stopping;
         stopping.Register(_worker.Leave);
         aborted.Register(_worker.Abort);
         _worker.Start();
@@ -121,7 +132,7 @@ internal sealed class JobRunner
                 ExceptionDispatchInfo.Throw(failure);
             if (status.HasLeft)
                 return;
-            _handler.Report(status.AwaitsTopic, status.Outage ?? _readOutage);
+            _handler.Report(status.Hindrance, status.Outage ?? _readOutage);
             await changed.ConfigureAwait(false);
         }
     }
@@ -196,7 +207,7 @@ internal sealed class JobRunner
                 is { } message)
                 Start(() => GuardAsync(job, () => RunAsync(message, job)));
             else
-                job.Release(OutageDelay, usesAttempt: false);
+                job.Release(_refunds.Next(IdOf(job)), usesAttempt: false);
         }
         catch (TopicException error) when (error.Error == TopicError.NoTopic)
         {
@@ -212,20 +223,64 @@ internal sealed class JobRunner
             Note(() => _readOutage = outage);
     }
 
+    private JobId IdOf(HeldJob job) => JobId.Of(_options.Consumer, job.Taken.Receipt);
+
     private async Task RunAsync(StoredMessage message, HeldJob job)
     {
-        FailedAttempt? failure = null;
-        if (job.IsExhausted)
+        FailedAttempt? failure = job.IsExhausted
+            ? FailedAttempt.Of(DeadLetters.CauseOfExhaustion(_worker.Retries.Tries)) with { IsFinal = true }
+            : await AwaitTurnAsync(job).ConfigureAwait(false);
+        if (failure is not null)
         {
-            string cause = DeadLetters.CauseOfExhaustion(_options.Tries);
-            failure = new FailedAttempt(new ChorusClientException(cause), IsFinal: true) { Cause = cause };
+            await SettleAsync(message, job, failure).ConfigureAwait(false);
+            return;
         }
-        else if (job.TryBegin())
-            failure = await _handler.HandleAsync(message, job).ConfigureAwait(false);
+        bool isAwaited;
+        try
+        {
+            if (_handler.CanHang)
+                job.Hung = () => Start(() => GuardAsync(job, () => AbandonAsync(message, job)));
+            if (job.TryBegin())
+                failure = await _handler.HandleAsync(message, job).ConfigureAwait(false);
+        }
+        finally
+        {
+            isAwaited = _calls.End(IdOf(job));
+        }
+        if (isAwaited)
+            await SettleAsync(message, job, failure).ConfigureAwait(false);
+    }
 
+    // Null once no earlier call for the job runs in this process.
+    private async ValueTask<FailedAttempt?> AwaitTurnAsync(HeldJob job)
+    {
+        while (_calls.TryBegin(IdOf(job)) is { } earlier)
+        {
+            await earlier.WaitAsync(_options.Timeout, _stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!earlier.IsCompleted)
+                return FailedAttempt.Of("the handler of an earlier attempt still hangs; let it obey its token");
+        }
+        return null;
+    }
+
+    private async Task AbandonAsync(StoredMessage message, HeldJob job)
+    {
+        if (!_calls.TryAbandon(IdOf(job)))
+            return;
+        string cause = $"the handler hangs past its timeout of {_options.Timeout}; let it obey its token";
+        await SettleAsync(message, job, FailedAttempt.Of(cause)).ConfigureAwait(false);
+        job.Lose();
+    }
+
+    private async ValueTask SettleAsync(StoredMessage message, HeldJob job, FailedAttempt? failure)
+    {
         // A denial concerns the keys of this job. Without a limit, its outside work would be repeated for ever.
         if (failure is not null && TopicResponses.IsDenial(failure.Error))
             failure = failure with { Counts = true };
+
+        // What a handler needs may be stopping, too.
+        if (failure is not null && _stopping.IsCancellationRequested)
+            failure = failure with { Counts = false };
 
         if (failure is null || job.Lost.IsCancellationRequested)
             job.Release(TimeSpan.Zero, usesAttempt: false);
@@ -237,21 +292,22 @@ internal sealed class JobRunner
 
     private void Retry(StoredMessage message, HeldJob job, FailedAttempt failure)
     {
-        TimeSpan delay = failure.Delay ?? WorkerOptions.DelayAfter(job.Attempt, _options.RetryDelay);
-        if (!failure.Counts && delay < OutageDelay)
-            delay = OutageDelay;
+        TimeSpan delay = _worker.Retries.DelayAfter(job.Attempt, failure.Delay, Random.Shared.NextDouble());
+        if (!failure.Counts)
+            delay = RetrySchedule.Max(delay, _refunds.Next(IdOf(job)));
         job.Release(delay, usesAttempt: failure.Counts);
         _handler.Retries(message, delay, failure);
     }
 
     private async Task GiveUpAsync(StoredMessage message, HeldJob job, FailedAttempt failure)
     {
-        TopicStep[] letters =
-            DeadLetters.StepsOf(_deadLetters, _options.Topic, _options.Consumer, message, failure.Cause);
+        var letters = new DeadLetterTopic(_requests, _deadLetters, _options.Topic, _options.Consumer);
+        int attempts = Math.Min(job.Attempt, _worker.Retries.Tries);
         try
         {
-            await DeadLetters.CreateAsync(_requests, _deadLetters, job.Lost).ConfigureAwait(false);
-            if (await CommitAsync(job, new CommitEffects(null, letters), _deadLetters).ConfigureAwait(false)
+            TopicStep[] steps =
+                await letters.PrepareAsync(message, failure.Cause, attempts, job.Lost).ConfigureAwait(false);
+            if (await CommitAsync(job, new CommitEffects(null, steps), _deadLetters).ConfigureAwait(false)
                 == CommitOutcome.Committed)
                 _handler.GaveUp(message, failure);
         }

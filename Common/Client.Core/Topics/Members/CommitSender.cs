@@ -131,7 +131,8 @@ internal sealed class CommitSender(
             return;
         }
         NoteOutage(error);
-        member.Requests.After(PauseMs, () => Send(attempt));
+        Attempt next = attempt with { Failures = attempt.Failures + 1 };
+        member.Requests.After(MemberRequests.PauseMsAfter(next.Failures, PauseMs), () => Send(next));
     }
 
     private void End(Attempt attempt, CommitResult result)
@@ -152,5 +153,7 @@ internal sealed class CommitSender(
     {
         /// <summary>Whether it was sent before without a response.</summary>
         public bool MayBeApplied { get; init; }
+
+        public int Failures { get; init; }
     }
 }

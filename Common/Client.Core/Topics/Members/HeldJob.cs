@@ -24,13 +24,19 @@ internal sealed class HeldJob(JobWorker worker, TakenJob taken, TopicResult topi
 
     /// <summary>Whether it has had its tries, so that it must become a dead letter without another.</summary>
     public bool IsExhausted =>
-        TopicMutants.ExhaustionMissed ? Attempt == worker.Options.Tries + 1 : Attempt > worker.Options.Tries;
+        TopicMutants.ExhaustionMissed ? Attempt == worker.Retries.Tries + 1 : Attempt > worker.Retries.Tries;
 
     /// <summary>Whether it becomes a dead letter if this attempt fails.</summary>
-    public bool IsLastTry => Attempt >= worker.Options.Tries;
+    public bool IsLastTry => Attempt >= worker.Retries.Tries;
 
     /// <summary>Fires when another worker may have it.</summary>
     public CancellationToken Lost => _lost.Token;
+
+    /// <summary>Called once, with the worker's lock, if its handler runs on well past its timeout.</summary>
+    public Action? Hung { get; set; }
+
+    /// <summary>Whether the cluster was told that its worker stops. Needs the worker's lock.</summary>
+    internal bool IsExcused { get; set; }
 
     /// <summary>When the request was sent that last gave it a lease. Needs the worker's lock.</summary>
     internal long LeasedMs { get; set; } = takenMs;
@@ -58,6 +64,7 @@ internal sealed class HeldJob(JobWorker worker, TakenJob taken, TopicResult topi
     internal JobReceipt ReceiptFor(JobAction action, TimeSpan after) => new(taken.Receipt)
     {
         Action = action,
+        Stopping = action == JobAction.Extend && worker.IsLeaving,
         AfterMs = (uint)Math.Min(Math.Ceiling(after.TotalMilliseconds), JobRules.DelayMsMax),
     };
 

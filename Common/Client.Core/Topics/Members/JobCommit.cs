@@ -17,7 +17,7 @@ internal sealed class JobCommit(
     private const long RefusedPauseMs = 1_000;
 
     private bool _mayBeApplied;
-    private bool _hasWaited;
+    private int _failures;
 
     public void Send()
     {
@@ -79,9 +79,9 @@ internal sealed class JobCommit(
             End(CommitResult.Of(error));
             return;
         }
-        _hasWaited = true;
         worker.CommitOutage = error;
-        worker.Requests.After(error is TopicException ? RefusedPauseMs : PauseMs, Send);
+        long firstMs = error is TopicException ? RefusedPauseMs : PauseMs;
+        worker.Requests.After(MemberRequests.PauseMsAfter(++_failures, firstMs), Send);
     }
 
     // Effects wait for a full topic, so that their handler does not run again. Other jobs do not need what a dead
@@ -94,7 +94,7 @@ internal sealed class JobCommit(
 
     private void End(CommitResult result)
     {
-        if (_hasWaited)
+        if (_failures > 0)
             worker.CommitOutage = null;
         if (result is { Error: null, Outcome: not CommitOutcome.ConditionFailed })
             worker.Remove(job);

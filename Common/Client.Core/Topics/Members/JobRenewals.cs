@@ -12,6 +12,9 @@ internal sealed class JobRenewals(JobWorker worker, IReadOnlyCollection<HeldJob>
     // A new leader spares leases only for some seconds, however long they are.
     private const long LookMsMax = 500;
 
+    // The time that a handler has to react to its timeout.
+    private const long GraceMsMax = 10_000;
+
     private bool _isRunning;
 
     private long LeaseMs => (long)worker.Options.Lease.TotalMilliseconds;
@@ -31,14 +34,21 @@ internal sealed class JobRenewals(JobWorker worker, IReadOnlyCollection<HeldJob>
         Start();
     }
 
-    // A handler that ignores its timeout loses the job to another worker.
-    private bool IsDue(HeldJob job, long nowMs) =>
-        nowMs - job.LeasedMs >= LeaseMs / 3 && !job.Lost.IsCancellationRequested
-        && (job.BeganMs is not { } began || nowMs - began < worker.Options.Timeout.TotalMilliseconds);
+    private bool IsHung(HeldJob job, long nowMs) =>
+        nowMs - job.BeganMs >= worker.Options.Timeout.TotalMilliseconds + Math.Min(LeaseMs, GraceMsMax);
+
+    // A worker that stops says so at once, because it may be killed before its handlers have ended.
+    private bool IsDue(HeldJob job, long nowMs) => !job.Lost.IsCancellationRequested && !IsHung(job, nowMs)
+        && (nowMs - job.LeasedMs >= LeaseMs / 3 || (worker.IsLeaving && !job.IsExcused));
 
     private void Renew()
     {
         long nowMs = worker.Requests.NowMs;
+        foreach (HeldJob job in held.Where(job => IsHung(job, nowMs)))
+        {
+            job.Hung?.Invoke();
+            job.Hung = null;
+        }
         HeldJob[] due = [.. held.Where(job => IsDue(job, nowMs)).Take(JobRules.CountMax)];
         if (due.Length == 0)
         {
@@ -51,6 +61,7 @@ internal sealed class JobRenewals(JobWorker worker, IReadOnlyCollection<HeldJob>
             worker.Outage = error;
             for (int i = 0; reply is not null && i < due.Length; i++)
             {
+                due[i].IsExcused = extend.Receipts[i].Stopping;
                 if (reply.Failure == Failure.None && reply.Results[0].Outcomes[i] == JobOutcome.Ok)
                     due[i].LeasedMs = nowMs;
                 else

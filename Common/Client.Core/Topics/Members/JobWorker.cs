@@ -7,12 +7,12 @@ using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 namespace Chorus.Common.Client;
 
 /// <summary>What holds a <see cref="JobWorker"/> up.</summary>
-/// <param name="AwaitsTopic">Whether the topic does not exist.</param>
+/// <param name="Hindrance">Why it gets no jobs from a cluster that works; null if nothing is in the way.</param>
 /// <param name="Outage">Why a request is being repeated; null if none is.</param>
 /// <param name="Failure">Why it takes no more jobs; null if it goes on.</param>
 /// <param name="HasLeft">Whether it was stopped or has failed, and has settled all its jobs.</param>
 internal readonly record struct WorkerStatus(
-    bool AwaitsTopic, ChorusClientException? Outage, ChorusClientException? Failure, bool HasLeft);
+    string? Hindrance, ChorusClientException? Outage, ChorusClientException? Failure, bool HasLeft);
 
 /// <summary>
 /// One process of a shared consumer: it takes as many jobs as it has free places, and settles them. One record carries
@@ -22,6 +22,9 @@ internal readonly record struct WorkerStatus(
 internal sealed class JobWorker
 {
     private const long PauseMs = 200;
+
+    // Pauses begin anew after this long without a failure. A success does not tell: only writes may be failing.
+    private const long CalmMs = 5_000;
 
     // How long an acknowledgement waits for those of the other jobs in hand.
     private const long LingerMs = 1;
@@ -41,7 +44,9 @@ internal sealed class JobWorker
     private bool _hasSuspect;
     private bool _isWaiting;
     private bool _isPaused;
-    private bool _awaitsTopic;
+    private int _failures;
+    private long _failedMs;
+    private string? _hindrance;
     private bool _beginsAtEnd;
 
     // The epoch of the topic in which it has last seen the consumer.
@@ -55,6 +60,7 @@ internal sealed class JobWorker
     public JobWorker(IMemberHost host, WorkerOptions options, Action<HeldJob[]> taken, Action<WorkerStatus> changed)
     {
         Options = options;
+        Retries = new RetrySchedule(options.Tries, options.RetryDelay, options.RetryFor);
         Requests = new MemberRequests(host, new(options.Topic, options.Consumer, options.Lease), member: "", Handle);
         _taken = taken;
         _changed = changed;
@@ -63,6 +69,8 @@ internal sealed class JobWorker
     }
 
     public WorkerOptions Options { get; }
+
+    public RetrySchedule Retries { get; }
 
     internal MemberRequests Requests { get; }
 
@@ -172,6 +180,7 @@ internal sealed class JobWorker
         _hasJobs = result.HasMore || TopicMutants.IdleWorkersTake;
         if (result.Jobs.Count == 0)
             return;
+        _hindrance = null;
         _seenIn = result.Jobs[0].Receipt.Epoch;
         HeldJob[] jobs = [.. result.Jobs.Select(job => new HeldJob(this, job, result, sentMs))];
         _held.UnionWith(jobs);
@@ -205,7 +214,7 @@ internal sealed class JobWorker
                 AwaitJobs();
         }
         bool hasLeft = IsLeaving && _held.Count + _outbox.Count + _requestedJobs + _rounds == 0;
-        var status = new WorkerStatus(_awaitsTopic, Outage ?? CommitOutage, _failure, hasLeft);
+        var status = new WorkerStatus(_hindrance, Outage ?? CommitOutage, _failure, hasLeft);
         if (status == _reported)
             return;
         _reported = status;
@@ -284,7 +293,9 @@ internal sealed class JobWorker
         if (_isPaused)
             return;
         _isPaused = true;
-        Requests.After(PauseMs, () => _isPaused = false);
+        _failures = Requests.NowMs - _failedMs < CalmMs ? _failures + 1 : 1;
+        _failedMs = Requests.NowMs;
+        Requests.After(MemberRequests.PauseMsAfter(_failures, PauseMs), () => _isPaused = false);
     }
 
     private void Create(ulong epoch)
@@ -333,9 +344,10 @@ internal sealed class JobWorker
             Requests.Describe(OnDescribed);
             return;
         }
-        _awaitsTopic = page.State == PageState.NoTopic;
-        if (_awaitsTopic)
+        _hindrance = page.Hindrance.Length > 0 ? page.Hindrance : null;
+        if (page.State == PageState.NoTopic)
         {
+            _hindrance = $"there is no topic {Options.Topic} yet";
             _beginsAtEnd = false;
             EndWait(PauseMs);
             return;

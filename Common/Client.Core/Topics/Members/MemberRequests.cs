@@ -16,6 +16,9 @@ internal sealed class MemberRequests(IMemberHost host, MemberOptions options, st
     /// <summary>Monotonic time.</summary>
     public long NowMs => host.NowMs;
 
+    /// <summary>The pause before a request is repeated. It doubles each time, up to 8 times the first.</summary>
+    public static long PauseMsAfter(int failures, long firstMs) => firstMs << Math.Clamp(failures - 1, 0, 3);
+
     /// <summary>Calls an action after a delay.</summary>
     public void After(long delayMs, Action action) => host.After(delayMs, () => handle(action));
 

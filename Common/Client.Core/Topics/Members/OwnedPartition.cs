@@ -14,6 +14,7 @@ internal sealed class OwnedPartition
 {
     private readonly ConsumerMembership _member;
     private readonly CommitSender _sender;
+    private readonly ulong _topicId;
     private readonly Queue<PendingCommit> _waiting = [];
     private volatile bool _isLost;
     private bool _isSending;
@@ -32,6 +33,8 @@ internal sealed class OwnedPartition
         _sender = new CommitSender(member, this, topicId, position);
         Number = position.Partition;
         FirstOffset = position.Offset;
+        Assignment = position;
+        _topicId = topicId;
     }
 
     /// <summary>Its number.</summary>
@@ -39,6 +42,9 @@ internal sealed class OwnedPartition
 
     /// <summary>The first message to deliver.</summary>
     public ulong FirstOffset { get; }
+
+    /// <summary>All that the cluster had stored for it when the member gained it.</summary>
+    public ConsumerPosition Assignment { get; }
 
     /// <summary>Whether no further message is to be delivered.</summary>
     public bool IsLost => _isLost;
@@ -92,6 +98,15 @@ internal sealed class OwnedPartition
             SendNext();
         }
     }
+
+    /// <summary>The step which says that a call for a message begins, or has ended without a commit.</summary>
+    public TopicStep MarkOf(ulong offset, bool begins) => new(
+        _member.Requests.StepOf(TopicStep.Types.Kind.Mark, _topicId))
+    {
+        Partition = Number,
+        Offset = offset,
+        Member = begins ? _member.Name : "",
+    };
 
     /// <summary>Stores an offset soon. One commit covers all that was handled during the one before.</summary>
     public void CommitLater(ulong offset)

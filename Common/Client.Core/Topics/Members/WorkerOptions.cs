@@ -25,10 +25,13 @@ internal sealed record WorkerOptions(string Topic, string Consumer)
     /// <summary>The delay after the first failure.</summary>
     public TimeSpan RetryDelay { get; init; } = DefaultRetryDelay;
 
+    /// <summary>The least time over which the attempts are spread; zero: only <see cref="Tries"/> counts.</summary>
+    public TimeSpan RetryFor { get; init; }
+
     /// <summary>How long a job waits for a process that has crashed.</summary>
     public TimeSpan Lease { get; init; } = DefaultLease;
 
-    /// <summary>How long the lease of a running job is renewed.</summary>
+    /// <summary>How long a call of a handler may take.</summary>
     public TimeSpan Timeout { get; init; } = TimeSpan.FromMinutes(1);
 
     /// <inheritdoc cref="MemberOptions.BeginsAtEnd"/>

@@ -11,11 +11,16 @@ internal sealed record ConsumerContext(
     TopicClient Topic, string Name, HostedConsumerOptions Options, ConsumerHealth Health,
     CancellationToken Stopping, CancellationToken Aborted)
 {
-    /// <summary>The pause before a request is repeated.</summary>
+    /// <summary>The first pause before a request is repeated.</summary>
     public static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
 
     /// <summary>The cluster.</summary>
     public TopicRequests Requests => Topic.Requests;
+
+    public DeadLetterTopic DeadLetters => new(Requests, Options.DeadLetterTopic!, Topic.Name, Name);
+
+    /// <summary>Held by the call for a message that has been running during a crash.</summary>
+    public SemaphoreSlim SuspectTurn { get; } = new(1);
 
     /// <summary>Repeats a request for as long as an outage lasts.</summary>
     public Task PersistAsync(Func<ValueTask> request, CancellationToken cancellation) => PersistAsync(
@@ -31,7 +36,7 @@ internal sealed record ConsumerContext(
     {
         try
         {
-            for (; ; await Task.Delay(Pause, cancellation).ConfigureAwait(false))
+            for (int failures = 1; ; failures++)
             {
                 try
                 {
@@ -41,6 +46,8 @@ internal sealed record ConsumerContext(
                 {
                     Health.Waits(request, error.Message);
                 }
+                long pauseMs = MemberRequests.PauseMsAfter(failures, (long)Pause.TotalMilliseconds);
+                await Task.Delay(TimeSpan.FromMilliseconds(pauseMs), cancellation).ConfigureAwait(false);
             }
         }
         finally

@@ -8,15 +8,32 @@ internal sealed partial class ConsumerHealth(ConsumerRegistration registration, 
 {
     private const long RemindMs = 10_000;
 
+    // Single failures are normal. So many without a success between them look like an outage.
+    private const int FailuresInRowMin = 5;
+
+    // Other workers may do the retries, so that this one never sees a success.
+    private const long FailuresLastMs = 300_000;
+
     private readonly ConcurrentDictionary<object, (bool IsStalled, string Text)> _problems = new();
     private readonly string _name = $"consumer {registration.Name} of topic {registration.Topic}";
     private long _quietUntilMs = long.MinValue;
+    private long _failuresInRow;
+    private long _failingUntilMs;
 
     /// <summary>The consumer.</summary>
     public ConsumerRegistration Registration => registration;
 
     /// <summary>The problems that last.</summary>
-    public IEnumerable<(bool IsStalled, string Text)> Problems => _problems.Values;
+    public IEnumerable<(bool IsStalled, string Text)> Problems
+    {
+        get
+        {
+            long failures = Volatile.Read(ref _failuresInRow);
+            return failures >= FailuresInRowMin && Environment.TickCount64 < Volatile.Read(ref _failingUntilMs)
+                ? _problems.Values.Append((false, $"{_name}: its last {failures} attempts have all failed"))
+                : _problems.Values;
+        }
+    }
 
     /// <summary>Notes a problem of a part without logging it.</summary>
     public void Set(object part, string problem, bool isStalled = true) =>
@@ -51,16 +68,30 @@ internal sealed partial class ConsumerHealth(ConsumerRegistration registration, 
         Set(
             part, $"message {message.Offset} of partition {message.Partition} is being retried",
             isStalled: TopicResponses.IsOutage(error));
-        NoteRetry(message, delay, error);
+        JobFailed(message, delay, error);
     }
 
-    /// <summary>Only logs that.</summary>
-    public void NoteRetry(StoredMessage message, TimeSpan delay, Exception error) =>
+    /// <summary>The same for a job, which any worker may get next.</summary>
+    public void JobFailed(StoredMessage message, TimeSpan delay, Exception error)
+    {
+        CountFailure(delay);
         LogRetry(logger, error, _name, message.Offset, message.Partition, delay);
+    }
 
     /// <summary>A dead letter is committed.</summary>
-    public void GaveUp(StoredMessage message, string deadLetters, Exception error) =>
+    public void GaveUp(StoredMessage message, string deadLetters, Exception error)
+    {
+        CountFailure(TimeSpan.Zero);
         LogDeadLetter(logger, error, _name, message.Offset, message.Partition, deadLetters);
+    }
+
+    /// <summary>An attempt has not failed.</summary>
+    public void Succeeded()
+    {
+        // Most calls then only read what all handlers share.
+        if (Volatile.Read(ref _failuresInRow) != 0)
+            Volatile.Write(ref _failuresInRow, 0);
+    }
 
     /// <summary>A handler has added an effect after it had returned.</summary>
     public void LateEffect(Exception error) => LogLateEffect(logger, error, _name);
@@ -83,6 +114,12 @@ internal sealed partial class ConsumerHealth(ConsumerRegistration registration, 
         LogFailure(logger, error, _name, error.Message + cure);
     }
 
+    private void CountFailure(TimeSpan delay)
+    {
+        Volatile.Write(ref _failingUntilMs, Environment.TickCount64 + (long)delay.TotalMilliseconds + FailuresLastMs);
+        Interlocked.Increment(ref _failuresInRow);
+    }
+
     [LoggerMessage(3210, LogLevel.Information, "{Name} has the partitions [{Partitions}]")]
     private static partial void LogAssigned(ILogger logger, string name, string partitions);
 
@@ -99,8 +136,8 @@ internal sealed partial class ConsumerHealth(ConsumerRegistration registration, 
         ILogger logger, Exception error, string name, long offset, int partition, string deadLetters);
 
     [LoggerMessage(3214, LogLevel.Error,
-        "{Name} has cancelled the handler of message {Offset} of partition {Partition} at its timeout. No other call "
-            + "takes its place until the handler ends")]
+        "{Name} has cancelled the handler of message {Offset} of partition {Partition} at its timeout. It makes no "
+            + "other call for that message until the handler ends")]
     private static partial void LogTimedOut(ILogger logger, string name, long offset, int partition);
 
     [LoggerMessage(3215, LogLevel.Error, "{Name} has a handler that returns before its work is done")]

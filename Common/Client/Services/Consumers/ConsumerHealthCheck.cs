@@ -5,7 +5,8 @@ namespace Chorus.Common.Client;
 
 /// <summary>
 /// Whether the hosted consumers make progress. It fails while one waits for its cluster, or for a handler that is past
-/// its timeout. Degraded: one repeats a message, or waits for a handover or for its topic to be created.
+/// its timeout. Degraded: one repeats a message, has failed five times in a row, or waits for a handover, for its
+/// topic to be created, or for a queue that is paused or at its limit.
 /// </summary>
 /// <param name="services">Has the consumers.</param>
 public sealed class ConsumerHealthCheck(IServiceProvider services) : IHealthCheck

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
+using Chorus.Common.Protocol;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace Chorus.Common.Client;
@@ -42,6 +43,16 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
         if ((malformed ?? await TryAsync(message, stored, claim, released).ConfigureAwait(false)) is not { } error)
             return null;
         TracedRequests.Fail(span, error.GetType().FullName);
+        // Only the end of its own messages makes room, so waiting would never end, and RetryFor would only delay that.
+        if (error is not RejectMessageException && TopicResponses.IsFull(error, context.Topic.Name)
+            && await context.PersistAsync(() => HoldsTopicAsync(released), released).ConfigureAwait(false))
+        {
+            return new FailedAttempt(error, IsFinal: attempt >= context.Options.Tries)
+            {
+                Counts = true,
+                Cause = $"{DeadLetters.CauseOf(error)}. Publish follow-ups with effects.Publish, which needs no room",
+            };
+        }
         return error is RetryAfterException retry
             ? new FailedAttempt(error, IsFinal: false) { Delay = retry.Delay }
             : new FailedAttempt(error, IsFinal: malformed is not null || error is RejectMessageException);
@@ -60,6 +71,21 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
         .Where(step => step.Kind is TransactionStepKind.IfVersion or TransactionStepKind.IfAbsent
             || step.Options?.ExpectedOffset is not null)
         .Select(step => (step.Key, step.Version, step.Options?.ExpectedOffset)));
+
+    // Whether it is the last of the consumers for which its topic keeps the messages of some partition.
+    private async ValueTask<bool> HoldsTopicAsync(CancellationToken cancellation)
+    {
+        TopicInfo? topic =
+            await context.Requests.FindAsync(context.Topic.Name, true, cancellation).ConfigureAwait(false);
+        if (topic is null)
+            return false;
+        ConsumerInfo[] keepers =
+            [.. topic.Consumers.Where(one => topic.Settings.UntilConsumed || one.Shared is not null)];
+        return keepers.Where(one => one.Name == context.Name).SelectMany(own => own.Positions).Any(IsLast);
+
+        bool IsLast(ConsumerPosition own) => TopicDescription.LagOf(topic, own) > 0
+            && keepers.All(other => other.Positions[(int)own.Partition].Offset >= own.Offset);
+    }
 
     // Before the handler, which might catch the error. A message without a value is the handler's to judge.
     private ValueFormatException? Decode(ReceivedMessage<T> message)

@@ -50,6 +50,8 @@ internal sealed class HostedConsumer(
         Health.Set(workers, "it has not joined yet");
         // The host stops its services one after the other, and all must finish within one timeout.
         _lifetime?.ApplicationStopping.Register(_stop.Cancel);
+        if (HostShutdown.FinishTimeOf(services) is { } finishTime)
+            _stop.Token.Register(() => _abort.CancelAfter(finishTime));
         _running = Task.Run(() => RunAsync(context, workers), CancellationToken.None);
     }
 
@@ -76,9 +78,8 @@ internal sealed class HostedConsumer(
         _ = _abort.CancelAsync();
     }
 
-    private static ValueTask CheckDeadLettersAsync(ConsumerContext context) => DeadLetters.CheckAsync(
-        context.Requests, context.Topic.Name, context.Options.DeadLetterTopic!,
-        nameof(HostedConsumerOptions.DeadLetterTopic), context.Stopping);
+    private static ValueTask CheckDeadLettersAsync(ConsumerContext context) =>
+        context.DeadLetters.CheckAsync(nameof(HostedConsumerOptions.DeadLetterTopic), context.Stopping);
 
     private async Task RunAsync(ConsumerContext context, IConsumerWorkers workers)
     {

@@ -24,6 +24,12 @@ public sealed record HostedConsumerOptions
     /// <summary>The pause after the first failure. It doubles with each, up to 64 times this. Default 1 s.</summary>
     public TimeSpan RetryDelay { get; init; } = TimeSpan.FromSeconds(1);
 
+    /// <summary>
+    /// Keeps retrying a message for at least this long, up to 30 days, with as many tries as that takes. The pause then
+    /// doubles up to a 24th of this, at most an hour, and has jitter. Default zero: only <see cref="Tries"/> counts.
+    /// </summary>
+    public TimeSpan RetryFor { get; init; }
+
     /// <summary>How long one call of the handler may take, up to a day. Default one minute.</summary>
     public TimeSpan Timeout { get; init; } = TimeSpan.FromMinutes(1);
 
@@ -61,6 +67,8 @@ public sealed record HostedConsumerOptions
         ArgumentOutOfRangeException.ThrowIfLessThan(Tries, 1);
         ArgumentOutOfRangeException.ThrowIfLessThan(RetryDelay, TimeSpan.Zero);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(RetryDelay, TimeSpan.FromHours(1));
+        ArgumentOutOfRangeException.ThrowIfLessThan(RetryFor, TimeSpan.Zero);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(RetryFor, RetrySchedule.SpanMax);
         ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(Timeout, TimeSpan.Zero);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(Timeout, TimeSpan.FromDays(1));
         ArgumentOutOfRangeException.ThrowIfLessThan(Lease, TimeSpan.FromMilliseconds(TopicLimits.LeaseMsMin));

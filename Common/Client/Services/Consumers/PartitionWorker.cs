@@ -11,10 +11,14 @@ internal sealed class PartitionWorker : IDisposable
     // Between fetches that do not wait at the server.
     private static readonly TimeSpan PollPause = TimeSpan.FromMilliseconds(20);
 
+    // The least first delay after a failure that uses no try, and so can repeat without end.
+    private static readonly TimeSpan OutageDelay = TimeSpan.FromMilliseconds(100);
+
     private readonly ConsumerContext _context;
     private readonly PartitionReader _reader;
     private readonly OwnedPartition _partition;
     private readonly IDelivery _delivery;
+    private readonly RetrySchedule _retries;
     private readonly CancellationTokenSource _released;
 
     /// <summary>Starts it.</summary>
@@ -25,6 +29,7 @@ internal sealed class PartitionWorker : IDisposable
         _reader = reader;
         _partition = partition;
         _delivery = delivery;
+        _retries = new RetrySchedule(context.Options.Tries, context.Options.RetryDelay, context.Options.RetryFor);
         _released = CancellationTokenSource.CreateLinkedTokenSource(context.Stopping);
         Ended = Task.Run(RunAsync);
     }
@@ -97,17 +102,38 @@ internal sealed class PartitionWorker : IDisposable
     // Returns when the message is handled or a dead letter, or its partition is lost.
     private async Task DeliverAsync(StoredMessage message, PartitionClaim claim, CancellationToken released)
     {
-        int attempt = 1;
-        for (int failures = 1; ; failures++)
+        CrashWatch? watch = _partition.Assignment.Watch;
+        int crashes = watch?.Offset == (ulong)message.Offset ? (int)watch.Crashes : 0;
+        // The first crash may be that of another partition's handler.
+        if (crashes >= Math.Max(2, _context.Options.Tries))
         {
-            if (await _delivery.TryAsync(message, attempt, claim, released).ConfigureAwait(false) is not { } failure)
-                return;
-            if (failure.IsFinal || (failure.Counts && attempt++ == _context.Options.Tries))
+            FailedAttempt crash = FailedAttempt.Of($"the process has crashed {crashes} times while it handled this");
+            await GiveUpAsync(message, claim, crash, crashes).ConfigureAwait(false);
+            return;
+        }
+        int attempt = 1 + crashes;
+        for (int failures = 1, outages = 0; ; failures++)
+        {
+            FailedAttempt? failure = watch.Suspects((ulong)message.Offset)
+                ? await TryMarkedAsync(message, attempt, claim, runsAlone: crashes > 0, released).ConfigureAwait(false)
+                : await _delivery.TryAsync(message, attempt, claim, released).ConfigureAwait(false);
+            if (failure is null)
             {
-                await GiveUpAsync(message, claim, failure).ConfigureAwait(false);
+                _context.Health.Succeeded();
                 return;
             }
-            TimeSpan delay = failure.Delay ?? WorkerOptions.DelayAfter(failures, _context.Options.RetryDelay);
+            // What the handler needs may be stopping, too.
+            bool counts = failure.Counts && !_context.Stopping.IsCancellationRequested;
+            if (failure.IsFinal || (counts && attempt >= _retries.Tries))
+            {
+                await GiveUpAsync(message, claim, failure, attempt).ConfigureAwait(false);
+                return;
+            }
+            TimeSpan delay = _retries.DelayAfter(failures, failure.Delay, Random.Shared.NextDouble());
+            if (counts)
+                attempt++;
+            else
+                delay = RetrySchedule.Max(delay, WorkerOptions.DelayAfter(++outages, OutageDelay));
             _context.Health.Retries(claim, message, delay, failure.Error);
             await Task.Delay(delay, released).ConfigureAwait(false);
             if (!claim.TryBegin())
@@ -115,16 +141,45 @@ internal sealed class PartitionWorker : IDisposable
         }
     }
 
-    // Publishes the message with the cause of its failure, and commits it, in one record.
-    private async Task GiveUpAsync(StoredMessage message, PartitionClaim claim, FailedAttempt failure)
+    // Tells the cluster of the call, so that a crash counts against this message and no other.
+    private async Task<FailedAttempt?> TryMarkedAsync(
+        StoredMessage message, int attempt, PartitionClaim claim, bool runsAlone, CancellationToken released)
     {
-        string name = _context.Options.DeadLetterTopic!;
-        CancellationToken aborted = claim.Aborted;
-        await _context.PersistAsync(() => DeadLetters.CreateAsync(_context.Requests, name, aborted), aborted)
+        ulong offset = (ulong)message.Offset;
+        await RunningMember.CommitAsync(_partition, offset, CommitEffects.None, claim.Aborted).ConfigureAwait(false);
+        if (runsAlone)
+            await _context.SuspectTurn.WaitAsync(released).ConfigureAwait(false);
+        try
+        {
+            await MarkAsync(begins: true).ConfigureAwait(false);
+            FailedAttempt? failure = null;
+            if (claim.TryBegin())
+                failure = await _delivery.TryAsync(message, attempt, claim, released).ConfigureAwait(false);
+            // Otherwise the commit ends the mark, though not before the next suspect could begin.
+            if (failure is not null || runsAlone)
+                await MarkAsync(begins: false).ConfigureAwait(false);
+            return failure;
+        }
+        finally
+        {
+            if (runsAlone)
+                _context.SuspectTurn.Release();
+        }
+
+        // If the topic or the consumer is gone, the next commit finds out.
+        Task MarkAsync(bool begins) => _context.PersistAsync(
+            () => _context.Requests.TryAsync(_partition.MarkOf(offset, begins), released), released);
+    }
+
+    // Publishes the message with the cause of its failure, and commits it, in one record.
+    private async Task GiveUpAsync(StoredMessage message, PartitionClaim claim, FailedAttempt failure, int attempts)
+    {
+        DeadLetterTopic letters = _context.DeadLetters;
+        TopicStep[] steps = await _context
+            .PersistAsync(() => letters.PrepareAsync(message, failure.Cause, attempts, claim.Aborted), claim.Aborted)
             .ConfigureAwait(false);
-        TopicStep[] letters = DeadLetters.StepsOf(name, _context.Topic.Name, _context.Name, message, failure.Cause);
-        if (await claim.CommitAsync(new CommitEffects(null, letters)).ConfigureAwait(false) == CommitOutcome.Committed)
-            _context.Health.GaveUp(message, name, failure.Error);
+        if (await claim.CommitAsync(new CommitEffects(null, steps)).ConfigureAwait(false) == CommitOutcome.Committed)
+            _context.Health.GaveUp(message, letters.Name, failure.Error);
     }
 
     private async ValueTask<List<StoredMessage>> ReadAsync(CancellationToken released)

@@ -17,12 +17,15 @@ internal sealed class SharedWorkers : IConsumerWorkers, IJobHandler
             Concurrency = options.Concurrency ?? HostedConsumerOptions.DefaultConcurrency,
             Tries = options.Tries,
             RetryDelay = options.RetryDelay,
+            RetryFor = options.RetryFor,
             Lease = options.Lease,
             Timeout = options.Timeout,
             BeginsAtEnd = options.BeginsAtEnd,
         };
         _runner = new JobRunner(context.Requests, worker, options.DeadLetterTopic!, this);
     }
+
+    public bool CanHang => true;
 
     public Task RunAsync() => _runner.RunAsync(_context.Stopping, _context.Aborted);
 
@@ -33,7 +36,11 @@ internal sealed class SharedWorkers : IConsumerWorkers, IJobHandler
         var claim = new JobClaim(job);
         try
         {
-            return await _delivery.TryAsync(message, job.Attempt, claim, _context.Stopping).ConfigureAwait(false);
+            FailedAttempt? failure =
+                await _delivery.TryAsync(message, job.Attempt, claim, _context.Stopping).ConfigureAwait(false);
+            if (failure is null)
+                _context.Health.Succeeded();
+            return failure;
         }
         finally
         {
@@ -41,19 +48,18 @@ internal sealed class SharedWorkers : IConsumerWorkers, IJobHandler
         }
     }
 
-    // The job is no longer with this process, so it does not affect its health.
     public void Retries(StoredMessage message, TimeSpan delay, FailedAttempt failure) =>
-        _context.Health.NoteRetry(message, delay, failure.Error);
+        _context.Health.JobFailed(message, delay, failure.Error);
 
     public void GaveUp(StoredMessage message, FailedAttempt failure) =>
         _context.Health.GaveUp(message, _context.Options.DeadLetterTopic!, failure.Error);
 
-    public void Report(bool awaitsTopic, ChorusClientException? outage)
+    public void Report(string? hindrance, ChorusClientException? outage)
     {
         if (outage is not null)
             _context.Health.Waits(this, outage.Message);
-        else if (awaitsTopic)
-            _context.Health.Waits(this, "the topic does not exist yet", isStalled: false);
+        else if (hindrance is not null)
+            _context.Health.Waits(this, hindrance, isStalled: false);
         else
             _context.Health.Clear(this);
     }

@@ -1,0 +1,150 @@
+using System.Runtime.CompilerServices;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Common.Client;
+
+/// <summary>A dead letter as it is stored.</summary>
+/// <param name="Origin">Its headers.</param>
+/// <param name="Message">The message as it was before it failed.</param>
+/// <param name="First">Its first message in the dead-letter topic.</param>
+/// <param name="End">The offset after its last one.</param>
+internal sealed record DeadLetter(LetterOrigin Origin, TopicMessage Message, StoredMessage First, long End);
+
+/// <summary>
+/// The topic for the messages that a consumer has given up. It keeps them until a consumer of its own, the replayer,
+/// has committed them.
+/// </summary>
+/// <param name="requests">The cluster.</param>
+/// <param name="name">The name of this topic.</param>
+/// <param name="topic">The topic of the messages.</param>
+/// <param name="consumer">The consumer that gives them up.</param>
+internal sealed class DeadLetterTopic(TopicRequests requests, string name, string topic, string consumer)
+{
+    // Retention must not drop what nobody has looked at. A full topic stalls the consumer, which reports that.
+    private static readonly TopicOptions Settings = new() { Age = TimeSpan.Zero, UntilConsumed = true };
+
+    public string Name => name;
+
+    public string Replayer => JobRules.ReplayerOf(topic, consumer);
+
+    private TopicClient Client => new(requests, name, JsonStateSerializer.Default);
+
+    /// <summary>
+    /// Throws at the start what would otherwise hold a consumer up at its first dead letter, and keeps the letters that
+    /// an older worker has written.
+    /// </summary>
+    /// <param name="setting">What the user calls this topic.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    public async ValueTask CheckAsync(string setting, CancellationToken cancellation)
+    {
+        TopicInfo? found;
+        try
+        {
+            found = await FindAsync(cancellation).ConfigureAwait(false);
+        }
+        catch (ClientException error) when (error.Result is { IsDenied: true, IsKeyFault: false })
+        {
+            throw new InvalidOperationException(
+                $"it may not use {name}; set a {setting} that its key allows. {error.Message}");
+        }
+        if (DeadLetters.AreInDifferentSlots(requests.Client, name, topic))
+            throw new InvalidOperationException($"its {setting} {name} needs the same {{tag}} as {topic}");
+        // A refusal must not keep the consumer from starting. Its next dead letter tries again.
+        if (found is not null && found.Partitions.Any(partition => partition.End > partition.First))
+            await KeepLettersAsync(found, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    /// <summary>Creates it with its replayer, unless they exist.</summary>
+    public async ValueTask<TopicInfo?> CreateAsync(CancellationToken cancellation)
+    {
+        TopicInfo? found = await FindAsync(cancellation).ConfigureAwait(false);
+        if (found is null)
+        {
+            await Client.CreateAsync(Settings, cancellation).ConfigureAwait(false);
+            found = await FindAsync(cancellation).ConfigureAwait(false);
+        }
+        await KeepLettersAsync(found, cancellation).ConfigureAwait(false);
+        return found;
+    }
+
+    /// <summary>Creates it, and returns the steps that publish a message with the cause of its failure.</summary>
+    public async ValueTask<TopicStep[]> PrepareAsync(
+        StoredMessage stored, string cause, long? attempts, CancellationToken cancellation)
+    {
+        // Programs that were written for 0.5.0 may count on its five headers.
+        if (await CreateAsync(cancellation).ConfigureAwait(false) is not { CommandVersion: >= CommandVersions.Jobs })
+            attempts = null;
+        return [.. DeadLetters.LettersOf(topic, consumer, stored, cause, attempts).Select(PublishOf)];
+    }
+
+    /// <summary>The consumer's letters that are neither replayed nor trimmed, the oldest first.</summary>
+    public async IAsyncEnumerable<DeadLetter> ReadAsync([EnumeratorCancellation] CancellationToken cancellation)
+    {
+        if (await FindAsync(cancellation).ConfigureAwait(false) is not { } found)
+            yield break;
+        ConsumerPosition replayed = ReplayerIn(found)?.Positions[0] ?? new();
+        var from = TopicPosition.At((long)Math.Max(replayed.Offset, found.Partitions[0].First));
+        var reading = new TopicReading(requests, name, new ReadOptions { StopAtEnd = true, OnGap = static _ => { } });
+        HashSet<ulong> skipped = [.. replayed.Skipped];
+
+        // Held back, because the next message may be its second half.
+        DeadLetter? last = null;
+        await foreach (List<StoredMessage> page in reading.ReadAsync(from, 0, cancellation).ConfigureAwait(false))
+        {
+            foreach (StoredMessage stored in page.Where(one => !skipped.Contains((ulong)one.Offset)))
+            {
+                TopicMessage message = TopicMessage.Parser.ParseFrom(stored.Bytes.Span);
+                if (last is not null && DeadLetters.AreSplit(last.First, stored))
+                {
+                    last = last with { Message = message, End = stored.Offset + 1 };
+                    continue;
+                }
+                if (last is not null)
+                    yield return last;
+                LetterOrigin? origin = DeadLetters.TakeOrigin(message);
+                bool isOwn = origin?.Topic == topic && origin.Consumer == consumer;
+                last = isOwn ? new DeadLetter(origin!, message, stored, stored.Offset + 1) : null;
+            }
+        }
+        if (last is not null)
+            yield return last;
+    }
+
+    private TopicStep PublishOf(TopicMessage letter) => new()
+    {
+        Kind = Kind.Publish,
+        Topic = name,
+        Partition = 0,
+        KnowsPartitioner = letter.HasKey,
+        Messages = new TopicMessages { Messages = { letter } }.ToByteString(),
+    };
+
+    private ConsumerInfo? ReplayerIn(TopicInfo? found) => found?.Consumers.FirstOrDefault(one => one.Name == Replayer);
+
+    // Servers of 0.3.0 ignore the name, and list all consumers.
+    private ValueTask<TopicInfo?> FindAsync(CancellationToken cancellation) =>
+        requests.PollAsync(name, new TopicQuery { Consumers = true, Consumer = Replayer }, cancellation);
+
+    private async Task KeepLettersAsync(TopicInfo? found, CancellationToken cancellation)
+    {
+        // Whoever has created the topic before its first letter has not chosen to lose any after a week.
+        if (found?.Settings
+            is { UntilConsumed: false, AgeMs: TopicLimits.DefaultAgeMs, Bytes: TopicLimits.DefaultBytes })
+            await Client.ConfigureAsync(Settings, cancellation).ConfigureAwait(false);
+        if (ReplayerIn(found) is not null)
+            return;
+        // Unlike a RESET, a JOIN that comes late cannot undo a replay.
+        var join = new TopicStep
+        {
+            Kind = Kind.Join,
+            Topic = name,
+            Consumer = Replayer,
+            Member = "creator",
+            LeaseMs = TopicLimits.LeaseMsMin,
+        };
+        await requests.ApplyAsync(join, cancellation).ConfigureAwait(false);
+        await requests.ApplyAsync(new TopicStep(join) { Kind = Kind.Leave }, cancellation).ConfigureAwait(false);
+    }
+}

@@ -1,0 +1,220 @@
+using Chorus.Common.Protocol;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
+using JobState = Chorus.Common.Protocol.TopicRecord.Types.Job.Types.State;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// What an operator does with a consumer and its jobs, on the command line and over HTTP. The jobs of an ordered
+/// consumer are the messages at its offsets. A refusal is a <see cref="TopicException"/>.
+/// </summary>
+internal sealed class ConsumerAdmin(
+    TopicRequests requests, string topic, string consumer, CancellationToken cancellation)
+{
+    private const string Cause = "an operator has given it up";
+    private const uint ClaimMs = 30_000;
+
+    /// <summary>Those among the consumers of a topic that would get a replayed message a second time.</summary>
+    public static string[] OthersAmong(IEnumerable<string> consumers, string own) =>
+        [.. consumers.Where(name => name != own && !JobRules.IsReplayer(name))];
+
+    /// <summary>The topic of a shared consumer's last dead letter, or else the default.</summary>
+    public async Task<string> FindDeadLettersAsync() =>
+        ConsumerIn(await DescribeAsync().ConfigureAwait(false)).Shared is { DeadLetters.Length: > 0 } shared
+            ? shared.DeadLetters
+            : JobRules.DeadLettersOf(topic, consumer);
+
+    /// <summary>The jobs that were handed out and are not done, by state.</summary>
+    /// <param name="state">Only those in this state; null: all.</param>
+    /// <param name="deadLetters">The dead-letter topic.</param>
+    public async IAsyncEnumerable<ListedJob> ListAsync(string? state, string deadLetters)
+    {
+        if (state != ListedJob.Dead)
+        {
+            IEnumerable<ListedJob> open = OpenJobsIn(await DescribeAsync(withJobs: true).ConfigureAwait(false))
+                .Where(job => state is null || job.State == state)
+                .OrderBy(job => Array.IndexOf(ListedJob.States, job.State));
+            foreach (ListedJob job in open)
+                yield return job;
+        }
+        if (state is not (null or ListedJob.Dead))
+            yield break;
+        await foreach (DeadLetter letter in LettersIn(deadLetters).ReadAsync(cancellation).ConfigureAwait(false))
+        {
+            yield return new ListedJob(ListedJob.Dead, letter.Origin.Partition, letter.Origin.Offset)
+            {
+                Attempt = letter.Origin.Attempts,
+                Died = TimeOf(letter.First.TimeMicros),
+                Error = letter.Origin.Cause,
+                Letter = letter.First.Offset,
+            };
+        }
+    }
+
+    public Task PauseAsync(bool pauses) => ApplyAsync(StepOf(pauses ? Kind.Pause : Kind.Unpause));
+
+    /// <summary>Ends the delay of one job, or of all, and returns their number.</summary>
+    public async Task<uint> RetryAsync(uint? partition, ulong? offset)
+    {
+        TopicStep retry = StepOf(Kind.Retry);
+        if (offset is not null)
+            retry = StepOf(Kind.Retry, await DescribeAsync().ConfigureAwait(false), partition, offset.Value);
+        else if (partition is not null)
+            retry.Partition = partition.Value;
+        return (await ApplyAsync(retry).ConfigureAwait(false)).RetriedJobs;
+    }
+
+    /// <summary>Makes a job a dead letter. If it is running, the effects of that attempt are not applied.</summary>
+    public async Task GiveUpAsync(uint? partition, ulong offset, string deadLetters)
+    {
+        TopicInfo found = await DescribeAsync(withJobs: true).ConfigureAwait(false);
+        TopicStep place = StepOf(Kind.Unknown, found, partition, offset);
+        DeadLetterTopic letters = LettersIn(deadLetters);
+        if (deadLetters == topic)
+            throw new TopicException(TopicError.Other, "the dead letters need a topic of their own");
+        if (ConsumerIn(found).Shared is null)
+            await GiveUpMessageAsync(found, place, letters).ConfigureAwait(false);
+        else
+            await GiveUpJobAsync(found, place, letters).ConfigureAwait(false);
+    }
+
+    /// <summary>Publishes the dead letter of one job again, once, and returns its new place.</summary>
+    public async Task<TopicResult> ReplayAsync(uint? partition, ulong offset, string deadLetters, string target)
+    {
+        TopicInfo found = await DescribeAsync().ConfigureAwait(false);
+        TopicStep place = StepOf(Kind.Unknown, found, partition, offset);
+        DeadLetterTopic letters = LettersIn(deadLetters);
+        DeadLetter letter = await letters.ReadAsync(cancellation)
+            .FirstOrDefaultAsync(one => one.Origin.Partition == place.Partition && one.Origin.Offset == offset)
+            .ConfigureAwait(false)
+            ?? throw NoJob(place, $"has no letter in {deadLetters} that is not replayed");
+        await letters.CreateAsync(cancellation).ConfigureAwait(false);
+        var skip = new TopicStep
+        {
+            Kind = Kind.Skip,
+            Topic = deadLetters,
+            TopicId = letter.First.TopicId,
+            Consumer = letters.Replayer,
+            From = (ulong)letter.First.Offset,
+            Offset = (ulong)letter.End,
+        };
+        TopicStep publish = DeadLetters.ReplayOf(target, letter.Message, letter.Origin, found.Partitions.Count);
+        return await ApplyAsync(skip, publish).ConfigureAwait(false);
+    }
+
+    private static DateTimeOffset TimeOf(long micros) => DateTimeOffset.FromUnixTimeMilliseconds(micros / 1_000);
+
+    private static string NameOf(JobState state) => state switch
+    {
+        JobState.Leased => ListedJob.Running,
+        JobState.Delayed => ListedJob.Delayed,
+        _ => ListedJob.Waiting,
+    };
+
+    private static TopicException NoJob(TopicStep place, string why) =>
+        new(TopicError.NoJob, $"job {place.Offset} of partition {place.Partition} {why}");
+
+    private DeadLetterTopic LettersIn(string name) => new(requests, name, topic, consumer);
+
+    private TopicStep StepOf(Kind kind) => new() { Kind = kind, Topic = topic, Consumer = consumer };
+
+    private TopicStep StepOf(Kind kind, TopicInfo found, uint? partition, ulong offset)
+    {
+        int count = found.Partitions.Count;
+        if (partition >= count || (partition is null && count > 1))
+        {
+            throw new TopicException(
+                TopicError.NoPartition, $"topic {topic} has {Plural.Of(count, "partition")}; name that of the job");
+        }
+        return new TopicStep(StepOf(kind)) { TopicId = found.Id, Partition = partition ?? 0, Offset = offset };
+    }
+
+    private async Task<TopicInfo> DescribeAsync(bool withJobs = false)
+    {
+        var query = new TopicQuery { Consumers = true, Consumer = consumer, OpenJobs = withJobs };
+        return await requests.PollAsync(topic, query, cancellation).ConfigureAwait(false)
+            ?? throw new TopicException(TopicError.NoTopic, $"there is no topic {topic}");
+    }
+
+    private ConsumerInfo ConsumerIn(TopicInfo found) => found.Consumers.FirstOrDefault(one => one.Name == consumer)
+        ?? throw new TopicException(TopicError.NoConsumer, $"topic {topic} has no consumer {consumer}");
+
+    private IEnumerable<ListedJob> OpenJobsIn(TopicInfo found)
+    {
+        ConsumerInfo info = ConsumerIn(found);
+        if (info.Shared is null)
+        {
+            string state = TopicDescription.MembersOf(info) > 0 && !info.Paused ? ListedJob.Running : ListedJob.Waiting;
+            return from position in info.Positions
+                   where TopicDescription.LagOf(found, position) > 0
+                   select new ListedJob(state, position.Partition, position.Offset);
+        }
+        OpenJobs open = found.OpenJobs
+            ?? throw new TopicException(TopicError.Other, "the server cannot list jobs; use Kvstore 0.6.0 or later");
+        return open.Jobs.Select(job => new ListedJob(NameOf(job.State), job.Partition, job.Offset)
+        {
+            Attempt = job.Attempts,
+            Due = job.DueMicros > 0 ? TimeOf(job.DueMicros) : null,
+        });
+    }
+
+    private async Task GiveUpJobAsync(TopicInfo found, TopicStep place, DeadLetterTopic letters)
+    {
+        long? attempts = OpenJobsIn(found)
+            .FirstOrDefault(job => job.Partition == place.Partition && job.Offset == place.Offset)?.Attempt;
+        var claim = new TopicStep(place) { Kind = Kind.Claim, LeaseMs = ClaimMs };
+        JobReceipt receipt = (await ApplyAsync(claim).ConfigureAwait(false)).Jobs[0].Receipt;
+        try
+        {
+            var ack = new TopicStep(StepOf(Kind.Settle)) { Receipts = { receipt }, DeadLetters = letters.Name };
+            TopicStep[] publishes = await PrepareLetterAsync(place, letters, attempts).ConfigureAwait(false);
+            await ApplyAsync([ack, .. publishes]).ConfigureAwait(false);
+        }
+        catch (ChorusClientException)
+        {
+            // If this fails too, the lease runs out.
+            receipt.Action = JobAction.Refund;
+            Task refund = ApplyAsync(new TopicStep(StepOf(Kind.Settle)) { Receipts = { receipt } });
+            await refund.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw;
+        }
+    }
+
+    private async Task GiveUpMessageAsync(TopicInfo found, TopicStep place, DeadLetterTopic letters)
+    {
+        ConsumerPosition position = ConsumerIn(found).Positions[(int)place.Partition];
+        if (position.Offset != place.Offset)
+            throw NoJob(place, $"is not the next one: consumer {consumer} is ordered, and stands at {position.Offset}");
+        // This also finds out, before anything is changed, whether the cluster has the version for the last step.
+        await ApplyAsync(new TopicStep(place) { Kind = Kind.Mark }).ConfigureAwait(false);
+        var commit = new TopicStep(place)
+        {
+            Kind = Kind.Commit,
+            Generation = position.Generation,
+            From = place.Offset,
+            Offset = place.Offset + 1,
+        };
+        TopicStep[] publishes = await PrepareLetterAsync(place, letters, attempts: null).ConfigureAwait(false);
+        await ApplyAsync([commit, .. publishes]).ConfigureAwait(false);
+        // The owner would go on retrying the message.
+        await RetryAsync(place.Partition, offset: null).ConfigureAwait(false);
+    }
+
+    private async Task<TopicStep[]> PrepareLetterAsync(TopicStep place, DeadLetterTopic letters, long? attempts)
+    {
+        List<StoredMessage> page = await new TopicReading(requests, topic, new ReadOptions { StopAtEnd = true })
+            .ReadAsync(TopicPosition.At((long)place.Offset), (int)place.Partition, cancellation)
+            .FirstOrDefaultAsync(one => one.Count > 0).ConfigureAwait(false)
+            ?? throw NoJob(place, "does not exist");
+        return await letters.PrepareAsync(page[0], Cause, attempts, cancellation).ConfigureAwait(false);
+    }
+
+    // Returns the result of the last step.
+    private async Task<TopicResult> ApplyAsync(params TopicStep[] steps)
+    {
+        TopicReply reply = (await requests.TryAsync([], steps, cancellation).ConfigureAwait(false)).Reply!;
+        return reply.Failure == Failure.None ? reply.Results[^1] : throw TopicException.Of(reply);
+    }
+}

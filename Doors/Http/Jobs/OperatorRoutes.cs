@@ -1,0 +1,135 @@
+using System.Text;
+using System.Text.Json.Nodes;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Web;
+using Microsoft.AspNetCore.Http;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+
+namespace Chorus.Doors;
+
+/// <summary>
+/// <c>GET /topic/NAME/consumer/NAME/jobs</c>, and <c>POST</c> to <c>pause</c>, <c>resume</c>, <c>retry</c>,
+/// <c>give-up</c> and <c>replay</c>.
+/// </summary>
+internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
+{
+    private const int ListedMax = 1_000;
+
+    public Task ListAsync(HttpContext context) => AnswerAsync(context, async admin =>
+    {
+        TopicRequest.AllowOnly(context, "state", "skip", "limit", "dead_letters");
+        string? state = context.Request.Query["state"].FirstOrDefault();
+        if (state is not null && !ListedJob.States.Contains(state))
+            throw JsonFields.Invalid($"state must be one of {string.Join(", ", ListedJob.States)}");
+        int skip = (int)(TopicRequest.IntegerOf(context, "skip", 0, int.MaxValue) ?? 0);
+        int limit = (int)(TopicRequest.IntegerOf(context, "limit", 1, ListedMax) ?? ListedJob.DefaultLimit);
+        string? named = context.Request.Query["dead_letters"].FirstOrDefault();
+        string letters = state is null or ListedJob.Dead
+            ? await DeadLettersOfAsync(context, admin, named).ConfigureAwait(false)
+            : "";
+        List<ListedJob> jobs = await admin.ListAsync(state, letters).Skip(skip).Take(limit + 1)
+            .ToListAsync(context.RequestAborted).ConfigureAwait(false);
+        return new JsonObject
+        {
+            ["jobs"] = new JsonArray([.. jobs.Take(limit).Select(job => job.ToJson())]),
+            ["more"] = jobs.Count > limit,
+        };
+    });
+
+    public Task PauseAsync(HttpContext context) => PauseAsync(context, pauses: true);
+
+    public Task ResumeAsync(HttpContext context) => PauseAsync(context, pauses: false);
+
+    public Task RetryAsync(HttpContext context) => AnswerAsync(context, async admin =>
+    {
+        JsonFields fields = await ReadAsync(context, "partition", "offset").ConfigureAwait(false);
+        uint count = await admin.RetryAsync(PartitionOf(fields), OffsetOf(fields)).ConfigureAwait(false);
+        return new JsonObject { ["retried"] = count };
+    });
+
+    public Task GiveUpAsync(HttpContext context) => AnswerAsync(context, async admin =>
+    {
+        JsonFields fields = await ReadAsync(context, "partition", "offset", "dead_letters").ConfigureAwait(false);
+        string letters = await DeadLettersOfAsync(context, admin, fields.Text("dead_letters")).ConfigureAwait(false);
+        await admin.GiveUpAsync(PartitionOf(fields), RequiredOffsetOf(fields), letters).ConfigureAwait(false);
+        return new JsonObject { ["dead_letters"] = letters };
+    });
+
+    public Task ReplayAsync(HttpContext context) => AnswerAsync(context, async admin =>
+    {
+        JsonFields fields =
+            await ReadAsync(context, "partition", "offset", "dead_letters", "all").ConfigureAwait(false);
+        string letters = await DeadLettersOfAsync(context, admin, fields.Text("dead_letters")).ConfigureAwait(false);
+        if (fields.Boolean("all") != true)
+            await RequireOnlyConsumerAsync(context).ConfigureAwait(false);
+        TopicResult published = await admin
+            .ReplayAsync(PartitionOf(fields), RequiredOffsetOf(fields), letters, TopicRequest.TopicOf(context))
+            .ConfigureAwait(false);
+        return new JsonObject { ["partition"] = published.Partition, ["offset"] = published.Offset };
+    });
+
+    private static uint? PartitionOf(JsonFields fields) =>
+        (uint?)fields.Integer("partition", 0, TopicLimits.PartitionsMax - 1);
+
+    private static ulong? OffsetOf(JsonFields fields) => (ulong?)fields.Integer("offset", 0, long.MaxValue);
+
+    private static ulong RequiredOffsetOf(JsonFields fields) =>
+        OffsetOf(fields) ?? throw JsonFields.Invalid("offset must name the job");
+
+    private static async Task<string> DeadLettersOfAsync(HttpContext context, ConsumerAdmin admin, string? named)
+    {
+        string name = named ?? await admin.FindDeadLettersAsync().ConfigureAwait(false);
+        if (TopicRules.CheckName("topic", name) is { } error)
+            throw JsonFields.Invalid($"dead_letters is not valid: {error}");
+        DataGuard.Permit(context, Encoding.ASCII.GetBytes(name));
+        return name;
+    }
+
+    private Task PauseAsync(HttpContext context, bool pauses) => AnswerAsync(context, async admin =>
+    {
+        await ReadAsync(context).ConfigureAwait(false);
+        await admin.PauseAsync(pauses).ConfigureAwait(false);
+        return new JsonObject { ["paused"] = pauses };
+    });
+
+    private async Task RequireOnlyConsumerAsync(HttpContext context)
+    {
+        TopicInfo topic = await TopicRoutes.FindAsync(requests, TopicRequest.TopicOf(context), context.RequestAborted)
+            .ConfigureAwait(false);
+        string own = TopicRequest.NameOf(context, "consumer");
+        string[] others = ConsumerAdmin.OthersAmong(topic.Consumers.Select(one => one.Name), own);
+        if (others.Length == 0)
+            return;
+        throw new ProblemException(new Problem(
+            StatusCodes.Status409Conflict, "other_consumers", "The topic has other consumers",
+            $"these would get the message again: {string.Join(", ", others)}", "Pass \"all\": true to accept that"));
+    }
+
+    private async Task<JsonFields> ReadAsync(HttpContext context, params string[] known)
+    {
+        // Otherwise retry?offset=7 would retry all jobs.
+        if (context.Request.Query.Keys.Any(name => name != "_"))
+            throw JsonFields.Invalid("this request has no parameters; put its fields into the body");
+        byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
+        return new JsonFields(JsonFields.Parse(body), known);
+    }
+
+    private async Task AnswerAsync(HttpContext context, Func<ConsumerAdmin, Task<JsonObject>> run)
+    {
+        // No write is cancelled when the client goes away.
+        CancellationToken cancellation = HttpMethods.IsPost(context.Request.Method) ? default : context.RequestAborted;
+        var admin = new ConsumerAdmin(
+            requests, TopicRequest.TopicOf(context), TopicRequest.NameOf(context, "consumer"), cancellation);
+        try
+        {
+            JsonObject json = await run(admin).ConfigureAwait(false);
+            await TopicRoutes.RespondAsync(context, budget, json).ConfigureAwait(false);
+        }
+        catch (TopicException error) when (error.Error != TopicError.Unavailable)
+        {
+            Failure failure = Enum.TryParse($"{error.Error}", out Failure same) ? same : Failure.None;
+            throw new ProblemException(TopicProblems.Of(failure, error.Message));
+        }
+    }
+}
