@@ -12,6 +12,8 @@ if (args is ["work", _])
     return await HostedWorker.RunAsync(servers: args[1]);
 if (args is ["work-starved", _])
     return await StarvedWorker.RunAsync(servers: args[1]);
+if (args is ["work-poisoned", _])
+    return await PoisonedWorker.RunAsync(servers: args[1]);
 if (args is ["work-by-http", _, _, _])
     return await HttpWorker.RunAsync(servers: args[1], pem: args[2], token: args[3]);
 

@@ -84,6 +84,12 @@ internal enum Situation : byte
     DeadLetterWritten,
     ManyJobsOpen,
     JobsTrimmedByOperator,
+    RetryAheadOfNewJob,
+    PausedQueueAsked,
+    RunningJobClaimed,
+    DelayEndedByOperator,
+    AttemptExcused,
+    CrashCounted,
 
     // In sharded runs with topics.
     TopicRefusedInMovingSlot,

@@ -4,6 +4,7 @@ using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
 using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
+using JobState = Chorus.Common.Protocol.TopicRecord.Types.Job.Types.State;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Simulation.Topics;
@@ -29,6 +30,12 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             topic.Queues.TryAdd(step.Consumer, new ModelQueue(topic));
         else if (step.Kind == Kind.Take)
             Take(topic.Queues[step.Consumer], step, result, command);
+        else if (step.Kind == Kind.Claim)
+            Claim(topic.Queues[step.Consumer], step, result.Jobs[0].Receipt, command);
+        else if (step.Kind == Kind.Retry)
+            Retry(topic.Queues[step.Consumer], step, result);
+        else if (step.Kind is Kind.Pause or Kind.Unpause)
+            topic.Queues[step.Consumer].IsPaused = step.Kind == Kind.Pause;
         else if (step.Kind == Kind.Settle)
             Settle(topic, step, result, command);
     }
@@ -56,15 +63,23 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             throw new Violation("a queue offers only what it hands out", $"{step} gets {result}");
         if (result.Jobs.Count(job => job.Suspect) > (step.TakesSuspect ? 1 : 0))
             throw new Violation("a worker gets one suspect", $"{step} gets {result}");
+        if (queue.IsPaused && result.Jobs.Count > 0)
+            throw new Violation("a paused consumer hands out nothing", $"{step} gets {result}");
+        seen.NoteIf(queue.IsPaused, Situation.PausedQueueAsked);
         foreach (TakenJob taken in result.Jobs)
         {
             JobReceipt receipt = taken.Receipt;
+            if (store.Topics.HasVersion6)
+                CheckTurn(queue, receipt);
             ModelJob job = queue.JobOf(receipt);
             if (queue.IsFinished(receipt))
                 throw new Violation("a finished job never comes again", $"{taken} at {command.Index}");
             if (command.TimeMicros < job.DueMicros)
                 throw new Violation("no job comes before its lease or its delay has ended", $"{taken}");
-            if (taken.Attempt != ++job.Attempts)
+            seen.NoteIf(job.IsExcused, Situation.AttemptExcused);
+            job.Attempts += job.IsExcused ? 0u : 1;
+            job.IsExcused = false;
+            if (taken.Attempt != job.Attempts)
                 throw new Violation("each take is an attempt", $"{taken} should be attempt {job.Attempts}");
             seen.NoteIf(job.Receipt != 0, Situation.JobRetakenAfterLease);
             seen.NoteIf(taken.Suspect, Situation.SuspectTaken);
@@ -72,8 +87,63 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             job.DueMicros = command.TimeMicros + (step.LeaseMs * 1_000L);
         }
         seen.NoteIf(store.Topics.JobCount >= JobRules.OpenJobsMax && !result.HasMore, Situation.ManyJobsOpen);
+        if (result.Jobs.Count > 0 && store.Topics.HasVersion6)
+            CheckShares(queue, step, result);
         if (result.Jobs.Count > 0 && command.Index % RestoreEvery == 0)
             CheckRestore(step, result, command);
+    }
+
+    // So the nth new job begins within 2n jobs, however many others keep failing.
+    private void CheckTurn(ModelQueue queue, JobReceipt receipt)
+    {
+        bool isRetry = queue.Knows(receipt);
+        bool overtakes = isRetry && queue.HasNewJob;
+        seen.NoteIf(overtakes, Situation.RetryAheadOfNewJob);
+        queue.RetriesInRow = overtakes ? queue.RetriesInRow + 1 : 0;
+        queue.NewJobsInRow = isRetry ? 0 : queue.NewJobsInRow + 1;
+        queue.JobOf(receipt).IsRetry = isRetry;
+        if (queue.RetriesInRow > 1)
+            throw new Violation("a healthy job begins within a bound", $"{receipt} is the second retry ahead of one");
+    }
+
+    private void CheckShares(ModelQueue queue, TopicStep take, TopicResult result)
+    {
+        Job[] open = [.. store.Topics.Find(take.Topic)!.Consumers[take.Consumer].Queue!.Jobs];
+        ModelJob[] running =
+        [
+            .. from job in open
+               where job.Info.State == JobState.Leased
+               select queue.JobOf(new JobReceipt { Partition = job.Info.Partition, Offset = job.Info.Offset }),
+        ];
+        int retries = running.Count(job => job.IsRetry);
+        if (queue.HasNewJob && result.Jobs.Any(job => queue.JobOf(job.Receipt).IsRetry)
+            && retries > running.Length - retries + 1)
+            throw new Violation("retries leave half of the workers", $"{retries} of {running.Length} after {result}");
+        if (queue.NewJobsInRow > 1 && retries == 0
+            && open.Any(job => job is { Info.State: JobState.Ready, IsSuspect: false }))
+            throw new Violation("a retry gets its turn", $"one is due, and {take} gets {result}");
+    }
+
+    private void Claim(ModelQueue queue, TopicStep step, JobReceipt receipt, Command command)
+    {
+        if (!queue.Knows(receipt) || queue.IsFinished(receipt))
+            throw new Violation("only an open job is claimed", $"{step} gets {receipt}");
+        ModelJob job = queue.JobOf(receipt);
+        seen.NoteIf(job.Receipt != 0, Situation.RunningJobClaimed);
+        job.Attempts += job.IsExcused ? 0u : 1;
+        job.IsExcused = true;
+        job.Receipt = command.Index;
+        job.DueMicros = command.TimeMicros + (step.LeaseMs * 1_000L);
+    }
+
+    // It must end no lease.
+    private void Retry(ModelQueue queue, TopicStep step, TopicResult result)
+    {
+        seen.NoteIf(result.RetriedJobs > 0, Situation.DelayEndedByOperator);
+        IEnumerable<JobReceipt> named = queue.OpenJobs
+            .Where(one => !step.HasOffset || (one.Partition, one.Offset) == (step.Partition, step.Offset));
+        foreach (ModelJob job in named.Select(queue.JobOf).Where(job => job.Receipt == 0))
+            job.DueMicros = 0;
     }
 
     // A restored cluster uses the same indexes again.
@@ -110,6 +180,7 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             if (receipt.Action == JobAction.Ack && !command.HasEffects && !Handled.Contains((stream, receipt.Offset)))
                 throw new Violation("a job is done or a dead letter", $"{receipt} of {stream} is neither");
             job.DueMicros = command.TimeMicros + (receipt.AfterMs * 1_000L);
+            job.IsExcused = receipt is { Action: JobAction.Extend, Stopping: true } && store.Topics.HasVersion6;
             job.IsDone = receipt.Action == JobAction.Ack;
             if (receipt.Action is JobAction.Release or JobAction.Refund)
                 job.Receipt = 0;
@@ -129,6 +200,23 @@ internal sealed class ModelQueue(ModelTopic topic)
 
     private readonly Dictionary<int, ulong> _floors =
         topic.Partitions.Index().ToDictionary(one => one.Index, one => one.Item.First);
+
+    public bool IsPaused { get; set; }
+
+    /// <summary>How many of the last jobs were retries that went ahead of a new job.</summary>
+    public int RetriesInRow { get; set; }
+
+    public int NewJobsInRow { get; set; }
+
+    /// <summary>The places of the jobs that were taken and are not finished.</summary>
+    public IEnumerable<JobReceipt> OpenJobs =>
+        from job in _jobs
+        where !job.Value.IsDone && job.Key.Offset >= FloorOf(job.Key.Partition)
+        select new JobReceipt { Partition = (uint)job.Key.Partition, Offset = job.Key.Offset };
+
+    /// <summary>Whether a job waits for its first attempt, and may be opened.</summary>
+    public bool HasNewJob => OpenJobs.Count() < JobRules.OpenJobsMax && topic.Partitions.Index()
+        .Any(one => FloorOf(one.Index) < one.Item.End && !_jobs.ContainsKey((one.Index, one.Item.End - 1)));
 
     /// <summary>Whether it has no unfinished job.</summary>
     public bool IsEmpty => topic.Partitions.Index().All(one => FloorOf(one.Index) == one.Item.End);
@@ -167,4 +255,10 @@ internal sealed class ModelJob
     public long DueMicros { get; set; }
 
     public bool IsDone { get; set; }
+
+    /// <summary>Whether it was last handed out as a retry, under command version 6.</summary>
+    public bool IsRetry { get; set; }
+
+    /// <summary>Whether its next take is no attempt.</summary>
+    public bool IsExcused { get; set; }
 }

@@ -199,6 +199,8 @@ internal sealed class MemberProgram(TopicCaller caller, bool isHosted, HashSet<(
                 return;
             }
             Process.CheckLease();
+            if (_program.IsHosted && reader.Partition.Assignment.Watch.Suspects(offset))
+                _caller.Write(TopicCommand.Write(reader.Partition.MarkOf(offset, begins: true)), _ => { });
             Later(IsFaulty(0.05) ? 400_000 : 500, () => Commit(reader, offset));
         }
 

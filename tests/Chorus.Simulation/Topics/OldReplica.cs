@@ -42,6 +42,10 @@ internal sealed class OldReplica(byte version, TopicStep.Types.Kind lastKind)
     {
         foreach (TopicStep step in steps.Steps)
         {
+            foreach (JobReceipt receipt in step.Receipts)
+                receipt.Stopping = false;
+            if (version >= CommandVersions.Settings)
+                continue;
             step.Settings?.ClearPartitionBytes();
             step.Settings?.ClearCompression();
             step.Settings?.Declared.Clear();

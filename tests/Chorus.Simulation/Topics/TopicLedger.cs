@@ -23,11 +23,13 @@ internal sealed class TopicLedger
     private readonly Dictionary<ByteString, ByteString> _keys = [];
     private readonly KafkaProducerLedger _kafka = new();
     private readonly VersionLedger _versions;
+    private readonly CrashLedger _crashes;
 
     public TopicLedger(AppliedLog log, Situations seen, byte foundingVersion)
     {
         (_log, _seen) = (log, seen);
         _versions = new VersionLedger(foundingVersion, seen);
+        _crashes = new CrashLedger(seen);
         Jobs = new JobLedger(log.Store, seen);
         log.Store.Topics.Sink = Files;
         log.Observer = Applied;
@@ -45,6 +47,8 @@ internal sealed class TopicLedger
     /// <summary>Also the deleted ones, in the order of their creation.</summary>
     public IReadOnlyCollection<ModelTopic> AllTopics => [.. _byId.Values.Distinct()];
 
+    public bool HasVersion6 => _log.Store.Topics.HasVersion6;
+
     /// <summary>A message of a stream.</summary>
     public static TopicMessage MessageOf(string stream, long number, int bytes) => new()
     {
@@ -58,6 +62,10 @@ internal sealed class TopicLedger
 
     /// <summary>The topic that has had an id.</summary>
     public ModelTopic Find(ulong id) => _byId[id];
+
+    /// <summary>Whether the consumer of a step is paused.</summary>
+    public bool IsPaused(TopicStep step) =>
+        _log.Store.Topics.Find(step.Topic)?.Consumers.GetValueOrDefault(step.Consumer)?.Info.Paused ?? false;
 
     /// <summary>Whether a message has been published.</summary>
     public bool Has(string stream, long number) => _offsets.ContainsKey((stream, number));
@@ -153,9 +161,11 @@ internal sealed class TopicLedger
         {
             TopicStep step = steps.Steps[i];
             Apply(step, reply.Results[i], timeMicros);
-            if (step.Kind is Kind.Share or Kind.Take or Kind.Settle or Kind.Wake)
+            if (step.Kind is Kind.Share or Kind.Take or Kind.Settle or Kind.Wake
+                || (step.Kind.IsControl() && step.Consumer == WorkerProgram.Consumer))
                 Jobs.Apply(Find(step.Topic)!, step, reply.Results[i], command);
         }
+        _crashes.Check(_log.Store.Topics, steps.Steps[0]);
         if (KvCommandView.IsEdit(applied.Command))
             CheckKey(KvCommand.Parser.ParseFrom(applied.Command), applied.Code, index);
         foreach (ModelTopic topic in Topics)
@@ -204,6 +214,8 @@ internal sealed class TopicLedger
                 Array.ForEach(topic.Partitions, partition => partition.First = partition.End);
                 break;
             case Kind.Join:
+                if (IsPaused(step) && result.Assigned.Count > 0)
+                    throw new Violation("a paused consumer hands out nothing", $"{step} gets {result}");
                 foreach (ModelPartition partition in topic.Partitions)
                     partition.Positions.TryAdd(step.Consumer, new ModelPosition(partition.First));
                 foreach (ConsumerPosition given in result.Assigned)
@@ -315,7 +327,13 @@ internal sealed class TopicLedger
                     "only a publish that succeeds takes offsets",
                     $"{topic.Name} has {kept.First}..{kept.End} at {index}, not {first}..{partition.End}");
             }
-            if (kept.First > first)
+            if (kept.First > first && topic.Name == ConsumerOperator.Dead)
+            {
+                // Their consumer may have been deleted before a leader had seen them.
+                if (!_byId.Values.Any(former => former is { IsDeleted: true, Queues.Count: > 0 }))
+                    throw new Violation("dead letters stay", $"{first}..{kept.First} are gone at {index}");
+            }
+            else if (kept.First > first)
             {
                 Situation? reason = WhyTrimmed(topic, partition, kept.First, timeMicros);
                 _seen.Note(reason ?? throw new Violation(

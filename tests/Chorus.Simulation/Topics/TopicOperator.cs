@@ -53,11 +53,12 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka, Partition
             TopicCommand.Write(new TopicStep { Kind = Kind.Grow, Topic = topic.Name, Settings = settings }), _ => { });
     }
 
-    /// <summary>Switches the newest command version on, at some time.</summary>
+    /// <summary>Switches the newer command versions on, at some time, and often one after the other.</summary>
     public void Switch() => caller.After(1_500_000, () =>
     {
+        byte version = caller.NowMicros % 2 == 0 ? CommandVersions.Settings : CommandVersions.Newest;
         if (caller.IsRunning)
-            caller.Write(CommandVersions.Enable(CommandVersions.Newest), _ => Switch());
+            caller.Write(CommandVersions.Enable(version), _ => Switch());
     });
 
     // An older kind of step must ignore these settings, as a replica of 0.4.0 does.

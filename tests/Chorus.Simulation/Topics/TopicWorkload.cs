@@ -136,6 +136,7 @@ internal sealed class TopicWorkload
         _workers.AddRange(Enumerable.Range(0, 3).Select(i => new WorkerProgram(new(_cluster, $"w{i}"), topic)));
         _workers.ForEach(worker => worker.Start());
         new CarelessWorker(new(_cluster, "script"), topic).Think();
+        new ConsumerOperator(new(_cluster, "oncall"), topic).Think();
     }
 
     private void StopWorkers()

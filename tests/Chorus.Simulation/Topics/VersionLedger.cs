@@ -4,13 +4,16 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Simulation.Topics;
 
-/// <summary>Checks that 0.3.0 and 0.4.0 can follow a log for as long as that is promised.</summary>
+/// <summary>Checks that 0.3.0 to 0.5.0 can follow a log for as long as that is promised.</summary>
 /// <param name="foundingVersion">The version that the cluster may use without a switch.</param>
 /// <param name="seen">Counts the switches.</param>
 internal sealed class VersionLedger(byte foundingVersion, Situations seen)
 {
     private readonly OldReplica[] _releases =
-        [new(CommandVersions.Topics, Kind.DeleteConsumer), new(CommandVersions.Kafka, Kind.CreateWithPartitioner)];
+    [
+        new(CommandVersions.Topics, Kind.DeleteConsumer), new(CommandVersions.Kafka, Kind.CreateWithPartitioner),
+        new(CommandVersions.Settings, Kind.Wake),
+    ];
 
     private byte _enabled = CommandVersions.AlwaysEnabled;
 

@@ -77,7 +77,10 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
                 End(_process);
                 break;
             case 1:
-                _process.Run(worker.Leave);
+                // As in a deployment, it is killed if it takes too long.
+                MemberProcess stopped = _process;
+                stopped.Run(worker.Leave);
+                caller.After(200_000, () => End(stopped));
                 break;
             case 2:
                 _process.Run(worker.Abort);
@@ -162,7 +165,7 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
         if (job.IsLastTry)
             GiveUp(process, job);
         else
-            job.Release(WorkerOptions.DelayAfter(job.Attempt, _options.RetryDelay), usesAttempt: true);
+            job.Release(_worker.Retries.DelayAfter(job.Attempt, asked: null, chance: 0), usesAttempt: true);
     }
 
     private void GiveUp(MemberProcess process, HeldJob job) =>

@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 
 namespace Chorus.SystemTest;
@@ -35,6 +36,7 @@ internal sealed class QueueScenario(Run run, Programs programs, Cluster cluster)
             foreach (Worker worker in workers)
                 await DisturbAsync(worker.Process, store);
             run.Count("rounds of faults of workers and leaders");
+            await PauseAsync(store);
         }
         while (run.Now < run.Time);
         _isPublishing = false;
@@ -43,11 +45,16 @@ internal sealed class QueueScenario(Run run, Programs programs, Cluster cluster)
         _isSupervising = false;
         await supervising;
         await VerifyAsync(store);
+        await PoisonAsync(store);
+        await DeployAsync(store);
         await cluster.EqualAsync();
     }
 
     private static async Task<long?> LagAsync(TopicClient topic) =>
         (await topic.DescribeAsync())?.Consumers is [var consumer] ? consumer.Lag : null;
+
+    private static async Task<long> DoneAsync(KeyValueStore store) =>
+        (await store.Topic(QueueJob.Done).DescribeAsync())?.Partitions[0].End ?? 0;
 
     private static Task<List<ReceivedMessage<int>>> ReadAsync(KeyValueStore store, string topic) =>
         store.Topic(topic).ReadAsync<int>(TopicPosition.At(0), new() { StopAtEnd = true }).ToListAsync().AsTask();
@@ -116,11 +123,61 @@ internal sealed class QueueScenario(Run run, Programs programs, Cluster cluster)
         await cluster.HealthyAsync();
     }
 
+    private async Task<JsonNode> ConsumerAsync(string verb, string topic) => JsonNode.Parse(await programs.RunAsync(
+        "Client", "consumer", verb, topic, QueueJob.Consumer, "-servers", cluster.Servers, "-timeout", "60", "-o",
+        "json"))!;
+
+    // The first pause switches command version 6 on, under workers that have run with version 5 so far.
+    private async Task PauseAsync(KeyValueStore store)
+    {
+        run.Say("the queue is paused over a fail-over");
+        await ConsumerAsync("pause", QueueJob.Topic);
+        await run.UntilAsync(
+            "no job runs", async () => (int)(await ConsumerAsync("list", QueueJob.Topic))["jobs"]!["running"]! == 0);
+        long before = await DoneAsync(store);
+        await cluster.FailOverAsync();
+        await cluster.HealthyAsync();
+        Run.Expect(await DoneAsync(store) == before, "a paused queue has done jobs");
+        await ConsumerAsync("resume", QueueJob.Topic);
+        await ProgressAsync(store);
+    }
+
+    private async Task PoisonAsync(KeyValueStore store)
+    {
+        run.Say("a message crashes an ordered consumer");
+        TopicClient topic = store.Topic(PoisonedWorker.Topic);
+        await topic.CreateAsync(new TopicOptions { Partitions = 2 });
+        for (int number = 0; number < PoisonedWorker.Messages; number++)
+            await topic.PublishAsync(number, new() { Partition = number % 2 });
+        Server worker = Process("poisoned");
+        for (int crashes = 0; await LagAsync(topic) != 0; crashes++)
+        {
+            Run.Expect(crashes <= PoisonedWorker.CrashesMax, $"it has crashed {crashes} times");
+            worker.Start([typeof(QueueScenario).Assembly.Location, "work-poisoned", cluster.Servers], mayExit: true);
+            await run.UntilAsync("it crashes or is done", async () => !worker.IsRunning || await LagAsync(topic) == 0);
+        }
+        await worker.KillAsync();
+        string name = $"{{{PoisonedWorker.Topic}}}.{QueueJob.Consumer}.dead";
+        int[] dead = [.. (await ReadAsync(store, name)).Select(letter => letter.Value)];
+        Run.Expect(dead is [PoisonedWorker.Poison], $"its dead letters are {string.Join(", ", dead)}");
+    }
+
+    private async Task DeployAsync(KeyValueStore store)
+    {
+        const string Topic = "deployed";
+        run.Say("a worker is told to stop, and is killed before its job has ended");
+        await store.PublishAsync(Topic, 0);
+        string[] work =
+            ["work", Topic, "-consumer", QueueJob.Consumer, "-lease", "3", "-stop-at-end", "-servers", cluster.Servers];
+        await programs.TryAsync("Client", [.. work, "--", "sh", "-c", "kill $PPID; sleep 3; kill -9 $PPID"]);
+        string attempt = await programs.RunAsync("Client", [.. work, "--", "printenv", "CHORUS_JOB_ATTEMPT"]);
+        Run.Expect(attempt.Trim() == "1", $"after a deployment its job has attempt {attempt}");
+    }
+
     private async Task ProgressAsync(KeyValueStore store)
     {
-        async Task<long> DoneAsync() => (await store.Topic(QueueJob.Done).DescribeAsync())?.Partitions[0].End ?? 0;
-        long before = await DoneAsync();
-        await run.UntilAsync("jobs are done", async () => await DoneAsync() > before + (3 * BatchJobs));
+        long before = await DoneAsync(store);
+        await run.UntilAsync("jobs are done", async () => await DoneAsync(store) > before + (3 * BatchJobs));
     }
 
     private async Task PublishAsync(TopicClient topic)
