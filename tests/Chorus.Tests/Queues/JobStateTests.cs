@@ -250,6 +250,9 @@ public sealed class JobStateTests
         Write(new TopicStep { Kind = Kind.Create, Topic = Dead, Settings = new() { UntilConsumed = true } });
         for (int i = 0; i < 6; i++)
             Write(new TopicStep(PublishStep(1, 900_000)) { Topic = Dead });
+        Assert.Empty(Due());
+        var monitor = new ConsumerMonitor(_store.Topics, new NodeId("a"), new ManualClock(), NullLogger.Instance);
+        Assert.Equal(6ul, monitor.Describe().Single().Progress.Dead);
         Write(new TopicStep { Kind = Kind.Reset, Topic = Dead, Consumer = "alerts", Offset = 6 });
 
         Assert.Equal([Kind.Reset, Kind.Expire], Due().Select(step => step.Kind));

@@ -74,6 +74,9 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         }
     }
 
+    private static long NewestMicrosOf(Topic topic) =>
+        topic.Partitions.Max(one => one.Extents.LastOrDefault()?.LastMicros) ?? 0;
+
     private void Observe(Consumer consumer, long now)
     {
         if (!_observed.TryGetValue(consumer, out Observation? seen))
@@ -110,10 +113,15 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         };
         foreach (Consumer replayer in replayers.Where(one => one.LagOf(isArchived: false) > 0))
         {
-            long newestMicros = replayer.Topic.Partitions.Max(one => one.Extents.LastOrDefault()?.LastMicros) ?? 0;
             progress.Dead += replayer.LagOf(isArchived: false);
-            progress.DeadMicros = Math.Max(progress.DeadMicros, newestMicros);
+            progress.DeadMicros = Math.Max(progress.DeadMicros, NewestMicrosOf(replayer.Topic));
             progress.Limits.Add(limits[replayer]);
+        }
+        // The letters of a worker before 0.6.0 may have no replayer yet.
+        if (state.Find(consumer.DeadLetters) is { } letters && !letters.Consumers.ContainsKey(consumer.ReplayerName))
+        {
+            progress.Dead += (ulong)letters.Partitions.Sum(one => (long)(one.End - one.First));
+            progress.DeadMicros = Math.Max(progress.DeadMicros, NewestMicrosOf(letters));
         }
         return progress;
     }

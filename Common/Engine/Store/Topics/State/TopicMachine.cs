@@ -182,11 +182,13 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     }
 
     // Dead letters stay until their replayer has committed them. Workers before 0.6.0 have not created it, so the other
-    // readers of their topic would use them up. This must come before an EXPIRE.
+    // readers of their topic would use them up. This must come before an EXPIRE. A topic without readers stays as it
+    // is, because it removes nothing.
     private void AddReplayers(List<byte[]> commands)
     {
         Dictionary<string, Topic> candidates = _state.Topics
-            .Where(topic => topic is { Settings.UntilConsumed: true, Bytes: > 0 } && IsServed(topic))
+            .Where(topic => topic is { Settings.UntilConsumed: true, Bytes: > 0, Consumers.Count: > 0 })
+            .Where(IsServed)
             .ToDictionary(topic => topic.Name);
         if (candidates.Count == 0 || TopicMutants.DeadLettersUsedUp)
             return;
