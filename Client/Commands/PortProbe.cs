@@ -9,7 +9,7 @@ namespace Chorus.Client.Commands;
 /// <summary>Whether the ports that members name can be reached from this machine.</summary>
 internal sealed record PortProbe
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(4);
 
     /// <summary>Looks a name up.</summary>
     public Func<string, CancellationToken, Task<IPAddress[]>> LookUp { get; init; } = Dns.GetHostAddressesAsync;

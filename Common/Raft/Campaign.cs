@@ -13,6 +13,8 @@ internal sealed class Campaign(NodeState state)
     private readonly Ballot _preVotes = new(state);
     private readonly Ballot _votes = new(state);
     private ulong _electionBeganAt;
+    private Term _askedInTerm;
+    private ulong _askedUntil;
     private ulong? _reportedAt;
 
     private bool IsFounding => state.Configuration.AllVoters.Any(voter => !_votes.IsPinned(voter));
@@ -31,6 +33,8 @@ internal sealed class Campaign(NodeState state)
             _votes.Close();
         state.BecomePreCandidate();
         _preVotes.Open();
+        _askedInTerm = state.Term;
+        _askedUntil = state.Now;
         foreach (NodeId voter in state.Configuration.AllVoters)
         {
             if (voter != state.Self)
@@ -54,6 +58,7 @@ internal sealed class Campaign(NodeState state)
     public void Tick()
     {
         state.Timer.Tick();
+        _askedUntil = state.Now;
         if (!state.HasTimedOut || state.IsSavingVote)
             return;
         if (state.MayCampaign)
@@ -65,6 +70,9 @@ internal sealed class Campaign(NodeState state)
     /// <summary>Counts what a voter would do.</summary>
     public void OnPreVoteResponse(PreVoteResponse m)
     {
+        // The leader was heard again before its response came. So the round trip is long, and TCP can pause for one.
+        if (m.From == state.Leader && state.Term == _askedInTerm)
+            state.Timeouts.Contact.RaiseTo(2 * (state.Now - _askedUntil));
         if (state.Role != Role.PreCandidate || (m.Granted && m.Term != state.Term.Next))
             return;
         switch (_preVotes.Count(m.From, m.Granted))

@@ -13,6 +13,8 @@ internal sealed class CommitPace(NodeState state)
     // A commit may have waited for hours for this very disk, until another voter returned.
     private const ulong StallsMax = 40;
 
+    private LogIndex _last;
+    private ulong _lastAppendedAt;
     private LogIndex _uncommitted;
     private ulong _uncommittedSince;
     private ulong _lastCommitTicks;
@@ -39,6 +41,7 @@ internal sealed class CommitPace(NodeState state)
     /// <summary>A leadership begins.</summary>
     public void Start()
     {
+        _last = LogIndex.Zero;
         _uncommitted = LogIndex.Zero;
         _unflushed = LogIndex.Zero;
         _lastCommitTicks = 0;
@@ -47,12 +50,17 @@ internal sealed class CommitPace(NodeState state)
     /// <summary>Called after each step of the leader.</summary>
     public void Update()
     {
+        if (_last != state.Log.Last)
+        {
+            _last = state.Log.Last;
+            _lastAppendedAt = state.Now;
+        }
         if (_uncommitted <= state.Commit)
         {
             if (_uncommitted > LogIndex.Zero)
                 _lastCommitTicks = state.Now - _uncommittedSince;
             _uncommitted = state.Log.Last > state.Commit ? state.Log.Last : LogIndex.Zero;
-            _uncommittedSince = state.Now;
+            _uncommittedSince = _lastAppendedAt;
         }
         if (_unflushed <= state.Durable)
         {

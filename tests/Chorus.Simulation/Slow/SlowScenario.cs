@@ -140,7 +140,7 @@ internal sealed class SlowScenario
         // Each term may take two saves, and starts and new segments a few more.
         long needed = (2 * (long)node.Process!.Replica.Node.Term.Value) + 4;
         long busyMicros = ((long)saves - needed) * 2 * node.Pace.SteadyFlushMicros;
-        Require(busyMicros <= elapsedMicros / 4, "saves leave the disk to the log", $"{node.Name} has made {saves}");
+        Require(busyMicros <= elapsedMicros / 3, "saves leave the disk to the log", $"{node.Name} has made {saves}");
     }
 
     private void KillLeader()

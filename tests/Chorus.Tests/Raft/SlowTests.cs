@@ -76,6 +76,25 @@ public sealed class SlowTests
         cluster.TickUntil(() => leader.Node.Role != Role.Leader, "a handover", ticksMax: 4_100);
     }
 
+    [Theory]
+    [InlineData(0, 60)]
+    [InlineData(200, 480)]
+    public void After_a_gap_a_follower_waits_for_twice_the_round_trip_to_its_leader(int tripTicks, int timeoutTicks)
+    {
+        var cluster = new TestCluster(3);
+        TestNode leader = cluster.Elect("a");
+        TestNode follower = cluster["b"];
+        cluster.Isolate(follower);
+        cluster.Tick(200);
+        cluster.Heal();
+        cluster.TickUntil(() => follower.Node.Leader == leader.Id, "the leader");
+
+        cluster.Tick(tripTicks);
+        follower.Receive(new PreVoteResponse(leader.Id, leader.Incarnation, follower.Id, leader.Node.Term, false));
+
+        Assert.Equal(timeoutTicks, follower.Node.ElectionTimeoutTicks);
+    }
+
     [Fact]
     public void Leaders_that_die_do_not_slow_the_next_fail_over()
     {
