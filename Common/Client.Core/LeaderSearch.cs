@@ -211,6 +211,7 @@ internal sealed class LeaderSearch(
             return null;
 
         (connection.Store, connection.KnowsLeader) = (ShardSummaries.StoreOf(status), status.Leader.Length > 0);
+        (connection.Via ?? connection).Progress.NoteSlowDisk(status.SlowFlushMicros, Environment.TickCount64);
         cluster.Told(connection, status.ClusterId);
         if (connection is { IsGateway: true, IsRelay: false } && status.Relays)
             _askAtMs = 0;

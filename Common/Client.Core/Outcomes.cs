@@ -171,7 +171,7 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         {
             return NotLeader(
                 $"the leader {search.LeaderAddress} did not accept the request within {time} s; nothing was done",
-                "It may be starting or overloaded. Try again, or raise the timeout");
+                "It may be starting, overloaded or slow (see Client doctor). Try again, or raise the timeout");
         }
 
         if (search is { IsLeaderKnown: true, Leader: { IsConnected: false } leader })
@@ -187,6 +187,7 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         return NotLeader(
             $"no leader was found within {time} s ({connected} of {known.Count} servers answer: {servers}); "
                 + "nothing was done",
-            "Start the missing replicas: a majority must run. Client status shows each of them");
+            "Start the missing replicas: a majority must run. If it does, an election is under way. Client status "
+                + "shows each of them");
     }
 }

@@ -29,6 +29,8 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
     /// <summary>How long the current or the last transfer may take.</summary>
     public ulong TimeoutTicks { get; private set; } = (ulong)state.Options.ElectionTimeoutTicks;
 
+    private ulong ExpectedTicks => Math.Min(CommitsPerTransfer * pace.CommitTicks, 2 * state.Timeouts.TicksMax);
+
     /// <summary>A leadership begins or ends.</summary>
     public void Reset()
     {
@@ -51,8 +53,7 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
         Target = peer.Id;
         HasBegun = true;
         _since = state.Now;
-        ulong expectedTicks = Math.Min(CommitsPerTransfer * pace.CommitTicks, 2 * state.Timeouts.TicksMax);
-        TimeoutTicks = Math.Max(state.Timeouts.Longer.Ticks, expectedTicks);
+        TimeoutTicks = Math.Max(state.Timeouts.Longer.Ticks, ExpectedTicks);
         _asked = false;
         state.Emit(RaftEventKind.TransferBegun, Target, state.Log.Last);
         return TransferProposal.Accepted;
@@ -61,7 +62,11 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
     /// <summary>One tick has passed.</summary>
     public void Tick()
     {
-        if (!IsUnderWay || state.Now - _since < TimeoutTicks)
+        if (!IsUnderWay)
+            return;
+        // The entries that are still under way may be larger than the last ones.
+        TimeoutTicks = Math.Max(TimeoutTicks, ExpectedTicks);
+        if (state.Now - _since < TimeoutTicks)
             return;
         // A successor that is alive but slower than the majority gets more time at the next attempt.
         if (Answering(Target) is not null)

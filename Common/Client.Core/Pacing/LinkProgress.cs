@@ -14,6 +14,9 @@ internal sealed class LinkProgress
     // A single sample may catch a small frame just before it is read.
     private const int MovingSamplesMin = 2;
 
+    // A candidate and then its voters save their votes, with two flushes each, and the new leader commits an entry.
+    private const ulong FlushesPerElection = 5;
+
     private const long PeakLifetimeMs = 10_000;
     private const long MarginMsMax = 10_000;
 
@@ -68,6 +71,13 @@ internal sealed class LinkProgress
         NoteDuration(_reachedAtMs ?? nowMs, nowMs);
         _reachedAtMs = null;
         NoteOpening(nowMs);
+    }
+
+    /// <summary>The server's status says how slow its disk is, before any request has had to time out.</summary>
+    public void NoteSlowDisk(ulong flushMicros, long nowMs)
+    {
+        if (flushMicros > 0)
+            NoteDuration(nowMs - (long)Math.Min(flushMicros / 1_000 * FlushesPerElection, MarginMsMax), nowMs);
     }
 
     public void NoteBroken()

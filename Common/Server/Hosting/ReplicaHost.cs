@@ -31,7 +31,7 @@ public sealed class ReplicaHost(
     ReplicaHostOptions options, Func<StateSetting, HostedState> open, ILoggerFactory loggers)
 {
     private const int DrainTimeoutMs = 2_000;
-    private const long HandOverMicrosMax = 2_000_000;
+    private const long HandOverMicrosMax = 15_000_000;
     private const long LastSnapshotMicrosMax = 1_000_000;
     private const long LastAnswersMicros = 50_000;
     private const long IdleAfterMicros = 200_000;

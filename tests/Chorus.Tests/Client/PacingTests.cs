@@ -51,6 +51,17 @@ public sealed class PacingTests
         Assert.Equal(isProgress, link.MovedAtMs == 1_000);
     }
 
+    [Theory]
+    [InlineData(0ul, 0)]
+    [InlineData(1_000_000ul, 10_000)]
+    [InlineData(3_600_000_000ul, 20_000)]
+    public void A_server_with_a_slow_disk_gets_the_time_for_an_election_but_a_hung_one_no_more(ulong micros, long ms)
+    {
+        var link = new LinkProgress();
+        link.NoteSlowDisk(micros, nowMs: 100_000);
+        Assert.Equal(ms, link.ResponseMs);
+    }
+
     [Fact]
     public void A_late_response_gives_the_next_requests_more_time_until_responses_are_fast_again()
     {
