@@ -25,6 +25,7 @@ internal static class LoggerProgram
         root.Subcommands.Add(new VerifyCommand(context).Create());
         root.Subcommands.Add(new StatCommand(context).Create());
         root.Subcommands.Add(new DiffCommand(context).Create());
+        root.Subcommands.Add(new RetireCommand(context).Create());
         LoggerCommand.AddTo(root, run);
         return root;
     }

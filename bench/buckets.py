@@ -202,7 +202,7 @@ def idle_requests(own: Archived, options: Options) -> Result:
 STEPS: list[tuple[str, str, str, Callable[[Archived, Options], Result]]] = [
     ("restore from the bucket, seconds", "its download, and a restore from a folder", "at most 1.3", restore),
     ("replay of trimmed messages at a replica's Kafka port, MiB/s", "the Logger's port", "0.7", forward),
-    ("requests to the bucket while the cluster is idle", "", "no request", idle_requests),
+    ("requests to the bucket while the cluster is idle", "", "only audits", idle_requests),
     ("replay from the bucket with an empty cache, MiB/s", "a download by curl", "0.5", cold_replay),
     ("a write's time until it is in the bucket, p99 at half load, seconds", "-bucket-every", "at most 2", upload_delay),
     ("the Logger's memory with ten times the history, MiB", "with --mib", "at most 1.5", memory),

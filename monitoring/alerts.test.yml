@@ -131,6 +131,7 @@ tests:
       - {series: 'chorus_record_recording{job="chorus",instance="a"}', values: '1 0+0x20'}
       - {series: 'chorus_archive_damaged_files{job="chorus",instance="a"}', values: '0 1+0x20'}
       - {series: 'chorus_archive_stopped{job="chorus",instance="a"}', values: '0+0x20'}
+      - {series: 'chorus_archive_missing_messages{job="chorus",instance="a"}', values: '0 9+0x20'}
       - {series: 'chorus_bucket_impaired{job="chorus",instance="a"}', values: '0 1+0x20'}
       - {series: 'chorus_clock_ahead_seconds{job="chorus",instance="a"}', values: '0 -2+0x20'}
     promql_expr_test:
@@ -139,6 +140,7 @@ tests:
           {labels: '{alertname="ChorusObserverLags",severity="warning"}', value: 1},
           {labels: '{alertname="ChorusLoggerDoesNotRecord",severity="warning"}', value: 1},
           {labels: '{alertname="ChorusArchiveImpaired",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusMessagesLost",severity="critical"}', value: 1},
           {labels: '{alertname="ChorusBucketLags",severity="warning"}', value: 1},
           {labels: '{alertname="ChorusClockDiffers",severity="warning"}', value: 1}]}
   - name: moves of slots succeed, then one is stuck, and a write is misrouted

@@ -174,6 +174,13 @@ groups:
         annotations:
           summary: "{{ $labels.observer }} lacks message files, or cannot store messages"
           description: Client status names the cause. Fix it before the replicas trim the messages.
+      - alert: ChorusMessagesLost
+        expr: chorus_archive_missing_messages > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.observer }} has lost messages"
+          description: Client status names them. Start a Logger that has them, put the bucket's objects back, or give them up with Client topic accept-loss.
       - alert: ChorusBucketLags
         expr: chorus_bucket_impaired > 0
         for: 5m

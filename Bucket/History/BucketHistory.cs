@@ -55,10 +55,11 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
         if (Stored is not { IsListed: true } stored)
             return new OldPage(PageState.Unavailable);
         ulong known = Math.Min(until, RangeOf(files, partition)?.First ?? until);
-        if (known == 0)
-            return new OldPage(PageState.Trimmed, 0);
-        return _gaps.Find(stored, new ExtentKey(files, partition, 0), known, out Task? listing) is { } gap
-            ? new OldPage(PageState.Trimmed, gap.WrongLength is null ? Math.Min(known, gap.Until) : 0)
+        ulong start = stored.StartOf(files, partition);
+        if (known <= start)
+            return new OldPage(PageState.Trimmed, known);
+        return _gaps.Find(stored, new ExtentKey(files, partition, start), known, out Task? listing) is { } gap
+            ? new OldPage(PageState.Trimmed, gap.WrongLength is null ? Math.Min(known, gap.Until) : start)
             : new OldPage(PageState.Unavailable, Download: listing);
     }
 
@@ -113,6 +114,8 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
         // The archive has a damaged file there, so its readers wait anyway.
         if (until <= place.First)
             return new OldPage(PageState.Trimmed);
+        if (until <= stored.StartOf(place.Files, place.Partition))
+            return new OldPage(PageState.Trimmed, until);
         if (_gaps.Find(stored, place, until, out Task? listing) is not { } gap)
             return new OldPage(PageState.Unavailable, Download: listing);
         return gap.WrongLength is { } damaged

@@ -1,3 +1,4 @@
+using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -14,10 +15,10 @@ internal sealed record ListedGap(ulong Until, StoredExtent? WrongLength = null);
 
 /// <summary>
 /// The messages of a cluster that a bucket has: the longest object of each extent, and the names of the topics.
-/// Thread-safe. <see cref="ListGap"/> calls the bucket; so do <see cref="Take"/> and <see cref="Name"/>, which one
-/// thread calls.
+/// Thread-safe. <see cref="ListGap"/> calls the bucket; so do <see cref="Take"/>, <see cref="Name"/> and
+/// <see cref="StoreStarts"/>, which one thread calls.
 /// </summary>
-internal sealed class StoredMessages(IBucket root, Guid clusterId)
+internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffsets
 {
     private const string CatalogFolder = "catalog/";
     private const int CatalogCallsMax = 16;
@@ -30,11 +31,37 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
     private Dictionary<(ulong Files, int Number), List<StoredExtent>> _partitions = [];
     private HashSet<string> _catalog = [];
     private volatile Ancestor[] _ancestors = [];
+    private volatile PartitionStarts _starts = PartitionStarts.None;
+    private PartitionStarts _storedStarts = PartitionStarts.None;
     private volatile bool _isListed;
     private bool _isStale;
 
+    public Guid ClusterId => clusterId;
+
+    /// <summary>The whole prefix.</summary>
+    public IBucket Root => root;
+
     /// <summary>The cluster's folder.</summary>
     public IBucket Folder { get; } = BucketFolder.Of(root, clusterId);
+
+    /// <summary>Where the partitions start. Earlier objects are left out of everything here.</summary>
+    public PartitionStarts Starts => _starts;
+
+    /// <summary>What the cluster inherits; null if nothing.</summary>
+    public Inheritance? Parent => _ancestors.FirstOrDefault()?.Line[0];
+
+    /// <summary>The folders of ancestors that have messages of erased topics.</summary>
+    public string[] ErasedInAncestors { get; private set; } = [];
+
+    /// <summary>The objects of each partition, in order.</summary>
+    public List<ExtentObject[]> Partitions
+    {
+        get
+        {
+            lock (_lock)
+                return [.. _partitions.Values.Select(extents => extents.Select(one => one.Object).ToArray())];
+        }
+    }
 
     /// <summary>Whether it knows what the bucket has.</summary>
     public bool IsListed => _isListed;
@@ -55,9 +82,24 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
     /// <summary>Replaces what it knows by a listing, and by what the cluster inherits.</summary>
     public void Take(FolderListing listing)
     {
-        _ancestors = [.. ReadAncestors()];
+        Ancestor[] ancestors = [.. ReadAncestors()];
+        // The bucket has lost the link.
+        if (ancestors.Length == 0 && Parent is { } parent)
+            parent.GiveTo(root, clusterId);
+        else
+            _ancestors = ancestors;
+        lock (_lock)
+            _starts = listing.Starts.With(_starts.All);
+        _storedStarts = listing.Starts;
+        StoredExtent[] inherited = [.. Inherited()];
+        ErasedInAncestors =
+        [
+            .. inherited.Where(one => Starts.IsErased(one.Object.Extent.Files)).Select(one => one.Folder.Location)
+                .Distinct(),
+        ];
         IEnumerable<StoredExtent> own = listing.Extents.Select(extent => new StoredExtent(extent, Folder));
-        Dictionary<(ulong Files, int Number), List<StoredExtent>> partitions = own.Concat(Inherited())
+        Dictionary<(ulong Files, int Number), List<StoredExtent>> partitions = own.Concat(inherited)
+            .Where(one => !Starts.Hides(one.Object))
             .GroupBy(one => one.Object.Extent, (_, same) => same.MaxBy(one => one.Object.Bytes)!)
             .GroupBy(one => PartitionOf(one.Object.Extent))
             .ToDictionary(same => same.Key, same => same.OrderBy(one => one.Object.Extent.First).ToList());
@@ -82,7 +124,7 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
         {
             foreach ((ExtentObject extent, long bytes) in ListUntil(source.Folder, prefix, after, until))
             {
-                if (extent.End <= place.First || !source.Includes(extent))
+                if (extent.End <= place.First || !source.Includes(extent) || Starts.Hides(extent))
                     continue;
                 var found = new StoredExtent(extent, source.Folder);
                 if (bytes != extent.Bytes && extent.Extent.First <= place.First)
@@ -96,6 +138,52 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
             }
         }
         return new ListedGap(Math.Min(next, wrongLength?.Object.End ?? next), wrongLength);
+    }
+
+    /// <summary>Moves the starts of some partitions, and forgets the objects before them.</summary>
+    public void Raise(IReadOnlyList<ExtentKey> starts)
+    {
+        lock (_lock)
+        {
+            _starts = _starts.With(starts);
+            foreach (List<StoredExtent> extents in _partitions.Values)
+                extents.RemoveRange(0, extents.CountWhile(_starts, (one, all) => all.Hides(one.Object)));
+        }
+    }
+
+    /// <summary>Stores the starts, unless the bucket has them.</summary>
+    public void StoreStarts()
+    {
+        PartitionStarts starts = _starts;
+        if (starts != _storedStarts && !BucketMutants.StartsNotStored)
+            starts.Write(Folder);
+        _storedStarts = starts;
+    }
+
+    public ulong StartOf(ulong files, int partition) => Starts.Of(files, partition);
+
+    public ulong? FirstOf(ulong files, int partition) =>
+        From(new ExtentKey(files, partition, 0), 1).FirstOrDefault()?.Object.Extent.First;
+
+    public List<OffsetGap> GapsIn(OffsetGap range)
+    {
+        lock (_lock)
+        {
+            List<OffsetGap> gaps = [];
+            List<StoredExtent> extents = _partitions.GetValueOrDefault(PartitionOf(range.Place), []);
+            ulong next = Math.Max(range.Place.First, StartOf(range.Place.Files, range.Place.Partition));
+            int at = extents.CountWhile(next, (one, offset) => one.Object.End <= offset);
+            for (; at < extents.Count && extents[at].Object.Extent.First < range.Until; at++)
+            {
+                ExtentObject extent = extents[at].Object;
+                if (next < extent.Extent.First)
+                    gaps.Add(new OffsetGap(range.Place with { First = next }, extent.Extent.First));
+                next = extent.End;
+            }
+            if (next < range.Until)
+                gaps.Add(new OffsetGap(range.Place with { First = next }, range.Until));
+            return gaps;
+        }
     }
 
     /// <summary>Makes readers wait until the next <see cref="Take"/>.</summary>
@@ -168,6 +256,8 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId)
         ExtentKey key = added.Object.Extent;
         lock (_lock)
         {
+            if (Starts.Hides(added.Object))
+                return;
             if (!_partitions.TryGetValue(PartitionOf(key), out List<StoredExtent>? extents))
                 _partitions[PartitionOf(key)] = extents = [];
             int at = PlaceOf(extents, key);

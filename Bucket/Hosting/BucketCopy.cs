@@ -1,3 +1,4 @@
+using Chorus.Common.Backup;
 using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
@@ -20,6 +21,10 @@ internal sealed class BucketCopy : IRemoteCopy
     private const int FinishMs = 5_000;
     private const long DownloadWarningMicros = 30_000_000;
 
+    // Beside the cache and two snapshots, the disk needs room for the next files of the log.
+    private const long ReserveBytes = 256 << 20;
+    private const long AllBytes = long.MaxValue / 4;
+
     private readonly RemoteCopySource _source;
     private readonly BucketSettings _settings;
     private readonly ILogger _logger;
@@ -30,7 +35,12 @@ internal sealed class BucketCopy : IRemoteCopy
     private readonly BucketHistory _history;
     private readonly UploadThread _logThread;
     private readonly UploadThread _keeperThread;
-    private readonly long _startMicros;
+    private readonly CountingBucket _counted;
+    private readonly RestoreLag _lag;
+    private volatile bool _recorderLacksRoom;
+    private volatile bool _baseLacksRoom;
+    private ulong _commit;
+    private bool _wasWithdrawn;
     private volatile string[] _replicas = [];
     private volatile string _group = "";
     private volatile LogUploader? _log;
@@ -38,7 +48,7 @@ internal sealed class BucketCopy : IRemoteCopy
     private volatile ReplicaBaseSource? _baseSource;
     private volatile ReadFailure? _readFailure;
     private Pump? _pump;
-    private ClusterEntry? _entry;
+    private volatile ClusterEntry? _entry;
     private bool _isProbed;
     private long _warnAtMicros = long.MinValue;
 
@@ -53,8 +63,9 @@ internal sealed class BucketCopy : IRemoteCopy
         _settings = settings;
         _isProbed = isProbed;
         _logger = logger;
-        _startMicros = _clock.MonotonicMicros;
+        _lag = new RestoreLag(_clock.MonotonicMicros);
         _root = new S3Bucket(settings.Address, settings.Credentials, _abort.Token);
+        _counted = new CountingBucket(_root);
         _history =
             new BucketHistory(() => EmptyFolder(CacheFolder), settings.Upload.CacheBytes, NoteReadFailure, _clock);
         _logThread = new UploadThread(source.Name, "its log", _clock, logger, _stop.Token);
@@ -63,12 +74,28 @@ internal sealed class BucketCopy : IRemoteCopy
 
     public LogIndex FirstNeeded => _log?.FirstNeeded ?? LogIndex.Zero;
 
+    public long ShortageBytes
+    {
+        get
+        {
+            // The size of a snapshot that did not fit is not known.
+            if (_recorderLacksRoom || _baseLacksRoom)
+                return AllBytes;
+            long wanted = ReserveBytes + _settings.Upload.CacheBytes + (2 * (_keeper?.Bases.Status.Newest?.Bytes ?? 0));
+            return Math.Max(0, wanted - _source.Directory.Storage.FreeBytes);
+        }
+    }
+
     public IOldMessages OldMessages => _history;
+
+    private ulong RestorableIndex => _keeper?.Claim.Point?.Index ?? 0;
+
+    private ulong RecordedIndex => _source.View.Extent?.Limit.Index.Value ?? 0;
 
     public void Start(TopicArchive archive)
     {
         _logThread.Start(() => UploadLog(isLast: false), LogPauseMs, FinishLog);
-        _keeperThread.Start(() => Keep(archive), KeeperPauseMs, () => _pump?.Dispose());
+        _keeperThread.Start(() => Keep(archive), KeeperPauseMs, () => FinishKeeping(archive));
     }
 
     public void Use(IReadOnlyList<FollowSource> members, string followed) => _replicas =
@@ -79,14 +106,40 @@ internal sealed class BucketCopy : IRemoteCopy
 
     public void UseGroup(string name) => _group = name;
 
+    public void Observe(LogIndex commit, bool lacksRoom)
+    {
+        _recorderLacksRoom = lacksRoom;
+        Volatile.Write(ref _commit, commit.Value);
+        MeasureLag();
+    }
+
+    public void DescribeErasure(IReadOnlyCollection<ulong> files, ArchiveActionResult result)
+    {
+        if (_keeper?.Pruner.Erasure is not { } done || !files.All(done.Starts.IsErased))
+        {
+            result.Pending = $"it is deleting objects from its bucket ({_keeper?.Pruner.Waiting ?? 0} are queued)";
+            return;
+        }
+        // The log goes once two later bases have left the window, which the audit after a third notices.
+        long? untilMicros = _clock.UnixMicros + _settings.Upload.KeepMicros + (3 * _settings.Upload.BaseMicros);
+        result.Remains.Add(untilMicros is { } until
+            ? $"the log in its bucket has them until {RestorePlan.TextOf(until)}, or longer if the cluster is idle"
+            : "the log in its bucket has them for good, because it runs without -bucket-keep");
+        result.Remains.Add(done.Keepers.Select(
+            folder => $"{folder} keeps erased messages for another cluster, until that erases them or is retired"));
+    }
+
     public void Describe(Following following) => new UploadStatus
     {
         Options = _settings.Upload,
         NowMicros = _clock.MonotonicMicros,
-        LagMicros = _log?.LagMicros ?? _clock.MonotonicMicros - _startMicros,
+        RestorableIndex = RestorableIndex,
+        IsWithdrawn = _keeper?.Claim.IsWithdrawn ?? false,
+        LacksHistory = _keeper?.Claim.LacksHistory ?? false,
+        LagMicros = MeasureLag(),
         IsBucketAhead = _log?.IsBucketAhead ?? false,
         LogFailure = _logThread.Failure,
-        KeeperFailure = _keeperThread.Failure,
+        KeeperFailure = _keeper?.AuditFailure ?? _keeperThread.Failure,
         ReadFailure = _readFailure,
         DamagedObjects = _history.Damaged.Locations,
         Base = _keeper?.Bases.Status ?? BaseStatus.Unknown,
@@ -98,18 +151,40 @@ internal sealed class BucketCopy : IRemoteCopy
         CacheMissesTotal = _history.Cache.MissesTotal,
     }.AddTo(following);
 
-    /// <summary>Uploads the rest of the log, for a few seconds at most.</summary>
+    /// <summary>Uploads what the last record needs, for a few seconds at most.</summary>
     public void Dispose()
     {
         _stop.Cancel();
         _abort.CancelAfter(FinishMs);
         _logThread.Join();
-        _abort.Cancel();
+        if (RestorableIndex >= RecordedIndex || _logThread.Failure is not null)
+            _abort.Cancel();
         _keeperThread.Join();
+        _abort.Cancel();
+        if (RestorableIndex < RecordedIndex || (_log is null && _source.View.Extent is not null))
+            _logger.UploadUnfinished(_source.Name, RestorableIndex);
         _history.Dispose();
         _root.Dispose();
         _stop.Dispose();
         _abort.Dispose();
+    }
+
+    private long MeasureLag()
+    {
+        ulong commit = Math.Max(Volatile.Read(ref _commit), RecordedIndex);
+        long micros = _lag.Measure(commit, RestorableIndex, _clock.MonotonicMicros);
+        // The writes of a gap may be much older than this process.
+        return _keeper?.Claim is { NeedsBase: true, Point: { Index: > 0 } point }
+            ? Math.Max(micros, _source.View.Extent!.Limit.TimeMicros - point.TimeMicros)
+            : micros;
+    }
+
+    // Machines that have lost their disks found a new cluster, whose empty state would pass for the backup.
+    private void WarnOfOtherCluster(ClusterEntry own)
+    {
+        List<ClusterEntry> all = ClusterEntry.List(_root);
+        if (!all.Exists(one => one.Id == own.Id) && all.Find(one => one.Group == own.Group) is { } other)
+            _logger.BeginsBesideOther(_source.Name, _root.Location, other.ToString());
     }
 
     private bool UploadLog(bool isLast)
@@ -120,6 +195,11 @@ internal sealed class BucketCopy : IRemoteCopy
         if (_source.View.Extent is not { } extent)
             return false;
         var entry = new ClusterEntry(extent.ClusterId, _group);
+        // The log of a restored cluster does not begin at index 1, so that must be recorded first.
+        if (_entry is null && extent.Limit.Index == LogIndex.Zero)
+            return false;
+        if (_entry is null && extent.First.Value == 1)
+            WarnOfOtherCluster(entry);
         if (entry != _entry)
             entry.Register(_root, _source.Directory.StateBase);
         _entry = entry;
@@ -128,7 +208,7 @@ internal sealed class BucketCopy : IRemoteCopy
 
     private LogUploader BeginUpload(Guid clusterId)
     {
-        var stored = new StoredMessages(_root, clusterId);
+        var stored = new StoredMessages(_counted, clusterId);
         _history.Stored = stored;
         _logger.UploadBegins(_source.Name, stored.Folder.Location);
         return _log = new LogUploader(stored.Folder, _source.Directory.Storage, _source.View, _settings.Upload, _clock);
@@ -140,32 +220,60 @@ internal sealed class BucketCopy : IRemoteCopy
         bool hasMore = _logThread.Failure is null;
         while (hasMore)
             hasMore = _logThread.TryRun(() => UploadLog(isLast: true));
-        if (_log is { LagMicros: > 0 } || (_log is null && _source.View.Extent is not null))
-            _logger.UploadUnfinished(_source.Name, _log?.Uploaded ?? 0);
+    }
+
+    private void FinishKeeping(TopicArchive archive)
+    {
+        while (!_abort.IsCancellationRequested && RestorableIndex < RecordedIndex && _keeperThread.Failure is null)
+        {
+            if (!_keeperThread.TryRun(() => Keep(archive)))
+                _abort.Token.WaitHandle.WaitOne(LogPauseMs);
+        }
+        _pump?.Dispose();
     }
 
     private bool Keep(TopicArchive archive)
     {
+        if (archive.HasLimit || ShortageBytes > 0)
+            RecordArchive.RemoveUploaded(_source.Directory.Storage.Location);
         if (_log is not { } log)
             return false;
         _history.RecheckDamage();
         FolderKeeper keeper = _keeper ?? BeginKeeping(archive, log);
         BaseObject? before = keeper.Bases.Status.Newest;
-        bool hasMore = keeper.Work();
-        if (keeper.Bases.Status.Newest is { Index: > 0 } newest && newest != before)
-            _logger.HasBase(_source.Name, newest.Index);
-        return hasMore;
+        try
+        {
+            bool hasMore = keeper.Work();
+            _baseLacksRoom &= keeper.Bases.Status.DueSinceMicros is not null;
+            return hasMore;
+        }
+        catch (DiskFullException)
+        {
+            _baseLacksRoom = true;
+            throw;
+        }
+        finally
+        {
+            if (keeper.Bases.Status.Newest is { Index: > 0 } newest && newest != before)
+                _logger.HasBase(_source.Name, newest.Index);
+            if (keeper.Claim.IsWithdrawn && !_wasWithdrawn)
+                _logger.BucketHasLost(_source.Name);
+            _wasWithdrawn = keeper.Claim.IsWithdrawn;
+        }
     }
 
     private FolderKeeper BeginKeeping(TopicArchive archive, LogUploader log)
     {
         RemoveFolder(CacheFolder);
         RemoveFolder(SnapshotFolder);
-        _pump = new Pump(_source.Context, _clock, _stop.Token);
+        _pump = new Pump(_source.Context, _clock, _abort.Token);
         _baseSource = new ReplicaBaseSource(
             _pump, _source.View.Extent!.ClusterId, () => _replicas, () => EmptyFolder(SnapshotFolder), _clock);
         return _keeper = new FolderKeeper(
-            _history.Stored!, _source.View, log, archive, _baseSource, _settings.Upload, _clock);
+            _counted, _history.Stored!, _source.View, log, archive, _baseSource, _settings.Upload, _clock)
+        {
+            Register = () => _entry!.Register(_counted, _source.Directory.StateBase),
+        };
     }
 
     private PosixStorage EmptyFolder(string name)

@@ -23,9 +23,19 @@ internal static partial class BucketLog
     [LoggerMessage(4444, LogLevel.Warning, "{Name} cannot read old messages from its bucket: {Why}")]
     public static partial void DownloadFails(this ILogger logger, string name, string why);
 
-    [LoggerMessage(4445, LogLevel.Warning, "{Name} " + Unfinished + " {Index}; the next start uploads the rest")]
+    [LoggerMessage(4445, LogLevel.Warning,
+        "{Name} " + Unfinished + " {Index}, counting only what can be restored; the next start uploads the rest")]
     public static partial void UploadUnfinished(this ILogger logger, string name, ulong index);
 
     [LoggerMessage(4446, LogLevel.Warning, "{Why} Recording begins without the bucket")]
     public static partial void StartsWithoutBucket(this ILogger logger, string why);
+
+    [LoggerMessage(4447, LogLevel.Warning,
+        "{Name} finds that its bucket has lost objects, and uploads them again. Check the bucket's lifecycle rules")]
+    public static partial void BucketHasLost(this ILogger logger, string name);
+
+    [LoggerMessage(4448, LogLevel.Warning,
+        "{Name} begins the folder of a new, empty cluster in {Location}, which already holds {Other}. If that one "
+            + "should go on, stop this cluster and restore it with Client cluster boot -from")]
+    public static partial void BeginsBesideOther(this ILogger logger, string name, string location, string other);
 }

@@ -11,6 +11,9 @@ internal static class BucketProbe
     // More than the library sends in one chunk.
     private const int Bytes = 100_000;
 
+    // A server with a random order passes one such question in two.
+    private const int OrderQuestions = 16;
+
     /// <summary>Writes an object, reads it back, lists it and deletes it.</summary>
     /// <param name="root">The bucket.</param>
     /// <param name="needsDelete">Whether retention is on. Otherwise the key need not be allowed to delete.</param>
@@ -24,6 +27,7 @@ internal static class BucketProbe
         root.Put(key, content);
         bool isSame = root.Get(key).AsSpan().SequenceEqual(content);
         bool isListed = root.List(key).Contains(new ListedObject(key, Bytes));
+        bool isOrdered = isSame && isListed && KeepsOrder(root, key);
         try
         {
             root.Delete(key);
@@ -35,5 +39,20 @@ internal static class BucketProbe
             throw BucketErrors.Corrupts(root.Location, "a test object came back changed");
         if (!isListed)
             throw BucketErrors.Corrupts(root.Location, "a test object is missing from the listing");
+        if (!isOrdered)
+        {
+            throw ChorusException.Failed(
+                "bucket_corrupts", $"{root.Location} does not list objects in the order of their keys",
+                "Use a bucket with sorted listings: otherwise a Logger would miss parts of its log");
+        }
+    }
+
+    // Listings that begin after a key rely on it.
+    private static bool KeepsOrder(IBucket root, string key)
+    {
+        IEnumerable<string> earlier = Enumerable.Range(1, OrderQuestions).Select(cut => key[..^cut]);
+        return new ParallelCalls(OrderQuestions)
+            .Run(earlier, _ => 0, after => root.List(Folder, after).Any(listed => listed.Key == key))
+            .All(one => one.Result);
     }
 }

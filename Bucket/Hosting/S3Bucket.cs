@@ -16,7 +16,10 @@ namespace Chorus.Bucket;
 internal sealed class S3Bucket : IBucket, IDisposable
 {
     private const int ObjectBytesMax = 1 << 30;
-    private const int PutBytesPerSecondMin = 128 << 10;
+
+    // The end of a body may wait in the kernel's buffers, where its progress cannot be seen.
+    private const int BufferedBytesMax = 4 << 20;
+    private const int BufferedBytesPerSecondMin = 32 << 10;
     private const int RetriesMax = 2;
     private const int ServerTextLengthMax = 200;
 
@@ -59,7 +62,7 @@ internal sealed class S3Bucket : IBucket, IDisposable
 
     public string Location => _address.ToString();
 
-    /// <summary>How long a request may make no progress. A put gets a second more for each 128 KiB.</summary>
+    /// <summary>How long a request may make no progress. A large put gets up to two minutes more.</summary>
     public TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(15);
 
     /// <summary>Calls so far.</summary>
@@ -70,13 +73,15 @@ internal sealed class S3Bucket : IBucket, IDisposable
 
     public void Put(string key, ReadOnlyMemory<byte> bytes) => Call("write", deadline =>
     {
-        deadline.CancelAfter(Patience + TimeSpan.FromSeconds(bytes.Length / PutBytesPerSecondMin));
+        TimeSpan patience =
+            Patience + TimeSpan.FromSeconds(Math.Min(bytes.Length, BufferedBytesMax) / BufferedBytesPerSecondMin);
+        deadline.CancelAfter(patience);
         ArraySegment<byte> array = MemoryMarshal.TryGetArray(bytes, out ArraySegment<byte> own) ? own : bytes.ToArray();
         var request = new PutObjectRequest
         {
             BucketName = _address.Name,
             Key = _address.Prefix + key,
-            InputStream = new MemoryStream(array.Array!, array.Offset, array.Count, writable: false),
+            InputStream = new WatchedBody(array, () => deadline.CancelAfter(patience)),
             MD5Digest = Convert.ToBase64String(MD5.HashData(bytes.Span)),
             UseChunkEncoding = false,
             // TLS and the MD5 protect the body; without TLS, the signature has to.
@@ -99,7 +104,8 @@ internal sealed class S3Bucket : IBucket, IDisposable
         {
             GetObjectMetadataResponse response = await _client
                 .GetObjectMetadataAsync(_address.Name, _address.Prefix + key, deadline.Token).ConfigureAwait(false);
-            return response.ContentLength;
+            bool isArchived = IsArchiveClass(response.StorageClass) && response.RestoreExpiration is null;
+            return isArchived || response.ArchiveStatus is not null ? ListedObject.Archived : response.ContentLength;
         }
         catch (AmazonS3Exception error) when (error.StatusCode == HttpStatusCode.NotFound)
         {
@@ -118,10 +124,17 @@ internal sealed class S3Bucket : IBucket, IDisposable
         while (true)
         {
             ListObjectsV2Response page = Call("list", deadline => _client.ListObjectsV2Async(request, deadline.Token));
+            // Only on request does a listing say which of them were thawed, and not every server knows that request.
+            if (request.OptionalObjectAttributes is null && page.S3Objects?.Exists(IsArchived) == true)
+            {
+                request.OptionalObjectAttributes = ["RestoreStatus"];
+                continue;
+            }
             foreach (S3Object listed in page.S3Objects ?? [])
             {
+                long bytes = IsArchived(listed) ? ListedObject.Archived : listed.Size ?? 0;
                 if (listed.Key?.StartsWith(request.Prefix, StringComparison.Ordinal) == true)
-                    yield return new ListedObject(listed.Key[_address.Prefix.Length..], listed.Size ?? 0);
+                    yield return new ListedObject(listed.Key[_address.Prefix.Length..], bytes);
             }
             if (page.IsTruncated != true)
                 yield break;
@@ -131,10 +144,25 @@ internal sealed class S3Bucket : IBucket, IDisposable
         }
     }
 
-    public void Delete(string key) =>
-        Call("delete", deadline => _client.DeleteObjectAsync(_address.Name, _address.Prefix + key, deadline.Token));
+    public void Delete(string key) => Call("delete", async deadline =>
+    {
+        try
+        {
+            await _client.DeleteObjectAsync(_address.Name, _address.Prefix + key, deadline.Token).ConfigureAwait(false);
+        }
+        catch (AmazonS3Exception error) when (error.ErrorCode == "NoSuchKey")
+        {
+            // Google's storage says so where Amazon's reports a success.
+        }
+        return true;
+    });
 
     public void Dispose() => _client.Dispose();
+
+    private static bool IsArchiveClass(S3StorageClass? kind) => kind?.Value is "GLACIER" or "DEEP_ARCHIVE";
+
+    private static bool IsArchived(S3Object listed) =>
+        IsArchiveClass(listed.StorageClass) && listed.RestoreStatus?.RestoreExpiryDate is null;
 
     private bool TryRead(string key, Func<int, Memory<byte>> bufferFor) => Call("read", async deadline =>
     {
@@ -162,7 +190,7 @@ internal sealed class S3Bucket : IBucket, IDisposable
             // The object is empty.
             return bufferFor(0).IsEmpty;
         }
-        catch (AmazonS3Exception error) when (error.ErrorCode == "NoSuchKey")
+        catch (AmazonS3Exception error) when (error.ErrorCode is "NoSuchKey" or "InvalidObjectState")
         {
             return false;
         }
@@ -245,4 +273,15 @@ internal sealed class S3Bucket : IBucket, IDisposable
 
     private static string Printable(string text) =>
         string.Concat(text.Take(ServerTextLengthMax).Select(letter => char.IsControl(letter) ? ' ' : letter));
+
+    // The other reads of a class that derives from MemoryStream end in this one.
+    private sealed class WatchedBody(ArraySegment<byte> bytes, Action progress)
+        : MemoryStream(bytes.Array!, bytes.Offset, bytes.Count, writable: false)
+    {
+        public override int Read(byte[] buffer, int offset, int count)
+        {
+            progress();
+            return base.Read(buffer, offset, count);
+        }
+    }
 }

@@ -11,7 +11,6 @@ internal sealed record UploadStatus
     private const long PatienceMicros = 10 * SecondMicros;
 
     // A replica needs time to take a snapshot, and the Logger to upload it.
-    private const long NeededBaseMicros = 60 * SecondMicros;
     private const long DueBaseMicros = 3_600 * SecondMicros;
 
     public required UploadOptions Options { get; init; }
@@ -22,6 +21,16 @@ internal sealed record UploadStatus
     /// <summary>The time of the Logger's last record.</summary>
     public long LogMicros { get; init; }
 
+    /// <summary>See <see cref="RestoreClaim.Point"/>.</summary>
+    public ulong RestorableIndex { get; init; }
+
+    /// <summary>See <see cref="RestoreClaim.IsWithdrawn"/>.</summary>
+    public bool IsWithdrawn { get; init; }
+
+    /// <summary>See <see cref="RestoreClaim.LacksHistory"/>.</summary>
+    public bool LacksHistory { get; init; }
+
+    /// <summary>The age of the oldest write that cannot be restored.</summary>
     public long LagMicros { get; init; }
 
     public bool IsBucketAhead { get; init; }
@@ -55,6 +64,7 @@ internal sealed record UploadStatus
             ? LogMicros - newest.TimeMicros
             : (NowMicros - Base.DueSinceMicros) ?? 0;
         following.Counters[LoggerStatus.BucketLagSeconds] = (ulong)(Math.Max(0, LagMicros) / SecondMicros);
+        following.Counters[LoggerStatus.RestorableIndex] = RestorableIndex;
         following.Counters[LoggerStatus.BucketImpaired] = trouble is null ? 0ul : 1;
         following.Counters["chorus_bucket_base_age_seconds"] = (ulong)(Math.Max(0, baseAgeMicros) / SecondMicros);
         following.Counters["chorus_bucket_damaged_objects"] = (ulong)DamagedObjects.Length;
@@ -72,14 +82,24 @@ internal sealed record UploadStatus
     {
         if (LogFailure is { Error.Code: BucketErrors.OtherHistoryCode })
             return $"it uploads nothing: {TextOf(LogFailure.Error)}";
-        if (LagMicros <= PatienceMicros + (2 * Options.EveryMicros))
-            return null;
-        string why = "the bucket is slow, or does not respond";
-        if (LogFailure is not null)
-            why = TextOf(LogFailure.Error);
-        else if (IsBucketAhead)
-            why = "the log in the bucket ends after its own. It is catching up, or the cluster was set back";
-        return $"its upload is {LagMicros / SecondMicros} s behind: {why}";
+        if (IsWithdrawn)
+            return $"its bucket has lost objects that a restore needs, and it is replacing them: {Obstacle()}";
+        return LagMicros > PatienceMicros + (2 * Options.EveryMicros)
+            ? $"its upload is {LagMicros / SecondMicros} s behind: {Obstacle()}"
+            : null;
+    }
+
+    private string Obstacle()
+    {
+        if ((LogFailure ?? KeeperFailure) is { } failure)
+            return TextOf(failure.Error);
+        if (IsBucketAhead)
+            return "the log in the bucket ends after its own. It is catching up, or the cluster was set back";
+        if (Base.IsNeeded)
+            return BaseObstacle("its newest records cannot be restored from the bucket before it has a new base");
+        return LacksHistory
+            ? "older messages are still being uploaded"
+            : "the bucket is slow or does not respond, or the Logger is behind";
     }
 
     private string? KeeperTrouble() => KeeperFailure is { } failure && NowMicros - failure.SinceMicros > PatienceMicros
@@ -88,7 +108,7 @@ internal sealed record UploadStatus
 
     private string? DamageTrouble() => DamagedObjects is [var first, ..]
         ? $"readers wait at {Plural.Of(DamagedObjects.Length, "damaged object")}, such as {first}. Put a good copy "
-            + "back, or delete it and restart the Logger"
+            + "back, or delete it"
         : null;
 
     private string? ReadTrouble()
@@ -100,14 +120,11 @@ internal sealed record UploadStatus
             : null;
     }
 
-    private string? BaseTrouble()
+    private string? BaseTrouble() =>
+        NowMicros - Base.DueSinceMicros > DueBaseMicros ? BaseObstacle("a new base for its bucket is overdue") : null;
+
+    private string BaseObstacle(string what)
     {
-        if (Base.DueSinceMicros is not { } since
-            || NowMicros - since <= (Base.IsNeeded ? NeededBaseMicros : DueBaseMicros))
-            return null;
-        string what = Base.IsNeeded
-            ? "its newest records cannot be restored from the bucket before it has a new base"
-            : "a new base for its bucket is overdue";
         if (Base.LostFile is { } file)
         {
             return $"{what}, and no node has sent the message file {file}. If it is lost for good, remove its offsets "

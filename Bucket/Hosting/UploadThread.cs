@@ -81,6 +81,3 @@ internal sealed class UploadThread(string name, string what, IClock clock, ILogg
         }
     }
 }
-
-/// <summary>The last of some failures in a row, and when the first of them happened.</summary>
-internal sealed record UploadFailure(ChorusException Error, long SinceMicros);

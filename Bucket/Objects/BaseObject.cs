@@ -24,6 +24,9 @@ internal readonly record struct BaseObject(
     public string Key =>
         ObjectKey.Of(Folder, Index, (ulong)TimeMicros, Chain, Checksum, (ulong)Bytes, (ulong)PartBytes);
 
+    /// <summary>Its last record.</summary>
+    public RestorePoint Point => new(Index, TimeMicros);
+
     /// <summary>The parts of the snapshot, in order.</summary>
     public IEnumerable<ListedObject> Parts
     {

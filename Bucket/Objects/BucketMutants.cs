@@ -35,6 +35,16 @@ internal static class BucketMutants
         PrunedMessagesUploaded = false,
         // Retention deletes all parts of snapshots that no base lists, also those of an upload under way.
         UnlistedPartsPruned = false,
+        // A Logger lists its bucket only when it starts.
+        NeverAudited = false,
+        // All uploaded log counts as restorable, with or without a base.
+        LogMeansRestorable = false,
+        // A base counts before the bucket has the messages that were trimmed before it.
+        BasesBeforeHistory = false,
+        // A restore does not rebuild the messages that only the log has.
+        LogMessagesDropped = false,
+        // Retention deletes messages without recording where their partition starts.
+        StartsNotStored = false,
         // Retention deletes old messages that a base still needs.
         NeededMessagesPruned = false;
 }

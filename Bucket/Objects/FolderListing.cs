@@ -2,6 +2,9 @@ using Chorus.Common.KeyValue;
 
 namespace Chorus.Bucket;
 
+/// <summary>The index and the time of a record.</summary>
+internal sealed record RestorePoint(ulong Index, long TimeMicros);
+
 /// <summary>
 /// What the folder of a cluster holds. There is no manifest: a key describes its object. Used by one thread.
 /// </summary>
@@ -19,6 +22,8 @@ internal sealed class FolderListing
         Bases = BaseObject.List(folder);
         Parts = [.. folder.List(BaseObject.PartsFolder)];
         Extents = [.. ListExtents(folder, ExtentObject.Folder, WrongLengths)];
+        // A start is stored before the messages are deleted, so it is read after them.
+        Starts = PartitionStarts.Read(folder);
     }
 
     /// <summary>Oldest first; some may be incomplete.</summary>
@@ -30,6 +35,9 @@ internal sealed class FolderListing
     /// <summary>The messages. An extent may have several objects of different lengths.</summary>
     public HashSet<ExtentObject> Extents { get; }
 
+    /// <summary>Where the partitions start.</summary>
+    public PartitionStarts Starts { get; }
+
     /// <summary>The log, ordered by first index; objects may overlap. Listed when it is first needed.</summary>
     public List<LogObject> Log => field ??= ListLog(_folder, 0, WrongLengths);
 
@@ -37,20 +45,39 @@ internal sealed class FolderListing
     public List<string> WrongLengths { get; } = [];
 
     /// <summary>Lists the log objects that reach an index, ordered by first index.</summary>
-    public static List<LogObject> ListLog(IBucket folder, ulong index, List<string>? wrongLengths = null)
+    /// <param name="folder">The cluster's folder.</param>
+    /// <param name="index">The index.</param>
+    /// <param name="wrongLengths">Gets the keys of the objects that are left out.</param>
+    /// <param name="joinsBefore">Objects before this index are joined into ranges, so that years of log fit.</param>
+    public static List<LogObject> ListLog(
+        IBucket folder, ulong index, List<string>? wrongLengths = null, ulong joinsBefore = 0)
     {
         List<LogObject> log = [];
-        foreach ((string key, long bytes) in folder.List(LogObject.Folder, ObjectKey.Of(LogObject.Folder, index)))
+        string? after = index == 0 ? null : ObjectKey.Of(LogObject.Folder, index);
+        foreach ((string key, long bytes) in folder.List(LogObject.Folder, after))
         {
             if (LogObject.Parse(key) is not { } records || records.Last < index)
                 continue;
-            if (records.Bytes == bytes)
-                log.Add(records);
-            else
+            if (records.Bytes != bytes)
                 wrongLengths?.Add(key);
+            else if (records.Last < joinsBefore && log is [.., var last] && records.Continues(last))
+                log[^1] = records with { First = Math.Min(last.First, records.First) };
+            else
+                log.Add(records);
         }
         log.Sort((one, other) => (one.First, one.Last).CompareTo((other.First, other.Last)));
         return log;
+    }
+
+    /// <summary>The last record that a log, ordered by first index, reaches from a point without a hole.</summary>
+    public static RestorePoint Reach(IEnumerable<LogObject> log, RestorePoint from)
+    {
+        foreach (LogObject records in log)
+        {
+            if (records.First <= from.Index + 1 && records.Last > from.Index)
+                from = new RestorePoint(records.Last, records.TimeMicros);
+        }
+        return from;
     }
 
     /// <summary>Lists the extent objects whose keys have a prefix.</summary>
@@ -68,11 +95,11 @@ internal sealed class FolderListing
         }
     }
 
-    /// <summary>The extents that a base needs; null if its list cannot be read.</summary>
+    /// <summary>The extents that a base needs, without erased ones; null if its list cannot be read.</summary>
     public List<ExtentObject>? ExtentsOf(BaseObject one)
     {
         if (!_lists.TryGetValue(one, out List<ExtentObject>? extents))
-            _lists[one] = extents = one.ReadExtents(_folder);
+            _lists[one] = extents = one.ReadExtents(_folder)?.FindAll(extent => !Starts.IsErased(extent.Extent.Files));
         return extents;
     }
 

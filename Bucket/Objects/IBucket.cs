@@ -34,7 +34,11 @@ internal interface IBucket
 }
 
 /// <summary>An object in a listing.</summary>
-internal readonly record struct ListedObject(string Key, long Bytes);
+internal readonly record struct ListedObject(string Key, long Bytes)
+{
+    /// <summary>The length of an object in an archive class. It cannot be read, and so counts as damaged.</summary>
+    public const long Archived = -1;
+}
 
 /// <summary>The failures of a bucket that callers tell apart.</summary>
 internal static class BucketErrors
@@ -47,6 +51,9 @@ internal static class BucketErrors
 
     /// <summary>An object is missing, or is not what its name says.</summary>
     public const string DamagedCode = "bucket_damaged";
+
+    /// <summary>What is wrong with an object whose listed length is not that in its key.</summary>
+    public const string WrongLength = "has the wrong length, or is in an archive class such as Glacier";
 
     public static ChorusException Unreachable(string location, string why, string? cure = null) => new(
         ExitCodes.Unreachable, UnreachableCode, $"{location} cannot be reached: {why.TrimEnd('.')}",

@@ -27,6 +27,10 @@ internal sealed class Inheritance
     /// <summary>The cluster at the other end: the parent of an heir, or the heir of a parent.</summary>
     public Guid ClusterId { get; }
 
+    /// <summary>Where each partition of the restored state ends.</summary>
+    public IEnumerable<ExtentKey> Ends =>
+        _ends.Select(end => new ExtentKey(end.Key.Files, end.Key.Partition, end.Value));
+
     /// <summary>What a cluster that is restored with some topics can inherit from a parent.</summary>
     public static Inheritance Of(Guid parent, TopicState restored)
     {
@@ -50,10 +54,7 @@ internal sealed class Inheritance
     /// <summary>Makes a new cluster the heir.</summary>
     public void GiveTo(IBucket root, Guid heir)
     {
-        var ends = new ExtentList
-        {
-            Extents = { _ends.Select(end => new ExtentKey(end.Key.Files, end.Key.Partition, end.Value).Describe()) },
-        };
+        var ends = new ExtentList { Extents = { Ends.Select(end => end.Describe()) } };
         BucketFolder.Of(root, ClusterId).PutMessage($"{HeirsFolder}{heir}", ends);
         BucketFolder.Of(root, heir).PutMessage($"{ParentFolder}{ClusterId}", ends);
     }

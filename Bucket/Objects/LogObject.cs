@@ -35,6 +35,9 @@ internal readonly record struct LogObject(ulong First, ulong Last, long TimeMicr
             : null;
     }
 
+    /// <summary>Whether it leads beyond another object without a hole.</summary>
+    public bool Continues(LogObject other) => First <= other.Last + 1 && Last >= other.Last;
+
     /// <summary>Downloads and verifies it; null if it is missing or damaged.</summary>
     public byte[]? Read(IBucket folder) => folder.Get(Key) is { } bytes && Of(bytes, First) == this ? bytes : null;
 

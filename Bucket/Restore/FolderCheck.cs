@@ -9,17 +9,20 @@ internal sealed class FolderCheck
     private readonly IBucket _folder;
     private readonly FolderListing _listing;
     private readonly RestorePlanner _planner;
+    private readonly StoredMessages _stored;
 
     /// <summary>Lists the folder.</summary>
-    public FolderCheck(IBucket folder)
+    public FolderCheck(IBucket root, Guid clusterId)
     {
+        _stored = new StoredMessages(root, clusterId);
+        IBucket folder = _stored.Folder;
         _folder = folder;
         _listing = new FolderListing(folder);
         _planner = new RestorePlanner(folder.Location, _listing);
         Objects = _listing.Bases.Count + _listing.Parts.Count + _listing.Extents.Count + _listing.Log.Count;
         Bytes = _listing.Parts.Sum(part => part.Bytes) + _listing.Extents.Sum(extent => (long)extent.Bytes)
             + _listing.Log.Sum(records => (long)records.Bytes);
-        Problems = [.. _listing.WrongLengths.Select(key => $"{key} has the wrong length")];
+        Problems = [.. _listing.WrongLengths.Select(key => $"{key} {BucketErrors.WrongLength}")];
     }
 
     /// <summary>How many objects it has.</summary>
@@ -27,6 +30,12 @@ internal sealed class FolderCheck
 
     /// <summary>Their length.</summary>
     public long Bytes { get; }
+
+    /// <summary>The cluster whose messages it inherits; null if there is none. Known at the end.</summary>
+    public Guid? Parent => _stored.Parent?.ClusterId;
+
+    /// <summary>Whether an operator has given the cluster up, so that nothing counts as missing.</summary>
+    public bool IsRetired { get; init; }
 
     /// <summary>What is wrong, a sentence each.</summary>
     public List<string> Problems { get; }
@@ -69,6 +78,9 @@ internal sealed class FolderCheck
     public List<RestorePlan> Finish()
     {
         List<RestorePlan> ranges = _planner.Ranges();
+        _stored.Take(_listing);
+        if (IsRetired)
+            return ranges;
         if (ranges.Count == 0)
             Problems.Add("nothing can be restored: there is no complete base");
         foreach ((RestorePlan before, RestorePlan after) in ranges.Zip(ranges.Skip(1)))
@@ -108,19 +120,23 @@ internal sealed class FolderCheck
         _listing.Exclude(key);
     }
 
+    // Only messages before the newest base count: a restore rebuilds the later ones, which may still be on their way.
     private IEnumerable<string> MessageGaps()
     {
-        foreach (var partition in _listing.Extents.GroupBy(one => (one.Extent.Files, one.Extent.Partition))
-            .OrderBy(partition => partition.Key))
+        long baseMicros = _listing.CompleteBases(_ => true).FirstOrDefault().TimeMicros;
+        IEnumerable<ExtentKey> places = _stored.Partitions
+            .SelectMany(extents => extents.Where(extent => extent.FirstMicros <= baseMicros))
+            .Select(extent => extent.Extent).Concat(_stored.Starts.All).Concat(_stored.Parent?.Ends ?? []);
+        foreach (var partition in places.GroupBy(one => (one.Files, one.Partition)).OrderBy(same => same.Key))
         {
-            ulong? end = null;
-            foreach (ExtentObject extent in partition.OrderBy(one => one.Extent.First))
-            {
-                ExtentKey key = extent.Extent;
-                if (end < key.First)
-                    yield return $"the messages {end} to {key.First - 1} before {extent.KeyPrefix} are missing";
-                end = Math.Max(end ?? 0, extent.End);
-            }
+            var range = new OffsetGap(partition.MinBy(one => one.First), partition.Max(one => one.First));
+            string prefix = ObjectKey.Of(ExtentObject.Folder, partition.Key.Files, (ulong)partition.Key.Partition);
+            foreach (OffsetGap gap in _stored.GapsIn(range))
+                yield return $"the messages {gap.Place.First} to {gap.Until - 1} of {prefix} are missing";
         }
+        // An heir of 0.5.0 has no starts that would show it.
+        if (_stored.Parent is { } parent && !_stored.Starts.All.Any() && parent.Ends.Any(end => end.First > 0)
+            && !BucketFolder.Of(_stored.Root, parent.ClusterId).List("").Any())
+            yield return $"the folder of cluster {parent.ClusterId}, whose messages it inherits, is missing";
     }
 }

@@ -36,12 +36,13 @@ internal sealed record BaseStatus(BaseObject? Newest, bool IsNeeded, long? DueSi
 }
 
 /// <summary>
-/// Decides when a new base is due, and uploads it. A base is written only when the bucket has all its messages. If some
-/// are lost, the cluster has trimmed them, and a newer snapshot does not need them. Used by one thread; blocks.
+/// Decides when a new base is due, and uploads it. A base is written only when the bucket has all its messages, and
+/// those that were trimmed before it. If some of its own are lost, the cluster has trimmed them, and a newer snapshot
+/// does not need them. Used by one thread; blocks.
 /// </summary>
 internal sealed class BaseUploader(
     IBucket folder, IBaseSource source, LogUploader log, MessageUploader messages, StoredMessages stored,
-    UploadOptions options, IClock clock)
+    RestoreClaim claim, UploadOptions options, IClock clock)
 {
     private const long PauseMicrosMin = 250_000;
     private const long PauseMicrosMax = 30_000_000;
@@ -55,6 +56,7 @@ internal sealed class BaseUploader(
     private bool _isNewestDamaged;
     private ulong _wantedIndex;
     private SnapshotInfo? _snapshot;
+    private List<ExtentKey>? _firstKept;
     private volatile BaseStatus _status = BaseStatus.Unknown;
     private string? _lostFile;
     private long _pauseMicros;
@@ -65,7 +67,8 @@ internal sealed class BaseUploader(
 
     private BaseObject? Newest => _newest?.Base;
 
-    private bool IsNeeded => Newest is not { } newest || newest.Index < log.BaseNeededFrom || _isNewestDamaged;
+    private bool IsNeeded =>
+        Newest is not { } newest || newest.Index < log.BaseNeededFrom || _isNewestDamaged || claim.NeedsBase;
 
     /// <summary>Takes note of the bases that the bucket has.</summary>
     public void Take(FolderListing listing)
@@ -82,6 +85,10 @@ internal sealed class BaseUploader(
     /// <returns>Whether it has uploaded a base.</returns>
     public bool Work(long logMicros) => UseSnapshot(logMicros, snapshot =>
     {
+        // A restore from this base no longer reads the log that has those messages.
+        _firstKept ??= FirstKept(snapshot);
+        if (!messages.HasUploadedBefore(_firstKept) && !BucketMutants.BasesBeforeHistory)
+            return false;
         bool isUploaded = TryUpload(snapshot);
         Discard(snapshot);
         return isUploaded;
@@ -160,8 +167,23 @@ internal sealed class BaseUploader(
     private void Discard(SnapshotInfo snapshot)
     {
         _snapshot = null;
+        _firstKept = null;
         _wantedIndex = 0;
         source.Storage.DeleteIfExists(snapshot.Name);
+    }
+
+    private List<ExtentKey> FirstKept(SnapshotInfo snapshot)
+    {
+        List<TopicRecord> records = SnapshotExtents.ReadRecords(source.Storage, snapshot.Name);
+        IEnumerable<ExtentKey> ends =
+            from record in records
+            where record.Partition is not null
+            select new ExtentKey(record.Partition.Files, (int)record.Partition.Number, record.Partition.End);
+        return
+        [
+            .. records.Select(record => record.Extent).OfType<ExtentInfo>().Select(ExtentKey.Of).Concat(ends)
+                .GroupBy(key => (key.Files, key.Partition), (_, same) => same.MinBy(key => key.First)),
+        ];
     }
 
     private bool TryUpload(SnapshotInfo snapshot)
@@ -184,6 +206,7 @@ internal sealed class BaseUploader(
         }
         folder.PutMessage(made.Key, new ExtentList { Extents = { extents } });
         _newest = (made, log.UploadedBytes);
+        claim.Add(made);
         _isNewestDamaged = false;
         _lostFile = null;
         _pauseMicros = 0;
@@ -194,8 +217,9 @@ internal sealed class BaseUploader(
     // Gives each extent its highest time, which is a part of its key.
     private bool TryUploadMessages(List<ExtentInfo> needed)
     {
+        IEnumerable<ExtentInfo> wanted = needed.Where(extent => !stored.Starts.IsErased(extent.Files));
         foreach ((ExtentInfo extent, bool isStored) in
-            _calls.Run(needed, extent => extent.Bytes, extent => TryFindStored(extent) || TryUploadCopy(extent)))
+            _calls.Run(wanted, extent => extent.Bytes, extent => TryFindStored(extent) || TryUploadCopy(extent)))
         {
             if (isStored || TryStore(extent, source.FetchExtent(ExtentPrefix.Of(extent))))
                 continue;

@@ -1,45 +1,66 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 
 namespace Chorus.Bucket;
 
 /// <summary>
-/// Does all that a Logger does in a cluster's folder but uploading the log, which must not wait for it: listing,
+/// Does all that a Logger does in a cluster's folder but uploading the log, which must not wait for it: audits,
 /// messages, bases and retention. One thread calls <see cref="Work"/>, which blocks and may be called again after any
 /// failure.
 /// </summary>
+/// <remarks>
+/// An audit lists what the newest state needs, and has what is missing uploaded again. A full one also covers the older
+/// log, and applies the retention.
+/// </remarks>
 internal sealed class FolderKeeper
 {
-    private readonly IBucket _folder;
+    // An upload of the log costs two requests, so audits add a quarter to those of a busy cluster.
+    private const int IntervalsPerRequest = 2;
+    private const int AuditRequestsMin = 10;
+    private const long AuditRetryMicrosMax = 5_000_000;
+
+    private readonly CountingBucket _root;
     private readonly LogView _view;
     private readonly LogUploader _log;
     private readonly TopicArchive _archive;
     private readonly StoredMessages _stored;
     private readonly UploadOptions _options;
     private readonly IClock _clock;
-    private readonly Pruner _pruner;
-    private long _listAtMicros = long.MinValue;
-    private FolderListing? _listing;
+    private long _auditAtMicros = long.MinValue;
+    private long _fullAuditAtMicros = long.MinValue;
+    private long _retryAtMicros = long.MinValue;
+    private long _auditRequests = AuditRequestsMin;
+    private Audit? _audit;
     private ulong _comparedGap;
+    private (long TimeMicros, HashSet<ExtentKey> Kept) _newestBase = (0, []);
 
     public FolderKeeper(
-        StoredMessages stored, LogView view, LogUploader log, TopicArchive archive, IBaseSource source,
-        UploadOptions options, IClock clock)
+        CountingBucket root, StoredMessages stored, LogView view, LogUploader log, TopicArchive archive,
+        IBaseSource source, UploadOptions options, IClock clock)
     {
-        _folder = stored.Folder;
+        _root = root;
         _view = view;
         _log = log;
         _archive = archive;
         _stored = stored;
         _options = options;
         _clock = clock;
-        _pruner = new Pruner(_folder, stored, options);
-        Messages = new MessageUploader(_folder, archive, stored, options);
-        Bases = new BaseUploader(_folder, source, log, Messages, stored, options, clock);
+        Claim = new RestoreClaim(log);
+        Pruner = new Pruner(stored, options, clock);
+        Messages = new MessageUploader(stored.Folder, archive, stored, options);
+        Bases = new BaseUploader(stored.Folder, source, log, Messages, stored, Claim, options, clock);
+        archive.Stored = stored;
         if (BucketMutants.MessagesRemovedBeforeUpload)
             archive.WaitsForUpload = false;
     }
+
+    /// <summary>Writes the cluster's entry if the bucket lacks it.</summary>
+    public required Action Register { private get; init; }
+
+    /// <summary>What can be restored.</summary>
+    public RestoreClaim Claim { get; }
 
     /// <summary>Uploads the archive.</summary>
     public MessageUploader Messages { get; }
@@ -47,37 +68,103 @@ internal sealed class FolderKeeper
     /// <summary>Uploads bases.</summary>
     public BaseUploader Bases { get; }
 
+    /// <summary>Applies the retention.</summary>
+    public Pruner Pruner { get; }
+
+    /// <summary>When the last complete audit began; the claim reflects all earlier losses.</summary>
+    public long AuditedMicros { get; private set; } = long.MinValue;
+
+    /// <summary>Why audits fail; null if the last one has not. Any thread.</summary>
+    public UploadFailure? AuditFailure { get; private set; }
+
+    private long AuditPauseMicros => _auditRequests * IntervalsPerRequest * _options.EveryMicros;
+
     /// <summary>Does what is due.</summary>
     /// <returns>Whether another round should follow at once.</returns>
     public bool Work()
     {
-        if (!_log.IsCompared || !_archive.IsLoaded)
+        if (_log.Run is null || !_archive.IsLoaded)
             return false;
-        if (_listing is null && _stored.TakeStale())
-            _listAtMicros = long.MinValue;
-        ulong gap = _log.BaseNeededFrom;
-        if (_listing is null && (_clock.MonotonicMicros >= _listAtMicros || gap > _comparedGap))
-            List();
-        if (_listing is { } listing && !TryTake(listing, gap))
+        Claim.Advance();
+        TakeErasures();
+        if (!TryAudit())
             return false;
-        bool hasMore = Messages.Work(_pruner.IsExpired);
-        if (Bases.Work(_view.Extent!.Limit.TimeMicros) && _options.KeepMicros is not null)
-            _listAtMicros = long.MinValue;
-        return _pruner.Work() || hasMore;
+        bool hasMore = Messages.Work(Pruner.IsExpired);
+        _stored.StoreStarts();
+        Claim.LacksHistory = Messages.AwaitsHistory(_newestBase.TimeMicros, _newestBase.Kept);
+        // After an audit that has found a hole, only the log's uploader can tell whether a base is needed.
+        if (_log.Run is not null && Bases.Work(_view.Extent!.Limit.TimeMicros) && _options.KeepMicros is not null)
+            _fullAuditAtMicros = long.MinValue;
+        return Pruner.Work() || hasMore;
     }
 
-    private void List()
+    // A state from before the deletion of a topic needs its messages, so the claim must have passed that.
+    private void TakeErasures()
     {
-        var listing = new FolderListing(_folder);
+        ExtentKey[] erasures;
+        lock (_archive.Lock)
+        {
+            if (!(Claim.Point?.Index >= _archive.DeletedAfter) || !_stored.IsListed)
+                return;
+            erasures = [.. _archive.Erased.Where(one => !_stored.Starts.IsErased(one)).Select(PartitionStarts.Erasure)];
+        }
+        if (erasures.Length == 0)
+            return;
+        _stored.Raise(erasures);
+        _fullAuditAtMicros = long.MinValue;
+    }
+
+    // False while nothing may be uploaded.
+    private bool TryAudit()
+    {
+        long now = _clock.MonotonicMicros;
+        ulong gap = _log.BaseNeededFrom;
+        if (_audit is null && _stored.TakeStale())
+            _auditAtMicros = long.MinValue;
+        bool isFull = now >= _fullAuditAtMicros;
+        bool isDue = (isFull || now >= _auditAtMicros) && now >= _retryAtMicros && !BucketMutants.NeverAudited;
+        if (_audit is null && !isDue && _stored.IsListed && gap <= _comparedGap)
+            return true;
+        try
+        {
+            _audit ??= List(isFull);
+            if (!TryCompare(_audit.Listing, gap))
+                return false;
+            Finish(_audit);
+            AuditFailure = null;
+            return true;
+        }
+        catch (ChorusException error)
+        {
+            // Uploads get their turn between the attempts.
+            _retryAtMicros = _clock.MonotonicMicros + Math.Min(_options.EveryMicros, AuditRetryMicrosMax);
+            AuditFailure = new UploadFailure(error, AuditFailure?.SinceMicros ?? now);
+            throw;
+        }
+    }
+
+    private Audit List(bool isFull)
+    {
+        long startMicros = _clock.MonotonicMicros;
+        long requests = _root.Requests;
+        Register();
+        var listing = new FolderListing(_stored.Folder);
+        BaseObject? newest = listing.CompleteBases(_ => true).Cast<BaseObject?>().FirstOrDefault();
+        ulong after = Math.Max(listing.Bases.FirstOrDefault().Index, _view.Extent!.First.Value - 1);
+        // Until the first listing is taken, it is not known which messages await their upload.
+        Claim.LacksHistory |= !_stored.IsListed && AuditedMicros == long.MinValue;
+        Claim.Audit(_stored.Folder, newest, isFull ? after : newest?.Index ?? after);
         if (Bases.Status.Newest is not null && listing.Bases.Count == 0)
             _log.ListAgain();
         Bases.Take(listing);
-        _listing = listing;
+        if (newest is { } one)
+            _newestBase = (one.TimeMicros, [.. listing.ExtentsOf(one)!.Select(extent => extent.Extent)]);
+        return new Audit(listing, isFull, startMicros, requests);
     }
 
     // After a gap, messages are neither served nor uploaded before they are compared. A base ends that for later
     // starts, too, since it is written only afterwards.
-    private bool TryTake(FolderListing listing, ulong gap)
+    private bool TryCompare(FolderListing listing, ulong gap)
     {
         if (gap > _comparedGap && gap > listing.Bases.LastOrDefault().Index && listing.Extents.Count > 0)
         {
@@ -86,12 +173,28 @@ internal sealed class FolderKeeper
                 return false;
         }
         _comparedGap = gap;
-        _stored.Take(listing);
-        Messages.Recheck();
-        // A clock that jumps ahead must not empty the bucket, so both this machine and the cluster must agree.
-        _pruner.Plan(listing, Math.Min(_clock.UnixMicros, _view.Extent!.Limit.TimeMicros));
-        _listAtMicros = _clock.MonotonicMicros + _options.BaseMicros;
-        _listing = null;
         return true;
     }
+
+    private void Finish(Audit audit)
+    {
+        _audit = null;
+        _stored.Take(audit.Listing);
+        Messages.Recheck();
+        Claim.LacksHistory = Messages.AwaitsHistory(_newestBase.TimeMicros, _newestBase.Kept);
+        AuditedMicros = audit.StartMicros;
+        // A clock that jumps ahead must not empty the bucket, so both this machine and the cluster must agree.
+        long agreedMicros = Math.Min(_clock.UnixMicros, _view.Extent!.Limit.TimeMicros);
+        Pruner.Plan(audit.Listing, agreedMicros, noticeMicros: 2 * AuditPauseMicros, audit.IsFull);
+        if (audit.IsFull)
+            _fullAuditAtMicros = _clock.MonotonicMicros + _options.BaseMicros;
+        else
+            _auditRequests = Math.Max(AuditRequestsMin, _root.Requests - audit.RequestsBefore);
+        _auditAtMicros = _clock.MonotonicMicros + AuditPauseMicros;
+    }
+
+    private sealed record Audit(FolderListing Listing, bool IsFull, long StartMicros, long RequestsBefore);
 }
+
+/// <summary>The last of some failures in a row, and when the first of them happened.</summary>
+internal sealed record UploadFailure(ChorusException Error, long SinceMicros);

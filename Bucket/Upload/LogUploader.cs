@@ -7,6 +7,12 @@ using Chorus.Raft;
 
 namespace Chorus.Bucket;
 
+/// <summary>Records without a hole, which a Logger has seen in the bucket or has put there.</summary>
+/// <param name="After">The index before the first.</param>
+/// <param name="Last">The last.</param>
+/// <param name="Listing">The number of the listing on which it rests.</param>
+internal sealed record UploadedRun(ulong After, RestorePoint Last, int Listing);
+
 /// <summary>
 /// Uploads the records of a Logger that the bucket lacks. One thread calls <see cref="Work"/>, which blocks and may be
 /// called again after any failure. The properties are for any thread.
@@ -32,13 +38,16 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     private ulong _baseNeededFrom;
     private long _uploadedBytes;
     private long _dueMicros = long.MinValue;
-    private long _completeAtMicros = clock.MonotonicMicros;
+    private int _wantedListing;
+    private int _listing;
+    private volatile UploadedRun? _run;
     private volatile bool _isListed;
     private volatile bool _isCompared;
     private volatile ChorusException? _otherHistory;
 
     /// <summary>The first record that the Logger must keep: the bucket has all before it that it ever will.</summary>
-    public LogIndex FirstNeeded => new(BucketMutants.LogCutBeforeUpload ? ulong.MaxValue : Next);
+    public LogIndex FirstNeeded =>
+        new(BucketMutants.LogCutBeforeUpload ? ulong.MaxValue : (Run?.Last.Index ?? 0) + 1);
 
     /// <summary>The last index that needs no upload.</summary>
     public ulong Uploaded => Next - 1;
@@ -55,10 +64,12 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     /// <summary>The length of what it has uploaded.</summary>
     public long UploadedBytes => Volatile.Read(ref _uploadedBytes);
 
-    /// <summary>The time since the bucket had all that the Logger had; 0 if it has now.</summary>
-    public long LagMicros => IsCompared && Next > view.Extent!.Limit.Index.Value
-        ? 0
-        : clock.MonotonicMicros - Volatile.Read(ref _completeAtMicros);
+    /// <summary>What the bucket has of the Logger's log; null while that is not known.</summary>
+    public UploadedRun? Run =>
+        _run is { } run && run.Listing == Volatile.Read(ref _wantedListing) && IsCompared ? run : null;
+
+    /// <summary>Whether the bucket holds another history.</summary>
+    public bool HasOtherHistory => _otherHistory is not null;
 
     private ulong Next
     {
@@ -67,7 +78,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     }
 
     /// <summary>Makes the next round list the bucket again, because objects have vanished from it.</summary>
-    public void ListAgain() => _isListed = false;
+    public void ListAgain() => Interlocked.Increment(ref _wantedListing);
 
     /// <summary>Ends the uploads, because the bucket holds another history. Any thread.</summary>
     /// <returns>The error that <see cref="Work"/> throws from now on.</returns>
@@ -86,7 +97,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
         ulong limit = extent.Limit.Index.Value;
         // The recorder may have begun anew after a gap, so no file stays open from one round to the next.
         using var reader = new LogReader(directory);
-        if (!_isListed || Next < extent.First.Value)
+        if (!_isListed || _listing != Volatile.Read(ref _wantedListing) || Next < extent.First.Value)
             List(extent);
         if (!_isCompared && !TryCompare(reader, extent, now))
             return false;
@@ -100,7 +111,6 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
                 return true;
             _dueMicros = now + options.EveryMicros;
         }
-        Volatile.Write(ref _completeAtMicros, now);
         return false;
     }
 
@@ -116,22 +126,19 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     {
         _isListed = false;
         _isCompared = false;
+        _listing = Volatile.Read(ref _wantedListing);
         ulong first = extent.First.Value;
         Next = first;
         List<BaseObject> bases = BaseObject.List(folder);
         BaseObject newest = bases.LastOrDefault();
-        List<LogObject> log = FolderListing.ListLog(folder, Math.Min(first - 1, newest.Index));
+        List<LogObject> log =
+            FolderListing.ListLog(folder, Math.Min(first - 1, newest.Index), joinsBefore: extent.Limit.Index.Value);
         if (bases.Count == 0 && first == 1)
             folder.PutMessage(BaseObject.Empty.Key, new ExtentList());
-        ulong reached = newest.Index;
+        ulong reached = FolderListing.Reach(log, newest.Point).Index;
         _bucketEnd = (newest.Index, newest.Chain);
-        foreach (LogObject records in log)
-        {
-            if (records.First <= reached + 1)
-                reached = Math.Max(reached, records.Last);
-            if (records.Last > _bucketEnd.Index)
-                _bucketEnd = (records.Last, records.Chain);
-        }
+        foreach (LogObject records in log.Where(records => records.Last > _bucketEnd.Index))
+            _bucketEnd = (records.Last, records.Chain);
         bool hasGap = bases.Count == 0 || reached + 1 < first;
         Volatile.Write(ref _baseNeededFrom, hasGap && !BucketMutants.NoBaseAfterGap ? first - 1 : 0);
         _oldestBase = BucketMutants.PrunedLogUploaded ? 0 : bases.FirstOrDefault().Index;
@@ -152,6 +159,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
         Compare(reader, extent, _bucketEnd.Index, _bucketEnd.Chain);
         // Retention has deleted the log before the oldest base, or no restore could use it.
         Next = Math.Max(Next, _oldestBase + 1);
+        _run = new UploadedRun(Uploaded, new RestorePoint(Uploaded, 0), _listing);
         SkipListed();
         _listed.TrimExcess();
         _isCompared = true;
@@ -182,7 +190,15 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     private void SkipListed()
     {
         while (_listed.TryPeek(out LogObject records) && records.First <= Next)
-            Next = Math.Max(Next, _listed.Dequeue().Last + 1);
+            Pass(_listed.Dequeue());
+    }
+
+    private void Pass(LogObject records)
+    {
+        if (records.Last < Next)
+            return;
+        Next = records.Last + 1;
+        _run = _run! with { Last = new RestorePoint(records.Last, records.TimeMicros) };
     }
 
     private void Upload(LogReader reader, LogExtent extent, ulong last)
@@ -201,7 +217,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
             $"the records from index {Next} on in {directory.Location} do not continue each other");
         folder.PutVerified(records.Key, _records.WrittenMemory);
         Interlocked.Add(ref _uploadedBytes, records.Bytes);
-        Next = records.Last + 1;
+        Pass(records);
     }
 
     private IOException Moved() => new($"a file of the log in {directory.Location} was moved while it was read");

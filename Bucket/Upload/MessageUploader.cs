@@ -35,6 +35,26 @@ internal sealed class MessageUploader(
         }
     }
 
+    /// <summary>Whether all messages before some offsets are uploaded, or else reported as lost or damaged.</summary>
+    public bool HasUploadedBefore(IEnumerable<ExtentKey> places)
+    {
+        lock (archive.Lock)
+            return places.All(place => place.First == 0 || HasUploadedBefore(place));
+    }
+
+    /// <summary>Whether a file awaits its upload that a base has trimmed, of a topic that still exists.</summary>
+    /// <param name="timeMicros">The time of the base.</param>
+    /// <param name="kept">Its extents.</param>
+    public bool AwaitsHistory(long timeMicros, IReadOnlySet<ExtentKey> kept)
+    {
+        lock (archive.Lock)
+        {
+            return archive.Partitions.Where(partition => !partition.IsDeleted)
+                .Select(partition => partition.Extents.Find(extent => IsWaiting(partition, extent) && IsOwed(extent)))
+                .Any(oldest => oldest?.FirstMicros(archive.Storage) < timeMicros && !kept.Contains(oldest.Key));
+        }
+    }
+
     /// <summary>Uploads some files.</summary>
     /// <param name="isExpired">Whether retention would delete an object.</param>
     /// <returns>Whether another round should follow at once.</returns>
@@ -104,8 +124,24 @@ internal sealed class MessageUploader(
         return (extent != partition.Extents[^1] || isTrimmed) && !archive.Damaged.Contains(extent);
     }
 
-    private bool IsStored(ExtentPrefix content) => stored.FindOwn(content.Key) is { } found
-        && (found.Bytes > content.Bytes || found.Content == content);
+    private bool HasUploadedBefore(ExtentKey place)
+    {
+        if (archive.Find(place.Files, place.Partition) is not { } partition)
+            return place.Files <= archive.SourceLastId && archive.Find(place.Files, 0) is not { IsDeleted: false };
+        return (partition.Next >= place.First || partition is { IsDeleted: true, Lag: 0 })
+            && !partition.Extents.TakeWhile(extent => extent.Key.First < place.First).Any(IsOwed);
+    }
+
+    private bool IsOwed(ArchivedExtent extent) =>
+        extent.UploadedBytes < extent.Bytes && !archive.Damaged.Contains(extent) && !IsStored(extent.Content);
+
+    private bool IsStored(ExtentPrefix content)
+    {
+        ulong start = stored.StartOf(content.Key.Files, content.Key.Partition);
+        if (content.Key.First < start && content.End <= start && !BucketMutants.PrunedMessagesUploaded)
+            return true;
+        return stored.FindOwn(content.Key) is { } found && (found.Bytes > content.Bytes || found.Content == content);
+    }
 
     private bool TryUpload(ExtentPrefix content, Func<ExtentObject, bool> isExpired)
     {
@@ -119,6 +155,8 @@ internal sealed class MessageUploader(
             return false;
         if (!isExpired(found) || BucketMutants.PrunedMessagesUploaded)
             Store(found, bytes);
+        else
+            stored.Raise([found.Extent with { First = found.End }]);
         return true;
     }
 

@@ -6,7 +6,7 @@ internal sealed record UploadOptions
     /// <summary>The least time between two uploads of the log, unless more than one object waits.</summary>
     public long EveryMicros { get; init; } = 5_000_000;
 
-    /// <summary>The time between two bases, by the time in the log; also between two listings.</summary>
+    /// <summary>The time between two bases, by the time in the log; also between two full audits.</summary>
     public long BaseMicros { get; init; } = 86_400_000_000;
 
     /// <summary>With this much log since the last base, a 24th of <see cref="BaseMicros"/> is enough.</summary>

@@ -57,7 +57,7 @@ internal sealed class BucketRestore : IDisposable
     /// <summary>The cluster's folder in the bucket.</summary>
     public string Location => _folder.Location;
 
-    /// <summary>Whether the bucket had later writes than those downloaded, in a damaged object.</summary>
+    /// <summary>Whether the bucket has lost later writes than those downloaded, or inherited messages.</summary>
     public bool HasLostWrites { get; private set; }
 
     /// <summary>Downloads. Objects that turn out to be damaged are replaced by others, if the bucket has any.</summary>
@@ -78,7 +78,8 @@ internal sealed class BucketRestore : IDisposable
         bool wantsMore = to is null || (to.Index is null && plan.LastMicros < to.TimeMicros);
         foreach (string key in _listing.WrongLengths.Where(key => wantsMore && LogObject.Parse(key)?.Last > plan.Last))
         {
-            _terminal.Error.WriteLine($"warning: {Location}{key} has the wrong length, so its newer writes are lost");
+            _terminal.Error.WriteLine(
+                $"warning: {Location}{key} {BucketErrors.WrongLength}, so its newer writes are lost");
             HasLostWrites = true;
         }
         NodeDirectory directory = _directory = OpenDirectory(data);
@@ -107,17 +108,18 @@ internal sealed class BucketRestore : IDisposable
     }
 
     /// <summary>Lets the new cluster read the old messages of the bucket, or says that it could.</summary>
-    /// <param name="restored">Its topics.</param>
+    /// <param name="state">Its state.</param>
     /// <param name="clusterId">Its id.</param>
     /// <param name="inherits">Whether that is wanted.</param>
-    public void OfferHistory(TopicState restored, Guid clusterId, bool inherits)
+    public void OfferHistory(ReplayedState state, Guid clusterId, bool inherits)
     {
+        TopicState restored = state.Store.Topics;
         var inheritance = Inheritance.Of(_cluster.Id, restored);
         if (inherits)
         {
             try
             {
-                inheritance.GiveTo(_root, clusterId);
+                Bequeath(state, inheritance, clusterId);
                 return;
             }
             catch (ChorusException error)
@@ -127,8 +129,10 @@ internal sealed class BucketRestore : IDisposable
                     $"{error.Cure}. Then remove the new data directory, and restore again", error);
             }
         }
-        HashSet<ExtentKey> kept = [.. restored.Extents.Select(extent => extent.Key)];
-        if (_listing.Extents.Any(extent => inheritance.Includes(extent) && !kept.Contains(extent.Extent)))
+        StoredMessages stored = ListMessages();
+        bool HasOlder(Partition partition) => partition.First > 0
+            && !(stored.FirstOf(partition.Topic.Files, partition.Number) >= partition.First);
+        if (restored.Topics.SelectMany(topic => topic.Partitions).Any(HasOlder))
         {
             _terminal.Error.WriteLine(
                 "note: the bucket has older messages than this state. To read them in the new cluster, restore with "
@@ -144,6 +148,40 @@ internal sealed class BucketRestore : IDisposable
             return;
         directory.Dispose();
         Directory.Delete(directory.Storage.Location, recursive: true);
+    }
+
+    private StoredMessages ListMessages()
+    {
+        var stored = new StoredMessages(_root, _cluster.Id);
+        stored.Take(_listing);
+        return stored;
+    }
+
+    private void Bequeath(ReplayedState state, Inheritance inheritance, Guid heir)
+    {
+        inheritance.GiveTo(_root, heir);
+        if (!inheritance.Ends.Any())
+            return;
+        StoredMessages stored = ListMessages();
+        using var rebuilt = new RebuiltMessages(
+            stored, state.Store.Topics, new TopicFolder(_directory!.Storage), new ParallelCalls(CallsMax));
+        state.Messages!.Replay(rebuilt);
+        rebuilt.Finish();
+        List<ExtentKey> starts = [];
+        foreach (Partition partition in state.Store.Topics.Topics.SelectMany(topic => topic.Partitions))
+        {
+            ulong kept = partition.Extents.FirstOrDefault()?.Key.First ?? partition.End;
+            ulong first = Math.Min(kept, stored.FirstOf(partition.Topic.Files, partition.Number) ?? kept);
+            starts.Add(new ExtentKey(partition.Topic.Files, partition.Number, first));
+            foreach (OffsetGap gap in stored.GapsIn(new OffsetGap(starts[^1], kept)))
+            {
+                _terminal.Error.WriteLine(
+                    $"warning: the bucket lacks the messages {gap.Place.First} to {gap.Until - 1} of partition "
+                        + $"{partition.Number} of topic {partition.Topic.Name}");
+                HasLostWrites = true;
+            }
+        }
+        PartitionStarts.None.With(starts).Write(BucketFolder.Of(_root, heir));
     }
 
     // Without the damaged object the log may end earlier, which must not pass for its end.
@@ -231,6 +269,11 @@ internal sealed class BucketRestore : IDisposable
         }
         List<ClusterEntry> found = all.FindAll(
             one => cluster is null ? group is null || one.Group == group : one.Id == cluster);
+        if (found.Count > 1)
+        {
+            HashSet<Guid> retired = Retirement.Clusters(_root);
+            found.RemoveAll(one => retired.Contains(one.Id));
+        }
         if (found is [var only])
             return only;
         string what = found.Count == 0 ? "has no such cluster, only" : $"has {Plural.Of(found.Count, "cluster")}:";

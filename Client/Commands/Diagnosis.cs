@@ -42,7 +42,7 @@ internal static class Diagnosis
             .Select(logger => new Finding(
                 logger.Id ?? logger.Address, logger.Following!.Why, logger.Following.Cure)),
         .. from logger in status.Loggers
-           let trouble = logger.BucketTrouble
+           let trouble = logger.ArchiveTrouble
            where trouble is not null
            select new Finding(logger.Id ?? logger.Address, trouble.Value.Text, trouble.Value.Cure),
     ];

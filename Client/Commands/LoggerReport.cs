@@ -73,13 +73,26 @@ internal static class LoggerReport
                where logger.Following is { Notice.Length: > 0 }
                select $"{logger.Id}: {logger.Following!.Notice}",
             .. from logger in loggers
-               where logger is { BucketTrouble: null } && Counter(logger, LoggerStatus.BucketLagSeconds) != "-"
-               select $"{logger.Id}: its bucket is {Counter(logger, LoggerStatus.BucketLagSeconds)} s behind",
+               where Counter(logger, LoggerStatus.BucketLagSeconds) != "-"
+               select $"{logger.Id}: {BucketText(logger)}",
             .. from logger in loggers
                where logger is { Description.FirstIndex: > 1, Following: not null }
                select $"{logger.Id}: its record begins at index {Text(logger.Description!.FirstIndex)}"
                    + (logger.Description.SnapshotIndex > 0 ? ", after a snapshot" : ""),
         ];
+    }
+
+    private static string BucketText(LoggerStatus logger)
+    {
+        string lag = $"its bucket is {Counter(logger, LoggerStatus.BucketLagSeconds)} s behind";
+        return Counter(logger, LoggerStatus.RestorableIndex) switch
+        {
+            "-" => lag,
+            "0" => "nothing is known to be restorable from its bucket",
+            // A Logger that does not record cannot tell how far the cluster is.
+            var index when logger.Trouble is not null => $"its bucket is restorable up to index {index}",
+            var index => $"{lag}, and restorable up to index {index}",
+        };
     }
 
     private static string Counter(LoggerStatus logger, string name) =>

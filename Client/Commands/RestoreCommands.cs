@@ -182,7 +182,7 @@ internal sealed class RestoreCommands(CommandContext context)
         ulong digest = state.Store.Digest;
         Guid? clusterId = parsed.GetValue(_dryRun) ? null : RestoredDirectory.Create(data, founder, state);
         if (clusterId is { } made)
-            bucket?.OfferHistory(state.Store.Topics, made, parsed.GetValue(_inherit));
+            bucket?.OfferHistory(state, made, parsed.GetValue(_inherit));
         if (state.Warning is { } warning)
             context.Terminal.Error.WriteLine($"warning: {warning}");
         if (messages.Lack is { } lack)

@@ -37,6 +37,7 @@ internal sealed class TopicCommands(CommandContext context)
     public Command Create() => new("topic", "Creates, shows, changes and deletes topics.")
     {
         New(), List().AlsoCalled("ls"), Show().AlsoCalled("describe"), Set(), Trim(), Delete(),
+        ArchiveCommands.Erase(context), ArchiveCommands.AcceptLoss(context),
     };
 
     private static bool Fits(TopicOptions wanted, TopicOptions actual) => actual == new TopicOptions

@@ -12,6 +12,12 @@ internal sealed record BucketVerdict(
     private const int CallsMax = 16;
     private const int ShownProblemsMax = 20;
 
+    /// <summary>The clusters that read its messages, and are not retired.</summary>
+    public Guid[] Heirs { get; init; } = [];
+
+    /// <summary>The time of the newest state that can be restored; null if none can.</summary>
+    public long? NewestMicros => Ranges.Count > 0 ? Ranges[^1].LastMicros : null;
+
     /// <summary>Whether nothing is missing or damaged.</summary>
     public bool IsIntact => Check.Problems.Count == 0;
 
@@ -27,17 +33,21 @@ internal sealed record BucketVerdict(
         using var server = new S3Bucket(address, new BucketCredentials(context.Variable), stop);
         var root = new PatientBucket(server, stop);
         List<BucketVerdict> verdicts = [];
+        HashSet<Guid> retired = Retirement.Clusters(root);
         foreach (ClusterEntry cluster in ClusterEntry.List(root))
         {
             cluster.ReadStateBase(root);
             var folder = BucketFolder.Of(root, cluster.Id);
-            var check = new FolderCheck(folder);
+            var check = new FolderCheck(root, cluster.Id) { IsRetired = retired.Contains(cluster.Id) };
             if (isDeep)
             {
                 using var progress = new DownloadProgress(context.Error, context.IsTerminal, check.Bytes);
                 check.ReadAll(new ParallelCalls(CallsMax), progress.Add);
             }
-            verdicts.Add(new BucketVerdict(folder.Location, cluster, check, check.Finish(), isDeep));
+            verdicts.Add(new BucketVerdict(folder.Location, cluster, check, check.Finish(), isDeep)
+            {
+                Heirs = [.. Inheritance.HeirsOf(folder).Select(heir => heir.ClusterId).Except(retired)],
+            });
         }
         return verdicts.Count > 0 ? verdicts : throw ChorusException.Failed(
             "not_a_backup", $"no Logger has uploaded to {address}",
@@ -52,6 +62,7 @@ internal sealed record BucketVerdict(
             $"{Location}: {(IsIntact ? "intact" : "DAMAGED")}",
             $"{Cluster}: {Plural.Grouped(Check.Objects, "object")}, {DownloadProgress.TextOf(Check.Bytes)}, "
                 + (IsDeep ? "all read" : "only listed (-deep reads them)"),
+            .. Relations(),
             .. Ranges.Select(range => $"restorable: {range}"),
             .. Check.Problems.Take(ShownProblemsMax),
             .. more > 0 ? [$"and {Plural.Grouped(more, "more problem")}, which -o json lists"] : Array.Empty<string>(),
@@ -66,6 +77,11 @@ internal sealed record BucketVerdict(
         json.WriteString("verdict", IsIntact ? "intact" : "damaged");
         json.WriteString("cluster", Cluster.Id);
         json.WriteString("group", Cluster.Group);
+        json.WriteString("parent", Check.Parent?.ToString());
+        json.WriteBoolean("retired", Check.IsRetired);
+        json.WriteStartArray("heirs");
+        Array.ForEach(Heirs, json.WriteStringValue);
+        json.WriteEndArray();
         json.WriteNumber("objects", Check.Objects);
         json.WriteNumber("bytes", Check.Bytes);
         json.WriteBoolean("deep", IsDeep);
@@ -84,5 +100,19 @@ internal sealed record BucketVerdict(
         Check.Problems.ForEach(json.WriteStringValue);
         json.WriteEndArray();
         json.WriteEndObject();
+    }
+
+    private IEnumerable<string> Relations()
+    {
+        if (Check.Parent is { } parent)
+            yield return $"heir of cluster {parent}, whose folder has its older messages";
+        else if (Ranges is [{ Base.Index: 0, Log: [var first, ..] }, ..])
+            yield return $"began empty, before {RestorePlan.TextOf(first.TimeMicros)}";
+        if (Heirs.Length > 0)
+            yield return $"keeps messages for {string.Join(", ", Heirs)}";
+        if (Check.IsRetired)
+            yield return "retired: it expires under the retention of the other Loggers";
+        else if (Heirs.Length > 0)
+            yield return "if it or an heir is gone, no retention frees those objects until you run Logger retire";
     }
 }

@@ -3,6 +3,7 @@ using System.Text.Json;
 using Chorus.Bucket;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 
 namespace Chorus.Logger.Tools;
@@ -18,6 +19,12 @@ internal sealed class VerifyCommand(ToolContext context)
     };
     private readonly FlagOption<bool> _deep = Flag.Switch(
         "deep", "read every object of a bucket, not only its listing");
+    private readonly FlagOption<TimeSpan?> _maxAge = Flag.Value<TimeSpan?>(
+        "max-age", "TIME", "exit code 4 if the newest restorable write of a cluster in a bucket is older than this, "
+            + "unless the cluster is retired",
+        text => TimeText.Duration(text) ?? throw ChorusException.Usage(
+            $"-max-age: '{text}' is not a duration", "Write it with a unit, as in 90s or 1h"),
+        null, null);
     private readonly EndpointFlags _endpoint = new();
 
     /// <summary>Builds the command.</summary>
@@ -28,7 +35,7 @@ internal sealed class VerifyCommand(ToolContext context)
                 + "the message files of topics. Exit code 5 if something is damaged or missing, with file and offset. "
                 + "For a bucket, it also prints the times that can be restored.")
         {
-            _folders, ToolFlags.Format, _deep,
+            _folders, ToolFlags.Format, _deep, _maxAge,
         };
         foreach (Option option in _endpoint.Options)
             command.Options.Add(option);
@@ -49,15 +56,19 @@ internal sealed class VerifyCommand(ToolContext context)
                 "applied_log", $"{string.Join(", ", parsed.GetValue(_folders)!)}: not a log, so nothing was verified",
                 "Name a folder, or a file that -logfolder wrote");
         }
+        FlagChecks.Require(
+            parsed.GetValue(_maxAge) is null || paths.Any(BucketAddress.IsOne), "-max-age is only for a bucket",
+            "Name s3://BUCKET/PREFIX, or drop it");
         using var json = new Utf8JsonWriter(context.Output, RecordJson.Options);
         if (asJson)
             json.WriteStartArray();
         bool damaged = false;
+        List<BucketVerdict> buckets = [];
         foreach (string path in paths)
         {
             if (BucketAddress.IsOne(path))
             {
-                damaged |= !VerifyBucket(parsed, path, asJson ? json : null, stop);
+                buckets.AddRange(VerifyBucket(parsed, path, asJson ? json : null, stop));
                 continue;
             }
             IReadOnlyList<string> files = AppliedLogReader.Find(path);
@@ -90,10 +101,26 @@ internal sealed class VerifyCommand(ToolContext context)
             json.Flush();
             context.Tell("");
         }
-        return damaged ? ExitCodes.Corruption : ExitCodes.Ok;
+        if (damaged || !buckets.TrueForAll(verdict => verdict.IsIntact))
+            return ExitCodes.Corruption;
+        return parsed.GetValue(_maxAge) is { } age ? CheckAge(buckets, age) : ExitCodes.Ok;
     }
 
-    private bool VerifyBucket(ParseResult parsed, string path, Utf8JsonWriter? json, CancellationToken stop)
+    private int CheckAge(List<BucketVerdict> buckets, TimeSpan age)
+    {
+        long oldestMicros = new SystemClock().UnixMicros - (long)age.TotalMicroseconds;
+        List<BucketVerdict> stale = buckets.FindAll(one => !one.Check.IsRetired && one.NewestMicros < oldestMicros);
+        foreach (BucketVerdict verdict in stale)
+        {
+            context.Error.WriteLine(
+                $"error: the newest restorable write of {verdict.Cluster} is older than -max-age. Check its Logger; "
+                    + "if the cluster is gone, run Logger retire");
+        }
+        return stale.Count > 0 ? ExitCodes.CheckFailed : ExitCodes.Ok;
+    }
+
+    private List<BucketVerdict> VerifyBucket(
+        ParseResult parsed, string path, Utf8JsonWriter? json, CancellationToken stop)
     {
         BucketAddress address = _endpoint.Complete(parsed, BucketAddress.Parse(path), context.Variable);
         List<BucketVerdict> verdicts = BucketVerdict.Of(address, parsed.GetValue(_deep), context, stop);
@@ -104,7 +131,7 @@ internal sealed class VerifyCommand(ToolContext context)
             else
                 verdict.Write(json);
         }
-        return verdicts.TrueForAll(verdict => verdict.IsIntact);
+        return verdicts;
     }
 
     // Such as the lock among the files of a -logfolder, which would pass for a log without records.

@@ -53,6 +53,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether <see cref="BucketScenario"/> runs.</summary>
     public bool HasBucket { get; init; }
 
+    /// <summary>Whether <see cref="UnattendedScenario"/> runs in its place.</summary>
+    public bool IsUnattended { get; init; }
+
     /// <summary>Whether the ports do without TLS and tokens.</summary>
     public bool HasPlainPorts => HasBucket || (HasKafka && seed % 2 == 0);
 

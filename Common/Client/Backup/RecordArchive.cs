@@ -7,12 +7,15 @@ namespace Chorus.Common.Backup;
 /// <summary>Keeps a record that ends at a gap in a subfolder, where the tools for log folders can read it.</summary>
 internal static class RecordArchive
 {
+    private const string UploadedMark = "uploaded";
+
     /// <summary>Moves the files of a record. Continues an attempt that a crash interrupted.</summary>
     /// <param name="storage">The folder of a logger or a backup.</param>
     /// <param name="next">First index of the new record; names the subfolder.</param>
     /// <param name="files">Segments and snapshots.</param>
+    /// <param name="isUploaded">Whether a bucket has the record, so that it may be removed.</param>
     /// <returns>The subfolder.</returns>
-    public static string Move(PosixStorage storage, LogIndex next, IReadOnlyList<string> files)
+    public static string Move(PosixStorage storage, LogIndex next, IReadOnlyList<string> files, bool isUploaded = false)
     {
         string folder = ReplayedMessages.EarlierRecordPrefix + next.Value.ToString(CultureInfo.InvariantCulture);
         var archive = new PosixStorage(Path.Combine(storage.Location, folder));
@@ -24,8 +27,21 @@ internal static class RecordArchive
         storage.SyncDirectory();
         foreach (string name in files)
             storage.MoveTo(archive, name);
+        if (isUploaded)
+            archive.CreateAnew(UploadedMark).Dispose();
         archive.SyncDirectory();
         return archive.Location;
+    }
+
+    /// <summary>Removes the oldest earlier record that a bucket has.</summary>
+    public static void RemoveUploaded(string path)
+    {
+        if (Earlier(path).LastOrDefault(record => File.Exists(Path.Combine(record, UploadedMark))) is not { } oldest)
+            return;
+        // The mark goes last, so that the removal continues after a crash.
+        foreach (string file in Directory.GetFiles(oldest).Where(file => Path.GetFileName(file) != UploadedMark))
+            File.Delete(file);
+        Directory.Delete(oldest, recursive: true);
     }
 
     /// <summary>The folder that has the state at an index: an earlier record, or else the folder itself.</summary>

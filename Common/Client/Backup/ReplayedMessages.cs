@@ -54,6 +54,9 @@ internal sealed class ReplayedMessages(
     public long Count =>
         state.Topics.SelectMany(topic => topic.Partitions).Sum(partition => (long)(partition.End - partition.First));
 
+    /// <summary>Replays the log again, and hands all its messages to a sink.</summary>
+    public void Replay(IMessageSink sink) => replay(sink);
+
     /// <summary>Refuses a state whose messages are missing, unless that is allowed.</summary>
     /// <exception cref="ChorusException">They are.</exception>
     public void Check()

@@ -15,10 +15,16 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
     /// <summary>The counter of message files that are damaged or missing.</summary>
     internal const string DamagedFiles = "chorus_archive_damaged_files";
 
+    /// <summary>The counter of the messages that it has lost, and that no operator has given up.</summary>
+    internal const string MissingMessages = "chorus_archive_missing_messages";
+
+    /// <summary>The counter of the last index that can be restored from its bucket; 0 if none can.</summary>
+    internal const string RestorableIndex = "chorus_bucket_restorable_index";
+
     /// <summary>The counter that is 1 while it copies no messages.</summary>
     internal const string ArchiveStopped = "chorus_archive_stopped";
 
-    /// <summary>The counter of the seconds since its bucket had all its records; missing without a bucket.</summary>
+    /// <summary>The counter of the seconds by which a restore would be behind; missing without a bucket.</summary>
     internal const string BucketLagSeconds = "chorus_bucket_lag_seconds";
 
     /// <summary>The counter that is 1 while its uploads lag or fail, or readers wait for its bucket.</summary>
@@ -44,7 +50,13 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
         : Following?.Counters.GetValueOrDefault(DamagedFiles) is > 0 and { } files
             ? ($"has {Plural.Grouped(files, "damaged or missing message file")}",
                 "Start a replica or logger that has the messages. If none has, its log says what to do")
-        : BucketTrouble;
+        : BucketTrouble ?? Loss;
+
+    private (string Text, string Cure)? Loss => Following?.Counters.GetValueOrDefault(MissingMessages) > 0
+        ? ($"has lost messages ({Following.Notice})",
+            "Start a Logger that has them, or put the bucket's objects back. To give them up, run Client topic "
+                + "accept-loss TOPIC")
+        : null;
 
     /// <summary>What is wrong with its bucket, and what to do; null if nothing is.</summary>
     internal (string Text, string Cure)? BucketTrouble => Following?.Counters.GetValueOrDefault(BucketImpaired) > 0

@@ -46,6 +46,9 @@ internal sealed class RecordBaseFetch(
     /// <summary>Why the last attempt failed; empty if none has.</summary>
     public string Failure { get; private set; } = "";
 
+    /// <summary>Whether the last attempt failed for lack of disk space.</summary>
+    public bool LacksRoom { get; private set; }
+
     /// <summary>The source to ask; null if none offers a snapshot, or the last failure is too recent.</summary>
     /// <param name="sources">The sources that answer.</param>
     /// <param name="position">Last index of the present record.</param>
@@ -145,6 +148,7 @@ internal sealed class RecordBaseFetch(
         if (failure != Failure)
             logger.BaseFetchFailed(options.Id, failure);
         (_stage, Failure, _hasPosted) = (Stage.Discarding, failure, false);
+        LacksRoom = _intake.Job.Error is DiskFullException;
         _failed.Add(_intake.Stream.Address);
         _intake.Discard();
     }

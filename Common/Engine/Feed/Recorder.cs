@@ -27,6 +27,10 @@ public sealed class Recorder : ILogSink
     // A source that has not answered yet may have the whole log.
     private const long SilentSourceMicros = 3_000_000;
 
+    // Another logger probably has it, and may be restarting together with this one.
+    private const long SilentLoggerMicros = 30_000_000;
+    private const long UnlimitedBytes = long.MaxValue / 4;
+
     // A disk that is slow, or busy with others, is left alone for much longer than a write took: it may be the one that
     // the voters wait for, and whoever needs to know that a record is durable has the voters' word already.
     private const long FlushPauseFactor = 4;
@@ -89,8 +93,13 @@ public sealed class Recorder : ILogSink
         _membership = new RecorderMembership(options, configurations, now);
         _baseFetch = ports.Base is null ? null : new RecordBaseFetch(options, ports.Base, ports.Transfer, logger);
         _publisher = ports.Feed is null ? null : new FeedPublisher(ports.Feed, clusterId) { Groups = ports.Groups };
-        if (options.KeepBytes is { } keep)
-            _retention = new LogRetention(log, keep, ports.LowestPinned, ports.Reports);
+        if (options.KeepBytes is not null || ports.ShortageBytes is not null)
+        {
+            _retention = new LogRetention(log, options.KeepBytes ?? UnlimitedBytes, ports.LowestPinned, ports.Reports)
+            {
+                OverridesNeeds = true,
+            };
+        }
         _follower = new LogFollower(
             options.Follow with { GapCure = GapCure }, log.HeaderAt(log.LastIndex), ports.Inlet, ports.Transfer, _clock,
             this, logger);
@@ -144,6 +153,17 @@ public sealed class Recorder : ILogSink
     /// <summary>The members that it may follow.</summary>
     internal IReadOnlyList<FollowSource> Sources => IsRemoved ? [] : _membership.Sources;
 
+    /// <summary>Whether the disk has no room for the snapshot with which a new record begins.</summary>
+    internal bool LacksRoomForBase => _baseFetch is { LacksRoom: true };
+
+    /// <summary>Also follows the members that the cluster has just named at its join address.</summary>
+    internal void Announce(IReadOnlyList<Member> members)
+    {
+        _membership.Announce(members);
+        if (!IsRemoved && _baseFetch is not { IsActive: true })
+            _follower.Use(_membership.Sources);
+    }
+
     /// <summary>Closes the file of an unfinished snapshot. Call after the disk's thread has stopped.</summary>
     internal void CloseFiles() => _baseFetch?.Dispose();
 
@@ -151,8 +171,15 @@ public sealed class Recorder : ILogSink
         ? Math.Max(_options.FlushPauseMicros, Math.Min(_flushTookMicros * FlushPauseFactor, FlushPauseMicrosMax))
         : _options.FlushPauseMicros;
 
-    private bool MayBeginAnew =>
-        _baseFetch is not null && (_options.BeginsAnewAtGap || _isNew || _log.LastIndex == _log.Base.Index);
+    // Nothing is lost with a record that is empty, or that a bucket has.
+    private bool MayBeginAnew => _baseFetch is not null && (_options.BeginsAnewAtGap || _isNew
+        || _log.LastIndex == _log.Base.Index || _ports.FirstNeeded?.Invoke() > _log.LastIndex);
+
+    private long GapPatienceMicros =>
+        _ports.FirstNeeded is not null && !_isNew
+        && Sources.Count(source => source.IsLogger) > _follower.Heard.Count(source => source.Who.IsLogger)
+            ? SilentLoggerMicros
+            : SilentSourceMicros;
 
     /// <summary>One round.</summary>
     /// <returns>Whether anything was done.</returns>
@@ -304,6 +331,7 @@ public sealed class Recorder : ILogSink
         if (_retention is not null && now >= _retentionMicros)
         {
             _retentionMicros = now + RetentionMicros;
+            _retention.RoomBytes = RoomBytes();
             if (_retention.Work(_membership.Latest, now, _ports.FirstNeeded?.Invoke()))
             {
                 ShowBase();
@@ -319,6 +347,15 @@ public sealed class Recorder : ILogSink
             _logger.RecordDiskFull(_options.Id, _log.SegmentBytes);
         else
             _logger.RecordDiskHasRoom(_options.Id);
+    }
+
+    // The log is cut in whole segments, and keeps at least what it is told.
+    private long? RoomBytes()
+    {
+        long shortage = _ports.ShortageBytes?.Invoke() ?? 0;
+        if (shortage == 0)
+            return null;
+        return Math.Max(1, _log.BytesBetween(_log.FirstIndex, _log.LastIndex.Next) - shortage - _log.SegmentBytes);
     }
 
     // For operators; nothing depends on it.
@@ -345,7 +382,7 @@ public sealed class Recorder : ILogSink
         if (_follower.State != FollowerState.Gap)
             _gapSinceMicros = now;
         else if (MayBeginAnew && _log.PendingBytes == 0
-            && (_follower.HearsAll || now - _gapSinceMicros >= SilentSourceMicros)
+            && (_follower.HearsAll || now - _gapSinceMicros >= GapPatienceMicros)
             && _baseFetch!.Choose(_follower.Heard, _log.LastIndex, now) is { } source)
         {
             _follower.Use([]);
@@ -372,7 +409,7 @@ public sealed class Recorder : ILogSink
     private string? GapCure()
     {
         if (!MayBeginAnew)
-            return RecorderStatus.GapCure;
+            return _ports.FirstNeeded is null ? RecorderStatus.GapCure : RecorderStatus.UploadedGapCure;
         return _follower.Heard.Any(source => source.Snapshot > _log.LastIndex)
             ? null
             : "Start a replica: recording begins with its snapshot";
@@ -410,7 +447,8 @@ public sealed class Recorder : ILogSink
         _reported = DurableIndex;
         foreach (string address in _membership.ReportAddresses)
             TransferRequests.TrySendReport(
-                _ports.Transfer, address, _extent.ClusterId, _options.Id, _options.Incarnation, _extent.Limit);
+                _ports.Transfer, address, _extent.ClusterId, _options.Id, _options.Incarnation, _extent.Limit,
+                _ports.ArchivedUntil?.Invoke() ?? default);
     }
 
     private long Next(long now)

@@ -10,6 +10,7 @@ namespace Chorus.Common.Feed;
 internal sealed class RecorderMembership
 {
     private readonly RecorderOptions _options;
+    private IReadOnlyList<Member> _announced = [];
     private bool _hasCaughtUp;
     private bool _wasNamed;
     private long _namedMicros;
@@ -46,7 +47,14 @@ internal sealed class RecorderMembership
     public IEnumerable<string> Names => Members.Select(member => member.Id.Value).Distinct();
 
     private IEnumerable<Member> Members =>
-        _hasCaughtUp ? Latest.All : _options.Members.Concat(Latest.All);
+        _announced.Concat(_hasCaughtUp ? Latest.All : _options.Members.Concat(Latest.All));
+
+    /// <summary>Takes the members that the cluster has just named. They count until the record names them.</summary>
+    public void Announce(IReadOnlyList<Member> members)
+    {
+        _announced = [.. members.Where(member => !IsRecorded(member))];
+        ReportAddresses = Addresses();
+    }
 
     /// <summary>Takes a configuration that was recorded.</summary>
     /// <returns>Whether it can be read.</returns>
@@ -56,7 +64,7 @@ internal sealed class RecorderMembership
             return false;
         Latest = configuration;
         _wasNamed |= IsNamed(configuration);
-        ReportAddresses = Addresses();
+        Announce(_announced);
         return true;
     }
 
@@ -83,6 +91,10 @@ internal sealed class RecorderMembership
             .Where(member => member.Kind != MemberKind.Observer || member.Id.Value == _options.Upstream)
             .Select(MemberAddresses.TransferOf).Where(address => address.Length > 0).Distinct(),
     ];
+
+    private bool IsRecorded(Member member) => Latest.Find(member.Id) is { } known
+        && MemberAddresses.FeedOf(known) == MemberAddresses.FeedOf(member)
+        && MemberAddresses.TransferOf(known) == MemberAddresses.TransferOf(member);
 
     private bool IsNamed(Configuration configuration) =>
         configuration.Find(_options.Id) is { Kind: MemberKind.Observer } self

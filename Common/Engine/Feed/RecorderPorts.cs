@@ -34,6 +34,12 @@ public sealed record RecorderPorts
     /// <summary>First index that must be kept however long the log becomes; null: there is none.</summary>
     internal Func<LogIndex>? FirstNeeded { get; init; }
 
+    /// <summary>The space to free by cutting the log before <see cref="FirstNeeded"/>; null: none.</summary>
+    internal Func<long>? ShortageBytes { get; init; }
+
+    /// <summary>See <see cref="ObserverReport.ArchivedUntil"/>; null: it archives no messages.</summary>
+    internal Func<LogIndex>? ArchivedUntil { get; init; }
+
     /// <summary>What other observers that follow this one have reported; null when nobody takes reports.</summary>
     public ObserverReports? Reports { get; init; }
 

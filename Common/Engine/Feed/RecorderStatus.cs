@@ -22,6 +22,10 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
         "Start a source that keeps more. Or start this logger with -newrecord: it keeps the current log in a subfolder "
             + "and begins a new one with a snapshot";
 
+    /// <summary>The same for a logger with a bucket.</summary>
+    public const string UploadedGapCure =
+        "It begins a new log with a snapshot as soon as its bucket has the current one";
+
     private const string ForeignCure =
         "Start a replica of its own cluster. To record a restored or a new cluster, start it with another -logfolder";
 

@@ -53,4 +53,8 @@ public sealed class ObserverReports
 /// <param name="ReceivedAtMicros">When the report came, on the receiver's monotonic clock.</param>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct ObserverReport(
-    NodeId Id, ulong Incarnation, LogIndex DurableIndex, long DurableTimeMicros, long ReceivedAtMicros);
+    NodeId Id, ulong Incarnation, LogIndex DurableIndex, long DurableTimeMicros, long ReceivedAtMicros)
+{
+    /// <summary>It has copied all messages that were trimmed before this index; 0 before 0.6.0.</summary>
+    internal LogIndex ArchivedUntil { get; init; }
+}

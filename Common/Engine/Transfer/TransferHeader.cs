@@ -59,7 +59,8 @@ public readonly record struct TransferHeader
     /// <summary>
     /// Open: index behind the last one wanted; 0 for all that there is now; the largest value to go on for ever with
     /// what is still to be committed. Chunk: index behind the last one that this chunk covers. Refused: index of the
-    /// newest snapshot that covers what is missing; 0 when there is none.
+    /// newest snapshot that covers what is missing; 0 when there is none. Report: the observer has copied all messages
+    /// that were trimmed before this index; 0 when it does not say.
     /// </summary>
     public LogIndex Until { get; init; }
 

@@ -44,7 +44,12 @@ public static class TransferRequests
     /// <returns>False when it cannot be sent now.</returns>
     public static bool TrySendReport(
         ITransferClientTransport transport, string address, Guid clusterId, NodeId id, ulong incarnation,
-        in RecordHeader durable)
+        in RecordHeader durable) => TrySendReport(transport, address, clusterId, id, incarnation, durable, default);
+
+    /// <summary>The same with <see cref="Replica.ObserverReport.ArchivedUntil"/>.</summary>
+    internal static bool TrySendReport(
+        ITransferClientTransport transport, string address, Guid clusterId, NodeId id, ulong incarnation,
+        in RecordHeader durable, LogIndex archivedUntil)
     {
         Span<byte> frame = stackalloc byte[TransferHeader.SizeBytes];
         Span<byte> name = stackalloc byte[NodeId.LengthMax];
@@ -54,6 +59,7 @@ public static class TransferRequests
             ClusterId = clusterId,
             Stream = incarnation,
             First = durable.Index,
+            Until = archivedUntil,
             Chain = durable.Chain,
             Position = durable.TimeMicros,
         }.Encode(frame);

@@ -288,8 +288,10 @@ public sealed class TransferServer : IDisposable
             return false;
         if (_source.View.Extent?.ClusterId == report.ClusterId)
         {
-            _source.Reports?.Set(
-                new ObserverReport(new NodeId(id), report.Stream, report.First, report.Position, now));
+            _source.Reports?.Set(new ObserverReport(new NodeId(id), report.Stream, report.First, report.Position, now)
+            {
+                ArchivedUntil = report.Until,
+            });
         }
         return true;
     }

@@ -251,6 +251,9 @@ public static class MetricCatalogue
         new(
             "chorus_archive_lost_messages_total", MetricKind.Counter, "observer",
             "Messages that were trimmed before it could copy them."),
+        new(
+            "chorus_archive_missing_messages", MetricKind.Gauge, "observer",
+            "Messages that neither its files nor its bucket have, and that no operator has given up."),
         new("chorus_archive_damaged_files", MetricKind.Gauge, "observer", "Message files that are damaged or missing."),
         new(
             "chorus_archive_missed_topics_total", MetricKind.Counter, "observer",
@@ -258,7 +261,10 @@ public static class MetricCatalogue
         new("chorus_archive_stopped", MetricKind.Gauge, "observer", "1 while it cannot store messages."),
         new(
             "chorus_bucket_lag_seconds", MetricKind.Gauge, "observer",
-            "Time since the bucket had all records that the Logger had; 0 if it has now."),
+            "Age of the oldest write that cannot be restored from the bucket; 0 if all can."),
+        new(
+            "chorus_bucket_restorable_index", MetricKind.Gauge, "observer",
+            "Last index that can be restored from the bucket with its messages; 0 if none is known."),
         new(
             "chorus_bucket_impaired", MetricKind.Gauge, "observer",
             "1 while uploads lag or fail, a base is overdue, or old messages cannot be read."),

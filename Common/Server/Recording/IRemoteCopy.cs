@@ -15,6 +15,9 @@ internal interface IRemoteCopy : IDisposable
     /// <summary>The first record that the Logger must keep, however long its log becomes.</summary>
     LogIndex FirstNeeded { get; }
 
+    /// <summary>How much space the Logger should free by removing what was copied.</summary>
+    long ShortageBytes { get; }
+
     /// <summary>Serves the messages that the archive has removed.</summary>
     IOldMessages OldMessages { get; }
 
@@ -24,6 +27,12 @@ internal interface IRemoteCopy : IDisposable
 
     /// <summary>Says who the other members are, and which of them the record comes from.</summary>
     void Use(IReadOnlyList<FollowSource> members, string followed);
+
+    /// <summary>Says how far the cluster has committed, and whether a new record waits for disk space.</summary>
+    void Observe(LogIndex commit, bool lacksRoom);
+
+    /// <summary>Adds how far the copy has erased some topics.</summary>
+    void DescribeErasure(IReadOnlyCollection<ulong> files, ArchiveActionResult result);
 
     /// <summary>Says what the cluster is called as a group of a sharded store.</summary>
     void UseGroup(string name);

@@ -136,10 +136,12 @@ internal sealed class OpenedObserver : IDisposable
         FollowingView following, Action wake, IReadOnlyList<Member> members, CancellationToken stop)
     {
         following.Show(Starting);
+        // Without -newrecord, the recorder has waited for the upload.
+        bool isUploaded = host.RemoteCopy is not null && !host.BeginsAnewAtGap;
         SnapshotStore snapshots = RecordBase.Open(
             directory.Storage, directory.ClusterId,
             (next, files) => logger.RecordArchived(
-                options.Id, next.Value, RecordArchive.Move(directory.Files, next, files)));
+                options.Id, next.Value, RecordArchive.Move(directory.Files, next, files, isUploaded)));
         var disk = new DiskThread($"disk {options.Id}", wake);
         try
         {
@@ -179,7 +181,8 @@ internal sealed class OpenedObserver : IDisposable
         }
     }
 
-    private static JoinRequest RequestFor(LoggerCluster options, LoggerHostOptions host, NodeDirectory directory)
+    /// <summary>The request with which an observer joins.</summary>
+    public static JoinRequest RequestFor(LoggerCluster options, LoggerHostOptions host, NodeDirectory directory)
     {
         var self = new Member(
             new NodeId(options.Id), directory.Incarnation, MemberKind.Observer,
@@ -195,7 +198,8 @@ internal sealed class OpenedObserver : IDisposable
         };
     }
 
-    private static Member ToMember(Protocol.Member member) => new(
+    /// <summary>A member that the response names.</summary>
+    public static Member ToMember(Protocol.Member member) => new(
         new NodeId(member.Id), member.Incarnation, (MemberKind)member.Kind, member.PeerAddress, member.ClientAddress,
         (byte)Math.Min(member.Priority, byte.MaxValue), member.TransferAddress, member.FeedAddress);
 }

@@ -46,6 +46,8 @@ internal sealed class RecordedCluster : IDisposable
     private TransferServer? _server;
     private RecordedTopics? _topics;
     private IRemoteCopy? _remote;
+    private MemberSearch? _search;
+    private Member[] _announced = [];
     private FollowingReport? _sourcesOf;
     private volatile RecordedLog? _recorded;
     private Thread? _opening;
@@ -134,7 +136,7 @@ internal sealed class RecordedCluster : IDisposable
             _options.Id, _directory.Storage, _view, _host.KeepBytes, _context, _clock, _logger, _remote);
         var socket = new ZmqTransferServer(_context, At(_options.TransferEndpoint), "-hrecov", null, _logger)
         {
-            Clients = new ArchiveRequests(_topics.Reads, new AccessLog(_logger, _clock)).Answer,
+            Clients = new ArchiveRequests(_topics.Reads, new AccessLog(_logger, _clock), _topics.Actions).Answer,
             Signpost = new Signpost(
                 _options.Id, PortUse.Transfer,
                 new Dictionary<PortUse, string> { [PortUse.Transfer] = _options.TransferEndpoint.ToString() }, _logger),
@@ -196,6 +198,7 @@ internal sealed class RecordedCluster : IDisposable
             _recorded!.Commands = _earlierCommands + _recorder.DurableCommands;
             StoreMembers();
             ShowSources();
+            SearchMembers();
             if (_recorder.NeedsReopening)
                 Reopen();
         }
@@ -295,7 +298,8 @@ internal sealed class RecordedCluster : IDisposable
     // The new record begins after the snapshot that the recorder has fetched. The feed and the transfer service stay.
     private void Reopen()
     {
-        Member[] members = [.. _opened!.Members.Concat(_recorder!.Members.All).DistinctBy(member => member.Id)];
+        Member[] members =
+            [.. _announced.Concat(_opened!.Members).Concat(_recorder!.Members.All).DistinctBy(member => member.Id)];
         _earlierCommands = _recorded!.Commands;
         _snapshots.Show(null);
         CloseRecord();
@@ -380,6 +384,8 @@ internal sealed class RecordedCluster : IDisposable
                 Following = _following,
                 LowestPinned = () => _server!.LowestPinned,
                 FirstNeeded = _remote is { } remote ? () => remote.FirstNeeded : null,
+                ShortageBytes = _remote is { } copy ? () => copy.ShortageBytes : null,
+                ArchivedUntil = () => _topics!.ArchivedUntil,
                 Reports = _reports,
                 Base = new RecordBasePorts(opened.Snapshots, opened.Disk, _snapshots),
                 Clock = _clock,
@@ -387,6 +393,18 @@ internal sealed class RecordedCluster : IDisposable
             _logger);
         _source!.StateBase = _directory.StateBase;
         return HasEntered = true;
+    }
+
+    private void SearchMembers()
+    {
+        if (_options.JoinEndpoint is not { } join)
+            return;
+        _search ??= new MemberSearch(_context, join, OpenedObserver.RequestFor(_options, _host, _directory!));
+        bool isLost = _following.Newest is { State: "searching" or "stalled" or "gap" or "ahead of sources" };
+        if (_search.Work(isLost, _clock.MonotonicMicros) is not { } members)
+            return;
+        _announced = members;
+        _recorder!.Announce(members);
     }
 
     private void StoreMembers()
@@ -403,6 +421,7 @@ internal sealed class RecordedCluster : IDisposable
         if (_following.Newest is not { } report || ReferenceEquals(report, _sourcesOf))
             return;
         _sourcesOf = report;
+        _remote?.Observe(report.Commit, _recorder!.LacksRoomForBase);
         // The cluster may have been set back, and its messages must not continue those of the recorded history.
         // After a gap there is no record to compare.
         bool mayCopy = _recorder!.Follower is { IsLogConfirmed: true } or { State: FollowerState.Gap };
@@ -436,6 +455,7 @@ internal sealed class RecordedCluster : IDisposable
         (_opened, _recorder) = (null, null);
         foreach (ZmqSocket socket in _sockets.Where(pair => pair.Value == this).Select(pair => pair.Key).ToArray())
             Wait(socket, false);
+        _search?.Dispose();
         _inlet?.Dispose();
         _fetch?.Dispose();
         _asking?.Dispose();

@@ -7,7 +7,7 @@ namespace Chorus.Simulation.Buckets;
 
 /// <summary>
 /// One or two Loggers upload a model cluster to one bucket, and prune it, while they are killed, lose their disks and
-/// meet gaps, and while the bucket fails. The seed decides everything.
+/// meet gaps, and while the bucket fails or loses objects. The seed decides everything.
 /// </summary>
 internal sealed class BucketRun : IClock
 {
@@ -19,6 +19,7 @@ internal sealed class BucketRun : IClock
     private readonly SeededRandom _random;
     private readonly UploadingLogger[] _loggers;
     private readonly double _faultRate;
+    private readonly bool _losesObjects;
     private long _downUntilMicros;
     private bool _isCalm;
     private int _nesting;
@@ -29,7 +30,7 @@ internal sealed class BucketRun : IClock
         bool prunes = _random.Chance(0.6);
         Options = new UploadOptions
         {
-            EveryMicros = Second,
+            EveryMicros = _random.Pick([Second / 5, Second]),
             BaseMicros = _random.Pick([5 * Second, 15 * Second, 1_000 * Second]),
             KeepMicros = prunes ? _random.Pick([Second, 20 * Second]) : null,
             HistoryMicros = prunes && _random.Chance(0.5) ? 10 * Second : null,
@@ -37,6 +38,7 @@ internal sealed class BucketRun : IClock
             CallsMax = 1,
         };
         _faultRate = _random.Pick([0.005, 0.05]);
+        _losesObjects = _random.Chance(0.5);
         Watch = new BucketWatch(this, Cluster);
         Bucket.Stored = Watch.Stored;
         Bucket.Deleted = Watch.Deleted;
@@ -75,9 +77,13 @@ internal sealed class BucketRun : IClock
             Step();
             if (step % 100 == 0)
                 Watch.CheckRestores(_random);
+            if (step % 25 == 0)
+                Array.ForEach(_loggers, Watch.CheckClaim);
         }
         _isCalm = true;
         DelayedPuts.Clear();
+        Settle();
+        Array.ForEach(_loggers, Watch.CheckRecovered);
         RestartAndSettle();
         Watch.CheckEnd();
         Watch.PutsBreak = "an idle cluster causes no uploads";
@@ -188,6 +194,8 @@ internal sealed class BucketRun : IClock
             _downUntilMicros = MonotonicMicros + _random.Exponential(8 * Second);
         else if (fault < 60)
             Watch.HarmBase(_random);
+        else if (fault < 75 && _losesObjects)
+            Watch.LoseObjects(_random);
         else if (DelayedPuts.Count > 0)
             LandPut(_random.Next(DelayedPuts.Count));
     }
@@ -202,10 +210,14 @@ internal sealed class BucketRun : IClock
     private void RestartAndSettle()
     {
         foreach (UploadingLogger logger in _loggers)
-        {
             logger.Kill();
+        Settle();
+    }
+
+    private void Settle()
+    {
+        foreach (UploadingLogger logger in _loggers)
             logger.Start();
-        }
         for (int round = 0; round < CalmRounds; round++)
         {
             MonotonicMicros += Second / 4;
@@ -232,7 +244,7 @@ internal sealed class BucketRun : IClock
             logger.LoseDisk();
         Watch.PutsBreak = "two histories are never mixed";
         RestartAndSettle();
-        if (_loggers.Any(logger => logger.Uploader!.LagMicros == 0))
+        if (_loggers.Any(logger => logger.Keeper!.Claim.Point?.Index >= Cluster.Last.Index.Value))
             throw new Violation("a bucket with another history is not up to date", "a Logger reports no lag");
     }
 

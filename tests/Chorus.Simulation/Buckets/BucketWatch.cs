@@ -19,7 +19,8 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
 {
     private readonly HashSet<ulong> _storedIndexes = [];
     private readonly Dictionary<ExtentKey, int> _storedBytes = [];
-    private readonly HashSet<ulong> _harmedBases = [];
+    private readonly HashSet<string> _lost = [];
+    private long _lostAtMicros = long.MinValue;
     private ulong _oldestBase;
 
     public IBucket Folder { get; } = BucketFolder.Of(run.Bucket, ModelCluster.Id);
@@ -41,7 +42,7 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
             _storedBytes[extent.Extent] = Math.Max(_storedBytes.GetValueOrDefault(extent.Extent), extent.Bytes);
         if (BaseObject.Parse(key) is not null)
             _oldestBase = Math.Max(_oldestBase, BaseObject.List(Folder)[0].Index);
-        Count($"put {key[..key.IndexOf('/')]}");
+        Count($"put {key.Split('/')[0]}");
     }
 
     public void Deleted(string path)
@@ -51,6 +52,9 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
             throw new Violation("retention keeps its window", $"{key} is deleted");
         if (BaseObject.Parse(key) is not null)
             _oldestBase = Math.Max(_oldestBase, BaseObject.List(Folder).FirstOrDefault().Index);
+        if (ExtentObject.Parse(key) is { } extent && _lost.Count == 0 && !PartitionStarts.Read(Folder).Hides(extent)
+            && !FolderListing.ListExtents(Folder, extent.KeyPrefix).Any(other => other.Bytes > extent.Bytes))
+            throw new Violation("retention only moves the start of a partition", $"{key} is deleted");
         Count($"delete {key[..key.IndexOf('/')]}");
     }
 
@@ -59,9 +63,72 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
     {
         if (BaseObject.List(Folder).FindAll(one => one.Index > 0) is not [_, ..] bases)
             return;
-        BaseObject harmed = random.Pick(bases);
-        _harmedBases.Add(harmed.Index);
-        Folder.Delete(harmed.Parts.First().Key);
+        Lose($"{ModelCluster.Id}/{random.Pick(bases).Parts.First().Key}");
+    }
+
+    /// <summary>Loses a few objects, or all, of one kind or of every kind.</summary>
+    public void LoseObjects(SeededRandom random)
+    {
+        string kind = random.Pick(["", "", "clusters/", "/log/", "/topics/", "/bases/", "/starts/"]);
+        double share = random.Pick([0.05, 1]);
+        foreach ((string path, _) in run.Bucket.List("").Where(one => one.Key.Contains(kind) && random.Chance(share)))
+            Lose(path);
+        Count("objects lost");
+    }
+
+    /// <summary>
+    /// Restores what a Logger claims, unless objects were lost since its last audit. The restored cluster must have all
+    /// messages but those that the Logger reports as lost.
+    /// </summary>
+    public void CheckClaim(UploadingLogger logger)
+    {
+        const string promise = "what status claims can be restored";
+        if (logger.Keeper is not { Claim.Point.Index: > 0 and var claimed } keeper
+            || keeper.AuditedMicros <= _lostAtMicros)
+            return;
+        var stored = new StoredMessages(run.Bucket.Copy(), ModelCluster.Id) { CallsMax = 1 };
+        var listing = new FolderListing(stored.Folder);
+        var planner = new RestorePlanner(Folder.Location, listing);
+        if (planner.Ranges().Find(one => one.Last >= claimed) is not { } range || ClusterEntry.List(run.Bucket) is [])
+            throw new Violation(promise, $"index {claimed} cannot");
+        // The retention of another Logger may have passed it.
+        ulong index = Math.Max(claimed, range.Base.Index);
+        RestorePlan plan = planner.ToIndex(index);
+        TopicState restored = Restore(() => plan, index).Topics;
+        // It learns of another Logger's base at its next audit.
+        if (plan.Base != keeper.Bases.Status.Newest)
+            return;
+        stored.Take(listing);
+        var files = new MemoryStorage();
+        using var rebuilt = new RebuiltMessages(stored, restored, files, new ParallelCalls(1));
+        Rebuild(plan, index, files, rebuilt);
+        rebuilt.Finish();
+        logger.Losses!.Update();
+        foreach (Partition partition in restored.Topics.SelectMany(topic => topic.Partitions))
+        {
+            if (logger.Files!.Find(partition.Topic.Files, partition.Number) is not
+                { IsDeleted: false, KeptFrom: { } from } own)
+                continue;
+            var owed = new OffsetGap(new(own.Files, own.Number, from), Math.Min(own.Next, partition.End));
+            foreach (OffsetGap gap in stored.GapsIn(owed).Where(gap => !IsReported(logger, gap)))
+                throw new Violation(promise, $"index {index} lacks {gap}, by the plan for {plan}");
+        }
+        Count(_lost.Count > 0 ? "claim after a loss" : "claim");
+    }
+
+    /// <summary>Checks that a Logger has mended its bucket by itself, and takes no retention for a loss.</summary>
+    public void CheckRecovered(UploadingLogger logger)
+    {
+        FolderKeeper keeper = logger.Keeper!;
+        if (keeper.Claim.Point?.Index != history.Last.Index.Value || keeper.AuditedMicros <= _lostAtMicros)
+            throw new Violation("a Logger mends its bucket", $"it claims {keeper.Claim.Point} of {history.Last.Index}");
+        CheckClaim(logger);
+        foreach (OffsetGap gap in logger.Losses!.Gaps.Where(gap => _storedBytes.ContainsKey(gap.Place)))
+        {
+            if (_lost.Count == 0)
+                throw new Violation("retention is no loss", $"{gap} is reported");
+            Count("loss reported");
+        }
     }
 
     public void LogRemoved(ulong from, ulong until)
@@ -106,7 +173,8 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
         }
         foreach (BaseObject one in listing.Bases.Where(one => IsInWindow(one.TimeMicros) || one == listing.Bases[^1]))
         {
-            if (!_harmedBases.Contains(one.Index) && listing.FindLack(one) is { } lack)
+            if (listing.FindLack(one) is { } lack && !_lost.Contains($"{ModelCluster.Id}/{lack}")
+                && (IsInWindow(one.TimeMicros) || _lost.Count == 0))
                 throw new Violation("a base is complete", $"that of index {one.Index} lacks {lack}");
         }
     }
@@ -142,11 +210,23 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
     private static IEnumerable<ulong> Indexes(ulong from, ulong until) =>
         Enumerable.Range((int)from, (int)(until - from)).Select(index => (ulong)index);
 
+    private static bool IsReported(UploadingLogger logger, OffsetGap gap) => !logger.Stored!.IsListed
+        || logger.Losses!.Gaps.Exists(known => known.Place with { First = gap.Place.First } == gap.Place
+            && known.Place.First <= gap.Place.First && gap.Until <= known.Until);
+
+    private void Lose(string path)
+    {
+        run.Bucket.Lose(path);
+        _lost.Add(path);
+        _lostAtMicros = run.MonotonicMicros;
+        _oldestBase = Math.Max(_oldestBase, BaseObject.List(Folder).FirstOrDefault().Index);
+    }
+
     private bool IsInWindow(long timeMicros) => !(timeMicros < run.UnixMicros - run.Options.KeepMicros);
 
     private void Count(string what) => Counts[what] = Counts.GetValueOrDefault(what) + 1;
 
-    private void Restore(Func<RestorePlan> plan, ulong index)
+    private KvStateMachine Restore(Func<RestorePlan> plan, ulong index)
     {
         const string promise = "what is advertised can be restored";
         var messages = new MemoryStorage();
@@ -155,7 +235,7 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
         try
         {
             planned = plan();
-            store = Rebuild(planned, index, messages);
+            store = Rebuild(planned, index, messages, new FileSink(messages));
         }
         catch (ChorusException error)
         {
@@ -171,9 +251,10 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
                 Count("compressed restore");
         }
         Count("restore");
+        return store;
     }
 
-    private KvStateMachine Rebuild(RestorePlan plan, ulong index, IStorage messages)
+    private KvStateMachine Rebuild(RestorePlan plan, ulong index, IStorage messages, IMessageSink sink)
     {
         var directory = new MemoryStorage();
         var store = new KvStateMachine();
@@ -185,7 +266,7 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
             using SnapshotReader snapshot = SnapshotReader.Open(directory, name);
             store.Restore(new LogIndex(plan.Base.Index), new SnapshotRestore(snapshot));
         }
-        store.Topics.Sink = new FileSink(messages);
+        store.Topics.Sink = sink;
         var state = new ReplicatedState(store, null);
         download.GetLog(records =>
         {

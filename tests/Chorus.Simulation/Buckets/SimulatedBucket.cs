@@ -16,6 +16,18 @@ internal sealed class SimulatedBucket : IBucket
     /// <summary>Hears the key of each object that is deleted.</summary>
     public Action<string> Deleted { get; set; } = _ => { };
 
+    /// <summary>Another bucket with the same objects.</summary>
+    public SimulatedBucket Copy()
+    {
+        var copy = new SimulatedBucket();
+        foreach ((string key, byte[] bytes) in _objects)
+            copy._objects[key] = bytes;
+        return copy;
+    }
+
+    /// <summary>Removes an object without any Logger's doing.</summary>
+    public void Lose(string key) => _objects.Remove(key);
+
     public void Put(string key, ReadOnlyMemory<byte> bytes)
     {
         _objects[key] = bytes.ToArray();

@@ -31,7 +31,13 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
     public IStorage Storage { get; private set; } = new MemoryStorage();
 
     /// <summary>That of the running process; null while there is none.</summary>
-    public LogUploader? Uploader => _life?.Uploader;
+    public FolderKeeper? Keeper => _life?.Keeper;
+
+    /// <summary>Its message files.</summary>
+    public TopicArchive? Files => _life?.Archive;
+
+    /// <summary>What it reports as lost.</summary>
+    public ArchiveLosses? Losses => _life?.Worker.Losses;
 
     /// <summary>What the running process serves from the bucket.</summary>
     public StoredMessages? Stored => _life?.Stored;
@@ -52,10 +58,13 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
         archive.Load(unixMicros: 0, default);
         var worker = new ArchiveWorker(
             "log", archive, (_, request) => run.Cluster.Answer(request), new ArchivePace(), run, NullLogger.Instance);
-        var bucket = new FaultyBucket(run, () => _life?.View == view, random.Fork());
+        var bucket = new CountingBucket(new FaultyBucket(run, () => _life?.View == view, random.Fork()));
         var stored = new StoredMessages(bucket, ModelCluster.Id) { CallsMax = 1 };
         var uploader = new LogUploader(stored.Folder, _segments, view, run.Options, run);
-        var keeper = new FolderKeeper(stored, view, uploader, archive, this, run.Options, run);
+        var keeper = new FolderKeeper(bucket, stored, view, uploader, archive, this, run.Options, run)
+        {
+            Register = () => new ClusterEntry(ModelCluster.Id).Register(bucket, ""),
+        };
         _life = new Life(view, archive, worker, uploader, keeper, stored);
         Storage = new MemoryStorage();
     }

@@ -23,6 +23,7 @@ public sealed class BucketRunTests
             {
                 "put log", "put topics", "put bases", "delete log", "delete topics", "delete bases", "log cut",
                 "messages removed", "restore", "other history", "old messages withheld", "compressed restore",
+                "objects lost", "claim", "claim after a loss", "put starts",
             },
             happened);
     }
@@ -77,7 +78,7 @@ public sealed class BucketRunTests
         folder.Delete(grown.Key);
 
         run.Watch.CheckRestore(only.Index);
-        Assert.Contains(new FolderCheck(folder).Finish(), range => range.Base == only);
+        Assert.Contains(new FolderCheck(run.Bucket, ModelCluster.Id).Finish(), range => range.Base == only);
     }
 
     [Fact]

@@ -132,7 +132,7 @@ public sealed class BadServerTests
         var following = new Following();
         var needed = new BaseStatus(null, IsNeeded: true, DueSinceMicros: 0) { LostFile = "lost.messages" };
 
-        new UploadStatus { Options = new(), NowMicros = 61_000_000, Base = needed }.AddTo(following);
+        new UploadStatus { Options = new(), NowMicros = 0, LagMicros = 61_000_000, Base = needed }.AddTo(following);
 
         Assert.Contains("message file lost.messages", following.Notice);
     }

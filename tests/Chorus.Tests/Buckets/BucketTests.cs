@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Chorus.Bucket;
+using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
@@ -202,6 +203,86 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
     }
 
     [Fact]
+    public async Task A_logger_follows_a_replica_that_has_moved_and_fills_an_emptied_bucket_again()
+    {
+        HostEndpoint[] ports = FreePorts.Endpoints(5);
+        using RunningLogger logger = StartLogger(RunningLogger.Cluster("log0", Folder("log0"), ports[4]), _address);
+        using (var first = new RunningReplica("a", Folder("a"), endpoints: ports))
+            await ClaimedAsync(first, logger);
+        using var moved =
+            new RunningReplica("a", Folder("a"), endpoints: [.. ports[..2], .. FreePorts.Endpoints(2), ports[4]]);
+        Status status = await ClaimedAsync(moved, logger);
+
+        using var root = new S3Bucket(_address, Key, default);
+        root.List("").ToList().ForEach(listed => root.Delete(listed.Key));
+
+        Waiting.Poll(() => Listing() is { Bases.Count: > 0, Log.Count: > 0 }, "the bucket is filled again");
+        await ClaimedAsync(moved, logger);
+        Assert.Contains($"at index {status.AppliedIndex}", Restore(0, ["-to", $"{status.AppliedIndex}"]).Out);
+    }
+
+    [Fact]
+    public async Task Only_a_deleted_topic_is_erased_and_the_bucket_stays_restorable()
+    {
+        using var replica = new RunningReplica("a", Folder("a"));
+        await CreateTopicAsync(replica);
+        for (int number = 0; number < 30; number++)
+            await new KeyValueStore(replica.Caller).Topic("orders").PublishAsync($"{number}".PadLeft(15_000));
+        using RunningLogger logger = StartLogger("log0", replica);
+        Waiting.Poll(() => Listing()?.Bases is [.., { Index: > 30 }], "a base has the messages");
+        using var client = new ProgramRun { Connect = ClusterAccess.Connect };
+        int Topic(string verb) => client.Run("topic", verb, "orders", "-servers", replica.ClientAddress);
+        Assert.Equal(ExitCodes.Failed, Topic("erase"));
+        Assert.Contains("topic orders exists", client.Error);
+
+        Assert.True(Topic("delete") == 0 && Topic("erase") == 0, client.Error);
+
+        Assert.Contains("erased 1 deleted topic", client.Out);
+        Assert.Contains("without -bucket-keep", client.Out);
+        Assert.Empty(Listing()!.Extents);
+        Assert.Empty(Directory.GetFiles(Path.Combine(Folder("log0"), "topics"), "*.messages"));
+        Verify(ExitCodes.Ok, "-deep", "-max-age", "1h");
+        Verify(ExitCodes.CheckFailed, "-max-age", "1ms");
+        Restore(ExitCodes.Ok, []);
+    }
+
+    [Fact]
+    [Trait("Run", "long")]
+    public async Task The_folder_of_a_lost_cluster_expires_once_it_is_retired_except_for_what_is_inherited()
+    {
+        Guid lost;
+        using (var replica = new RunningReplica("a", Folder("a")))
+        {
+            using RunningLogger logger = StartLogger("log0", replica);
+            await PublishTrimmedAsync(replica, logger, 0, 120);
+            lost = new Guid((await ClaimedAsync(replica, logger)).ClusterId.Span);
+        }
+        ToolRun Retire() => ToolRun.Of(
+            Variable, false, ["retire", $"{_address}", $"{lost}", "-bucket-endpoint", seaweed.Server.Endpoint]);
+        Assert.Contains("no other cluster", Retire().Error);
+        HostEndpoint[] ports = FreePorts.Endpoints(5);
+        Restore(ExitCodes.Ok, ["-inherit", "-port", $"{ports[0]}", "-raft", $"{ports[1]}"]);
+        using var restored = new RunningReplica("b", Folder("b"), endpoints: ports);
+        var retention = new UploadOptions { EveryMicros = 100_000, BaseMicros = 300_000, KeepMicros = 1 };
+        using var heir = new RunningLogger(new LoggerHostOptions
+        {
+            Clusters = [RunningLogger.Cluster("log1", Folder("log1"), restored.Join)],
+            RemoteCopy = new BucketSettings(_address, Key, retention).Open(NullLogger.Instance, default),
+        });
+        for (int round = 0; round < 10; round++)
+            await ClaimedAsync(restored, heir);
+        using var root = new S3Bucket(_address, Key, default);
+        Assert.NotEmpty(root.List($"{lost}/log/"));
+
+        Assert.Equal(ExitCodes.Ok, Retire().Code);
+
+        Waiting.Poll(() => !root.List($"{lost}/log/").Any(), "the old log is deleted");
+        Assert.Equal(Enumerable.Range(0, 120), await ReadAsync(restored));
+        Assert.Contains($"heir of cluster {lost}", Verify(ExitCodes.Ok).Output);
+        Restore(ExitCodes.Ok, ["-dry-run"], "c");
+    }
+
+    [Fact]
     public void What_an_interrupted_restore_has_left_is_refused_before_the_download()
     {
         Directory.CreateDirectory(Path.Combine(Folder("b.unfinished"), "topics"));
@@ -285,6 +366,17 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         Log = new LogOptions { SegmentSizeBytes = 400_000, PayloadBytesMax = 200_000 },
         RemoteCopy = Open(address, Key),
     });
+
+    private static async Task<Status> ClaimedAsync(RunningReplica replica, RunningLogger logger)
+    {
+        await replica.SetAsync(0, 1);
+        Status status = (await replica.StatusAsync())!;
+        Waiting.Poll(
+            () => logger.View.Statuses is [{ Following: { } following }]
+                && following.Counters.GetValueOrDefault("chorus_bucket_restorable_index") >= status.AppliedIndex,
+            "the Logger claims the write");
+        return status;
+    }
 
     private static async Task CreateTopicAsync(RunningReplica replica)
     {

@@ -64,6 +64,21 @@ public sealed class OldReadTests : IDisposable
     }
 
     [Fact]
+    public void A_start_hides_what_stays_for_an_heir_and_is_told_without_a_listing()
+    {
+        Upload(0, 3);
+        Upload(6, 9);
+        PartitionStarts.None.With([new ExtentKey(Files, 0, 6)]).Write(Folder);
+        PartitionStarts.None.With([new ExtentKey(Files, 0, 2)]).Write(Folder);
+        List();
+        int before = _bucket.Lists;
+
+        Assert.Equal(6ul, _history.FindFirst(Files, 0, LocalFirst).First);
+        Assert.Equal("gap to 6", Read(0));
+        Assert.Equal(before, _bucket.Lists);
+    }
+
+    [Fact]
     public void Readers_of_a_gap_share_a_listing_for_a_moment_and_wait_while_none_succeeds()
     {
         List();

@@ -551,6 +551,74 @@ public sealed class ArchiveTests : IMessageSink, IClock
             Assert.Equal(offset, Fetch(logger, new() { NotBeforeMicros = 100 + (long)offset }).Batches[0].Offset);
     }
 
+    [Theory]
+    [InlineData(25, 0)]
+    [InlineData(35, 6)]
+    public void A_logger_that_restarts_later_than_another_leaves_it_no_gap(int seconds, int givenUp)
+    {
+        Archive first = Open("a");
+        Archive second = Open("b", keepBytes: 100_000);
+        Publish(3);
+        second.CatchUp();
+        Publish(9);
+        first.CatchUp();
+        Trim(9);
+
+        _isSilent = _ => true;
+        for (long end = MonotonicMicros + (seconds * 1_000_000); MonotonicMicros < end; MonotonicMicros += 1_000_000)
+            second.Worker.Work(["replica"], ["a"], default);
+        Assert.Equal((ulong)givenUp, second.Worker.Losses.Count);
+        _isSilent = null;
+        second.CatchUp("a");
+
+        Assert.Equal(Numbers(0, 12), Read(second));
+        Assert.Equal(0ul, second.Worker.Losses.Count);
+    }
+
+    [Fact]
+    public void A_loss_is_reported_across_restarts_until_an_administrator_accepts_it()
+    {
+        Archive logger = Open("a");
+        ulong LostAfterRestart()
+        {
+            logger.CatchUp();
+            logger = Open("a", logger.Storage);
+            logger.CatchUp();
+            return logger.Worker.Losses.Count;
+        }
+        void Accept(string role)
+        {
+            byte[] fetch = TopicCommand.Fetch("orders", new TopicFetch { Action = ArchiveAction.AcceptLoss });
+            var frame = new Requests { Requests_ = { new Request { Read = ByteString.CopyFrom(fetch) } } };
+            new ArchiveRequests(logger.Reads, new AccessLog(NullLogger.Instance, this), new(logger.State, null))
+                .Answer(frame.ToByteArray(), new Principal("x", role, [], false), null);
+        }
+        Publish(9);
+        Trim(6);
+        Assert.Equal(6ul, LostAfterRestart());
+
+        Accept("writer");
+        Assert.Equal(6ul, LostAfterRestart());
+        Accept("client");
+        Assert.Equal(0ul, LostAfterRestart());
+
+        Publish(6);
+        Trim(12);
+        Assert.Equal(3ul, LostAfterRestart());
+    }
+
+    [Fact]
+    public void What_the_limit_removes_is_no_loss()
+    {
+        Archive logger = Open("a", keepBytes: 300);
+        Publish(30);
+
+        logger.CatchUp();
+
+        Assert.StartsWith("gap", Read(logger)[0]);
+        Assert.Equal(0ul, logger.Worker.Losses.Count);
+    }
+
     [Fact]
     public void A_prefix_limit_applies_to_the_name_also_with_the_id_of_another_topic()
     {

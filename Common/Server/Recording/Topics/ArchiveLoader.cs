@@ -63,9 +63,12 @@ internal sealed class ArchiveLoader
             Next = partition.Next,
             SourceEnd = partition.SourceEnd,
             Deleted = partition.IsDeleted,
+            AcceptedLoss = partition.AcceptedLoss,
         };
         if (partition.OwedFrom is { } owed)
             entry.OwedFrom = owed;
+        if (partition.KeptFrom is { } kept)
+            entry.KeptFrom = kept;
         entry.Extents.Add(partition.Extents.Select(extent => new Entry.Extent
         {
             First = extent.Key.First,
@@ -90,6 +93,8 @@ internal sealed class ArchiveLoader
             Next = entry.Next,
             SourceEnd = entry.SourceEnd,
             OwedFrom = entry.HasOwedFrom ? entry.OwedFrom : null,
+            KeptFrom = entry.HasKeptFrom ? entry.KeptFrom : null,
+            AcceptedLoss = entry.AcceptedLoss,
             IsDeleted = entry.Deleted,
         };
         foreach (Entry.Extent listed in entry.Extents)

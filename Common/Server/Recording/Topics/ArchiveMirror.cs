@@ -18,6 +18,12 @@ internal sealed class ArchiveMirror(
     private const long RoundBytesMax = 16 << 20;
     private const long StalledMicrosMax = 30_000_000;
 
+    private readonly Dictionary<string, long> _silentSinceMicros = [];
+    private IReadOnlyList<string> _loggers = [];
+    private ulong _catalogIndex;
+
+    // What was trimmed and not copied yet at an index. Under load there may never be a moment without any such.
+    private (ulong Index, Dictionary<ArchivedPartition, ulong> Ends) _goal = (0, []);
     private (string Source, ulong Version) _known = ("", 0);
 
     /// <summary>Messages that the sources had and the archive lacked, after the last round.</summary>
@@ -40,18 +46,32 @@ internal sealed class ArchiveMirror(
         try
         {
             archive.SaveTopics();
+            _loggers = loggers;
             string[] near = [source, .. replicas.Where(other => other != source)];
             string[] all = [.. near, .. loggers];
             bool hasMore = false;
             // With a limit, a new archive would copy the history of another one only to delete it.
             foreach (ArchivedPartition partition in archive.Partitions.Where(partition => partition.Lag > 0))
                 hasMore |= Advance(partition, partition is { Next: 0, OwedFrom: > 0 } && archive.HasLimit ? near : all);
+            NoteProgress();
             return hasMore;
         }
         finally
         {
             Lag = archive.Partitions.Sum(partition => (long)partition.Lag);
         }
+    }
+
+    private void NoteProgress()
+    {
+        if (_goal.Ends.Any(end => end.Key.Next < end.Value))
+            return;
+        Dictionary<ArchivedPartition, ulong> ends = archive.Partitions.Where(one => one.Next < one.TrimmedUntil)
+            .ToDictionary(one => one, one => one.TrimmedUntil);
+        archive.CopiedIndex = ends.Count == 0 ? _catalogIndex : _goal.Index;
+        _goal = (_catalogIndex, ends);
+        if (ends.Count == 0)
+            _silentSinceMicros.Clear();
     }
 
     // Returns the source that has responded.
@@ -77,6 +97,7 @@ internal sealed class ArchiveMirror(
                 archive.Take(catalog);
             }
             _known = (source, catalog.Version);
+            _catalogIndex = Math.Max(_catalogIndex, catalog.Index);
             return source;
         }
         return null;
@@ -132,16 +153,18 @@ internal sealed class ArchiveMirror(
         clock.MonotonicMicros - partition.StalledSinceMicros >= StalledMicrosMax;
 
     // The list that continues the archive, or else the one that leaves the smallest gap. Null if the first source,
-    // whose catalog says what is trimmed, does not respond, or while the source of the backlog is waited for.
+    // whose catalog says what is trimmed, does not respond, or while a source that may fill the gap is waited for.
     private (string Source, List<ExtentInfo> Extents)? List(ArchivedPartition partition, string[] sources)
     {
         (string Source, List<ExtentInfo> Extents) best = (sources[0], []);
         bool isBacklogSilent = false;
+        bool awaitsLogger = false;
         foreach (string source in sources)
         {
             ExtentList? list = copier.AskForExtents(source, new(partition.Files, partition.Number, partition.Next));
             if (list is null && source == sources[0])
                 return null;
+            awaitsLogger |= IsAwaited(source, isSilent: list is null);
             isBacklogSilent |= list is null && source == partition.BacklogSource;
             List<ExtentInfo> news = [.. list?.Extents.Where(extent => IsNew(partition, extent)) ?? []];
             if (news.Count > 0 && (best.Extents.Count == 0 || news[0].First < best.Extents[0].First))
@@ -149,10 +172,24 @@ internal sealed class ArchiveMirror(
             if (best.Extents is [{ } first, ..] && first.First <= partition.Next)
                 return best;
         }
-        if (!isBacklogSilent || partition.Next >= partition.TrimmedUntil)
+        if (partition.Next >= partition.TrimmedUntil)
             return best;
+        if (!isBacklogSilent)
+            return awaitsLogger && partition is not { Next: 0, OwedFrom: > 0 } ? null : best;
         partition.SilentSinceMicros ??= clock.MonotonicMicros;
         return clock.MonotonicMicros - partition.SilentSinceMicros >= StalledMicrosMax ? best : null;
+    }
+
+    // It may be restarting together with this Logger. If it takes longer, ArchiveRefill closes the gap.
+    private bool IsAwaited(string source, bool isSilent)
+    {
+        if (!isSilent || !_loggers.Contains(source))
+        {
+            _silentSinceMicros.Remove(source);
+            return false;
+        }
+        _silentSinceMicros.TryAdd(source, clock.MonotonicMicros);
+        return clock.MonotonicMicros - _silentSinceMicros[source] < StalledMicrosMax;
     }
 
     private static bool IsNew(ArchivedPartition partition, ExtentInfo extent) =>

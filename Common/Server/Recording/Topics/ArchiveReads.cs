@@ -233,12 +233,13 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
 
     // Deleted topics are listed like the others, so that a Logger that follows this one learns their names.
     private TopicCatalog Catalog(TopicCatalogRequest asked) => asked.KnownVersion == archive.Version
-        ? new TopicCatalog { Version = archive.Version, Unchanged = true }
+        ? new TopicCatalog { Version = archive.Version, Unchanged = true, Index = archive.CopiedIndex }
         : new TopicCatalog
         {
             Version = archive.Version,
             LastId = archive.SourceLastId,
             IsArchive = true,
+            Index = archive.CopiedIndex,
             Topics = { archive.Topics.Select(topic => Describe(topic, one => Math.Min(one.TrimmedUntil, one.Next))) },
         };
 

@@ -2,13 +2,14 @@ using System.Buffers;
 using System.Text;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Google.Protobuf;
 
 namespace Chorus.Common.Hosting;
 
 /// <summary>
 /// Answers the frames of clients at a Logger's transfer port, where only fetches are served. Used by one thread.
 /// </summary>
-internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access)
+internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access, ArchiveActions? actions = null)
 {
     // Further fetches of the same frame are refused, and clients send them again.
     private const int FrameBytesMax = 4 << 20;
@@ -57,10 +58,26 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access)
             return;
         }
         var command = new StoreCommand(request.Read.Span);
-        if (command.Key.Length is > 0 and <= TopicLimits.NameLengthMax
-            && TopicFetch.Parser.ParseOrNull(command.TopicBody) is { } fetch)
-            reads.AppendResponse(_responses, request.Id, Encoding.UTF8.GetString(command.Key), fetch);
-        else
+        if (command.Key.Length is 0 or > TopicLimits.NameLengthMax
+            || TopicFetch.Parser.ParseOrNull(command.TopicBody) is not { } fetch)
+        {
             Fail(request, Code.BadRequest, "the query is not a TopicFetch", "See docs/wire-protocol.md");
+            return;
+        }
+        string topic = Encoding.UTF8.GetString(command.Key);
+        if (fetch.Action == ArchiveAction.NoAction || actions is null)
+        {
+            reads.AppendResponse(_responses, request.Id, topic, fetch);
+        }
+        else if (caller?.Check(Rights.Administer) is { } refusal)
+        {
+            access.Refused(caller.Description, address, "change the archive", refusal.Message);
+            Fail(request, refusal.Code, refusal.Message, refusal.Cure, RefusalReason.Denied);
+        }
+        else
+        {
+            byte[] result = actions.Run(topic, fetch).ToByteArray();
+            WireWriter.AppendResponse(_responses, request.Id, Code.Ok, result, "", "", "", 0);
+        }
     }
 }

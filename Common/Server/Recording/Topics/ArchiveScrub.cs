@@ -37,9 +37,12 @@ internal sealed class ArchiveScrub(
             _stepAtMicros = _steps.Count == 0
                 ? now + pace.ScrubPauseMicros
                 : Math.Max(_stepAtMicros, now - CreditMicros) + ((step.Extent?.Bytes ?? 0) / BytesPerMicro);
-            if (step.Extent is null ? archive.HasLimit : !archive.Has(step.Extent) || !IsWhole(step.Extent))
+            // What was removed for the limit, or after its upload, must not come back.
+            bool removesFiles = archive.HasLimit || archive.WaitsForUpload;
+            if (step.Extent is null ? removesFiles : !archive.Has(step.Extent) || !IsWhole(step.Extent))
                 continue;
-            if (FillGap(step.Partition, step.Extent, sources) is not { } filled)
+            if (IsStoredAfter(step.Partition, step.Extent)
+                || FillGap(step.Partition, step.Extent, sources) is not { } filled)
                 continue;
             _steps.Push((step.Partition, filled));
             _stepAtMicros = Math.Min(_stepAtMicros, now + CreditMicros);
@@ -81,6 +84,10 @@ internal sealed class ArchiveScrub(
             archive.NoteDamaged(extent);
         return found == extent.Content;
     }
+
+    private bool IsStoredAfter(ArchivedPartition partition, ArchivedExtent? extent) => extent is not null
+        && archive.Stored?.GapsIn(
+            new(extent.Key with { First = extent.Content.End }, partition.FirstAfter(extent.Key.First))) is [];
 
     // Returns the extent that it has begun or continued.
     private ArchivedExtent? FillGap(ArchivedPartition partition, ArchivedExtent? before, IReadOnlyList<string> sources)

@@ -32,6 +32,10 @@ internal sealed class ArchiveWorker
     // A large index is stored less often: it takes 100 kB a second, or a sixteenth of what is trimmed.
     private const long MicrosPerIndexByte = 10;
     private const long GarbagePerIndexByte = 16;
+    private const long CountMicros = 1_000_000;
+
+    // On a disk that is short of space, copying pauses while this much awaits its upload. The replicas keep the rest.
+    private const long BacklogBytesMax = 32 << 20;
 
     private readonly string _name;
     private readonly TopicArchive _archive;
@@ -39,6 +43,8 @@ internal sealed class ArchiveWorker
     private readonly IClock _clock;
     private readonly ILogger _logger;
     private readonly ArchiveScrub _scrub;
+    private readonly ArchiveRefill _refill;
+    private long _countAtMicros = long.MinValue;
     private (LogIndex Index, long AtMicros) _recorded;
     private long _askedAtMicros = long.MinValue / 2;
     private long _flushAtMicros;
@@ -61,10 +67,21 @@ internal sealed class ArchiveWorker
         Mirror = new ArchiveMirror(name, archive, copier, clock, logger);
         Repair = new ArchiveRepair(name, archive, copier, clock, logger);
         _scrub = new ArchiveScrub(name, archive, copier, pace, clock, logger);
+        _refill = new ArchiveRefill(name, archive, copier, clock, logger);
+        Losses = new ArchiveLosses(archive);
     }
 
     /// <summary>Copies new messages.</summary>
     public ArchiveMirror Mirror { get; }
+
+    /// <summary>Counts the missing messages.</summary>
+    public ArchiveLosses Losses { get; }
+
+    /// <summary>The space to free by removing files that a bucket has.</summary>
+    public Func<long> ShortageBytes { get; init; } = () => 0;
+
+    /// <summary>The <see cref="TopicArchive.CopiedIndex"/> at the last flush. Any thread.</summary>
+    public ulong DurableIndex { get; private set; }
 
     /// <summary>Fetches damaged files.</summary>
     public ArchiveRepair Repair { get; }
@@ -87,7 +104,9 @@ internal sealed class ArchiveWorker
     {
         if (Repair.Files is { Length: > 0 } files)
             yield return $"it is trying to fetch the damaged or missing {files}";
-        if (Mirror.LostTotal is > 0 and var lost)
+        if (Losses.Notice is { Length: > 0 } losses)
+            yield return losses;
+        else if (Mirror.LostTotal is > 0 and var lost)
             yield return $"it has missed {Plural.Grouped(lost, "message")} since its start, which its log names";
         if (Mirror.MissedTopicsTotal > 0)
             yield return "it may have missed messages of deleted topics since its start, as its log says";
@@ -102,17 +121,25 @@ internal sealed class ArchiveWorker
     {
         string[] all = [.. near, .. loggers];
         bool hasMore = false;
+        long lost = Mirror.LostTotal;
         // The limit comes first, since it may cover files that are missing.
         _archive.Trim();
         Exception?[] errors =
         [
             // Only with an index may a start cut off all that a power failure has torn.
             _archive.IndexBytes == 0 ? Try(_archive.Save) : null,
+            Try(_archive.Erase),
             Try(() => _scrub.Work(all)),
             Try(() => hasMore = Repair.Work(all)),
             Try(() => hasMore |= near.Count > 0 && IsDue(recorded) && Mirror.Work(near, loggers)),
+            Try(() => hasMore |= near.Count > 0 && !IsCongested() && _refill.Work(Losses, all)),
             Try(Store),
         ];
+        if (Mirror.LostTotal > lost || _clock.MonotonicMicros >= _countAtMicros)
+        {
+            Losses.Update();
+            _countAtMicros = _clock.MonotonicMicros + CountMicros;
+        }
         _isDiskFull = errors.Any(error => error is DiskFullException);
         Exception? first = errors.FirstOrDefault(error => error is not null);
         (string before, _trouble) = (_trouble, (first ?? Repair.Error) is { } cause ? TroubleOf(cause) : "");
@@ -142,7 +169,9 @@ internal sealed class ArchiveWorker
     private void Store()
     {
         long now = _clock.MonotonicMicros;
-        if (_archive.Trim() > (_isDiskFull ? 0 : GarbagePerIndexByte * _archive.IndexBytes) || now >= _saveAtMicros)
+        long shortage = ShortageBytes();
+        long garbageBytesMax = _isDiskFull || shortage > 0 ? 0 : GarbagePerIndexByte * _archive.IndexBytes;
+        if (_archive.Trim(shortage) > garbageBytesMax || now >= _saveAtMicros)
         {
             _archive.Save();
             _saveAtMicros = now + Math.Max(_pace.CheckMicros, MicrosPerIndexByte * _archive.IndexBytes);
@@ -152,6 +181,20 @@ internal sealed class ArchiveWorker
         else
             return;
         _flushAtMicros = now + _pace.CheckMicros;
+        DurableIndex = _archive.CopiedIndex;
+    }
+
+    // Otherwise messages could take the space without which the log and the next base cannot be uploaded.
+    private bool IsCongested()
+    {
+        if (ShortageBytes() == 0)
+            return false;
+        lock (_archive.Lock)
+        {
+            return _archive.Partitions.SelectMany(partition => partition.Extents.SkipLast(1))
+                .Where(extent => extent.UploadedBytes < extent.Bytes && !_archive.Damaged.Contains(extent))
+                .Sum(extent => (long)extent.Bytes) > BacklogBytesMax;
+        }
     }
 
     private bool IsDue(LogIndex recorded)
@@ -160,7 +203,7 @@ internal sealed class ArchiveWorker
         if (recorded != _recorded.Index)
             _recorded = (recorded, now);
         bool isActive = _askedAtMicros - _recorded.AtMicros < ActiveMicros || Mirror.Lag > 0 || _isDiskFull;
-        if (now - _askedAtMicros < (!isActive ? IdleMicros : _archive.LastId == 0 ? ActiveMicros : 0))
+        if (now - _askedAtMicros < (!isActive ? IdleMicros : _archive.LastId == 0 ? ActiveMicros : 0) || IsCongested())
             return false;
         _askedAtMicros = now;
         return true;

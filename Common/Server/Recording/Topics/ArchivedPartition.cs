@@ -32,6 +32,15 @@ internal sealed class ArchivedPartition(ulong files, int number)
     /// <summary>The first message that counts as lost if it is not copied; null: no source has listed it yet.</summary>
     public ulong? OwedFrom { get; set; }
 
+    /// <summary>The first message that the archive or its bucket must still have; null: it is not known yet.</summary>
+    public ulong? KeptFrom { get; set; }
+
+    /// <summary>The messages from there on that neither has, when they were last counted.</summary>
+    public ulong Missing { get; set; }
+
+    /// <summary>How many of those an operator has given up.</summary>
+    public ulong AcceptedLoss { get; set; }
+
     /// <summary>Whether the cluster has deleted its topic.</summary>
     public bool IsDeleted { get; set; }
 

@@ -7,6 +7,7 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
+using Chorus.Raft;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 
@@ -43,6 +44,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             WaitsForUpload = remote is not null,
         };
         Reads = new ArchiveReads(_archive, remote?.OldMessages);
+        Actions = new ArchiveActions(_archive, remote);
         remote?.Start(_archive);
         _thread = new Thread(() => Run(context)) { Name = $"archive {name}", IsBackground = true };
         _thread.Start();
@@ -50,6 +52,12 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
 
     /// <summary>Serves the archive.</summary>
     public ArchiveReads Reads { get; }
+
+    /// <summary>Changes it for operators.</summary>
+    public ArchiveActions Actions { get; }
+
+    /// <summary>See <see cref="ObserverReport.ArchivedUntil"/>.</summary>
+    public LogIndex ArchivedUntil => new((_worker?.DurableIndex ?? 0) + 1);
 
     /// <summary>How a sync has failed; null while none has. Nothing is written after that.</summary>
     public ChorusException? Failure => _failure;
@@ -81,6 +89,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         following.Counters["chorus_archive_lag_messages"] = (ulong)(worker?.Mirror.Lag ?? 0);
         following.Counters["chorus_archive_lost_messages_total"] = (ulong)(worker?.Mirror.LostTotal ?? 0);
         following.Counters["chorus_archive_missed_topics_total"] = (ulong)(worker?.Mirror.MissedTopicsTotal ?? 0);
+        following.Counters[LoggerStatus.MissingMessages] = worker?.Losses.Count ?? 0;
         following.Counters[LoggerStatus.DamagedFiles] = (ulong)(worker?.Repair.DamagedCount ?? 0);
         following.Counters[LoggerStatus.ArchiveStopped] = trouble.Length > 0 || _failure is not null ? 1ul : 0;
         string[] notices = [following.Notice, trouble.Length > 0 ? $"it {trouble}" : "", .. worker?.Notices() ?? []];
@@ -108,7 +117,11 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
                 Pause();
             using var pump = new Pump(context, _clock, _stop.Token);
             var peers = new TopicPeers(pump, _clock, _view.Extent.ClusterId);
-            Loop(_worker = new ArchiveWorker(_name, archive, peers.Call, new ArchivePace(), _clock, _logger));
+            _worker = new ArchiveWorker(_name, archive, peers.Call, new ArchivePace(), _clock, _logger)
+            {
+                ShortageBytes = () => _remote?.ShortageBytes ?? 0,
+            };
+            Loop(_worker);
         }
         catch (OperationCanceledException)
         {

@@ -55,6 +55,18 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Whether a file stays, beyond the limit too, until a bucket has it.</summary>
     public bool WaitsForUpload { get; set; }
 
+    /// <summary>What that bucket has; null until its uploader runs.</summary>
+    public IStoredOffsets? Stored { get; set; }
+
+    /// <summary>The <see cref="TopicInfo.Files"/> of the topics that an operator has erased.</summary>
+    public HashSet<ulong> Erased { get; } = [];
+
+    /// <summary>How many of those have no files any more, durably. May be read without the lock.</summary>
+    public int ErasedCount { get; private set; }
+
+    /// <summary>All that the cluster has trimmed up to this index is copied or given up. Needs no lock.</summary>
+    public ulong CopiedIndex { get; set; }
+
     /// <summary>Whether <see cref="Load"/> has ended.</summary>
     public bool IsLoaded { get; private set; }
 
@@ -121,6 +133,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             SinceId = index is { Version: > 0 } ? index.SinceId
                 : Math.Min((ulong)Math.Max(unixMicros, 0), hasCatalog || LastId > 0 ? LastId : ulong.MaxValue);
             DeletedAfter = index?.DeletedAfter ?? 0;
+            Erased.UnionWith(index?.Erased ?? []);
             _hasUnsavedTopics = catalog?.Topics.Count != Topics.Count;
             IsLoaded = _hasUnsavedIndex = true;
         }
@@ -136,7 +149,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         lock (Lock)
         {
             foreach (TopicInfo topic in catalog.Topics.Concat(catalog.Deletions?.Topics ?? [])
-                .Where(topic => topic.Partitions.Count == topic.Settings?.Partitions))
+                .Where(topic => topic.Partitions.Count == topic.Settings?.Partitions && !Erased.Contains(topic.Files)))
             {
                 Add(topic);
                 foreach ((int number, PartitionInfo info) in topic.Partitions.Index())
@@ -298,24 +311,37 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// Removes the oldest files of all topics while they exceed the limit. The last file of a partition stays until its
     /// topic is deleted, because without an index it says where copying continues.
     /// </summary>
+    /// <param name="shortageBytes">Space that the disk lacks, which is freed below the limit too.</param>
     /// <returns>The length of the files that the next <see cref="Save"/> deletes.</returns>
-    public long Trim()
+    public long Trim(long shortageBytes = 0)
     {
-        while (Bytes > keepBytes
+        long limit = Math.Min(keepBytes ?? long.MaxValue, Bytes - shortageBytes);
+        while (Bytes > limit
             && Partitions.Select(NextToRemove).OfType<ArchivedExtent>()
                 .MinBy(extent => extent.FirstMicros(storage) ?? 0) is { } oldest)
-        {
-            _garbage[oldest.Key] = oldest.Bytes;
-            _unsettled.Remove(oldest.Key);
-            lock (Lock)
-            {
-                Find(oldest.Key.Files, oldest.Key.Partition)!.Extents.Remove(oldest);
-                _damaged.Remove(oldest);
-                Bytes -= oldest.Bytes;
-                NoteChange();
-            }
-        }
+            Remove(oldest);
         return _garbage.Values.Sum(bytes => (long)bytes);
+    }
+
+    /// <summary>Deletes the files of the topics that were added to <see cref="Erased"/>.</summary>
+    public void Erase()
+    {
+        int count;
+        lock (Lock)
+        {
+            count = Erased.Count;
+            if (count == ErasedCount)
+                return;
+            foreach (ArchivedPartition partition in Partitions.Where(one => Erased.Contains(one.Files)))
+            {
+                Array.ForEach([.. partition.Extents], Remove);
+                partition.Next = Math.Max(partition.Next, partition.SourceEnd);
+                partition.IsDeleted = true;
+            }
+            NoteChange();
+        }
+        Save();
+        ErasedCount = count;
     }
 
     /// <summary>The index is out of date.</summary>
@@ -361,6 +387,22 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Closes the files, without a flush.</summary>
     public void Dispose() => Writer.Dispose();
 
+    private void Remove(ArchivedExtent extent)
+    {
+        _garbage[extent.Key] = extent.Bytes;
+        _unsettled.Remove(extent.Key);
+        lock (Lock)
+        {
+            ArchivedPartition partition = Find(extent.Key.Files, extent.Key.Partition)!;
+            partition.Extents.Remove(extent);
+            if (!WaitsForUpload)
+                partition.KeptFrom = extent.IsUnread ? partition.First : extent.Content.End;
+            _damaged.Remove(extent);
+            Bytes -= extent.Bytes;
+            NoteChange();
+        }
+    }
+
     private ArchivedExtent? NextToRemove(ArchivedPartition partition)
     {
         int kept = partition is { IsDeleted: true, Lag: 0 } ? 0 : 1;
@@ -380,6 +422,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     private void Note(ArchivedPartition partition, ulong trimmedUntil, ulong end)
     {
         partition.OwedFrom ??= partition.Files > SinceId ? 0 : trimmedUntil;
+        if (partition.Next == 0)
+            partition.KeptFrom ??= partition.OwedFrom;
         partition.TrimmedUntil = Math.Max(partition.TrimmedUntil, trimmedUntil);
         partition.SourceEnd = Math.Max(partition.SourceEnd, end);
     }
@@ -413,10 +457,17 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             SinceId = SinceId,
             DeletedAfter = DeletedAfter,
         };
+        ulong version;
         lock (Lock)
+        {
+            version = Version;
             index.Partitions.Add(Partitions.Select(partition => ArchiveLoader.EntryOf(partition, Damaged)));
+            index.Erased.Add(Erased);
+        }
         IndexBytes = ArchiveFile.Save(directory, ArchiveFile.Index, index);
-        _hasUnsavedIndex = false;
+        // An operator may have accepted a loss meanwhile.
+        lock (Lock)
+            _hasUnsavedIndex = version != Version;
     }
 
     private void DeleteGarbage()

@@ -25,7 +25,7 @@ internal sealed class MessageStore : IMessageSink
     // How much of each extent is here without a hole, in its file or on the way there. It may be more than the state
     // describes: after a restart, or before a fetched snapshot is installed.
     private readonly Dictionary<ExtentKey, int> _held;
-    private readonly Queue<(Extent Extent, LogIndex Index, long AtMicros)> _trimmed = new();
+    private readonly TrimmedFiles _trimmed;
     private List<ExtentKey> _garbage = [];
     private List<Action> _afterWrite = [];
     private bool _isWriting;
@@ -36,19 +36,19 @@ internal sealed class MessageStore : IMessageSink
 
     /// <summary>Finds out which files are there. The state is that of the snapshot.</summary>
     public MessageStore(
-        ReplicaOptions options, TopicPort port, TopicState state, TopicDisk disk, IClock clock, ILogger logger)
+        ReplicaOptions options, TopicPort port, TopicState state, TopicDisk disk, TrimmedFiles trimmed, IClock clock,
+        ILogger logger)
     {
+        _trimmed = trimmed;
         (_options, _port, _state, _disk, _clock, _logger) = (options, port, state, disk, clock, logger);
         Cache = new BatchCache(port.BlockBytes, port.CacheBytes);
         Writer = port.Files.Add(new ExtentWriter(port.Storage, port.OpenFilesMax));
         _flush = new MessageFlush(options.ClusterId, port.Storage, Writer, disk);
         Dictionary<ExtentKey, int> flushed = HeldFile.Load(port.Storage, options.ClusterId);
         _held = [];
-        foreach (ExtentKey key in ExtentKey.In(port.Storage))
+        foreach (ExtentKey key in ExtentKey.In(port.Storage).Where(key => !state.IsTrimmed(key)))
         {
-            if (state.IsTrimmed(key))
-                _garbage.Add(key);
-            else if (TopicMutants.FilesTrustedAtStart)
+            if (TopicMutants.FilesTrustedAtStart)
                 _held[key] = Math.Max(state.Find(key)?.Bytes ?? 0, (int)ExtentReader.LengthOf(port.Storage, key));
             else if (flushed.TryGetValue(key, out int bytes))
                 _held[key] = bytes;
@@ -90,7 +90,7 @@ internal sealed class MessageStore : IMessageSink
     public bool IsBehind => Cache.UnwrittenBytes > _port.CacheBytes / 2;
 
     /// <summary>The extents that were trimmed, and whose files are still here.</summary>
-    public IEnumerable<Extent> Trimmed => _trimmed.Select(trimmed => trimmed.Extent);
+    public IEnumerable<Extent> Trimmed => _trimmed.Extents;
 
     /// <summary>Free space of the disk, a moment ago.</summary>
     public long FreeBytes
@@ -172,7 +172,7 @@ internal sealed class MessageStore : IMessageSink
     {
         _held.Remove(extent.Key);
         Incomplete.Remove(extent.Key);
-        _trimmed.Enqueue((extent, index, _clock.MonotonicMicros + _port.GraceMicros));
+        _trimmed.Add(extent, index, _clock.MonotonicMicros + _port.GraceMicros);
     }
 
     /// <summary>Calls back when all batches that were appended so far are in their files.</summary>
@@ -190,9 +190,8 @@ internal sealed class MessageStore : IMessageSink
         if (_isWriting)
             return;
         long now = _clock.MonotonicMicros;
-        while (_trimmed.TryPeek(out var next) && (next.Index <= durable || TopicMutants.FilesGoBeforeTrimIsDurable)
-            && (next.AtMicros <= now || IsShortOfSpace))
-            _garbage.Add(_trimmed.Dequeue().Extent.Key);
+        while (_trimmed.Count > 0 && _trimmed.TakeDeletable(durable, now, FreeBytes, IsShortOfSpace) is { } key)
+            _garbage.Add(key);
         bool isUrgent = _afterWrite.Count > 0 || Cache.UnwrittenBytes >= _port.CacheBytes / 16;
         bool isDue = (isUrgent || Cache.HasUnwritten) && now >= _writeAtMicros;
         if (_garbage.Count > 0 || isDue || (isUrgent && !_isDiskFull))

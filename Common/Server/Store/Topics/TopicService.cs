@@ -58,7 +58,9 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         (_options, _port, _state, _node, _log, _link, _responder, _clock) =
             (options, port, state, node, replica.Log, replica.Link, replica.Responder, clock);
         (_disk, StoredCommit, _commitAtStart) = (new TopicDisk(port.Executor), node.Commit, node.Commit);
-        state.Sink = _store = new MessageStore(options, port, state, _disk, clock, logger);
+        var trimmed = new TrimmedFiles(port, () => node.Configuration, replica.Ports.Reports);
+        trimmed.Recover(state, node.Commit);
+        state.Sink = _store = new MessageStore(options, port, state, _disk, trimmed, clock, logger);
         TopicTransferClient? client = port.Fetch is { } fetch ? new(fetch, options.ClusterId, options.Seed) : null;
         if (replica.Ports.Snapshots is { } snapshots && port.MakeState is { } make)
         {
@@ -280,7 +282,11 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         if (request.Read is not { Extent: { } extent } read)
         {
             lock (_state.Lock)
-                return TopicCatalogs.Answer(request, _state, _store.Trimmed);
+            {
+                IMessage? response = TopicCatalogs.Answer(request, _state, _store.Trimmed);
+                (response as TopicCatalog)?.Index = _applied.Value;
+                return response;
+            }
         }
         ExtentPiece piece = ExtentReader.ReadPiece(_port.Storage, read);
         lock (_state.Lock)

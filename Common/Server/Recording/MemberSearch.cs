@@ -1,0 +1,67 @@
+using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+using Member = Chorus.Raft.Member;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>
+/// Asks at a Logger's join address where the members are, while the Logger reaches none that it knows. Owned by the
+/// loop; no call blocks.
+/// </summary>
+internal sealed class MemberSearch(ZmqContext context, HostEndpoint join, JoinRequest request) : IDisposable
+{
+    private const int TimeoutMs = 5_000;
+    private const long PauseMicrosMin = 1_000_000;
+    private const long PauseMicrosMax = 8_000_000;
+
+    // As a move, it does not bring back a Logger that an operator has removed.
+    private readonly byte[] _request = new JoinRequest(request) { Moved = true }.ToByteArray();
+    private JoinAttempt? _attempt;
+    private long _pauseMicros = PauseMicrosMin;
+    private long _askAtMicros;
+
+    /// <summary>One round.</summary>
+    /// <param name="isLost">Whether the known members deliver nothing.</param>
+    /// <param name="nowMicros">Monotonic time.</param>
+    /// <returns>The members, if the cluster has just named them.</returns>
+    public Member[]? Work(bool isLost, long nowMicros)
+    {
+        if (!isLost)
+        {
+            Pause(PauseMicrosMin, nowMicros);
+            return null;
+        }
+        if (nowMicros < _askAtMicros)
+            return null;
+        JoinReply? reply = null;
+        try
+        {
+            _attempt ??= new JoinAttempt(context, new Endpoint(join.Host, join.Port), _request, TimeoutMs);
+            _attempt.Look();
+            if (!_attempt.IsOver)
+                return null;
+            reply = _attempt.Reply;
+        }
+        catch (Exception error) when (error is ChorusException or ZmqException)
+        {
+            // Another server has that address now. The known members may still come back.
+        }
+        Pause(Math.Min(2 * _pauseMicros, PauseMicrosMax), nowMicros);
+        return reply is { Code: Code.Ok } ? [.. reply.Members.Select(OpenedObserver.ToMember)] : null;
+    }
+
+    /// <summary>Ends the attempt under way.</summary>
+    public void Dispose()
+    {
+        _attempt?.Dispose();
+        _attempt = null;
+    }
+
+    private void Pause(long micros, long nowMicros)
+    {
+        Dispose();
+        _pauseMicros = micros;
+        _askAtMicros = nowMicros + micros;
+    }
+}

@@ -1,0 +1,101 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>The offsets of a partition from a place on, up to but without another one.</summary>
+internal readonly record struct OffsetGap(ExtentKey Place, ulong Until)
+{
+    /// <summary>How many they are.</summary>
+    public ulong Count => Until - Place.First;
+}
+
+/// <summary>The offsets that a Logger's bucket has. Thread-safe; no call waits for the network.</summary>
+internal interface IStoredOffsets
+{
+    /// <summary>Whether it knows them.</summary>
+    bool IsListed { get; }
+
+    /// <summary>The offset before which retention has removed the messages of a partition.</summary>
+    ulong StartOf(ulong files, int partition);
+
+    /// <summary>The first offset that it has of a partition; null if it has none.</summary>
+    ulong? FirstOf(ulong files, int partition);
+
+    /// <summary>The parts of a range that it lacks.</summary>
+    List<OffsetGap> GapsIn(OffsetGap range);
+}
+
+/// <summary>
+/// Finds the messages that a Logger should have, and that are neither in its archive nor in its bucket. They are
+/// reported, also after a restart, until they turn up, expire, or an operator gives them up. Used by one thread.
+/// </summary>
+internal sealed class ArchiveLosses(TopicArchive archive)
+{
+    /// <summary>The gaps of the partitions that lack more than was given up.</summary>
+    public List<OffsetGap> Gaps { get; private set; } = [];
+
+    /// <summary>The missing messages that were not given up. Any thread.</summary>
+    public ulong Count { get; private set; }
+
+    /// <summary>Names some of them; empty if there are none. Any thread.</summary>
+    public string Notice { get; private set; } = "";
+
+    /// <summary>Counts again, if it is known what the bucket has.</summary>
+    public void Update()
+    {
+        if (archive.WaitsForUpload && archive.Stored is not { IsListed: true })
+            return;
+        List<OffsetGap> gaps = [];
+        ulong count = 0;
+        foreach (ArchivedPartition partition in archive.Partitions.Where(partition => partition.Next > 0))
+        {
+            List<OffsetGap> found = GapsOf(partition);
+            lock (archive.Lock)
+            {
+                partition.Missing = (ulong)found.Sum(gap => (long)gap.Count);
+                partition.AcceptedLoss = Math.Min(partition.AcceptedLoss, partition.Missing);
+                count += partition.Missing - partition.AcceptedLoss;
+                if (partition.Missing > partition.AcceptedLoss)
+                    gaps.AddRange(found);
+            }
+        }
+        Gaps = gaps;
+        Notice = gaps is [.., var last] ? Describe(count, last) : "";
+        Count = count;
+    }
+
+    private static IEnumerable<OffsetGap> LocalGaps(ArchivedPartition partition, ulong next)
+    {
+        foreach (ArchivedExtent extent in partition.Extents)
+        {
+            if (next < extent.Key.First)
+                yield return new OffsetGap(extent.Key with { First = next }, extent.Key.First);
+            next = Math.Max(next, extent.IsUnread ? partition.FirstAfter(extent.Key.First) : extent.Content.End);
+        }
+        if (next < partition.Next)
+            yield return new OffsetGap(new ExtentKey(partition.Files, partition.Number, next), partition.Next);
+    }
+
+    private List<OffsetGap> GapsOf(ArchivedPartition partition)
+    {
+        IStoredOffsets? stored = archive.Stored;
+        ulong first = Math.Min(partition.First, stored?.FirstOf(partition.Files, partition.Number) ?? ulong.MaxValue);
+        ulong from = Math.Min(first, partition.KeptFrom ?? first);
+        from = Math.Max(from, stored?.StartOf(partition.Files, partition.Number) ?? 0);
+        lock (archive.Lock)
+        {
+            if (partition.KeptFrom != from)
+                archive.NoteChange();
+            partition.KeptFrom = from;
+        }
+        return [.. LocalGaps(partition, from).SelectMany(gap => stored?.GapsIn(gap) ?? [gap])];
+    }
+
+    private string Describe(ulong count, OffsetGap gap)
+    {
+        string topic = archive.Topics.FirstOrDefault(one => one.Files == gap.Place.Files)?.Name ?? "(deleted)";
+        return $"it lacks {Plural.Grouped(count, "message")}, such as {gap.Place.First} to {gap.Until - 1} of "
+            + $"partition {gap.Place.Partition} of topic {topic}";
+    }
+}

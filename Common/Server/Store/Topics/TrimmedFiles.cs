@@ -1,0 +1,92 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Raft;
+using Member = Chorus.Raft.Member;
+
+namespace Chorus.Common.Store;
+
+/// <summary>
+/// The trimmed extents whose files a replica still has. Each stays for a short grace, and then until every Logger has
+/// copied it, but only while the disk has room to spare: a Logger never holds up a write.
+/// </summary>
+/// <param name="port">The folder and its limits.</param>
+/// <param name="members">The present members.</param>
+/// <param name="reports">What the Loggers have reported; null if none can.</param>
+internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, ObserverReports? reports)
+{
+    // Requests of Loggers search them under the lock of the state. At the limit, the oldest file goes.
+    private const int CountMax = 50_000;
+
+    // Files that wait for a Logger leave this multiple of the reserve free, and as much again as they take.
+    private const int ReservesFree = 4;
+
+    private readonly Queue<(Extent Extent, LogIndex Index, long UntilMicros)> _files = new();
+    private long _bytes;
+
+    /// <summary>In the order of their removal.</summary>
+    public IEnumerable<Extent> Extents => _files.Select(file => file.Extent);
+
+    /// <summary>How many there are.</summary>
+    public int Count => _files.Count;
+
+    /// <summary>The command at an index has trimmed an extent, whose grace ends at a time.</summary>
+    public void Add(Extent extent, LogIndex index, long untilMicros)
+    {
+        _files.Enqueue((extent, index, untilMicros));
+        _bytes += extent.Bytes;
+    }
+
+    /// <summary>Takes over the files that an earlier process has kept. Loggers verify what they copy.</summary>
+    /// <param name="state">That of the snapshot.</param>
+    /// <param name="index">At least that of the snapshot.</param>
+    public void Recover(TopicState state, LogIndex index)
+    {
+        ExtentKey[] keys = [.. ExtentKey.In(port.Storage).Where(state.IsTrimmed)];
+        foreach ((int at, ExtentKey key) in keys.Index())
+        {
+            // No snapshot describes the file, so the next one bounds its end.
+            ExtentKey next = keys.ElementAtOrDefault(at + 1);
+            bool hasNext = next with { First = key.First } == key;
+            var extent = new Extent(key)
+            {
+                End = hasNext ? next.First : state.PartitionOf(key)?.First ?? key.First + 1,
+                Bytes = (int)Math.Min(ExtentReader.LengthOf(port.Storage, key), int.MaxValue),
+            };
+            Add(extent, index, untilMicros: long.MinValue);
+        }
+    }
+
+    /// <summary>Takes out the oldest file, if it may be deleted.</summary>
+    /// <param name="durable">The last index that a restart applies again.</param>
+    /// <param name="nowMicros">Monotonic time.</param>
+    /// <param name="freeBytes">Free space of the disk.</param>
+    /// <param name="isShortOfSpace">Whether publishes wait for space.</param>
+    public ExtentKey? TakeDeletable(LogIndex durable, long nowMicros, long freeBytes, bool isShortOfSpace)
+    {
+        (Extent extent, LogIndex index, long untilMicros) = _files.Peek();
+        if (index > durable && !TopicMutants.FilesGoBeforeTrimIsDurable)
+            return null;
+        bool hasRoom = Count <= CountMax && freeBytes - _bytes > ReservesFree * port.ReserveBytes;
+        if (!isShortOfSpace && (nowMicros < untilMicros || (hasRoom && IsAwaited(index))))
+            return null;
+        _files.Dequeue();
+        _bytes -= extent.Bytes;
+        return extent.Key;
+    }
+
+    private bool IsAwaited(LogIndex trim)
+    {
+        if (reports is null)
+            return false;
+        foreach (Member member in members().Members)
+        {
+            if (member.Kind != MemberKind.Observer)
+                continue;
+            ObserverReport report = reports.Find(member) ?? default;
+            if (trim >= (report.ArchivedUntil == LogIndex.Zero ? report.DurableIndex.Next : report.ArchivedUntil))
+                return true;
+        }
+        return false;
+    }
+}

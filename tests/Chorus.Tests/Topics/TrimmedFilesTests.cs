@@ -1,0 +1,36 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Replica;
+using Chorus.Common.Store;
+using Chorus.Raft;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>When a replica deletes a file that was trimmed at index 10.</summary>
+public sealed class TrimmedFilesTests
+{
+    [Theory]
+    [InlineData(0, 0, 5_000, false)]
+    [InlineData(20, 10, 5_000, false)]
+    [InlineData(20, 11, 5_000, true)]
+    [InlineData(10, 0, 5_000, true)]
+    [InlineData(0, 0, 4_100, true)]
+    public void It_stays_until_the_logger_has_copied_it_or_room_gets_short(
+        ulong recorded, ulong archivedUntil, long freeBytes, bool isDeleted)
+    {
+        var logger = new Member(new NodeId("log"), 7, MemberKind.Observer, "log:1", "");
+        var reports = new ObserverReports();
+        reports.Set(new(logger.Id, 7, new LogIndex(recorded), 0, 0) { ArchivedUntil = new LogIndex(archivedUntil) });
+        var port = new TopicPort
+        {
+            Storage = new MemoryStorage(),
+            Executor = new InlineDiskExecutor(),
+            ReserveBytes = 1_000,
+        };
+        var files = new TrimmedFiles(port, () => new Configuration([logger]), reports);
+        files.Add(new Extent(new ExtentKey(1, 0, 0)) { Bytes = 100 }, new LogIndex(10), untilMicros: 30);
+
+        Assert.Null(files.TakeDeletable(new LogIndex(20), nowMicros: 29, freeBytes, isShortOfSpace: false));
+        Assert.Equal(isDeleted, files.TakeDeletable(new LogIndex(20), 30, freeBytes, false) is not null);
+    }
+}
