@@ -81,7 +81,7 @@ internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress prog
         {
             Previous = snapshot.Header.Last,
         };
-        var records = new RecordTarget(_store);
+        var records = new RecordTarget(_store) { IsCustom = start.IsCustom };
         Pumped pumped = start.Pumped;
         if (plan.Until > plan.From)
         {
@@ -184,7 +184,7 @@ internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress prog
             Topics = _store.Topics.Topics.Count,
             Part = ShardPart.Of(_store),
             Digest = _store.Digest.ToString("x16", CultureInfo.InvariantCulture),
-            Comparison = comparison,
+            Comparison = records.IsCustom ? Comparison.None(comparison.Index, CustomState.NotApplied) : comparison,
             Sources = pumped.Sources,
         };
 }

@@ -15,6 +15,9 @@ namespace Chorus.Recovery;
 /// <param name="MessageBytes">Bytes of the messages that were fetched with it.</param>
 internal sealed record SnapshotStart(SnapshotInfo Snapshot, Pumped Pumped, long MessageBytes)
 {
+    /// <summary>Whether it is of a custom state machine, and so was only verified.</summary>
+    public bool IsCustom { get; init; }
+
     /// <summary>Fetches a snapshot, and restores a store from it.</summary>
     /// <param name="pump">Reaches the sources.</param>
     /// <param name="sources">The sources.</param>
@@ -68,14 +71,21 @@ internal sealed record SnapshotStart(SnapshotInfo Snapshot, Pumped Pumped, long 
                 "gap", $"-to {to}: no source keeps the log from index 1, and the snapshot is of index {snapshot.Index}",
                 "Name a later index, or a logger whose log begins earlier");
         }
-        using (SnapshotReader reader = SnapshotReader.Open(storage, snapshot.Name))
+        bool isCustom = CustomState.HasWritten(storage, snapshot.Name);
+        if (!isCustom)
+        {
+            using SnapshotReader reader = SnapshotReader.Open(storage, snapshot.Name);
             store.Restore(snapshot.Index, new SnapshotRestore(reader));
+        }
         TimeSpan wall = Stopwatch.GetElapsedTime(start);
         return new SnapshotStart(
             snapshot,
             new Pumped(
                 transfer, wall - transfer, wall,
                 [new FetchSourceReport(download.Source, snapshot.LengthBytes, "", IsExcluded: false)]),
-            messages?.Bytes ?? 0);
+            messages?.Bytes ?? 0)
+        {
+            IsCustom = isCustom,
+        };
     }
 }

@@ -29,19 +29,29 @@ internal static class BackupCommand
         FlagOption<string?> group = Flag.Text(
             "group", "NAME", "only this group of a sharded store (default: all, each in a subfolder)")
             .WithoutVariable();
+        FlagOption<bool> custom = CustomFlag();
         return new Command(
             "backup", "Copies the data of a running cluster into a directory: a snapshot and the log after it. If "
                 + "the directory holds an earlier backup, only newer records are copied. Then it rebuilds the "
                 + "state from the backup and compares it with the replicas': exit code 4 if it differs, 5 if the "
                 + "backup is damaged.")
-            .WithFlags([directory, sources, group, .. context.ClusterFlags])
+            .WithFlags([directory, sources, group, custom, .. context.ClusterFlags])
             .WithExamples(
                 new("Client backup -out /backup/kv", "a full backup; run it again to add newer records"),
                 new("Client backup -out /backup/kv -recov :14003", "copy from a logger, without load on the replicas"))
             .Does((parsed, stop) => RunAsync(
                 context, parsed, Path.Combine(context.Terminal.Folder, parsed.GetRequiredValue(directory)!),
-                parsed.GetValue(sources)!, parsed.GetValue(group), stop));
+                parsed.GetValue(sources)!, parsed.GetValue(group), parsed.GetValue(custom), stop));
     }
+
+    /// <summary>The flag for the rare data of which the tools cannot tell.</summary>
+    public static FlagOption<bool> CustomFlag() => Flag.Switch(
+        "custom", "the data is of a custom state machine, although it looks like Kvstore's").WithoutVariable();
+
+    /// <summary>What a state holds, for people.</summary>
+    public static string ContentOf(ReplayedState state, ShardPart? part, string digest) => state.IsCustom
+        ? "the state of a custom state machine"
+        : $"{Plural.Grouped(part?.Keys ?? state.Store.Count, "key")}{state.Messages?.Summary}, digest {digest}";
 
     /// <summary>The error for a backup whose state is not the replicas'.</summary>
     public static ChorusException Divergence(BackupResult result) => new(
@@ -51,7 +61,7 @@ internal static class BackupCommand
 
     private static async Task<int> RunAsync(
         CommandContext context, ParseResult parsed, string directory, IReadOnlyList<HostEndpoint> sources,
-        string? group, CancellationToken stop)
+        string? group, bool isCustom, CancellationToken stop)
     {
         Answer answer = context.AnswerFor(parsed);
         IReadOnlyList<SurveyedSource> listed = Survey(sources, stop);
@@ -83,6 +93,7 @@ internal static class BackupCommand
                 : [],
             Directory = directory,
             Cluster = named is null ? null : new Guid(named.ClusterId.Span),
+            IsCustom = isCustom,
             IsClusterUp = named is null && sources.Count == 0,
         };
         using var zeroMq = new ZmqContext();
@@ -172,6 +183,7 @@ internal static class BackupCommand
         {
             true => $"verified: its state equals that of {string.Join(", ", result.Comparison.Replicas)}",
             false => "DIFFERENT from the replicas' state",
+            null when result.State.IsCustom => $"checksums verified: {result.Comparison.WhyNot}",
             null => "replayed, not compared: " + (result.Comparison.WhyNot.Length > 0
                 ? result.Comparison.WhyNot
                 : $"no replica reported its digest at index {result.Last}"),
@@ -179,8 +191,7 @@ internal static class BackupCommand
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{directory}: {what}{records}, {Units.Count(result.Bytes)} bytes\n"
-                + $"index {result.Last}, {Plural.Grouped(part?.Keys ?? result.State.Store.Count, "key")}"
-                + $"{result.State.Messages?.Summary}, digest {result.Digest}\n"
+                + $"index {result.Last}, {ContentOf(result.State, part, result.Digest)}\n"
                 + $"{(part is null ? "" : $"{part}\n")}{verdict}");
     }
 
@@ -196,7 +207,7 @@ internal static class BackupCommand
         ["keys"] = result.State.Store.Count,
         ["topics"] = result.State.Store.Topics.Topics.Count,
         ["messages"] = result.State.Messages?.Count,
-        ["digest"] = result.Digest,
+        ["digest"] = result.State.IsCustom ? null : result.Digest,
         ["equal"] = result.IsEqual,
         ["why_not_compared"] = result.IsEqual is null ? result.Comparison.WhyNot : null,
     });

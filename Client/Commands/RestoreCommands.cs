@@ -45,6 +45,7 @@ internal sealed class RestoreCommands(CommandContext context)
         .WithoutVariable();
     private readonly FlagOption<bool> _inherit = Flag.Switch(
         "inherit", "let the new cluster's Logger serve the older messages that the bucket has").WithoutVariable();
+    private readonly FlagOption<bool> _custom = BackupCommand.CustomFlag();
     private readonly EndpointFlags _endpoint = new();
     private readonly FlagOption<bool> _consent = Flag.Switch(
         Consent, "confirm that acknowledged writes may be lost");
@@ -52,7 +53,7 @@ internal sealed class RestoreCommands(CommandContext context)
     public IEnumerable<Command> All() => [Restore(), ForceRecovery()];
 
     private IEnumerable<Option> Flags =>
-        [_data, _id, _port, _raft, _hrecov, _feed, _dryRun, _allowMissing, context.Output];
+        [_data, _id, _port, _raft, _hrecov, _feed, _dryRun, _allowMissing, _custom, context.Output];
 
     private Command Restore()
     {
@@ -171,7 +172,7 @@ internal sealed class RestoreCommands(CommandContext context)
     {
         Answer answer = context.AnswerFor(parsed);
         Member founder = Founder(parsed);
-        ReplayedState state = StateReplay.Run(source, to, withUncommitted: isForced, stop);
+        ReplayedState state = StateReplay.Run(source, to, withUncommitted: isForced, parsed.GetValue(_custom), stop);
         ShardPart? part = ShardPart.Of(state.Store);
         if (!isForced && parsed.GetValue(_group) is { } group && part?.Name is { Length: > 0 } found && found != group)
             throw ChorusException.Failed("other_group", $"{source} holds {part}", "Name the backup of that group");
@@ -294,15 +295,19 @@ internal sealed class RestoreCommands(CommandContext context)
                 + Given("-hrecov", founder.TransferAddress) + Given("-feed", founder.FeedAddress)
                 + $" -data {data} -hjoin :13000{(inherits ? " -history" : "")}{remark}"
             : "nothing was made";
-        if (inherits && clusterId is not null)
+        if (state.IsCustom && clusterId is not null)
+        {
+            made = $"{data}: cluster {clusterId}, member {founder.Id}\nstart your program with Id={founder.Id}, "
+                + $"PeerAddress={founder.PeerAddress}, ClientAddress={founder.ClientAddress} and DataDirectory={data}";
+        }
+        else if (inherits && clusterId is not null)
             made += "\nthen start a Logger with the same -bucket, which serves the older messages";
         if (part is not null)
             made += $"\nthis is {part}; it serves nothing until you run Client shards rebind";
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{notes}state of cluster {state.ClusterId} at index {state.Last.Index}: {begin}, verified\n{left}"
-                + $"{Plural.Grouped(part?.Keys ?? state.Store.Count, "key")}{state.Messages?.Summary}, "
-                + $"digest {digest:x16}\n{made}");
+                + $"{BackupCommand.ContentOf(state, part, $"{digest:x16}")}\n{made}");
     }
 
     private static JsonObject Node(
@@ -320,7 +325,7 @@ internal sealed class RestoreCommands(CommandContext context)
             ["messages"] = state.Messages?.Count,
             ["expiring_topics"] = new JsonArray([.. Expiring(state).Select(
                 topic => new JsonObject { ["topic"] = topic.Name, ["kept_until"] = GraceEnd(state) })]),
-            ["digest"] = digest.ToString("x16", CultureInfo.InvariantCulture),
+            ["digest"] = state.IsCustom ? null : digest.ToString("x16", CultureInfo.InvariantCulture),
             ["cluster"] = clusterId?.ToString(),
             ["member"] = founder.Id.Value,
             ["notes"] = new JsonArray([.. state.Notes.Select(note => JsonValue.Create(note))]),

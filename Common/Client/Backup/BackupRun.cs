@@ -95,7 +95,7 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
             sources.ClusterId));
         Comparison comparison = digests.Choose(sources.Limit, null, stop);
         Fetched fetched = Fetch(pump, sources, digests.StateBase ?? sources.StateBase, comparison);
-        ReplayedState state = StateReplay.Run(options.Directory, null, withUncommitted: false, stop);
+        ReplayedState state = StateReplay.Run(options.Directory, null, withUncommitted: false, options.IsCustom, stop);
         return new BackupResult
         {
             ClusterId = sources.ClusterId,
@@ -105,7 +105,7 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
             Bytes = fetched.Bytes,
             IsIncremental = fetched.IsIncremental,
             State = state,
-            Comparison = comparison,
+            Comparison = state.IsCustom ? Comparison.None(comparison.Index, CustomState.NotApplied) : comparison,
         };
     }
 
@@ -253,6 +253,9 @@ public sealed record BackupOptions
 
     /// <summary>Whether a replica has just named <see cref="Sources"/> at its client port.</summary>
     internal bool IsClusterUp { get; init; }
+
+    /// <summary>Whether the cluster is known to have a custom state machine.</summary>
+    internal bool IsCustom { get; init; }
 }
 
 /// <summary>What a backup holds, and what was done for it.</summary>

@@ -40,24 +40,14 @@ public static class RestoredDirectory
         byte foundingVersion = ClusterIds.FoundingVersionOf(state.ClusterId);
         Guid clusterId = ClusterIds.Draw(foundingVersion);
         state.Store.Topics.KafkaProducers.AdaptToVersion(Math.Max(foundingVersion, state.Store.Topics.EnabledVersion));
-        RecordHeader last = SnapshotHeader.Mark(state.Last);
-        last = last with { Index = FirstIndex(last.Index, new SystemClock().UnixMicros) };
         using (NodeDirectory directory = NodeDirectory.Open(unfinished, founder.Id.Value))
         {
             directory.SetCluster(clusterId, state.StateBase, isFounder: false);
             Member voter = founder with { Incarnation = directory.Incarnation, Kind = MemberKind.Voter };
-            var header = new SnapshotHeader
-            {
-                ClusterId = clusterId,
-                Last = last,
-                Maker = directory.Incarnation,
-                Configuration = new ConfigurationEntry(last.Index, new Configuration([voter])),
-                StateBase = state.StateBase,
-            };
-            state.Messages?.WriteTo(directory.Storage, clusterId);
-            Write(directory.Storage, header, state);
-            using var log = new RecordLogFile(unfinished, directory.Storage, clusterId, header.Last);
-            log.Complete();
+            if (state.IsCustom)
+                CustomRestore.Write(directory, new Configuration([voter]), state);
+            else
+                WriteStore(directory, new Configuration([voter]), state);
         }
         if (isInPlace)
         {
@@ -103,6 +93,24 @@ public static class RestoredDirectory
     /// <param name="unixMicros">The wall clock.</param>
     internal static LogIndex FirstIndex(LogIndex last, long unixMicros) =>
         new(VersionFloor.Above(last.Value, unixMicros));
+
+    private static void WriteStore(NodeDirectory directory, Configuration members, ReplayedState state)
+    {
+        RecordHeader last = SnapshotHeader.Mark(state.Last);
+        last = last with { Index = FirstIndex(last.Index, new SystemClock().UnixMicros) };
+        var header = new SnapshotHeader
+        {
+            ClusterId = directory.ClusterId,
+            Last = last,
+            Maker = directory.Incarnation,
+            Configuration = new ConfigurationEntry(last.Index, members),
+            StateBase = state.StateBase,
+        };
+        state.Messages?.WriteTo(directory.Storage, directory.ClusterId);
+        Write(directory.Storage, header, state);
+        using var log = new RecordLogFile(directory.Storage.Location, directory.Storage, directory.ClusterId, last);
+        log.Complete();
+    }
 
     private static void Write(IStorage storage, SnapshotHeader header, ReplayedState state)
     {

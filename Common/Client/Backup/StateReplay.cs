@@ -29,6 +29,7 @@ public sealed class StateReplay
     private readonly string? _warning;
     private LogCorruptionException? _damage;
     private KvStateMachine _store = new();
+    private bool _isCustom;
 
     private StateReplay(LogFolder folder, LogIndex? to, bool withUncommitted, CancellationToken stop)
     {
@@ -66,9 +67,15 @@ public sealed class StateReplay
     /// <exception cref="ChorusException">There is not enough to make a state of.</exception>
     public static ReplayedState Run(
         string path, LogIndex? to, bool withUncommitted, CancellationToken stop) =>
-        new StateReplay(
-            LogFolder.Open(to is { } index ? RecordArchive.FolderOf(path, index) : path), to, withUncommitted, stop)
-            .Run();
+        Run(path, to, withUncommitted, isCustom: false, stop);
+
+    /// <summary>The same for data that may be known to be of a custom state machine.</summary>
+    internal static ReplayedState Run(
+        string path, LogIndex? to, bool withUncommitted, bool isCustom, CancellationToken stop)
+    {
+        LogFolder folder = LogFolder.Open(to is { } index ? RecordArchive.FolderOf(path, index) : path);
+        return new StateReplay(folder, to, withUncommitted, stop) { _isCustom = isCustom }.Run();
+    }
 
     private LogIndex NewestSnapshot => SnapshotStore.Indexes(_folder.Storage).FirstOrDefault(LogIndex.Zero);
 
@@ -78,7 +85,8 @@ public sealed class StateReplay
             throw damage;
         SnapshotHeader? snapshot = Restore();
         string stateBase = _folder.Identity?.StateBase ?? snapshot?.StateBase ?? "";
-        if (snapshot is null)
+        _isCustom = _isCustom || (_store.Count == 0 && _store.Topics.LastId == 0 && HasCustomCommands(snapshot));
+        if (snapshot is null && !_isCustom)
             SourceChoice.PreloadOf(null, stateBase).Fill(_store);
         ExtentInfo[] extents = [.. _store.Topics.Extents.Select(one => one.Describe())];
         _store.Topics.Sink = messages;
@@ -107,6 +115,7 @@ public sealed class StateReplay
             LeftOut = extent.Limit.Index > last.Index ? extent.Limit.Index - last.Index : 0,
             Notes = _notes,
             Warning = _warning,
+            CustomSource = _isCustom ? _folder : null,
             Messages = new ReplayedMessages(
                 _folder.Storage, _store.Topics, extents,
                 sink => new StateReplay(_folder, _until, _withUncommitted, _stop).Run(sink), _stop),
@@ -116,6 +125,26 @@ public sealed class StateReplay
     private static LogIndex Limit(LogFolder folder, bool withUncommitted) => withUncommitted
         ? folder.Extent.Limit.Index
         : folder.Commit ?? LogIndex.Zero;
+
+    private bool HasCustomCommands(SnapshotHeader? snapshot)
+    {
+        LogExtent extent = _folder.Extent;
+        LogIndex from = LogIndex.Max(extent.First, snapshot?.Index.Next ?? default);
+        LogIndex until = LogIndex.Min(_until, extent.Limit.Index).Next;
+        if (from >= until)
+            return false;
+        using var reader = new LogReader(_folder.Storage);
+        var walk = new LogWalk(reader, extent, from, until);
+        for (int count = 0; count < CustomState.CommandsMax && walk.Read();)
+        {
+            if (!CommandPayload.TryRead(walk.Header.Kind, walk.Payload, out ReadOnlySpan<byte> command))
+                continue;
+            if (CustomState.HasWritten(walk.Header, command))
+                return true;
+            count++;
+        }
+        return false;
+    }
 
     private RecordHeader Apply(ReplicatedState state, LogIndex from, ref long records)
     {
@@ -127,7 +156,8 @@ public sealed class StateReplay
         while (walk.Read())
         {
             last = walk.Header;
-            state.Apply(last, walk.Payload, answers);
+            if (!_isCustom)
+                state.Apply(last, walk.Payload, answers);
             answers.ResetWrittenCount();
             if ((++records & StopCheckMask) == 0)
                 _stop.ThrowIfCancellationRequested();
@@ -149,7 +179,11 @@ public sealed class StateReplay
                 using SnapshotReader reader = SnapshotReader.Open(_folder.Storage, SnapshotNames.Of(index));
                 if (_folder.Identity is { } identity && reader.Header.ClusterId != identity.ClusterId)
                     throw reader.Damage($"it belongs to cluster {reader.Header.ClusterId}");
-                _store.Restore(index, new SnapshotRestore(reader));
+                _isCustom = _isCustom || CustomState.HasWritten(_folder.Storage, SnapshotNames.Of(index));
+                if (_isCustom)
+                    SnapshotReader.Verify(_folder.Storage, SnapshotNames.Of(index));
+                else
+                    _store.Restore(index, new SnapshotRestore(reader));
                 return reader.Header;
             }
             catch (LogCorruptionException damaged)
@@ -225,6 +259,14 @@ public sealed record ReplayedState
 
     /// <summary>Sentences about what was passed over.</summary>
     public required IReadOnlyList<string> Notes { get; init; }
+
+    /// <summary>
+    /// The folder, if it is of a custom state machine. It was then only verified, and <see cref="Store"/> is empty.
+    /// </summary>
+    internal LogFolder? CustomSource { get; init; }
+
+    /// <summary>Whether it is of a custom state machine.</summary>
+    internal bool IsCustom => CustomSource is not null;
 
     /// <summary>The wall clock when the replay ended.</summary>
     internal long RestoredAtMicros { get; } = new SystemClock().UnixMicros;

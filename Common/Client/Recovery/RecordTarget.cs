@@ -3,6 +3,7 @@ using System.ComponentModel;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 
@@ -30,6 +31,9 @@ public sealed class RecordTarget(KvStateMachine store, SlotTarget? image = null)
 
     /// <summary>Whether records may have been left out, so that <see cref="RequireShardMap"/> is needed.</summary>
     internal bool MayLackRecords { get; init; }
+
+    /// <summary>Whether the commands are those of a custom state machine, and so are only counted.</summary>
+    internal bool IsCustom { get; set; }
 
     /// <summary>Stops at a command of a sharded store if the state has missed the step that began sharding.</summary>
     /// <exception cref="ChorusException">It has.</exception>
@@ -64,14 +68,7 @@ public sealed class RecordTarget(KvStateMachine store, SlotTarget? image = null)
                 Prefetch.Run(records.Slice(PrefetchDistanceBytes, header.RecordLength));
             ahead.Step();
             if (CommandPayload.TryRead(header.Kind, payload, out ReadOnlySpan<byte> command))
-            {
-                Commands++;
-                ReplicatedState.CheckVersion(store, header);
-                if (MayLackRecords)
-                    RequireShardMap(store, command);
-                if (image?.Holds(header.Index, command) != true)
-                    store.Apply(header.Index, header.TimeMicros, command, _nothing);
-            }
+                Apply(header, command);
             records = records[header.RecordLength..];
         }
     }
@@ -80,6 +77,19 @@ public sealed class RecordTarget(KvStateMachine store, SlotTarget? image = null)
     public void Settle() => store.DefersDigest = false;
 
     /// <summary>Takes answers that nobody waits for.</summary>
+    private void Apply(in RecordHeader header, ReadOnlySpan<byte> command)
+    {
+        Commands++;
+        IsCustom = IsCustom || (Commands <= CustomState.CommandsMax && CustomState.HasWritten(header, command));
+        if (IsCustom)
+            return;
+        ReplicatedState.CheckVersion(store, header);
+        if (MayLackRecords)
+            RequireShardMap(store, command);
+        if (image?.Holds(header.Index, command) != true)
+            store.Apply(header.Index, header.TimeMicros, command, _nothing);
+    }
+
     private sealed class NothingWriter : IBufferWriter<byte>
     {
         private byte[] _scratch = new byte[4096];
