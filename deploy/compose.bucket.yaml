@@ -8,8 +8,10 @@ services:
       CHORUS_BUCKET_HISTORY: ${CHORUS_BUCKET_HISTORY:-all}
       CHORUS_BUCKET_INSECURE: ${CHORUS_BUCKET_INSECURE:-false}
       CHORUS_KEEP: ${LOGGER_KEEP:-all}
-      AWS_ACCESS_KEY_ID: ${AWS_ACCESS_KEY_ID:?the bucket needs a key}
-      AWS_SECRET_ACCESS_KEY: ${AWS_SECRET_ACCESS_KEY:?the bucket needs a key}
+      AWS_ACCESS_KEY_ID: ${AWS_ACCESS_KEY_ID:-}
+      AWS_SECRET_ACCESS_KEY: ${AWS_SECRET_ACCESS_KEY:-}
       AWS_SESSION_TOKEN: ${AWS_SESSION_TOKEN:-}
       AWS_REGION: ${AWS_REGION:-}
       AWS_ENDPOINT_URL: ${AWS_ENDPOINT_URL:-}
+      # With false and no key, the role of the EC2 instance is used.
+      AWS_EC2_METADATA_DISABLED: ${AWS_EC2_METADATA_DISABLED:-true}

@@ -15,6 +15,12 @@ internal sealed record BucketAddress(string Name, string Prefix)
     /// <summary>The server; null: Amazon's.</summary>
     public Uri? Endpoint { get; init; }
 
+    /// <summary>Whether the bucket is named in the path, or else in the host name; null: the default.</summary>
+    public bool? IsInPath { get; init; }
+
+    /// <summary>How the server is told to encrypt objects; null: it is not told.</summary>
+    public ServerEncryption? Encryption { get; init; }
+
     /// <summary>Whether a text is meant as an address, and not as a path.</summary>
     public static bool IsOne(string text) => text.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase);
 
@@ -39,6 +45,20 @@ internal sealed record BucketAddress(string Name, string Prefix)
         && word.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '.' or '_' or '-' or '=');
 }
 
+/// <summary>The server-side encryption of objects.</summary>
+/// <param name="Method">The value of its header.</param>
+/// <param name="KeyId">The KMS key; null: the default one.</param>
+internal sealed record ServerEncryption(string Method, string? KeyId)
+{
+    /// <summary>Reads the value of <c>-bucket-sse</c>.</summary>
+    public static ServerEncryption Parse(string text) => text.Split(':', 3) switch
+    {
+        ["AES256"] or ["aws", "kms"] => new(text, null),
+        ["aws", "kms", { Length: > 0 } key] when key.All(letter => letter is > ' ' and <= '~') => new("aws:kms", key),
+        _ => throw ChorusException.Usage("-bucket-sse must be AES256, aws:kms or aws:kms:KEY"),
+    };
+}
+
 /// <summary>The flags that name the server of a bucket.</summary>
 internal sealed class EndpointFlags
 {
@@ -47,8 +67,15 @@ internal sealed class EndpointFlags
         text => ParseEndpoint("-bucket-endpoint", text), null, null);
     private readonly FlagOption<bool> _insecure = Flag.Switch(
         "bucket-insecure", "allow http:// to a server on another machine: the data is not encrypted on its way");
+    private readonly FlagOption<bool?> _addressing = Flag.Value(
+        "bucket-addressing", "path|virtual", "name the bucket in the path or in the host name (default: the "
+            + "profile's addressing_style, else virtual at Amazon and path elsewhere)",
+        text => ParseAddressing("-bucket-addressing", text), null, null);
+    private readonly FlagOption<ServerEncryption?> _encryption = Flag.Value<ServerEncryption?>(
+        "bucket-sse", "AES256|aws:kms[:KEY]", "ask for this server-side encryption with each upload",
+        ServerEncryption.Parse, null, null);
 
-    public IEnumerable<Option> Options => [_endpoint, _insecure];
+    public IEnumerable<Option> Options => [_endpoint, _insecure, _addressing, _encryption];
 
     /// <summary>Adds the server to an address.</summary>
     /// <param name="parsed">The command line.</param>
@@ -57,14 +84,29 @@ internal sealed class EndpointFlags
     /// <exception cref="ChorusException">The connection would not be encrypted.</exception>
     public BucketAddress Complete(ParseResult parsed, BucketAddress address, Func<string, string?> variable)
     {
-        Uri? Of(string name) => variable(name) is { Length: > 0 } text ? ParseEndpoint(name, text) : null;
-        Uri? endpoint = parsed.GetValue(_endpoint) ?? Of("AWS_ENDPOINT_URL_S3") ?? Of("AWS_ENDPOINT_URL");
+        var settings = new AwsSettings(variable);
+        Uri? endpoint = parsed.GetValue(_endpoint)
+            ?? (settings.EndpointOf("s3") is { } named ? ParseEndpoint(named.Source, named.Url) : null);
         FlagChecks.Require(
             endpoint is null or { Scheme: "https" } or { IsLoopback: true } || parsed.GetValue(_insecure),
             $"the connection to the bucket at {endpoint} would not be encrypted",
             "Use https://, or add -bucket-insecure if the network is trusted");
-        return address with { Endpoint = endpoint };
+        return address with
+        {
+            Endpoint = endpoint,
+            IsInPath = parsed.GetValue(_addressing)
+                ?? ParseAddressing($"addressing_style in {settings.Files}", settings.Of("s3.addressing_style")),
+            Encryption = parsed.GetValue(_encryption),
+        };
     }
+
+    private static bool? ParseAddressing(string name, string? text) => text switch
+    {
+        "path" => true,
+        "virtual" => false,
+        null or "auto" => null,
+        _ => throw ChorusException.Usage($"{name} must be path or virtual"),
+    };
 
     private static Uri ParseEndpoint(string name, string text) =>
         Uri.TryCreate(text, UriKind.Absolute, out Uri? uri)

@@ -2,6 +2,7 @@ using System.Net;
 using System.Runtime.InteropServices;
 using System.Security.Authentication;
 using System.Security.Cryptography;
+using System.Text.RegularExpressions;
 using Amazon;
 using Amazon.Runtime;
 using Amazon.S3;
@@ -13,7 +14,7 @@ namespace Chorus.Bucket;
 /// <summary>
 /// A bucket at a server that speaks S3. It uses only the plain requests, which all such servers have.
 /// </summary>
-internal sealed class S3Bucket : IBucket, IDisposable
+internal sealed partial class S3Bucket : IBucket, IDisposable
 {
     private const int ObjectBytesMax = 1 << 30;
 
@@ -24,6 +25,7 @@ internal sealed class S3Bucket : IBucket, IDisposable
     private const int ServerTextLengthMax = 200;
 
     private readonly BucketAddress _address;
+    private readonly BucketCredentials _credentials;
     private readonly AmazonS3Client _client;
     private readonly CancellationToken _stop;
     private long _requestsTotal;
@@ -36,6 +38,7 @@ internal sealed class S3Bucket : IBucket, IDisposable
     public S3Bucket(BucketAddress address, BucketCredentials credentials, CancellationToken stop)
     {
         _address = address;
+        _credentials = credentials;
         _stop = stop;
         // Some servers store the library's default, a body in chunks with a trailing checksum, with its framing.
         var config = new AmazonS3Config
@@ -46,12 +49,12 @@ internal sealed class S3Bucket : IBucket, IDisposable
             IgnoreConfiguredEndpointUrls = true,
             MaxErrorRetry = RetriesMax,
             ThrottleRetries = false,
+            ForcePathStyle = address.IsInPath ?? address.Endpoint is not null,
         };
         if (address.Endpoint is { } endpoint)
         {
             config.ServiceURL = endpoint.AbsoluteUri;
             config.AuthenticationRegion = credentials.Region;
-            config.ForcePathStyle = true;
         }
         else
         {
@@ -87,6 +90,11 @@ internal sealed class S3Bucket : IBucket, IDisposable
             // TLS and the MD5 protect the body; without TLS, the signature has to.
             DisablePayloadSigning = _address.Endpoint is null or { Scheme: "https" },
         };
+        if (_address.Encryption is { } encryption)
+        {
+            request.ServerSideEncryptionMethod = encryption.Method;
+            request.ServerSideEncryptionKeyManagementServiceKeyId = encryption.KeyId;
+        }
         return _client.PutObjectAsync(request, deadline.Token);
     });
 
@@ -217,12 +225,15 @@ internal sealed class S3Bucket : IBucket, IDisposable
         deadline.CancelAfter(Patience);
         try
         {
+            _credentials.Prepare(deadline.Token);
             return request(deadline).GetAwaiter().GetResult();
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
             _stop.ThrowIfCancellationRequested();
             Interlocked.Increment(ref _errorsTotal);
+            if (error is ChorusException)
+                throw;
             throw deadline.IsCancellationRequested
                 ? BucketErrors.Unreachable(Location, "the server did not respond in time")
                 : Explain(error, action);
@@ -251,12 +262,13 @@ internal sealed class S3Bucket : IBucket, IDisposable
                 $"the server of {Location} does not accept the key ({code})",
                 "Check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the credentials file"),
             "PermanentRedirect" or "AuthorizationHeaderMalformed" or "IllegalLocationConstraintException" => Refused(
-                $"{Location} is in another region ({code})", "Name it in AWS_REGION"),
+                $"{Location} is in another region ({code})", RegionCure(response)),
             "RequestTimeTooSkewed" => Refused(
                 $"the clock of this machine differs too much from that of {Location}", "Set the clock"),
             _ when status is 401 or 403 => Refused(
                 $"the key may not {action} objects in {Location} ({code})",
-                "Check the key, and allow it ListBucket, GetObject, PutObject and DeleteObject there"),
+                "Check the key, and allow it ListBucket, GetObject, PutObject and DeleteObject there"
+                    + (action == "write" ? ". If a policy demands encryption, add -bucket-sse" : "")),
             _ when status is >= 500 or 408 or 429 || response.ErrorCode == "RequestTimeout" =>
                 BucketErrors.Unreachable(Location, $"the server has failed ({code})"),
             _ => Refused(
@@ -265,13 +277,23 @@ internal sealed class S3Bucket : IBucket, IDisposable
         };
     }
 
+    private static string RegionCure(AmazonServiceException response)
+    {
+        Match named = RightRegion().Match($"{response.Message} {(response as AmazonS3Exception)?.ResponseBody}");
+        return named.Success ? $"Set AWS_REGION={named.Groups[1].Value}" : "Name it in AWS_REGION";
+    }
+
+    [GeneratedRegex(@"(?:expecting '|<Region>|<Endpoint>[^<]*s3[.-](?!amazonaws))([a-z0-9-]{1,40})")]
+    private static partial Regex RightRegion();
+
     private static bool IsTlsFailure(Exception? error) =>
         error is not null && (error is AuthenticationException || IsTlsFailure(error.InnerException));
 
     private static ChorusException Refused(string message, string cure) =>
         ChorusException.Failed("bucket_refused", message, cure);
 
-    private static string Printable(string text) =>
+    /// <summary>The beginning of a server's text, without control characters.</summary>
+    public static string Printable(string text) =>
         string.Concat(text.Take(ServerTextLengthMax).Select(letter => char.IsControl(letter) ? ' ' : letter));
 
     // The other reads of a class that derives from MemoryStream end in this one.

@@ -96,7 +96,7 @@ public sealed class BadServerTests
     }
 
     [Fact]
-    public void The_key_may_come_from_a_file_and_from_nowhere_else()
+    public void The_key_may_come_from_a_file()
     {
         using var folder = new TemporaryDirectory();
         string file = Path.Combine(folder.Path, "credentials");
@@ -111,6 +111,25 @@ public sealed class BadServerTests
         File.WriteAllText(file, "[default]\naws_access_key_id = \u201cid\u201d\naws_secret_access_key = secret\n");
 
         Assert.Contains("ASCII", Assert.Throws<ChorusException>(() => new BucketCredentials(Variable)).Message);
+    }
+
+    [Theory]
+    [InlineData("[default] # mine\r\naws_access_key_id = \"id\"\r\naws_secret_access_key = 'se#cret' ; old\r\n")]
+    [InlineData("\ufeff[profile default]\n  AWS_ACCESS_KEY_ID=id  # new\n  aws_secret_access_key: se#cret")]
+    [InlineData("[default]\naws_access_key_id=id\ns3 =\n  aws_access_key_id = no\naws_secret_access_key=se#cret")]
+    public void A_credentials_file_is_read_as_people_save_it(string text)
+    {
+        using var folder = new TemporaryDirectory();
+        string file = Path.Combine(folder.Path, "credentials");
+        BucketCredentials Read() => new(name => name == AwsSettings.CredentialsVariable ? file : null);
+        File.WriteAllText(file, text);
+
+        Assert.Equal(("id", "se#cret"), (Read().GetCredentials().AccessKey, Read().GetCredentials().SecretKey));
+
+        File.AppendAllText(file, "\ntop secret");
+        string error = Assert.Throws<ChorusException>(Read).Message;
+        Assert.Contains($"of {file} is neither", error);
+        Assert.DoesNotContain("top secret", error);
     }
 
     [Theory]

@@ -1,0 +1,157 @@
+using System.Text.RegularExpressions;
+using Amazon.Runtime.CredentialManagement;
+using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
+
+namespace Chorus.Bucket;
+
+/// <summary>
+/// The AWS variables, and the profiles in the config and credentials files. The library's own parser fails at a comment
+/// after a section's name, keeps quotes and comments in keys, and quotes secrets in its errors.
+/// </summary>
+internal sealed partial class AwsSettings : ICredentialProfileSource
+{
+    public const string ConfigVariable = "AWS_CONFIG_FILE";
+    public const string CredentialsVariable = "AWS_SHARED_CREDENTIALS_FILE";
+
+    private const string ProcessKey = "credential_process";
+
+    private readonly Func<string, string?> _variable;
+    private readonly Dictionary<string, Dictionary<string, string>> _sections = [];
+
+    /// <summary>Reads the files.</summary>
+    /// <exception cref="ChorusException">A line cannot be understood.</exception>
+    public AwsSettings(Func<string, string?> variable)
+    {
+        _variable = variable;
+        Profile = Variable("AWS_PROFILE") ?? "default";
+        Files = $"{Read(ConfigVariable, "config")} or {Read(CredentialsVariable, "credentials")}";
+    }
+
+    /// <summary>The name of the chosen profile.</summary>
+    public string Profile { get; }
+
+    /// <summary>Names the files, and says if one could not be read.</summary>
+    public string Files { get; }
+
+    /// <summary>The region for which requests are signed.</summary>
+    public string Region => Variable("AWS_REGION") ?? Variable("AWS_DEFAULT_REGION") ?? Of("region") ?? "us-east-1";
+
+    /// <summary>A variable; null if it is missing or empty.</summary>
+    public string? Variable(string name) => _variable(name)?.Trim() is { Length: > 0 } value ? value : null;
+
+    /// <summary>A setting of the chosen profile; a nested one is named like <c>s3.addressing_style</c>.</summary>
+    public string? Of(string key) => Of(Profile, key);
+
+    /// <summary>The server of a service, and the setting that names it; null if none does.</summary>
+    public (string Source, string Url)? EndpointOf(string service)
+    {
+        foreach (string name in (string[])[$"AWS_ENDPOINT_URL_{service.ToUpperInvariant()}", "AWS_ENDPOINT_URL"])
+        {
+            if (Variable(name) is { } given)
+                return (name, given);
+        }
+        string? url = Of($"services {Of("services")}", $"{service}.endpoint_url")
+            ?? Of($"{service}.endpoint_url") ?? Of("endpoint_url");
+        return url is null ? null : ($"endpoint_url in {Files}", url);
+    }
+
+    /// <summary>A setting of the chosen profile, and of those from which it assumes its role.</summary>
+    public IEnumerable<string?> AlongRoles(string key)
+    {
+        HashSet<string> seen = [];
+        for (string? name = Profile; name is not null && seen.Add(name); name = Of(name, "source_profile"))
+            yield return Of(name, key);
+    }
+
+    public bool TryGetProfile(string profileName, out CredentialProfile profile)
+    {
+        profile = new CredentialProfile(profileName, new CredentialProfileOptions
+        {
+            AccessKey = Of(profileName, "aws_access_key_id"),
+            SecretKey = Of(profileName, "aws_secret_access_key"),
+            Token = Of(profileName, "aws_session_token"),
+            RoleArn = Of(profileName, "role_arn"),
+            RoleSessionName = Of(profileName, "role_session_name"),
+            ExternalID = Of(profileName, "external_id"),
+            SourceProfile = Of(profileName, "source_profile"),
+            CredentialSource = Of(profileName, "credential_source"),
+            WebIdentityTokenFile = Of(profileName, "web_identity_token_file"),
+            CredentialProcess = Of(profileName, ProcessKey),
+        });
+        return !profile.Options.Equals(new CredentialProfileOptions());
+    }
+
+    [GeneratedRegex("""^\[\s*(profile\s+)?["']?(?<name>[^\]]*?)["']?\s*\]\s*([#;].*)?$""")]
+    private static partial Regex SectionLine();
+
+    [GeneratedRegex(@"^(?<key>[\w.-]+)\s*[=:](?<value>.*)$")]
+    private static partial Regex SettingLine();
+
+    [GeneratedRegex(@"\s[#;].*$")]
+    private static partial Regex Comment();
+
+    [GeneratedRegex("""^\s*(["'])(?<text>.*?)\1\s*([#;].*)?$""")]
+    private static partial Regex Quoted();
+
+    private string? Of(string section, string key) => _sections.GetValueOrDefault(section)?.GetValueOrDefault(key);
+
+    private string Read(string variable, string usualName)
+    {
+        string home = Variable("HOME") ?? Variable("USERPROFILE") ?? "";
+        string path = Variable(variable) ?? Path.Combine(home, ".aws", usualName);
+        if (path.StartsWith("~/", StringComparison.Ordinal))
+            path = Path.Combine(home, path[2..]);
+        try
+        {
+            if (File.Exists(path))
+                Parse(path, UserText.Read(path));
+            return path;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return $"{path} (which cannot be read: {error.Message.TrimEnd('.')})";
+        }
+    }
+
+    private void Parse(string path, string text)
+    {
+        Dictionary<string, string>? section = null;
+        (string Key, int Indent)? parent = null;
+        foreach ((int number, string indented) in text.Split('\n').Index())
+        {
+            string line = indented.Trim();
+            if (line is "" or ['#' or ';', ..])
+                continue;
+            if (SectionLine().Match(line) is { Success: true } header)
+            {
+                string name = header.Groups["name"].Value;
+                section = _sections[name] = _sections.GetValueOrDefault(name, []);
+                parent = null;
+                continue;
+            }
+            // The error leaves the line out, since it may hold a secret.
+            if (section is null || SettingLine().Match(line) is not { Success: true } setting)
+            {
+                throw ChorusException.Usage(
+                    $"line {number + 1} of {path} is neither a [profile] nor a setting under one",
+                    "Write name = value under a line such as [default], or begin a comment with #");
+            }
+            string key = setting.Groups["key"].Value.ToLowerInvariant();
+            string value = ValueOf(key, setting.Groups["value"].Value);
+            int indent = indented.Length - indented.TrimStart().Length;
+            if (indent > parent?.Indent)
+                key = $"{parent.Value.Key}.{key}";
+            else
+                parent = value.Length == 0 ? (key, indent) : null;
+            if (value.Length > 0)
+                section[key] = value;
+        }
+    }
+
+    // The quotes of a command belong to it.
+    private static string ValueOf(string key, string text) =>
+        key != ProcessKey && Quoted().Match(text) is { Success: true } quoted
+            ? quoted.Groups["text"].Value
+            : Comment().Replace(text.TrimStart(), "").Trim();
+}
