@@ -39,6 +39,9 @@ internal sealed class LoggerCommand
         ParseSize, null, KeepAll);
     private readonly FlagOption<bool> _newRecord = Flag.Switch(
         "newrecord", "at a gap that no source can fill, keep the old log in a subfolder and begin a new one");
+    private readonly FlagOption<bool> _unattended = Flag.Switch(
+        "unattended", "without a bucket: begin a new log at a gap, and delete the oldest log and messages beyond 1 GiB "
+            + "each when the disk is nearly full");
     private readonly FlagOption<long> _flushPause = Flag.Value(
         "flushpause", "TIME", "least time from one flush to the next, 0 to 1000ms: 0 for the least lag, more for less "
             + "load on the disk",
@@ -95,7 +98,7 @@ internal sealed class LoggerCommand
     [
         _id, _raft, _join, _hrecov, _feed, _logFolder, _format, _keep, _newRecord, _upstream, _advertise, _insecure,
         _nice, _chaos, _http, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet, .. _tls.Options, _auth,
-        _shards, _flushPause, _kafka, _kafkaAdvertise, .. _bucket.Options,
+        _shards, _unattended, _flushPause, _kafka, _kafkaAdvertise, .. _bucket.Options,
     ];
 
     private LoggerOptions Read(ParseResult parsed) => new()
@@ -105,6 +108,7 @@ internal sealed class LoggerCommand
             Clusters = ClustersOf(parsed),
             KeepBytes = parsed.GetValue(_keep),
             BeginsAnewAtGap = parsed.GetValue(_newRecord),
+            IsUnattended = parsed.GetValue(_unattended),
             FlushPauseMicros = parsed.GetValue(_flushPause) is not AutomaticPauseMicros and var pause ? pause : null,
             FollowsShards = parsed.GetValue(_shards),
             AdvertisedHost = parsed.GetValue(_advertise),

@@ -2,7 +2,7 @@
 # The values come from the environment; see docs/bucket.md.
 services:
   logger:
-    environment:
+    environment: &bucket
       CHORUS_BUCKET: ${CHORUS_BUCKET:?name it, as in s3://acme/chorus}
       CHORUS_BUCKET_KEEP: ${CHORUS_BUCKET_KEEP:-all}
       CHORUS_BUCKET_HISTORY: ${CHORUS_BUCKET_HISTORY:-all}
@@ -15,3 +15,12 @@ services:
       AWS_ENDPOINT_URL: ${AWS_ENDPOINT_URL:-}
       # With false and no key, the role of the EC2 instance is used.
       AWS_EC2_METADATA_DISABLED: ${AWS_EC2_METADATA_DISABLED:-true}
+
+  # Fills the empty volume of node0 from the bucket. It runs only by name, and takes further flags: run --rm restore -to 10m
+  restore:
+    profiles: [restore]
+    image: chorus:0.6.0
+    pull_policy: never
+    entrypoint: [Client, restore, "${CHORUS_BUCKET}", -inherit, -id=node0, -data=/data/node, "-port=node0:11000", "-raft=node0:12000"]
+    environment: *bucket
+    volumes: ["node0:/data"]

@@ -235,7 +235,7 @@ internal sealed class BucketCopy : IRemoteCopy
     private bool Keep(TopicArchive archive)
     {
         if (archive.HasLimit || ShortageBytes > 0)
-            RecordArchive.RemoveUploaded(_source.Directory.Storage.Location);
+            RecordArchive.RemoveExpendable(_source.Directory.Storage.Location);
         if (_log is not { } log)
             return false;
         _history.RecheckDamage();

@@ -35,6 +35,12 @@ internal sealed class BootFlags
         "components", "LIST", "further components of the manifests: one-machine, logfolder, tls");
     private readonly FlagOption<string?> _manifests = Flag.Text(
         "manifests", "FOLDER", "your copy of deploy/kubernetes (default: the manifests inside this program)");
+    private readonly FlagOption<string?> _from = Flag.Text(
+        "from", "s3://BUCKET/PREFIX", "restore from this bucket first; Loggers serve its history and upload there");
+    private readonly FlagOption<string?> _cluster = Flag.Text(
+        "cluster", "ID", "with -from: the cluster to restore, if the bucket has several");
+    private readonly FlagOption<string?> _to = Flag.Text(
+        "to", "INDEX|TIME", "with -from: an earlier state, as for Client restore");
 
     public Argument<string> Count { get; } = new("N") { Description = "number of nodes" };
 
@@ -47,7 +53,7 @@ internal sealed class BootFlags
     public IEnumerable<Option> All =>
     [
         _on, _program, _programs, _groups, _loggers, _port, _kafka, _rsh, _context, _namespace, _image, _components,
-        _manifests,
+        _manifests, _from, _cluster, _to,
     ];
 
     /// <summary>Reads and checks each option by itself.</summary>
@@ -68,9 +74,13 @@ internal sealed class BootFlags
             : null;
         if (hostFile is not { Length: > 0 } && on is not (null or ClusterPlan.Local or ClusterPlan.Kubernetes))
             throw ChorusException.Usage("-on must be local, ssh:FILE or k8s");
+        string? from = parsed.Given(_from);
+        if (from is null && (parsed.Given(_cluster) ?? parsed.Given(_to)) is not null)
+            throw ChorusException.Usage("-cluster and -to need -from");
         bool namesKeyring = parsed.GetResult("-keyring") is OptionResult { Implicit: false };
         return new BootRequest(ExplicitFlags.Integer(parsed.GetRequiredValue(Count), "N", 1, ClusterPlan.NodesMax))
         {
+            Restore = from is null ? null : new BootRestore(from, parsed.Given(_cluster), parsed.Given(_to)),
             On = on,
             Hosts = hostFile is null ? [] : HostFile.Read(hostFile, folder, context.Warn),
             Program = parsed.Given(_program),

@@ -6,6 +6,8 @@ namespace Chorus.Client.Cluster;
 /// <summary>The options of <c>boot</c>; null where one was not given. Each is applied or refused.</summary>
 internal sealed record BootRequest(int Count)
 {
+    public BootRestore? Restore { get; init; }
+
     public string? On { get; init; }
 
     /// <summary>The machines in the file that <see cref="On"/> names.</summary>
@@ -90,6 +92,7 @@ internal sealed record BootRequest(int Count)
         plan = plan.WithGroup(Count, Hosts);
         while (plan.Groups.Count < Groups)
             plan = plan.WithGroup(Count, []);
+        plan = Restore?.Complete(plan) ?? plan;
         CheckTarget(plan);
         CheckSize(plan);
         ServerFlags.RefuseReserved(plan.Flags);
@@ -105,6 +108,8 @@ internal sealed record BootRequest(int Count)
         GroupPlan first = plan.Groups[0];
         string cure = $"boot {first.Count} without options continues it, and upgrade changes its programs, flags "
             + "and -kafka; for another cluster name another -dir, or remove this one after shutdown";
+        if (Restore is not null)
+            return ChorusException.Failed("other_cluster", $"-from: {folder.Path} holds a cluster already", cure);
         if (Count != first.Count)
             return ChorusException.Failed("other_cluster", $"{folder.Path} holds a cluster of {first.Count}", cure);
         (string Name, bool Differs)[] options =

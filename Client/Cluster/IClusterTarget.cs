@@ -70,6 +70,11 @@ internal interface IClusterTarget : IAsyncDisposable
     /// <param name="only">The processes that are about to be added or restarted; null for all of them.</param>
     Task PrepareAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only);
 
+    /// <summary>Runs <c>Client restore</c> where the first node has its data. The output includes its errors.</summary>
+    /// <param name="plan">The cluster, which is prepared and does not run.</param>
+    /// <param name="arguments">See <see cref="BootRestore.Arguments"/>.</param>
+    Task<ProgramResult> RestoreAsync(ClusterPlan plan, IReadOnlyList<string> arguments);
+
     /// <summary>Starts the processes that do not run, and does not wait for them.</summary>
     /// <param name="plan">The cluster.</param>
     /// <param name="only">The processes to start; null for all of them.</param>

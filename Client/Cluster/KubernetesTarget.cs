@@ -6,7 +6,7 @@ namespace Chorus.Client.Cluster;
 /// <summary>Servers as pods, controlled with kubectl: a StatefulSet for each group, and one for the Loggers.</summary>
 internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
 {
-    private const string Everything = "app.kubernetes.io/name=chorus";
+    public const string Everything = "app.kubernetes.io/name=chorus";
 
     // A new pod may fail once or twice until its name resolves and its peers trust it.
     private const int RestartsMax = 3;
@@ -86,6 +86,9 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
             seen.Where(one => one.ShowsLeader).Select(one => NameOf(one.Process)), added, PollInterval)
             .ConfigureAwait(false);
     }
+
+    public Task<ProgramResult> RestoreAsync(ClusterPlan plan, IReadOnlyList<string> arguments) =>
+        new KubernetesRestore(context, plan).RunAsync(FolderOf(0), arguments, PollInterval);
 
     public async Task StartAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only)
     {
@@ -194,7 +197,7 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
         (int?)sets.GetValueOrDefault(name)?["spec"]?["replicas"] ?? 0;
 
     // The readiness probe of a replica passes only while it is in touch with a leader.
-    private static Observation ObservationOf(ServerProcess process, JsonNode pod)
+    public static Observation ObservationOf(ServerProcess process, JsonNode pod)
     {
         JsonNode?[] conditions = [.. pod["status"]?["conditions"]?.AsArray() ?? []];
         JsonNode? container = pod["status"]?["containerStatuses"]?.AsArray().FirstOrDefault();

@@ -61,6 +61,7 @@ internal sealed class LaunchCommands(CommandContext commands)
             [.. flags.All, _wait]).WithExamples(
                 new("Client cluster boot 3", "node0 to node2 on this machine"),
                 new("Client cluster boot 5 -loggers 1 -- -snapshot 4G", "with a Logger, and a flag for every node"),
+                new("Client cluster boot 3 -loggers 1 -from s3://acme/chorus", "restored, with its history"),
                 new("Client cluster boot 3 -groups 2", "a sharded store of two groups"),
                 new("Client cluster boot 3 -on ssh:hosts.txt", "on three machines, encrypted"),
                 new("Client cluster boot 3 -on k8s -components one-machine", "on kind or minikube"));

@@ -55,11 +55,14 @@ internal sealed class Launcher : IAsyncDisposable
             ClusterPlan? kept = await KeptPlanAsync(context, request).ConfigureAwait(false);
             isNew = kept is null;
             launcher = new Launcher(context, kept ?? request.NewPlan());
-            await launcher.StartAllAsync(isNew).ConfigureAwait(false);
+            await launcher.StartAllAsync(isNew, request.Restore).ConfigureAwait(false);
         }
         try
         {
-            await launcher.WaitAsync(launcher.Plan.Processes, one => one.IsReady).ConfigureAwait(false);
+            // The other nodes join a restored one, and vote only once they have its state.
+            await launcher.WaitAsync(
+                launcher.Plan.Processes, one => one.IsReady && (request.Restore is null || !IsLearner(one)))
+                .ConfigureAwait(false);
         }
         catch (ChorusException error) when (isNew && error.Code == "process_ended")
         {
@@ -303,7 +306,7 @@ internal sealed class Launcher : IAsyncDisposable
         }
     }
 
-    private async Task StartAllAsync(bool isNew)
+    private async Task StartAllAsync(bool isNew, BootRestore? restore)
     {
         if (isNew)
         {
@@ -311,6 +314,8 @@ internal sealed class Launcher : IAsyncDisposable
             await CheckUnusedAsync().ConfigureAwait(false);
         }
         await Target.PrepareAsync(Plan, null).ConfigureAwait(false);
+        if (restore is not null)
+            await RestoreAsync(restore).ConfigureAwait(false);
         // Stored before the first process starts, so that shutdown finds every one.
         Folder.Write(Plan);
         try
@@ -322,6 +327,23 @@ internal sealed class Launcher : IAsyncDisposable
             Folder.Write(Plan with { IsAbandoned = true });
             throw;
         }
+    }
+
+    private static bool IsLearner(Observation seen) => seen.Status is { } status && !status.Members.Any(
+        one => one.Member.Id == status.Id && one.Member.Kind == Common.Protocol.Member.Types.Kind.Voter);
+
+    private async Task RestoreAsync(BootRestore restore)
+    {
+        if (Plan.FoundData)
+        {
+            throw ChorusException.Failed(
+                "place_in_use", $"-from: there is data of an earlier cluster in {Target.DataPlace(Plan)}",
+                "Move it away; nothing was changed");
+        }
+        // The next boot sets aside whatever a failure leaves.
+        Folder.Write(Plan with { IsAbandoned = true });
+        _context.Report($"restoring {Target.NameOf(ServerProcess.Node(0))} from {restore.From}");
+        BootRestore.Report(await Target.RestoreAsync(Plan, restore.Arguments(Plan)).ConfigureAwait(false), _context);
     }
 
     // Machines and namespaces have one place for a cluster, whichever folder its plan is in.

@@ -15,6 +15,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
     private const int ConnectionsMax = 8;
 
     private static readonly TimeSpan ClientTimeout = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan RestoreTimeMax = TimeSpan.FromDays(7);
     private static readonly TimeSpan StatusTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan StopTimeMax = TimeSpan.FromSeconds(3 * ProcessScripts.StopSeconds);
@@ -73,6 +74,22 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         _ = ClientOf(plan, 0);
     }
 
+    public async Task<ProgramResult> RestoreAsync(ClusterPlan plan, IReadOnlyList<string> arguments)
+    {
+        ServerProcess first = ServerProcess.Node(0);
+        string[] command =
+        [
+            isRemote ? $"{MachineInstaller.ProgramFolder}/Client" : ProgramsOf(plan).PathOf("Client"), .. arguments,
+            "-id", first.Name, "-data", DataOf(first), "-port", AddressOf(plan, first),
+            "-raft", plan.EndpointOf(first, plan.PortsOf(first).Raft),
+        ];
+        context.Report($"its progress is in {DataOf(first)}.restore.log");
+        string[] lines = await ShellOf(plan, plan.HostOf(first))
+            .RunAsync(ProcessScripts.Fill(DataOf(first), command), null, context.Stop, RestoreTimeMax)
+            .ConfigureAwait(false);
+        return new ProgramResult(lines is [.., "0"] ? 0 : 1, string.Join('\n', lines.SkipLast(1)), "");
+    }
+
     public async Task StartAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only)
     {
         IReadOnlyList<Observation> seen = await ProbeAsync(plan, plan.Processes).ConfigureAwait(false);
@@ -84,7 +101,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
                 .OrderByDescending(running.Contains).FirstOrDefault(process);
             string keyring = plan.MakesKeys ? MachineInstaller.KeyFolder : plan.Keyring;
             List<string> flags = ServerFlags.Of(plan, process, DataOf(process), keyring, contact);
-            string[] command = [.. ServerFlags.EnvironmentOf(plan), ExecutableOf(plan, process), .. flags];
+            string[] command = [.. ServerFlags.EnvironmentOf(plan, process), ExecutableOf(plan, process), .. flags];
             await ShellOf(plan, plan.HostOf(process))
                 .RunAsync(ProcessScripts.Start(DataOf(process), command), 1, context.Stop)
                 .ConfigureAwait(false);

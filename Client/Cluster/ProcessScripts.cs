@@ -81,6 +81,14 @@ internal static class ProcessScripts
         echo "{{Mark}}{{Done}}"
         """;
 
+    /// <summary>Runs a command that fills a data directory. Prints its output, and then its exit code.</summary>
+    public static string Fill(string data, IEnumerable<string> command) => $$"""
+        data={{ShellWords.Quote(data)}}
+        mkdir -p "$data" || exit 1
+        { {{ShellWords.Join(command)}} 2>&1 </dev/null; echo $?; } | tee "$data.restore.log" | sed 's/^/{{Mark}}/'
+        rmdir "$data" 2>/dev/null || true
+        """;
+
     /// <summary>Fails unless a program can run.</summary>
     public static string TryOut(string program) => $"""
         {ShellWords.Quote(program)} -version >/dev/null && echo "{Mark}{Done}"

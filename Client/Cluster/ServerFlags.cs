@@ -68,6 +68,12 @@ internal static class ServerFlags
     public static string[] EnvironmentOf(ClusterPlan plan) =>
         plan.MakesKeys && !Has(plan.Flags, "auth") ? ["env", $"{Flag.VariableOf("auth")}=true"] : [];
 
+    /// <summary>The same for one server. A Logger also gets <c>-unattended</c>, unless it must keep all.</summary>
+    public static string[] EnvironmentOf(ClusterPlan plan, ServerProcess process) =>
+        process.IsLogger && ValueOf(plan.Flags, LoggerKeep) != "all"
+            ? ["env", $"{Flag.VariableOf("unattended")}=true", .. EnvironmentOf(plan).Skip(1)]
+            : EnvironmentOf(plan);
+
     /// <summary>What a browser needs for the live page, as a remark after its address.</summary>
     public static string PageNeeds(ClusterPlan plan) =>
         EnvironmentOf(plan).Length == 0 && !IsOn(plan.Flags, "auth") ? ""

@@ -7,15 +7,16 @@ namespace Chorus.Common.Backup;
 /// <summary>Keeps a record that ends at a gap in a subfolder, where the tools for log folders can read it.</summary>
 internal static class RecordArchive
 {
-    private const string UploadedMark = "uploaded";
+    private const string ExpendableMark = "expendable";
 
     /// <summary>Moves the files of a record. Continues an attempt that a crash interrupted.</summary>
     /// <param name="storage">The folder of a logger or a backup.</param>
     /// <param name="next">First index of the new record; names the subfolder.</param>
     /// <param name="files">Segments and snapshots.</param>
-    /// <param name="isUploaded">Whether a bucket has the record, so that it may be removed.</param>
+    /// <param name="isExpendable">Whether the record may be removed, as when a bucket has it.</param>
     /// <returns>The subfolder.</returns>
-    public static string Move(PosixStorage storage, LogIndex next, IReadOnlyList<string> files, bool isUploaded = false)
+    public static string Move(
+        PosixStorage storage, LogIndex next, IReadOnlyList<string> files, bool isExpendable = false)
     {
         string folder = ReplayedMessages.EarlierRecordPrefix + next.Value.ToString(CultureInfo.InvariantCulture);
         var archive = new PosixStorage(Path.Combine(storage.Location, folder));
@@ -27,19 +28,19 @@ internal static class RecordArchive
         storage.SyncDirectory();
         foreach (string name in files)
             storage.MoveTo(archive, name);
-        if (isUploaded)
-            archive.CreateAnew(UploadedMark).Dispose();
+        if (isExpendable)
+            archive.CreateAnew(ExpendableMark).Dispose();
         archive.SyncDirectory();
         return archive.Location;
     }
 
-    /// <summary>Removes the oldest earlier record that a bucket has.</summary>
-    public static void RemoveUploaded(string path)
+    /// <summary>Removes the oldest earlier record that is expendable.</summary>
+    public static void RemoveExpendable(string path)
     {
-        if (Earlier(path).LastOrDefault(record => File.Exists(Path.Combine(record, UploadedMark))) is not { } oldest)
+        if (Earlier(path).LastOrDefault(record => File.Exists(Path.Combine(record, ExpendableMark))) is not { } oldest)
             return;
         // The mark goes last, so that the removal continues after a crash.
-        foreach (string file in Directory.GetFiles(oldest).Where(file => Path.GetFileName(file) != UploadedMark))
+        foreach (string file in Directory.GetFiles(oldest).Where(file => Path.GetFileName(file) != ExpendableMark))
             File.Delete(file);
         Directory.Delete(oldest, recursive: true);
     }

@@ -176,7 +176,7 @@ public sealed class Recorder : ILogSink
         || _log.LastIndex == _log.Base.Index || _ports.FirstNeeded?.Invoke() > _log.LastIndex);
 
     private long GapPatienceMicros =>
-        _ports.FirstNeeded is not null && !_isNew
+        _ports.ShortageBytes is not null && !_isNew
         && Sources.Count(source => source.IsLogger) > _follower.Heard.Count(source => source.Who.IsLogger)
             ? SilentLoggerMicros
             : SilentSourceMicros;
@@ -352,10 +352,9 @@ public sealed class Recorder : ILogSink
     // The log is cut in whole segments, and keeps at least what it is told.
     private long? RoomBytes()
     {
-        long shortage = _ports.ShortageBytes?.Invoke() ?? 0;
-        if (shortage == 0)
-            return null;
-        return Math.Max(1, _log.BytesBetween(_log.FirstIndex, _log.LastIndex.Next) - shortage - _log.SegmentBytes);
+        long bytes = _log.BytesBetween(_log.FirstIndex, _log.LastIndex.Next);
+        long shortage = _ports.ShortageBytes?.Invoke(bytes) ?? 0;
+        return shortage == 0 ? null : Math.Max(1, bytes - shortage - _log.SegmentBytes);
     }
 
     // For operators; nothing depends on it.

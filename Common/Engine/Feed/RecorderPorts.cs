@@ -34,8 +34,8 @@ public sealed record RecorderPorts
     /// <summary>First index that must be kept however long the log becomes; null: there is none.</summary>
     internal Func<LogIndex>? FirstNeeded { get; init; }
 
-    /// <summary>The space to free by cutting the log before <see cref="FirstNeeded"/>; null: none.</summary>
-    internal Func<long>? ShortageBytes { get; init; }
+    /// <summary>How much of a log of some length to cut for disk space, before <see cref="FirstNeeded"/>.</summary>
+    internal Func<long, long>? ShortageBytes { get; init; }
 
     /// <summary>See <see cref="ObserverReport.ArchivedUntil"/>; null: it archives no messages.</summary>
     internal Func<LogIndex>? ArchivedUntil { get; init; }

@@ -39,4 +39,9 @@ internal static partial class LoggerHostLog
         "{Name} records only group {Group} of a sharded store, and misses the keys of the other groups. To record them "
             + "all, start it with -shards")]
     public static partial void RecordsOneGroup(this ILogger logger, string name, string group);
+
+    [LoggerMessage(4243, LogLevel.Warning,
+        "{Name} is short of disk space, and deletes its oldest log and messages because of -unattended. To keep them, "
+            + "enlarge the disk or add -bucket")]
+    public static partial void DeletesForRoom(this ILogger logger, string name);
 }

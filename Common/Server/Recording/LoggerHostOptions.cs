@@ -34,6 +34,9 @@ public sealed record LoggerHostOptions
     /// <summary>Whether a record that has a gap is moved to a subfolder, and a new one begins.</summary>
     internal bool BeginsAnewAtGap { get; init; }
 
+    /// <summary>Whether a Logger without a bucket gives up old data rather than stop at a gap or a full disk.</summary>
+    internal bool IsUnattended { get; init; }
+
     /// <summary>The least time from one flush of a record to the next; null: it follows the disk's speed.</summary>
     internal long? FlushPauseMicros { get; init; }
 

@@ -136,12 +136,12 @@ internal sealed class OpenedObserver : IDisposable
         FollowingView following, Action wake, IReadOnlyList<Member> members, CancellationToken stop)
     {
         following.Show(Starting);
-        // Without -newrecord, the recorder has waited for the upload.
-        bool isUploaded = host.RemoteCopy is not null && !host.BeginsAnewAtGap;
+        // With a bucket, the recorder has waited for the upload.
+        bool isExpendable = (host.RemoteCopy is not null || host.IsUnattended) && !host.BeginsAnewAtGap;
         SnapshotStore snapshots = RecordBase.Open(
             directory.Storage, directory.ClusterId,
             (next, files) => logger.RecordArchived(
-                options.Id, next.Value, RecordArchive.Move(directory.Files, next, files, isUploaded)));
+                options.Id, next.Value, RecordArchive.Move(directory.Files, next, files, isExpendable)));
         var disk = new DiskThread($"disk {options.Id}", wake);
         try
         {

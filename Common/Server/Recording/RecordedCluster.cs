@@ -47,6 +47,7 @@ internal sealed class RecordedCluster : IDisposable
     private RecordedTopics? _topics;
     private IRemoteCopy? _remote;
     private MemberSearch? _search;
+    private DiskShortage? _shortage;
     private Member[] _announced = [];
     private FollowingReport? _sourcesOf;
     private volatile RecordedLog? _recorded;
@@ -132,8 +133,10 @@ internal sealed class RecordedCluster : IDisposable
             "Then start the logger again: it fetches what it lacks while its sources still have it");
         _outlet = new ZmqFeedOutlet(_context, At(_options.FeedEndpoint), "-feed", _logger);
         _remote = _host.RemoteCopy?.Invoke(new RemoteCopySource(_options.Id, _directory, _view, _context));
+        if (_remote is null && _host.IsUnattended)
+            _shortage = new DiskShortage(_options.Id, _directory.Storage, _logger);
         _topics = new RecordedTopics(
-            _options.Id, _directory.Storage, _view, _host.KeepBytes, _context, _clock, _logger, _remote);
+            _options.Id, _directory.Storage, _view, _host.KeepBytes, _context, _clock, _logger, _remote, _shortage);
         var socket = new ZmqTransferServer(_context, At(_options.TransferEndpoint), "-hrecov", null, _logger)
         {
             Clients = new ArchiveRequests(_topics.Reads, new AccessLog(_logger, _clock), _topics.Actions).Answer,
@@ -362,7 +365,7 @@ internal sealed class RecordedCluster : IDisposable
                 Members = opened.Members,
                 KnownMembers = MembersFile.Load(_directory.Storage),
                 KeepBytes = _host.KeepBytes,
-                BeginsAnewAtGap = _host.BeginsAnewAtGap,
+                BeginsAnewAtGap = _host.BeginsAnewAtGap || _shortage is not null,
                 FlushPauseMicros = _host.FlushPauseMicros ?? RecorderOptions.DefaultFlushPauseMicros,
                 AdaptsFlushPause = _host.FlushPauseMicros is null,
                 Upstream = _options.Upstream,
@@ -384,7 +387,7 @@ internal sealed class RecordedCluster : IDisposable
                 Following = _following,
                 LowestPinned = () => _server!.LowestPinned,
                 FirstNeeded = _remote is { } remote ? () => remote.FirstNeeded : null,
-                ShortageBytes = _remote is { } copy ? () => copy.ShortageBytes : null,
+                ShortageBytes = _topics!.ShortageBytes,
                 ArchivedUntil = () => _topics!.ArchivedUntil,
                 Reports = _reports,
                 Base = new RecordBasePorts(opened.Snapshots, opened.Disk, _snapshots),

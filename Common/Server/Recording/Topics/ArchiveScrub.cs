@@ -38,7 +38,7 @@ internal sealed class ArchiveScrub(
                 ? now + pace.ScrubPauseMicros
                 : Math.Max(_stepAtMicros, now - CreditMicros) + ((step.Extent?.Bytes ?? 0) / BytesPerMicro);
             // What was removed for the limit, or after its upload, must not come back.
-            bool removesFiles = archive.HasLimit || archive.WaitsForUpload;
+            bool removesFiles = archive.HasLimit || archive.WaitsForUpload || archive.HasRemoved;
             if (step.Extent is null ? removesFiles : !archive.Has(step.Extent) || !IsWhole(step.Extent))
                 continue;
             if (IsStoredAfter(step.Partition, step.Extent)

@@ -77,7 +77,7 @@ internal sealed class ArchiveWorker
     /// <summary>Counts the missing messages.</summary>
     public ArchiveLosses Losses { get; }
 
-    /// <summary>The space to free by removing files that a bucket has.</summary>
+    /// <summary>The space to free by removing the oldest files; with a bucket, only those that it has.</summary>
     public Func<long> ShortageBytes { get; init; } = () => 0;
 
     /// <summary>The <see cref="TopicArchive.CopiedIndex"/> at the last flush. Any thread.</summary>
@@ -187,7 +187,7 @@ internal sealed class ArchiveWorker
     // Otherwise messages could take the space without which the log and the next base cannot be uploaded.
     private bool IsCongested()
     {
-        if (ShortageBytes() == 0)
+        if (!_archive.WaitsForUpload || ShortageBytes() == 0)
             return false;
         lock (_archive.Lock)
         {

@@ -25,6 +25,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private readonly IClock _clock;
     private readonly ILogger _logger;
     private readonly IRemoteCopy? _remote;
+    private readonly DiskShortage? _shortage;
     private readonly CancellationTokenSource _stop = new();
     private readonly Thread _thread;
     private volatile Sources _sources = new([], []);
@@ -35,10 +36,15 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     /// <summary>Starts the thread, which opens the archive, and copies once the record is open.</summary>
     public RecordedTopics(
         string name, IStorage directory, LogView view, long? keepBytes, ZmqContext context, IClock clock,
-        ILogger logger, IRemoteCopy? remote = null)
+        ILogger logger, IRemoteCopy? remote = null, DiskShortage? shortage = null)
     {
         (_name, _view, _clock, _logger) = (name, view, clock, logger);
         _remote = remote;
+        _shortage = shortage;
+        if (remote is not null)
+            ShortageBytes = _ => remote.ShortageBytes;
+        else if (shortage is not null)
+            ShortageBytes = shortage.Of;
         _archive = new TopicArchive(directory, new TopicFolder(directory), keepBytes)
         {
             WaitsForUpload = remote is not null,
@@ -52,6 +58,9 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
 
     /// <summary>Serves the archive.</summary>
     public ArchiveReads Reads { get; }
+
+    /// <summary>See <see cref="RecorderPorts.ShortageBytes"/>; it applies to the messages too.</summary>
+    public Func<long, long>? ShortageBytes { get; }
 
     /// <summary>Changes it for operators.</summary>
     public ArchiveActions Actions { get; }
@@ -119,7 +128,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             var peers = new TopicPeers(pump, _clock, _view.Extent.ClusterId);
             _worker = new ArchiveWorker(_name, archive, peers.Call, new ArchivePace(), _clock, _logger)
             {
-                ShortageBytes = () => _remote?.ShortageBytes ?? 0,
+                ShortageBytes = MakeRoom,
             };
             Loop(_worker);
         }
@@ -140,6 +149,12 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             _trouble = $"no longer archives messages: {error.Message}. Restart the Logger";
             _logger.ArchiveStops(_name, _trouble);
         }
+    }
+
+    private long MakeRoom()
+    {
+        _shortage?.RemoveEarlierRecord();
+        return ShortageBytes?.Invoke(_archive.Bytes) ?? 0;
     }
 
     private bool TryLoad()

@@ -52,6 +52,9 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Whether old files are removed.</summary>
     public bool HasLimit => keepBytes is not null;
 
+    /// <summary>Whether this process has removed any.</summary>
+    public bool HasRemoved { get; private set; }
+
     /// <summary>Whether a file stays, beyond the limit too, until a bucket has it.</summary>
     public bool WaitsForUpload { get; set; }
 
@@ -389,6 +392,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
 
     private void Remove(ArchivedExtent extent)
     {
+        HasRemoved = true;
         _garbage[extent.Key] = extent.Bytes;
         _unsettled.Remove(extent.Key);
         lock (Lock)

@@ -1,0 +1,69 @@
+using Chorus.Bucket;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>What <c>boot -from</c> restores to the first node, before any node starts.</summary>
+/// <param name="From">The bucket.</param>
+/// <param name="Cluster">The id of the cluster in it; null: the only one.</param>
+/// <param name="To">The index or time; null: the newest state.</param>
+internal sealed record BootRestore(string From, string? Cluster, string? To)
+{
+    private static readonly string[] SharedValues = ["bucket-endpoint", "bucket-addressing", "bucket-sse"];
+
+    /// <summary>A plan whose Loggers continue the backup, and whose nodes serve the history.</summary>
+    public ClusterPlan Complete(ClusterPlan plan)
+    {
+        FlagChecks.Require(
+            !plan.IsSharded, "-from restores one group",
+            "Restore each group of a sharded store with Client restore -group, and run Client shards rebind");
+        BucketAddress source = BucketAddress.Parse(From);
+        if (plan.Loggers == 0)
+            return plan;
+        List<string> flags = [.. plan.Flags];
+        if (ServerFlags.ValueOf(flags, "bucket") is not { } own)
+            flags.Add($"-bucket={From}");
+        else if (BucketAddress.Parse(own) != source)
+            throw ChorusException.Usage("-bucket differs from -from, where the history is", "Leave -bucket out");
+        if (plan.Program == ClusterPlan.Kvstore && !ServerFlags.Has(flags, "history"))
+            flags.Add("-history");
+        return plan with { Flags = flags };
+    }
+
+    /// <summary>The arguments of <c>Client</c>, without the node's name, addresses and data directory.</summary>
+    public List<string> Arguments(ClusterPlan plan)
+    {
+        List<string> arguments = ["restore", From];
+        if (Cluster is not null)
+            arguments.Add($"-cluster={Cluster}");
+        if (To is not null)
+            arguments.Add($"-to={To}");
+        if (plan.Loggers > 0)
+            arguments.Add("-inherit");
+        if (ServerFlags.IsOn(plan.Flags, "bucket-insecure"))
+            arguments.Add("-bucket-insecure");
+        foreach (string name in SharedValues.Where(name => ServerFlags.Has(plan.Flags, name)))
+            arguments.Add($"-{name}={ServerFlags.ValueOf(plan.Flags, name)}");
+        return arguments;
+    }
+
+    /// <summary>Passes on what the restore has said, without its progress and its advice on what to start.</summary>
+    /// <exception cref="ChorusException">It has failed.</exception>
+    public static void Report(ProgramResult result, LaunchContext context)
+    {
+        const string Warning = "warning: ";
+        if (!result.IsOk)
+        {
+            throw ChorusException.Failed(
+                "restore_failed", $"the restore has failed: {ProgramResult.LastLines(result.Output).TrimEnd('.')}",
+                "Nothing was started");
+        }
+        foreach (string line in result.Output.Split('\n').Select(ProgramResult.LastLines))
+        {
+            if (line.StartsWith(Warning, StringComparison.Ordinal))
+                context.Warn(line[Warning.Length..]);
+            else if (line.StartsWith("state of ", StringComparison.Ordinal) || line.Contains(", digest "))
+                context.Report(line);
+        }
+    }
+}
