@@ -55,7 +55,7 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
         if (Stored is not { IsListed: true } stored)
             return new OldPage(PageState.Unavailable);
         ulong known = Math.Min(until, RangeOf(files, partition)?.First ?? until);
-        ulong start = stored.StartOf(files, partition);
+        ulong start = stored.StartOf(files, partition) ?? 0;
         if (known <= start)
             return new OldPage(PageState.Trimmed, known);
         return _gaps.Find(stored, new ExtentKey(files, partition, start), known, out Task? listing) is { } gap

@@ -160,7 +160,7 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
         _storedStarts = starts;
     }
 
-    public ulong StartOf(ulong files, int partition) => Starts.Of(files, partition);
+    public ulong? StartOf(ulong files, int partition) => Starts.Of(files, partition);
 
     public ulong? FirstOf(ulong files, int partition) =>
         From(new ExtentKey(files, partition, 0), 1).FirstOrDefault()?.Object.Extent.First;
@@ -171,7 +171,7 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
         {
             List<OffsetGap> gaps = [];
             List<StoredExtent> extents = _partitions.GetValueOrDefault(PartitionOf(range.Place), []);
-            ulong next = Math.Max(range.Place.First, StartOf(range.Place.Files, range.Place.Partition));
+            ulong next = Math.Max(range.Place.First, StartOf(range.Place.Files, range.Place.Partition) ?? 0);
             int at = extents.CountWhile(next, (one, offset) => one.Object.End <= offset);
             for (; at < extents.Count && extents[at].Object.Extent.First < range.Until; at++)
             {

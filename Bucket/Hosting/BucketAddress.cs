@@ -67,10 +67,9 @@ internal sealed class EndpointFlags
         text => ParseEndpoint("-bucket-endpoint", text), null, null);
     private readonly FlagOption<bool> _insecure = Flag.Switch(
         "bucket-insecure", "allow http:// to a server on another machine: the data is not encrypted on its way");
-    private readonly FlagOption<bool?> _addressing = Flag.Value(
+    private readonly FlagOption<string?> _addressing = Flag.Text(
         "bucket-addressing", "path|virtual", "name the bucket in the path or in the host name (default: the "
-            + "profile's addressing_style, else virtual at Amazon and path elsewhere)",
-        text => ParseAddressing("-bucket-addressing", text), null, null);
+            + "profile's addressing_style, else virtual at Amazon and path elsewhere)");
     private readonly FlagOption<ServerEncryption?> _encryption = Flag.Value<ServerEncryption?>(
         "bucket-sse", "AES256|aws:kms[:KEY]", "ask for this server-side encryption with each upload",
         ServerEncryption.Parse, null, null);
@@ -94,7 +93,7 @@ internal sealed class EndpointFlags
         return address with
         {
             Endpoint = endpoint,
-            IsInPath = parsed.GetValue(_addressing)
+            IsInPath = ParseAddressing(_addressing.Name, parsed.GetValue(_addressing))
                 ?? ParseAddressing($"addressing_style in {settings.Files}", settings.Of("s3.addressing_style")),
             Encryption = parsed.GetValue(_encryption),
         };

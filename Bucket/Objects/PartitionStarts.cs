@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
@@ -35,8 +36,13 @@ internal sealed class PartitionStarts
 
     public bool IsErased(ulong files) => _starts.GetValueOrDefault((files, 0)) == ErasedStart;
 
-    public ulong Of(ulong files, int partition) =>
-        IsErased(files) ? ErasedStart : _starts.GetValueOrDefault((files, partition));
+    /// <summary>The start of a partition; null if none is recorded.</summary>
+    public ulong? Of(ulong files, int partition)
+    {
+        if (IsErased(files))
+            return ErasedStart;
+        return _starts.TryGetValue((files, partition), out ulong start) ? start : null;
+    }
 
     public bool Hides(ExtentObject extent) => extent.End <= Of(extent.Extent.Files, extent.Extent.Partition);
 
@@ -62,8 +68,15 @@ internal sealed class PartitionStarts
         string key = Folder + Convert.ToHexStringLower(SHA256.HashData(list.ToByteArray()), 0, 16);
         if (!replaced.Remove(key))
             folder.PutMessage(key, list);
-        foreach (string old in replaced)
-            folder.Delete(old);
+        try
+        {
+            foreach (string old in replaced)
+                folder.Delete(old);
+        }
+        catch (ChorusException)
+        {
+            // Without retention the key need not be allowed to delete, and an old list does no harm.
+        }
     }
 
     private static PartitionStarts Read(IBucket folder, HashSet<string> keys)

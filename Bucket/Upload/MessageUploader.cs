@@ -93,6 +93,9 @@ internal sealed class MessageUploader(
         if (folder.LengthOf(extent.Key) != extent.Bytes)
             folder.PutVerified(extent.Key, bytes[..extent.Bytes]);
         stored.Add(extent);
+        // Only a recorded start shows the loss of the first objects.
+        if (extent.Extent.First == 0)
+            stored.Raise([extent.Extent]);
     }
 
     /// <summary>Reads the beginning of a file of the archive; null if that fails. Any thread.</summary>
@@ -137,7 +140,7 @@ internal sealed class MessageUploader(
 
     private bool IsStored(ExtentPrefix content)
     {
-        ulong start = stored.StartOf(content.Key.Files, content.Key.Partition);
+        ulong? start = stored.StartOf(content.Key.Files, content.Key.Partition);
         if (content.Key.First < start && content.End <= start && !BucketMutants.PrunedMessagesUploaded)
             return true;
         return stored.FindOwn(content.Key) is { } found && (found.Bytes > content.Bytes || found.Content == content);

@@ -46,7 +46,7 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
         if (isFull)
             _floor = FindFloor(listing, nowMicros);
         MoveStarts(noticeMicros);
-        List<Retirement> retirements = isFull ? ReadRetirements() : [];
+        List<Retirement> retirements = isFull || _retired.Count > 0 ? ReadRetirements() : [];
         var heirs = new HeirNeeds(stored.Root, _retired, stored.ClusterId, _settled);
         // Bases go first, so that none is listed without its objects.
         _garbage = new(Below(stored.ClusterId, [.. OldBases(listing), .. OldMessages(listing, heirs)]));

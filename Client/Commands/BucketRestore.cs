@@ -173,7 +173,8 @@ internal sealed class BucketRestore : IDisposable
             ulong kept = partition.Extents.FirstOrDefault()?.Key.First ?? partition.End;
             ulong first = Math.Min(kept, stored.FirstOf(partition.Topic.Files, partition.Number) ?? kept);
             starts.Add(new ExtentKey(partition.Topic.Files, partition.Number, first));
-            foreach (OffsetGap gap in stored.GapsIn(new OffsetGap(starts[^1], kept)))
+            ulong owed = stored.StartOf(partition.Topic.Files, partition.Number) ?? first;
+            foreach (OffsetGap gap in stored.GapsIn(new OffsetGap(starts[^1] with { First = owed }, kept)))
             {
                 _terminal.Error.WriteLine(
                     $"warning: the bucket lacks the messages {gap.Place.First} to {gap.Until - 1} of partition "

@@ -110,9 +110,8 @@ internal static class ArchiveCommands
     {
         RoutedClient routed = topics.Cluster.Routed!;
         ShardRoute? route = routed.Router.Routes[ShardSlots.Of(Encoding.ASCII.GetBytes(name))];
-        var call = new ShardCall(ReadMode.Stale, Environment.TickCount64 + AttemptMs, topics.Stop);
         ClientResult response = await routed.Groups.ClientOf(route?.Group)!
-            .ReadAtAsync(logger, TopicCommand.Fetch(name, request), call).ConfigureAwait(false);
+            .FetchAtAsync(logger, TopicCommand.Fetch(name, request), AttemptMs, topics.Stop).ConfigureAwait(false);
         if (!response.IsOk)
             throw Unfinished($"the request to the Logger at {logger} has failed: {response.Message}");
         return ArchiveActionResult.Parser.ParseOrNull(response.Payload.Span) is { Understood: true } result

@@ -118,3 +118,31 @@ groups_share_keys() {
 is_recorded() {
   [ "$(Client members list -servers "$(Client cluster client-url -group "$1")" | grep -c ' observer  *yes ')" = "$2" ]
 }
+
+# start_minio: after isolate. Serves the bucket chorus, and exports its address and key.
+start_minio() {
+  unset "${!AWS_@}" {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
+  export AWS_ACCESS_KEY_ID=chorus-key AWS_SECRET_ACCESS_KEY=chorus-secret AWS_ENDPOINT_URL=http://10.0.0.254:9000 \
+    AWS_REGION=eu-west-1 AWS_CONFIG_FILE=$folder/aws-config AWS_SHARED_CREDENTIALS_FILE=$folder/aws-credentials
+  mkdir -p minio/chorus
+  MINIO_ROOT_USER=$AWS_ACCESS_KEY_ID MINIO_ROOT_PASSWORD=$AWS_SECRET_ACCESS_KEY MINIO_SITE_REGION=$AWS_REGION MINIO_UPDATE=off \
+    MINIO_BROWSER=off MINIO_DOMAIN=s3.test MINIO_KMS_SECRET_KEY=test:$(head -c 32 /dev/urandom | base64) HOME=$folder \
+    "$root/artifacts/minio/bin/minio" server minio >minio.log 2>&1 &
+  wait_for 90 curl -fs "$AWS_ENDPOINT_URL/minio/health/cluster" || fail "MinIO does not start: $(tail -n 3 minio.log)"
+}
+
+# make_backup FLAG...: leaves a cluster in s3://chorus/shop whose messages are trimmed. is_restored SERVERS reads them back.
+make_backup() {
+  { Client cluster boot 1 -loggers 1 -dir lost -wait 120 -- -bucket s3://chorus/shop -bucket-insecure -bucket-every 200ms "$@" &&
+    Client set greeting hello && seq 100 | Client publish orders && Client topic trim orders -before end &&
+    wait_for 60 is_uploaded :11000 && Client cluster shutdown -dir lost; } || fail "no backup: $(tail -n 5 lost/log0.log)"
+}
+is_uploaded() {
+  Client status -servers "$1" | awk '$2 == "leader" { commit = $4 } /restorable up to/ { last = $NF } END { exit !(commit && last >= commit) }'
+}
+is_restored() {
+  [ "$(Client get greeting -servers "$1" -timeout 60)" = hello ] || fail "the restored cluster lacks a key"
+  [ "$(Client subscribe orders -from 0 -stop-at-end -servers "$1" -timeout 60)" = "$(seq 100)" ] || fail "it lacks its history"
+  wait_for 60 is_uploaded "$1" || fail "its Logger does not upload: $(Client status -servers "$1")"
+  [ "$(Client members list -servers "$1" | grep -c ' voter ')" = 3 ] || fail "it does not have three voters"
+}

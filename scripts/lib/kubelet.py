@@ -121,6 +121,9 @@ class Pod(threading.Thread):
 
     def start_container(self, mounts: list[str]) -> subprocess.Popen[bytes]:
         variables = dict(IMAGE_VARIABLES)
+        for source in self.container.get("envFrom", []):
+            secret = self.api.call("GET", f"{self.space}/secrets/{source['secretRef']['name']}")
+            variables |= {name: base64.b64decode(value).decode() for name, value in secret.get("data", {}).items()}
         for variable in self.container.get("env", []):
             field = variable.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
             variables[variable["name"]] = (

@@ -7,6 +7,7 @@
 linters=$root/artifacts/linters
 kubernetes=$root/artifacts/kubernetes
 seaweedfs=$root/artifacts/seaweedfs
+minio=$root/artifacts/minio
 kafka_node=$root/artifacts/kafka-node
 
 # has TOOL
@@ -19,6 +20,7 @@ has() {
     kafka-node) (cd "$kafka_node" && node -e 'import("kafkajs"); import("@platformatic/kafka")') ;;
     ruff | mypy) command -v "$1" || [ -x "$linters/bin/$1" ] ;;
     seaweedfs) [ -x "$seaweedfs/bin/weed" ] ;;
+    minio) has namespaces && [ -x "$minio/bin/minio" ] ;;
     namespaces) [ "$(id -u)" = 0 ] && command -v tc && unshare -n true ;;
     sshd) has namespaces && [ -x /usr/sbin/sshd ] && command -v ssh ;;
     kubernetes) has namespaces && has openssl && [ -x "$kubernetes/bin/kube-apiserver" ] ;;
@@ -48,6 +50,7 @@ install_tool() {
       npm install --prefix "$kafka_node" --ignore-scripts --no-audit --no-fund kafkajs@2.2.4 @platformatic/kafka@1.35.0 ;;
     ruff | mypy) micromamba create -y -p "$linters" --override-channels -c conda-forge ruff mypy ;;
     seaweedfs) micromamba create -y -p "$seaweedfs" --override-channels -c conda-forge seaweedfs=4.18 ;;
+    minio) micromamba create -y -p "$minio" --override-channels -c conda-forge minio-server ;;
     namespaces) apt_install iproute2 ;;
     sshd) apt_install openssh-server openssh-client ;;
     kubernetes)

@@ -67,7 +67,8 @@ public sealed class CustomBackupTests : IDisposable
         }).AddStateMachine<IndexSum>();
         using IHost node = builder.Build();
         await node.StartAsync();
-        await use(node.Services.GetRequiredService<StateClient<string, string, long>>());
+        await using (var client = new ChorusClient(new() { Servers = [$"{_ports[0]}"], Timeout = Waiting.Patience }))
+            await use(new StateClient<string, string, long>(client));
         await node.StopAsync();
     }
 

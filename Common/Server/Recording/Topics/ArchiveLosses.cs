@@ -16,8 +16,8 @@ internal interface IStoredOffsets
     /// <summary>Whether it knows them.</summary>
     bool IsListed { get; }
 
-    /// <summary>The offset before which retention has removed the messages of a partition.</summary>
-    ulong StartOf(ulong files, int partition);
+    /// <summary>The offset from which it must have a partition, after retention; null if none is recorded.</summary>
+    ulong? StartOf(ulong files, int partition);
 
     /// <summary>The first offset that it has of a partition; null if it has none.</summary>
     ulong? FirstOf(ulong files, int partition);
@@ -81,8 +81,7 @@ internal sealed class ArchiveLosses(TopicArchive archive)
     {
         IStoredOffsets? stored = archive.Stored;
         ulong first = Math.Min(partition.First, stored?.FirstOf(partition.Files, partition.Number) ?? ulong.MaxValue);
-        ulong from = Math.Min(first, partition.KeptFrom ?? first);
-        from = Math.Max(from, stored?.StartOf(partition.Files, partition.Number) ?? 0);
+        ulong from = stored?.StartOf(partition.Files, partition.Number) ?? Math.Min(first, partition.KeptFrom ?? first);
         lock (archive.Lock)
         {
             if (partition.KeptFrom != from)

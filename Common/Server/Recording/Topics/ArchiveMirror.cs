@@ -19,7 +19,6 @@ internal sealed class ArchiveMirror(
     private const long StalledMicrosMax = 30_000_000;
 
     private readonly Dictionary<string, long> _silentSinceMicros = [];
-    private IReadOnlyList<string> _loggers = [];
     private ulong _catalogIndex;
 
     // What was trimmed and not copied yet at an index. Under load there may never be a moment without any such.
@@ -46,7 +45,6 @@ internal sealed class ArchiveMirror(
         try
         {
             archive.SaveTopics();
-            _loggers = loggers;
             string[] near = [source, .. replicas.Where(other => other != source)];
             string[] all = [.. near, .. loggers];
             bool hasMore = false;
@@ -158,13 +156,13 @@ internal sealed class ArchiveMirror(
     {
         (string Source, List<ExtentInfo> Extents) best = (sources[0], []);
         bool isBacklogSilent = false;
-        bool awaitsLogger = false;
+        bool awaitsSource = false;
         foreach (string source in sources)
         {
             ExtentList? list = copier.AskForExtents(source, new(partition.Files, partition.Number, partition.Next));
             if (list is null && source == sources[0])
                 return null;
-            awaitsLogger |= IsAwaited(source, isSilent: list is null);
+            awaitsSource |= IsAwaited(source, isSilent: list is null);
             isBacklogSilent |= list is null && source == partition.BacklogSource;
             List<ExtentInfo> news = [.. list?.Extents.Where(extent => IsNew(partition, extent)) ?? []];
             if (news.Count > 0 && (best.Extents.Count == 0 || news[0].First < best.Extents[0].First))
@@ -175,7 +173,7 @@ internal sealed class ArchiveMirror(
         if (partition.Next >= partition.TrimmedUntil)
             return best;
         if (!isBacklogSilent)
-            return awaitsLogger && partition is not { Next: 0, OwedFrom: > 0 } ? null : best;
+            return awaitsSource && partition is not { Next: 0, OwedFrom: > 0 } ? null : best;
         partition.SilentSinceMicros ??= clock.MonotonicMicros;
         return clock.MonotonicMicros - partition.SilentSinceMicros >= StalledMicrosMax ? best : null;
     }
@@ -183,7 +181,7 @@ internal sealed class ArchiveMirror(
     // It may be restarting together with this Logger. If it takes longer, ArchiveRefill closes the gap.
     private bool IsAwaited(string source, bool isSilent)
     {
-        if (!isSilent || !_loggers.Contains(source))
+        if (!isSilent)
         {
             _silentSinceMicros.Remove(source);
             return false;
