@@ -37,6 +37,7 @@ internal sealed class BucketCopy : IRemoteCopy
     private readonly UploadThread _keeperThread;
     private readonly CountingBucket _counted;
     private readonly RestoreLag _lag;
+    private volatile bool _isAtGap;
     private volatile bool _recorderLacksRoom;
     private volatile bool _baseLacksRoom;
     private ulong _commit;
@@ -72,7 +73,10 @@ internal sealed class BucketCopy : IRemoteCopy
         _keeperThread = new UploadThread(source.Name, "messages and bases", _clock, logger, _stop.Token);
     }
 
-    public LogIndex FirstNeeded => _log?.FirstNeeded ?? LogIndex.Zero;
+    // A log that ends at a gap can never be compared with a bucket that another Logger has continued.
+    public LogIndex FirstNeeded => _isAtGap && _log is { IsBucketAhead: true, HasOtherHistory: false }
+        ? new LogIndex(RecordedIndex + 1)
+        : _log?.FirstNeeded ?? LogIndex.Zero;
 
     public long ShortageBytes
     {
@@ -106,8 +110,9 @@ internal sealed class BucketCopy : IRemoteCopy
 
     public void UseGroup(string name) => _group = name;
 
-    public void Observe(LogIndex commit, bool lacksRoom)
+    public void Observe(LogIndex commit, bool isAtGap, bool lacksRoom)
     {
+        _isAtGap = isAtGap;
         _recorderLacksRoom = lacksRoom;
         Volatile.Write(ref _commit, commit.Value);
         MeasureLag();

@@ -47,7 +47,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
 
     /// <summary>The first record that the Logger must keep: the bucket has all before it that it ever will.</summary>
     public LogIndex FirstNeeded =>
-        new(BucketMutants.LogCutBeforeUpload ? ulong.MaxValue : (Run?.Last.Index ?? 0) + 1);
+        new(BucketMutants.LogCutBeforeUpload ? ulong.MaxValue : (Run?.Last.Index ?? (IsBucketAhead ? Uploaded : 0)) + 1);
 
     /// <summary>The last index that needs no upload.</summary>
     public ulong Uploaded => Next - 1;
@@ -152,14 +152,19 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
         RecordHeader limit = extent.Limit;
         if (limit.Index.Value < _bucketEnd.Index && !BucketMutants.AheadMeansUploaded)
         {
-            if (nowMicros >= _dueMicros)
-                CompareLast(limit, nowMicros);
+            if (nowMicros < _dueMicros)
+                return false;
+            CompareLast(limit, nowMicros);
+            // With a full disk it catches up only by removing what another Logger has uploaded.
+            ulong reached = FolderListing.Reach(_listed, new RestorePoint(Math.Max(Uploaded, _oldestBase), 0)).Index;
+            Next = Math.Min(reached, limit.Index.Value) + 1;
             return false;
         }
         Compare(reader, extent, _bucketEnd.Index, _bucketEnd.Chain);
         // Retention has deleted the log before the oldest base, or no restore could use it.
         Next = Math.Max(Next, _oldestBase + 1);
-        _run = new UploadedRun(Uploaded, new RestorePoint(Uploaded, 0), _listing);
+        _run =
+            new UploadedRun(Math.Max(extent.First.Value - 1, _oldestBase), new RestorePoint(Uploaded, 0), _listing);
         SkipListed();
         _listed.TrimExcess();
         _isCompared = true;

@@ -28,8 +28,8 @@ internal interface IRemoteCopy : IDisposable
     /// <summary>Says who the other members are, and which of them the record comes from.</summary>
     void Use(IReadOnlyList<FollowSource> members, string followed);
 
-    /// <summary>Says how far the cluster has committed, and whether a new record waits for disk space.</summary>
-    void Observe(LogIndex commit, bool lacksRoom);
+    /// <summary>Says how far the cluster has committed, and whether a new record is needed or lacks space.</summary>
+    void Observe(LogIndex commit, bool isAtGap, bool lacksRoom);
 
     /// <summary>Adds how far the copy has erased some topics.</summary>
     void DescribeErasure(IReadOnlyCollection<ulong> files, ArchiveActionResult result);

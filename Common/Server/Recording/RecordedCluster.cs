@@ -424,7 +424,7 @@ internal sealed class RecordedCluster : IDisposable
         if (_following.Newest is not { } report || ReferenceEquals(report, _sourcesOf))
             return;
         _sourcesOf = report;
-        _remote?.Observe(report.Commit, _recorder!.LacksRoomForBase);
+        _remote?.Observe(report.Commit, _recorder!.Follower.State == FollowerState.Gap, _recorder.LacksRoomForBase);
         // The cluster may have been set back, and its messages must not continue those of the recorded history.
         // After a gap there is no record to compare.
         bool mayCopy = _recorder!.Follower is { IsLogConfirmed: true } or { State: FollowerState.Gap };

@@ -3,7 +3,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Log;
-using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 namespace Chorus.Tests.Backup;
