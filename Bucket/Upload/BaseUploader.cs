@@ -96,15 +96,18 @@ internal sealed class BaseUploader(
 
     /// <summary>Compares messages with the snapshot of the base that is due; false until that is fetched.</summary>
     /// <param name="objects">The messages in the bucket.</param>
+    /// <param name="local">Those in the archive.</param>
     /// <param name="logMicros">The time of the Logger's last record.</param>
     /// <exception cref="ChorusException">They are of another history.</exception>
-    public bool TryCompare(IEnumerable<ExtentObject> objects, long logMicros) => UseSnapshot(logMicros, snapshot =>
-    {
-        if (BucketMutants.MessagesNotCompared || !new HistoryCheck(folder, source, snapshot).Contradicts(objects))
-            return true;
-        Discard(snapshot);
-        throw log.StopAtOtherHistory(snapshot.Index.Value);
-    });
+    public bool TryCompare(IEnumerable<ExtentObject> objects, IEnumerable<ExtentObject> local, long logMicros) =>
+        UseSnapshot(logMicros, snapshot =>
+        {
+            var check = new HistoryCheck(folder, source, snapshot);
+            if (BucketMutants.MessagesNotCompared || !(check.Contradicts(objects) || check.Contradicts(local)))
+                return true;
+            Discard(snapshot);
+            throw log.StopAtOtherHistory(snapshot.Index.Value);
+        });
 
     private bool UseSnapshot(long logMicros, Func<SnapshotInfo, bool> use)
     {

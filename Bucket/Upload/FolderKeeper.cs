@@ -169,11 +169,24 @@ internal sealed class FolderKeeper
         if (gap > _comparedGap && gap > listing.Bases.LastOrDefault().Index && listing.Extents.Count > 0)
         {
             _stored.Withhold();
-            if (!Bases.TryCompare(listing.Extents, _view.Extent!.Limit.TimeMicros))
+            if (!Bases.TryCompare(listing.Extents, LocalExtents(), _view.Extent!.Limit.TimeMicros))
                 return false;
         }
         _comparedGap = gap;
         return true;
+    }
+
+    // They would be uploaded next. Their times are not known, and so contradict nothing.
+    private ExtentObject[] LocalExtents()
+    {
+        lock (_archive.Lock)
+        {
+            return
+            [
+                .. _archive.Partitions.SelectMany(partition => partition.Extents).Where(extent => !extent.IsUnread)
+                    .Select(extent => new ExtentObject(extent.Content, long.MaxValue, long.MaxValue, 0)),
+            ];
+        }
     }
 
     private void Finish(Audit audit)

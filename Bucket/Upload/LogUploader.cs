@@ -46,8 +46,9 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     private volatile ChorusException? _otherHistory;
 
     /// <summary>The first record that the Logger must keep: the bucket has all before it that it ever will.</summary>
-    public LogIndex FirstNeeded =>
-        new(BucketMutants.LogCutBeforeUpload ? ulong.MaxValue : (Run?.Last.Index ?? (IsBucketAhead ? Uploaded : 0)) + 1);
+    public LogIndex FirstNeeded => new(BucketMutants.LogCutBeforeUpload
+        ? ulong.MaxValue
+        : (Run?.Last.Index ?? (IsBucketAhead ? Uploaded : 0)) + 1);
 
     /// <summary>The last index that needs no upload.</summary>
     public ulong Uploaded => Next - 1;

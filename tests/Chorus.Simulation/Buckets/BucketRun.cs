@@ -64,6 +64,8 @@ internal sealed class BucketRun : IClock
     /// <summary>Puts that have timed out, and may still take effect.</summary>
     public List<(string Key, byte[] Bytes)> DelayedPuts { get; } = [];
 
+    public bool HasOneLogger => _loggers.Length == 1;
+
     public double FaultRate => _isCalm ? 0 : _faultRate;
 
     public bool IsBucketDown => !_isCalm && MonotonicMicros < _downUntilMicros;

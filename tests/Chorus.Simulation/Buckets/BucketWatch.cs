@@ -109,7 +109,10 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
             if (logger.Files!.Find(partition.Topic.Files, partition.Number) is not
                 { IsDeleted: false, KeptFrom: { } from } own)
                 continue;
-            var owed = new OffsetGap(new(own.Files, own.Number, from), Math.Min(own.Next, partition.End));
+            // Only before a base of its own must it have copied, or given up, all that is trimmed.
+            bool isOwnBase = run.HasOneLogger && plan.Base.TimeMicros > logger.StartedMicros;
+            ulong until = isOwnBase ? partition.End : Math.Min(own.Next, partition.End);
+            var owed = new OffsetGap(new(own.Files, own.Number, from), until);
             foreach (OffsetGap gap in stored.GapsIn(owed).Where(gap => !IsReported(logger, gap)))
                 throw new Violation(promise, $"index {index} lacks {gap}, by the plan for {plan}");
         }

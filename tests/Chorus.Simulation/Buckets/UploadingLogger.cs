@@ -33,6 +33,9 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
     /// <summary>That of the running process; null while there is none.</summary>
     public FolderKeeper? Keeper => _life?.Keeper;
 
+    /// <summary>When that process has started.</summary>
+    public long StartedMicros { get; private set; }
+
     /// <summary>Its message files.</summary>
     public TopicArchive? Files => _life?.Archive;
 
@@ -52,6 +55,7 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
             return;
         if (_log is null)
             BeginRecord(after: 0);
+        StartedMicros = run.UnixMicros;
         var view = new LogView();
         view.Show(_log!.ExtentUpTo(_log.DurableIndex));
         var archive = new TopicArchive(_archiveDisk.Index, _archiveDisk.Files, keepBytes) { WaitsForUpload = true };

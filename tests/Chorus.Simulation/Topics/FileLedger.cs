@@ -57,10 +57,13 @@ internal sealed class FileLedger : IMessageSink
     /// <summary>How the files of a node differ from the extents that are kept; null if they do not.</summary>
     public string? DifferenceOf(SimulatedNode node)
     {
+        // These observers never copy a message, so trimmed files wait for them.
+        bool isAwaited = node.Process?.Replica.Node.Configuration.Members
+            .Any(member => member.Id.Value.StartsWith("silent", StringComparison.Ordinal)) == true;
         foreach ((string name, Content file) in _files)
         {
             FileImage? image = node.Messages!.Find(name, isDurable: false);
-            if (file.TrimmedAt > 0 && image is not null)
+            if (file.TrimmedAt > 0 && image is not null && !isAwaited)
                 return $"{node.Name} keeps {name}, which is trimmed";
             if (file.TrimmedAt == 0 && (image is null || !file.Bytes.WrittenSpan.SequenceEqual(image.Cold())))
                 return $"{node.Name} lacks {name}: it has {image?.Length} of {file.Bytes.WrittenCount} bytes";
