@@ -39,8 +39,6 @@ internal static class BucketMutants
         NeverAudited = false,
         // All uploaded log counts as restorable, with or without a base.
         LogMeansRestorable = false,
-        // A base counts before the bucket has the messages that were trimmed before it.
-        BasesBeforeHistory = false,
         // A restore does not rebuild the messages that only the log has.
         LogMessagesDropped = false,
         // Retention deletes messages without recording where their partition starts.

@@ -87,7 +87,7 @@ internal sealed class BaseUploader(
     {
         // A restore from this base no longer reads the log that has those messages.
         _firstKept ??= FirstKept(snapshot);
-        if (!messages.HasUploadedBefore(_firstKept) && !BucketMutants.BasesBeforeHistory)
+        if (!messages.HasUploadedBefore(_firstKept))
             return false;
         bool isUploaded = TryUpload(snapshot);
         Discard(snapshot);

@@ -27,7 +27,7 @@ internal sealed class RestoreClaim(LogUploader log)
     public bool LacksHistory
     {
         get => _lacksHistory;
-        set => _lacksHistory = value && !BucketMutants.BasesBeforeHistory;
+        set => _lacksHistory = value;
     }
 
     private RestorePoint? Reached

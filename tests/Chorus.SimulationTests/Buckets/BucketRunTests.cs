@@ -50,7 +50,7 @@ public sealed class BucketRunTests
         IBucket folder = run.Watch.Folder;
         var before = new FolderListing(folder);
         foreach (ExtentObject extent in before.ExtentsOf(before.Bases[^1])!)
-            folder.Delete(extent.Key);
+            run.Bucket.Lose($"{ModelCluster.Id}/{extent.Key}");
 
         run.RunCalmly(seconds: 4);
 
