@@ -172,8 +172,11 @@ internal sealed class KafkaFetch(
                 _unread.Enqueue(slot);
                 continue;
             }
+            TopicFetch fetch = slot.FetchOf(0);
+            // A page that was read ahead would keep its share of the budget.
+            _ = _history.TakeAhead(slot.Topic.Name, fetch);
             slot.Page = new FetchedPage(page);
-            slot.Note(ReadResult.Of(slot.FetchOf(0), slot.Page));
+            slot.Note(ReadResult.Of(fetch, slot.Page));
         }
     }
 

@@ -15,6 +15,9 @@ internal sealed class NewConsumer(TopicRequests requests, string name, string co
     public Func<TopicStep, CancellationToken, Task> Apply { get; init; } =
         (step, cancellation) => requests.ApplyAsync(step, cancellation).AsTask();
 
+    /// <summary>How long counting the omitted messages may delay the first join.</summary>
+    public TimeSpan CountTime { get; init; } = TimeSpan.FromSeconds(2);
+
     /// <summary>Creates it with all partitions at the lowest of some offsets, so that a failure skips nothing.
     /// </summary>
     /// <param name="resets">A RESET for each partition.</param>
@@ -31,26 +34,8 @@ internal sealed class NewConsumer(TopicRequests requests, string name, string co
     }
 
     /// <summary>Creates it at an offset for each partition, unless it exists.</summary>
-    public async Task CreateAtAsync(ulong topicId, IReadOnlyList<ulong> offsets, CancellationToken cancellation)
-    {
-        TopicStep[] resets =
-        [
-            .. offsets.Select((offset, partition) => new TopicStep
-            {
-                Kind = TopicStep.Types.Kind.Reset,
-                Topic = name,
-                TopicId = topicId,
-                Consumer = consumer,
-                Partition = (uint)partition,
-                Offset = offset,
-            }),
-        ];
-        if (!await TryCreateAsync(resets, cancellation).ConfigureAwait(false))
-            return;
-        ulong lowest = offsets.Min();
-        await Task.WhenAll(resets.Where(reset => reset.Offset > lowest).Select(reset => Apply(reset, cancellation)))
-            .ConfigureAwait(false);
-    }
+    public Task CreateAtAsync(ulong topicId, IReadOnlyList<ulong> offsets, CancellationToken cancellation) =>
+        CreateAtAsync(topicId, offsets, initial: offsets.Min(), cancellation);
 
     /// <summary>Creates it at the oldest messages of any server, unless it exists. Waits as a reader does.</summary>
     public async Task CreateInHistoryAsync(TopicInfo topic, DeliveryOptions options, CancellationToken cancellation)
@@ -63,11 +48,13 @@ internal sealed class NewConsumer(TopicRequests requests, string name, string co
             .ConfigureAwait(false);
         try
         {
-            await CreateAtAsync(topic.Id, offsets, cancellation).ConfigureAwait(false);
+            // A command takes only one RESET, so a crash or another member can leave partitions at the initial
+            // offset. From 0, their readers find the oldest message themselves.
+            await CreateAtAsync(topic.Id, offsets, initial: 0, cancellation).ConfigureAwait(false);
         }
         catch (TopicException error) when (error.Error == TopicError.Fenced)
         {
-            // Another process has created it meanwhile.
+            // Another process has joined meanwhile.
         }
     }
 
@@ -82,8 +69,7 @@ internal sealed class NewConsumer(TopicRequests requests, string name, string co
         await sources.LoggersAsync(cancellation).ConfigureAwait(false);
         if (!sources.ExpectsLogger)
             return null;
-        PartitionBounds[] all = await ForEachPartitionAsync(
-            topic, number => sources.Open().FindBoundsAsync(topic.Id, number, cancellation)).ConfigureAwait(false);
+        PartitionBounds[] all = await FindBoundsAsync(topic, sources, cancellation).ConfigureAwait(false);
         long count = all.Sum(bounds => (long)(bounds.FirstAtReplicas - (bounds.First ?? 0)));
         string limit = all.Any(bounds => bounds.First is null) ? "up to " : "";
         return count == 0 ? null : $"{limit}{count} older {(count == 1 ? "message" : "messages")}";
@@ -97,6 +83,43 @@ internal sealed class NewConsumer(TopicRequests requests, string name, string co
         foreach (int[] some in Enumerable.Range(0, topic.Partitions.Count).Chunk(PartitionsAtOnce))
             found.AddRange(await Task.WhenAll(some.Select(number => find(number).AsTask())).ConfigureAwait(false));
         return [.. found];
+    }
+
+    private async Task CreateAtAsync(
+        ulong topicId, IReadOnlyList<ulong> offsets, ulong initial, CancellationToken cancellation)
+    {
+        TopicStep[] resets =
+        [
+            .. offsets.Select((offset, partition) => new TopicStep
+            {
+                Kind = TopicStep.Types.Kind.Reset,
+                Topic = name,
+                TopicId = topicId,
+                Consumer = consumer,
+                Partition = (uint)partition,
+                Offset = offset,
+            }),
+        ];
+        if (!await TryCreateAsync([new TopicStep(resets[0]) { Offset = initial }], cancellation).ConfigureAwait(false))
+            return;
+        await Task.WhenAll(resets.Where(reset => reset.Offset > initial).Select(reset => Apply(reset, cancellation)))
+            .ConfigureAwait(false);
+    }
+
+    private async Task<PartitionBounds[]> FindBoundsAsync(
+        TopicInfo topic, TopicSources sources, CancellationToken cancellation)
+    {
+        using var timeout = new CancellationTokenSource(CountTime);
+        using var ended = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timeout.Token);
+        try
+        {
+            return await ForEachPartitionAsync(
+                topic, number => sources.Open().FindBoundsAsync(topic.Id, number, ended.Token)).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+        {
+            return [.. topic.Partitions.Select(range => new PartitionBounds(null, range.First, range.End, null))];
+        }
     }
 
     private async Task<bool> IsMissingAsync(CancellationToken cancellation) =>

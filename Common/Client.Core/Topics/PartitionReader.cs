@@ -65,7 +65,7 @@ internal sealed class PartitionReader(
             await FailAsync(read, cancellation).ConfigureAwait(false);
             return [];
         }
-        if (read.Outcome == ReadOutcome.Wait || (read.Outcome == ReadOutcome.Gap && !_beginsAnywhere))
+        if (read.Outcome == ReadOutcome.Wait || (read.Outcome == ReadOutcome.Gap && (IsConsumer || !_beginsAnywhere)))
             ReportGap(read);
         List<StoredMessage> messages = [.. read.Messages()];
         PageBytes = read.Page.Bytes;
@@ -116,7 +116,9 @@ internal sealed class PartitionReader(
     {
         string remark = read.AwaitsLogger ? $" by the replicas, and {read.Obstacle}" : "";
         var gap = new TopicGapException(topic, (int)fetch.Partition, (long)fetch.Offset, (long)read.Next, remark);
-        (options.OnGap ?? throw gap)(gap);
+        if (options.OnGap is null && !_beginsAnywhere)
+            throw gap;
+        options.OnGap?.Invoke(gap);
         Gap = (fetch.Offset, read.Next);
     }
 

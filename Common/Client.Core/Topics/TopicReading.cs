@@ -49,7 +49,7 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             BytesMax = (uint)Math.Clamp((4 << 20) / topic.Partitions.Count, 64 << 10, TopicLimits.DefaultPageBytes),
             WaitMs = options.StopAtEnd ? 0 : (uint)Math.Min(1_000, requests.Timeout.TotalMilliseconds / 8),
         },
-        options, from?.IsBeginning ?? false)
+        options, from?.IsBeginning ?? (offset == 0 && options is ConsumeOptions { IncludesHistory: true }))
     {
         IsConsumer = from is null,
         DistantPageBytes = (uint)(TopicLimits.PageBytesMax / topic.Partitions.Count),

@@ -101,6 +101,31 @@ public sealed class HistoryTests : IDisposable
     }
 
     [Fact]
+    public async Task A_consumer_that_includes_the_history_starts_although_its_creation_was_interrupted()
+    {
+        await StartAsync();
+        await PublishAsync(0, "a", "b", "c");
+        await Topic.TrimAsync(TopicPosition.At(1), partition: 0);
+        TopicInfo topic = (await Topic.Requests.FindAsync(Name, false, default))!;
+        var whole = new ConsumeOptions { IncludesHistory = true, StopAtEnd = true };
+        var crashing = new NewConsumer(Topic.Requests, Name, "c")
+        {
+            Apply = (step, stop) =>
+                step.HasPartition ? throw new IOException() : Topic.Requests.ApplyAsync(step, stop).AsTask(),
+        };
+        await Assert.ThrowsAsync<IOException>(() => crashing.CreateInHistoryAsync(topic, whole, default));
+
+        await foreach (ConsumedMessage<string> message in Topic.ConsumeAsync<string>("c", whole).Take(1))
+        {
+            Assert.Equal("b", message.Value);
+            await message.CommitAsync();
+        }
+
+        await Topic.TrimAsync(TopicPosition.At(3), partition: 0);
+        await Assert.ThrowsAsync<TopicGapException>(() => Topic.ConsumeAsync<string>("c", whole).CountAsync().AsTask());
+    }
+
+    [Fact]
     public async Task A_new_consumer_says_once_how_many_trimmed_messages_it_omits_or_gets_them_on_request()
     {
         await StartAsync("-history");
@@ -120,6 +145,10 @@ public sealed class HistoryTests : IDisposable
         var whole = new ConsumeOptions { IncludesHistory = true, StopAtEnd = true };
         Assert.Equal(3, await Topic.ConsumeAsync<string>("library", whole).CountAsync());
         Assert.Equal(0, await Topic.ConsumeAsync<string>("plain", whole).CountAsync());
+
+        var hasty = new NewConsumer(Topic.Requests, Name, "hasty") { CountTime = TimeSpan.Zero };
+        TopicInfo topic = (await Topic.Requests.FindAsync(Name, false, default))!;
+        Assert.Equal("up to 2 older messages", await hasty.DescribeOmittedAsync(topic, default));
 
         _logger!.Dispose();
         Assert.Contains("omits up to 2 older messages", Subscribe("late").Error);

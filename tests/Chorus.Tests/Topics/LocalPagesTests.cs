@@ -92,6 +92,35 @@ public sealed class LocalPagesTests : IDisposable
     }
 
     [Fact]
+    public void A_large_message_after_small_ones_meets_the_minimum_and_only_then_is_the_reader_woken()
+    {
+        TailPlace[] places = [PlaceAt(Messages)];
+        int wakes = 0;
+        Assert.True(Tail.TryWatch(places, bytesMin: 5_000, () => wakes++));
+        for (int i = 0; i < 10; i++)
+            _world.Do(MessageWorld.Publish("t", 10));
+        Assert.Equal(0, wakes);
+
+        _world.Do(MessageWorld.Publish("t", 5_000));
+
+        Assert.Equal(1, wakes);
+        Assert.False(Tail.TryWatch([PlaceAt(Messages + 10)], bytesMin: 5_000, () => { }));
+        Assert.True(Tail.TryWatch([PlaceAt(Messages + 10)], bytesMin: 5_200, () => { }));
+    }
+
+    [Fact]
+    public void All_readers_together_copy_a_limited_amount_in_each_round_of_the_loop()
+    {
+        TailPlace[] places = [PlaceAt(Messages - 1)];
+
+        int bytes = Enumerable.Range(0, 5_000).Sum(_ => Tail.Read(places, 1 << 20)[0]?.Length ?? 0);
+
+        Assert.InRange(bytes, 4 << 20, (4 << 20) + 2_000);
+        _world.Cluster.Run(200);
+        Assert.NotNull(Tail.Read(places, 1 << 20)[0]);
+    }
+
+    [Fact]
     public void The_tail_serves_no_backlog_no_trimmed_offset_and_no_changed_topic()
     {
         bool Serves(ulong offset) => Tail.Read([PlaceAt(offset)], 1 << 20)[0] is not null;

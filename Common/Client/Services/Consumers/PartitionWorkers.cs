@@ -11,8 +11,9 @@ internal sealed class PartitionWorkers(ConsumerContext context, IDelivery delive
     // A fetch that waits would make the time of a test cluster race, and so end the leases.
     private readonly TopicReading _reading = new(
         context.Requests, context.Topic.Name,
-        new ReadOptions
+        new ConsumeOptions
         {
+            IncludesHistory = context.Options.IncludesHistory,
             StopAtEnd = context.Requests.Client is not RoutedClient,
             OnGap = context.Options.OnGap,
             OnUnavailable = static _ => { },

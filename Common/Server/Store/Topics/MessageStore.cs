@@ -73,8 +73,8 @@ internal sealed class MessageStore : IMessageSink
     /// <summary>Extents that no source could complete. Their valid batches are served all the same.</summary>
     public HashSet<ExtentKey> Incomplete { get; } = [];
 
-    /// <summary>Called for each batch that is appended.</summary>
-    public Action<ExtentKey>? Appended { get; set; }
+    /// <summary>Called for each batch that is appended, with its length.</summary>
+    public Action<ExtentKey, int>? Appended { get; set; }
 
     /// <summary>False when all extents of the state are known to be held.</summary>
     public bool MayLack { get; set; }
@@ -155,7 +155,7 @@ internal sealed class MessageStore : IMessageSink
     public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
     {
         (int held, int end) = (HeldOf(key), position + header.Length + messages.Length);
-        Appended?.Invoke(key);
+        Appended?.Invoke(key, end - position);
         if (end <= held)
             return;
         if (position == held)

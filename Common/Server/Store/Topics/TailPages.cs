@@ -15,10 +15,15 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
     // Of one read, because the loop waits for the lock meanwhile.
     private const int ReadBytesMax = 1 << 20;
 
+    // Of all reads between two rounds of the loop. Further readers share their pages through TopicReads.
+    private const int RoundBytesMax = 4 << 20;
+
     private readonly Dictionary<(ulong Files, int Partition), HashSet<Action>> _waiting = [];
+    private readonly Dictionary<Action, long> _missingBytes = [];
     private readonly HashSet<Action> _woken = [];
     private readonly PageBuilder _page = new();
     private bool _isLagging = true;
+    private int _roundBytes;
 
     /// <summary>Raises the ends in the description of a topic to those of this replica.</summary>
     /// <returns>False if this replica lags, or does not have that very topic.</returns>
@@ -38,8 +43,8 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
     }
 
     /// <summary>
-    /// Unless some bytes follow the places already, has the loop call an action after each round that appends to one of
-    /// their partitions, until <see cref="Unwatch"/>. The action must not block.
+    /// Unless some bytes follow the places already, has the loop call an action once they do, and after further appends
+    /// until <see cref="Unwatch"/>. The action must not block.
     /// </summary>
     /// <returns>False if there is no reason to wait, or none that it could see the end of.</returns>
     public bool TryWatch(TailPlace[] places, long bytesMin, Action appended)
@@ -61,6 +66,7 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
                     _waiting[key] = actions = [];
                 actions.Add(appended);
             }
+            _missingBytes[appended] = bytesMin;
             return true;
         }
     }
@@ -75,12 +81,13 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
                     && actions.Count == 0)
                     _waiting.Remove(key);
             }
+            _missingBytes.Remove(appended);
         }
     }
 
     /// <summary>
     /// For each place a serialized <see cref="TopicPage"/> with messages, perhaps compressed; null where there is a
-    /// backlog, or the cache has none.
+    /// backlog, the cache has none, or the round's allowance is used up.
     /// </summary>
     public byte[]?[] Read(TailPlace[] places, int bytesMax)
     {
@@ -88,21 +95,30 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
         int leftBytes = Math.Min(bytesMax, ReadBytesMax);
         lock (state.Lock)
         {
-            for (int i = 0; i < places.Length && leftBytes > 0; i++)
+            for (int i = 0; i < places.Length && leftBytes > 0 && _roundBytes < RoundBytesMax; i++)
             {
                 pages[i] = Read(places[i], leftBytes);
-                if (pages[i] is not null)
-                    leftBytes = _page.RoomBytes;
+                if (pages[i] is not { } page)
+                    continue;
+                leftBytes = _page.RoomBytes;
+                _roundBytes += page.Length;
             }
         }
         return pages;
     }
 
     /// <summary>A batch is appended. The loop holds the lock.</summary>
-    public void Wake(ExtentKey key)
+    public void Wake(ExtentKey key, int bytes)
     {
-        if (_waiting.Count > 0 && _waiting.TryGetValue((key.Files, key.Partition), out HashSet<Action>? actions))
-            _woken.UnionWith(actions);
+        if (_waiting.Count == 0 || !_waiting.TryGetValue((key.Files, key.Partition), out HashSet<Action>? actions))
+            return;
+        foreach (Action appended in actions)
+        {
+            long missingBytes = _missingBytes[appended] - bytes;
+            _missingBytes[appended] = missingBytes;
+            if (missingBytes <= 0)
+                _woken.Add(appended);
+        }
     }
 
     /// <summary>Once a round of the loop, after applying and with the lock, so that readers get a whole round.
@@ -110,6 +126,7 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
     public void Work(bool isLagging)
     {
         _isLagging = isLagging;
+        _roundBytes = 0;
         foreach (Action appended in _woken)
             appended();
         _woken.Clear();
@@ -117,14 +134,13 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
 
     private static (ulong, int) KeyOf(TailPlace place) => (place.Topic.Files, place.Partition);
 
-    // By the average size in each extent. It is 0 only if no message follows, and stops counting above a limit.
-    private static long EstimateBytes(Partition partition, ulong offset, long bytesMax)
+    // An extent counts whole if the offset has left the cache, so no reader waits in vain. It stops above a limit.
+    private long EstimateBytes(Partition partition, ulong offset, long bytesMax)
     {
         long bytes = 0;
         while (offset < partition.End && bytes <= bytesMax && partition.Find(offset, 0) is { } extent)
         {
-            double share = (double)(extent.End - offset) / (extent.End - extent.Key.First);
-            bytes += (long)Math.Ceiling(share * extent.Bytes);
+            bytes += extent.Bytes - (cache.PositionOf(extent.Key, offset) ?? 0);
             offset = extent.End;
         }
         return bytes;

@@ -73,7 +73,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         _scrub = new ExtentScrub(port, state, _store, _disk, clock);
         _reads = new TopicReads(port, state, _store, _disk, _responder, IsLagging, clock);
         _outlines = new OutlineReads(port, state, _store, _disk);
-        _store.Appended = _reads.Wake;
+        _store.Appended = (key, _) => _reads.Wake(key);
         LocalPages = new LocalPages(port.Storage, state, _store, new TailPages(state, _store.Cache));
         _store.Appended += LocalPages.Tail.Wake;
         _jobWaits = new JobWaits(state, _responder, options.OutstandingRequestsMax, IsLagging, clock);
