@@ -12,6 +12,7 @@ internal sealed class LoggerCommand
 {
     private const string DefaultFolder = "data";
     private const string KeepAll = "all";
+    private const long AllBytes = long.MaxValue;
     private const long KeepBytesMin = 1 << 20;
     private const string AutomaticPause = "auto";
     private const long AutomaticPauseMicros = -1;
@@ -41,7 +42,7 @@ internal sealed class LoggerCommand
         "newrecord", "at a gap that no source can fill, keep the old log in a subfolder and begin a new one");
     private readonly FlagOption<bool> _unattended = Flag.Switch(
         "unattended", "without a bucket: begin a new log at a gap, and delete the oldest log and messages beyond 1 GiB "
-            + "each when the disk is nearly full");
+            + "each when the disk is nearly full; an explicit -keep all turns this off");
     private readonly FlagOption<long> _flushPause = Flag.Value(
         "flushpause", "TIME", "least time from one flush to the next, 0 to 1000ms: 0 for the least lag, more for less "
             + "load on the disk",
@@ -106,9 +107,9 @@ internal sealed class LoggerCommand
         Host = new LoggerHostOptions
         {
             Clusters = ClustersOf(parsed),
-            KeepBytes = parsed.GetValue(_keep),
+            KeepBytes = parsed.GetValue(_keep) is not AllBytes and var keep ? keep : null,
             BeginsAnewAtGap = parsed.GetValue(_newRecord),
-            IsUnattended = parsed.GetValue(_unattended),
+            IsUnattended = parsed.GetValue(_unattended) && parsed.GetValue(_keep) != AllBytes,
             FlushPauseMicros = parsed.GetValue(_flushPause) is not AutomaticPauseMicros and var pause ? pause : null,
             FollowsShards = parsed.GetValue(_shards),
             AdvertisedHost = parsed.GetValue(_advertise),
@@ -216,5 +217,5 @@ internal sealed class LoggerCommand
     }
 
     private static long? ParseSize(string text) =>
-        text == KeepAll ? null : SizeText.Parse("-keep", text, KeepBytesMin, "1M");
+        text == KeepAll ? AllBytes : SizeText.Parse("-keep", text, KeepBytesMin, "1M");
 }

@@ -69,8 +69,8 @@ services:
       CHORUS_KAFKA: 0.0.0.0:9592
       CHORUS_INSECURE: "true"
       CHORUS_LOGFOLDER: /data
-      # Without a bucket, it deletes its oldest files rather than stop at a full disk.
-      CHORUS_UNATTENDED: ${CHORUS_UNATTENDED:-true}
+      # If true and without a bucket, it deletes its oldest files rather than stop at a full disk.
+      CHORUS_UNATTENDED: ${CHORUS_UNATTENDED:-false}
     volumes: ["logger:/data"]
     depends_on: [node0]
 

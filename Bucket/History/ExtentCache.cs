@@ -41,6 +41,9 @@ internal sealed class ExtentCache(
     /// <summary>Downloads that were started for a waiting reader.</summary>
     public long MissesTotal { get; private set; }
 
+    /// <summary>The disk space that it may still take.</summary>
+    public long UnusedBytes => Math.Max(0, bytesMax - Volatile.Read(ref _bytes));
+
     /// <summary>Adds the batches of an extent to a page, if the extent is here.</summary>
     /// <param name="extent">The extent.</param>
     /// <param name="page">The page.</param>

@@ -110,6 +110,18 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
         _isListed = true;
     }
 
+    /// <summary>Stores the lost links without which ancestors would delete inherited messages. Blocks.</summary>
+    public void RepairHeirLinks()
+    {
+        Guid heir = clusterId;
+        foreach (Inheritance parent in _ancestors.Select(ancestor => ancestor.Line[^1]))
+        {
+            if (!parent.IsKeptFor(root, heir))
+                parent.GiveTo(root, heir);
+            heir = parent.ClusterId;
+        }
+    }
+
     /// <summary>Lists the objects for a range of offsets again, also the inherited ones, and notes them.</summary>
     /// <param name="place">The partition, and the first offset.</param>
     /// <param name="until">The offset after the range.</param>

@@ -19,8 +19,10 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
     private readonly Func<string, string?> _variable;
     private readonly Dictionary<string, Dictionary<string, string>> _sections = [];
 
-    /// <summary>Reads the files.</summary>
-    /// <exception cref="ChorusException">A line cannot be understood.</exception>
+    // The first malformed line of each section; under "", the first outside any.
+    private readonly Dictionary<string, string> _malformed = [];
+
+    /// <summary>Reads the files. A malformed line is an error only where the key may depend on it.</summary>
     public AwsSettings(Func<string, string?> variable)
     {
         _variable = variable;
@@ -63,6 +65,23 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
         for (string? name = Profile; name is not null && seen.Add(name); name = Of(name, "source_profile"))
             yield return Of(name, key);
     }
+
+    /// <summary>Refuses a malformed line in the chosen profile, or in one from which it assumes its role.</summary>
+    public void CheckProfile()
+    {
+        foreach (string name in AlongRoles("source_profile").OfType<string>().Prepend(Profile))
+        {
+            if (ErrorIn(name) is { } error)
+                throw error;
+        }
+    }
+
+    /// <summary>The error for a malformed line of a section, or with "" outside any; null if there is none.</summary>
+    public ChorusException? ErrorIn(string section) => _malformed.TryGetValue(section, out string? place)
+        ? ChorusException.Usage(
+            $"{place} is neither a [profile] nor a setting under one",
+            "Write name = value under a line such as [default], or begin a comment with #")
+        : null;
 
     public bool TryGetProfile(string profileName, out CredentialProfile profile)
     {
@@ -116,7 +135,7 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
 
     private void Parse(string path, string text)
     {
-        Dictionary<string, string>? section = null;
+        string section = "";
         (string Key, int Indent)? parent = null;
         foreach ((int number, string indented) in text.Split('\n').Index())
         {
@@ -125,17 +144,19 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
                 continue;
             if (SectionLine().Match(line) is { Success: true } header)
             {
-                string name = header.Groups["name"].Value;
-                section = _sections[name] = _sections.GetValueOrDefault(name, []);
+                section = header.Groups["name"].Value;
+                _sections.TryAdd(section, []);
                 parent = null;
                 continue;
             }
+            // What follows a malformed header must not go to the profile before it.
+            if (line[0] == '[')
+                section = "";
             // The error leaves the line out, since it may hold a secret.
-            if (section is null || SettingLine().Match(line) is not { Success: true } setting)
+            if (section.Length == 0 || SettingLine().Match(line) is not { Success: true } setting)
             {
-                throw ChorusException.Usage(
-                    $"line {number + 1} of {path} is neither a [profile] nor a setting under one",
-                    "Write name = value under a line such as [default], or begin a comment with #");
+                _malformed.TryAdd(section, $"line {number + 1} of {path}");
+                continue;
             }
             string key = setting.Groups["key"].Value.ToLowerInvariant();
             string value = ValueOf(key, setting.Groups["value"].Value);
@@ -145,7 +166,7 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
             else
                 parent = value.Length == 0 ? (key, indent) : null;
             if (value.Length > 0)
-                section[key] = value;
+                _sections[section][key] = value;
         }
     }
 

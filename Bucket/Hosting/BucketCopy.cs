@@ -37,7 +37,6 @@ internal sealed class BucketCopy : IRemoteCopy
     private readonly UploadThread _keeperThread;
     private readonly CountingBucket _counted;
     private readonly RestoreLag _lag;
-    private volatile bool _isAtGap;
     private volatile bool _recorderLacksRoom;
     private volatile bool _baseLacksRoom;
     private ulong _commit;
@@ -73,10 +72,12 @@ internal sealed class BucketCopy : IRemoteCopy
         _keeperThread = new UploadThread(source.Name, "messages and bases", _clock, logger, _stop.Token);
     }
 
+    public LogIndex FirstNeeded => _log?.FirstNeeded ?? LogIndex.Zero;
+
     // A log that ends at a gap can never be compared with a bucket that another Logger has continued.
-    public LogIndex FirstNeeded => _isAtGap && _log is { IsBucketAhead: true, HasOtherHistory: false }
-        ? new LogIndex(RecordedIndex + 1)
-        : _log?.FirstNeeded ?? LogIndex.Zero;
+    public bool IsAhead => _log is { IsBucketAhead: true, HasOtherHistory: false };
+
+    public bool HasRecord => _log is { IsCovered: true };
 
     public long ShortageBytes
     {
@@ -85,7 +86,7 @@ internal sealed class BucketCopy : IRemoteCopy
             // The size of a snapshot that did not fit is not known.
             if (_recorderLacksRoom || _baseLacksRoom)
                 return AllBytes;
-            long wanted = ReserveBytes + _settings.Upload.CacheBytes + (2 * (_keeper?.Bases.Status.Newest?.Bytes ?? 0));
+            long wanted = ReserveBytes + _history.Cache.UnusedBytes + (2 * (_keeper?.Bases.Status.Newest?.Bytes ?? 0));
             return Math.Max(0, wanted - _source.Directory.Storage.FreeBytes);
         }
     }
@@ -110,9 +111,8 @@ internal sealed class BucketCopy : IRemoteCopy
 
     public void UseGroup(string name) => _group = name;
 
-    public void Observe(LogIndex commit, bool isAtGap, bool lacksRoom)
+    public void Observe(LogIndex commit, bool lacksRoom)
     {
-        _isAtGap = isAtGap;
         _recorderLacksRoom = lacksRoom;
         Volatile.Write(ref _commit, commit.Value);
         MeasureLag();
@@ -131,7 +131,8 @@ internal sealed class BucketCopy : IRemoteCopy
             ? $"the log in its bucket has them until {RestorePlan.TextOf(until)}, or longer if the cluster is idle"
             : "the log in its bucket has them for good, because it runs without -bucket-keep");
         result.Remains.Add(done.Keepers.Select(
-            folder => $"{folder} keeps erased messages for another cluster, until that erases them or is retired"));
+            folder => $"{folder} keeps erased messages for another cluster, until that erases them or is retired "
+                + "under this one"));
     }
 
     public void Describe(Following following) => new UploadStatus

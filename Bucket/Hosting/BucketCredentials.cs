@@ -28,7 +28,8 @@ internal sealed class BucketCredentials : AWSCredentials
             Region.All(letter => char.IsAsciiLetterOrDigit(letter) || letter == '-'),
             "AWS_REGION is not the name of a region, or the profile's region is not", "Write a name such as eu-west-1");
         AwsLibrary.Use(settings);
-        _provider = OfVariables(settings) ?? OfProfile(settings) ?? OfRole(settings) ?? throw ChorusException.Usage(
+        Provider? provider = OfVariables(settings) ?? OfProfile(settings) ?? OfRole(settings);
+        _provider = provider ?? throw settings.ErrorIn("") ?? ChorusException.Usage(
             $"there is no key for the bucket, neither in the environment nor under [{settings.Profile}] in "
                 + settings.Files,
             "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a file with AWS_SHARED_CREDENTIALS_FILE. For the "
@@ -85,6 +86,7 @@ internal sealed class BucketCredentials : AWSCredentials
 
     private static Provider? OfProfile(AwsSettings settings)
     {
+        settings.CheckProfile();
         string name = $"[{settings.Profile}] in {settings.Files}";
         if (!settings.TryGetProfile(settings.Profile, out CredentialProfile profile))
         {

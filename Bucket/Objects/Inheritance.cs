@@ -51,6 +51,10 @@ internal sealed class Inheritance
     public bool Includes(ExtentObject extent) =>
         extent.End <= _ends.GetValueOrDefault((extent.Extent.Files, extent.Extent.Partition));
 
+    /// <summary>Whether the parent's folder names an heir.</summary>
+    public bool IsKeptFor(IBucket root, Guid heir) =>
+        BucketFolder.Of(root, ClusterId).LengthOf($"{HeirsFolder}{heir}") is not null;
+
     /// <summary>Makes a new cluster the heir.</summary>
     public void GiveTo(IBucket root, Guid heir)
     {

@@ -2,23 +2,25 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Bucket;
 
-/// <summary>An operator's statement that a cluster is gone, so that other Loggers may expire its folder.</summary>
+/// <summary>An operator's statement that a cluster is gone, so that its successor may expire its folder.</summary>
 /// <param name="ClusterId">The cluster.</param>
 /// <param name="End">The last index of its folder at that time. The statement is void if the log goes on.</param>
-internal sealed record Retirement(Guid ClusterId, ulong End)
+/// <param name="Successor">The only cluster whose Loggers may delete in the folder.</param>
+internal sealed record Retirement(Guid ClusterId, ulong End, Guid Successor)
 {
     private const string Folder = "retired/";
 
-    private string Key => ObjectKey.Of($"{Folder}{ClusterId}.", End);
+    private string Key => ObjectKey.Of($"{Folder}{ClusterId}.{Successor}.", End);
 
     public static List<Retirement> List(IBucket root)
     {
         List<Retirement> all = [];
         foreach ((string key, _) in root.List(Folder))
         {
-            if (key[Folder.Length..].Split('.') is [var name, var index] && Guid.TryParseExact(name, "D", out Guid id)
+            if (key[Folder.Length..].Split('.') is [var name, var under, var index]
+                && Guid.TryParseExact(name, "D", out Guid id) && Guid.TryParseExact(under, "D", out Guid successor)
                 && ObjectKey.Parse("", index) is [var end])
-                all.Add(new Retirement(id, end));
+                all.Add(new Retirement(id, end, successor));
         }
         return all;
     }

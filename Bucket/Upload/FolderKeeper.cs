@@ -195,6 +195,7 @@ internal sealed class FolderKeeper
         _stored.Take(audit.Listing);
         Messages.Recheck();
         Claim.LacksHistory = Messages.AwaitsHistory(_newestBase.TimeMicros, _newestBase.Kept);
+        _stored.RepairHeirLinks();
         AuditedMicros = audit.StartMicros;
         // A clock that jumps ahead must not empty the bucket, so both this machine and the cluster must agree.
         long agreedMicros = Math.Min(_clock.UnixMicros, _view.Extent!.Limit.TimeMicros);

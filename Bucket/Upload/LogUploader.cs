@@ -34,6 +34,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     private Queue<LogObject> _listed = new();
     private (ulong Index, ulong Chain) _bucketEnd;
     private ulong _oldestBase;
+    private ulong _listedUntil;
     private ulong _next = 1;
     private ulong _baseNeededFrom;
     private long _uploadedBytes;
@@ -58,6 +59,10 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
 
     /// <summary>Whether the bucket's log ends after the Logger's, so that the two cannot be compared yet.</summary>
     public bool IsBucketAhead => _isListed && !_isCompared && view.Extent!.Limit.Index.Value < _bucketEnd.Index;
+
+    /// <summary>Whether the bucket covers the Logger's log. One that is ahead may have a hole there.</summary>
+    public bool IsCovered => !HasOtherHistory
+        && (IsBucketAhead ? Volatile.Read(ref _listedUntil) : Run?.Last.Index) >= view.Extent!.Limit.Index.Value;
 
     /// <summary>What is uploaded now can be restored only from a base of at least this index.</summary>
     public ulong BaseNeededFrom => Volatile.Read(ref _baseNeededFrom);
@@ -143,6 +148,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
         bool hasGap = bases.Count == 0 || reached + 1 < first;
         Volatile.Write(ref _baseNeededFrom, hasGap && !BucketMutants.NoBaseAfterGap ? first - 1 : 0);
         _oldestBase = BucketMutants.PrunedLogUploaded ? 0 : bases.FirstOrDefault().Index;
+        Volatile.Write(ref _listedUntil, FolderListing.Reach(log, new RestorePoint(first - 1, 0)).Index);
         _listed = new Queue<LogObject>(log);
         _isListed = true;
     }

@@ -50,13 +50,13 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
         var heirs = new HeirNeeds(stored.Root, _retired, stored.ClusterId, _settled);
         // Bases go first, so that none is listed without its objects.
         _garbage = new(Below(stored.ClusterId, [.. OldBases(listing), .. OldMessages(listing, heirs)]));
-        if (isFull && _floor is { } floor)
+        if (isFull)
         {
-            IEnumerable<LogObject> oldLog = AllLog(listing).Where(records => records.Last <= floor.Index);
             _oldGarbage = new(
             [
-                .. Below(stored.ClusterId, oldLog.Select(records => records.Key)),
-                .. retirements.SelectMany(one => Below(one.ClusterId, Expired(one, floor, nowMicros, heirs))),
+                .. Below(stored.ClusterId, OldLog(listing)),
+                .. retirements.Where(one => one.Successor == stored.ClusterId)
+                    .SelectMany(one => Below(one.ClusterId, PlanRetired(one, nowMicros, heirs))),
             ]);
         }
         bool keeps = AllExtents(listing)
@@ -144,6 +144,10 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
         return all;
     }
 
+    private IEnumerable<string> OldLog(FolderListing listing) => _floor is { } floor
+        ? AllLog(listing).Where(records => records.Last <= floor.Index).Select(records => records.Key)
+        : [];
+
     private IEnumerable<string> OldBases(FolderListing listing) => _floor is not { } floor ? [] :
     [
         .. listing.Bases.Where(one => one.Index < floor.Index).Select(one => one.Key),
@@ -166,10 +170,27 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
         return ofExtent.Where(extent => extent.Bytes < Math.Min(neededBytes, longest.Bytes));
     }
 
-    // A retired cluster can be restored until its last record has left the window.
-    private IEnumerable<string> Expired(Retirement retired, Floor floor, long nowMicros, HeirNeeds heirs)
+    // Erasing does not wait for the retention.
+    private IEnumerable<string> PlanRetired(Retirement retired, long nowMicros, HeirNeeds heirs)
     {
-        var listing = new FolderListing(BucketFolder.Of(stored.Root, retired.ClusterId));
+        var folder = BucketFolder.Of(stored.Root, retired.ClusterId);
+        var listing = new FolderListing(folder);
+        ExtentObject[] erased =
+        [
+            .. AllExtents(listing)
+                .Where(extent => _settled.IsErased(extent.Extent.Files) && !heirs.Has(retired.ClusterId, extent)),
+        ];
+        // Otherwise the bases of that folder would count as damaged.
+        if (erased.Length > 0)
+            listing.Starts.With(erased.Select(extent => PartitionStarts.Erasure(extent.Extent.Files))).Write(folder);
+        return erased.Select(extent => extent.Key).Union(Expired(retired, listing, nowMicros, heirs));
+    }
+
+    // A retired cluster can be restored until its last record has left the window.
+    private IEnumerable<string> Expired(Retirement retired, FolderListing listing, long nowMicros, HeirNeeds heirs)
+    {
+        if (_floor is not { } floor)
+            return [];
         if (AllLog(listing).Select(one => one.TimeMicros).Concat(listing.Bases.Select(one => one.TimeMicros))
             .Any(timeMicros => timeMicros >= nowMicros - options.KeepMicros))
             return [];
@@ -179,7 +200,7 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
             .. listing.Parts.Select(part => part.Key),
             .. AllLog(listing).Select(records => records.Key),
             .. from extent in AllExtents(listing)
-               where extent.LastMicros < floor.HistoryFromMicros || _settled.IsErased(extent.Extent.Files)
+               where extent.LastMicros < floor.HistoryFromMicros
                where !heirs.Has(retired.ClusterId, extent)
                select extent.Key,
         ];

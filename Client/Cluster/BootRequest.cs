@@ -71,7 +71,7 @@ internal sealed record BootRequest(int Count)
     /// <summary>The plan of a new cluster.</summary>
     public ClusterPlan NewPlan()
     {
-        var plan = new ClusterPlan { Groups = [] };
+        var plan = new ClusterPlan { Groups = [], IsUnattended = true };
         plan = plan with
         {
             On = On ?? plan.On,

@@ -86,6 +86,7 @@ internal sealed class ClusterFolder(string path)
         One("formed", plan.HasFormed ? "yes" : "no");
         One("abandoned", plan.IsAbandoned ? "yes" : "no");
         One("found_data", plan.FoundData ? "yes" : "no");
+        One("unattended", plan.IsUnattended ? "yes" : "no");
         One("keyring", plan.Keyring);
         Many("logger_machines", plan.LoggerHosts.Select(index => $"{index}"));
         if (plan.Target == TargetKind.Kubernetes)
@@ -142,6 +143,7 @@ internal sealed class ClusterFolder(string path)
             HasFormed = Optional("formed") != "no",
             IsAbandoned = Optional("abandoned") == "yes",
             FoundData = Optional("found_data") == "yes",
+            IsUnattended = Optional("unattended") == "yes",
             Keyring = Optional("keyring"),
             LoggerHosts = [.. Many("logger_machines").Select(Number)],
             Context = Optional("context"),

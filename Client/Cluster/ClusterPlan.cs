@@ -92,6 +92,9 @@ internal sealed record ClusterPlan
     /// <summary>Whether data directories existed before the first boot.</summary>
     public bool FoundData { get; init; }
 
+    /// <summary>Whether its Loggers may delete history for room. False in plans from before 0.6.0.</summary>
+    public bool IsUnattended { get; init; }
+
     /// <summary>The keyring of a local cluster; empty without one.</summary>
     public string Keyring { get; init; } = "";
 

@@ -126,7 +126,7 @@ internal sealed partial class KubernetesManifests
         }
         JsonArray patches = [Patch(NodeSet, nodes)];
         if (Components(group).Contains("loggers"))
-            patches.Add(Patch(LoggerSet, Changes(_plan.Loggers, [.. ServerFlags.ForLoggers(_plan)])));
+            patches.Add(Patch(LoggerSet, LoggerChanges()));
         var overlay = new JsonObject
         {
             ["apiVersion"] = "kustomize.config.k8s.io/v1beta1",
@@ -148,6 +148,17 @@ internal sealed partial class KubernetesManifests
             ["includeSelectors"] = true,
         });
         return overlay;
+    }
+
+    private JsonArray LoggerChanges()
+    {
+        JsonArray changes = Changes(_plan.Loggers, [.. ServerFlags.ForLoggers(_plan)]);
+        if (ServerFlags.IsUnattended(_plan))
+        {
+            var variable = new JsonObject { ["name"] = Flag.VariableOf("unattended"), ["value"] = "true" };
+            changes.Add(Change("add", $"{Container}/env/-", variable));
+        }
+        return changes;
     }
 
     private JsonArray Changes(int replicas, IReadOnlyList<string> flags)

@@ -68,11 +68,15 @@ internal static class ServerFlags
     public static string[] EnvironmentOf(ClusterPlan plan) =>
         plan.MakesKeys && !Has(plan.Flags, "auth") ? ["env", $"{Flag.VariableOf("auth")}=true"] : [];
 
-    /// <summary>The same for one server. A Logger also gets <c>-unattended</c>, unless it must keep all.</summary>
+    /// <summary>The same for one server. A Logger may also get <c>-unattended</c>.</summary>
     public static string[] EnvironmentOf(ClusterPlan plan, ServerProcess process) =>
-        process.IsLogger && ValueOf(plan.Flags, LoggerKeep) != "all"
+        process.IsLogger && IsUnattended(plan)
             ? ["env", $"{Flag.VariableOf("unattended")}=true", .. EnvironmentOf(plan).Skip(1)]
             : EnvironmentOf(plan);
+
+    /// <summary>Whether Loggers get <c>-unattended</c>. Data that is older than the plan is not put at risk.</summary>
+    public static bool IsUnattended(ClusterPlan plan) =>
+        plan is { IsUnattended: true, FoundData: false } && ValueOf(plan.Flags, LoggerKeep) != "all";
 
     /// <summary>What a browser needs for the live page, as a remark after its address.</summary>
     public static string PageNeeds(ClusterPlan plan) =>

@@ -45,6 +45,12 @@ internal static class Diagnosis
            let trouble = logger.ArchiveTrouble
            where trouble is not null
            select new Finding(logger.Id ?? logger.Address, trouble.Value.Text, trouble.Value.Cure),
+        .. from logger in status.Loggers
+           where logger.Following?.Notice.Contains(LoggerStatus.DeletionNotice, StringComparison.Ordinal) == true
+           select new Finding(
+               logger.Id ?? logger.Address, LoggerStatus.DeletionNotice,
+               "Take a backup, and enlarge its disk or add -bucket or -keep. Then delete the file "
+                   + $"{LoggerStatus.DeletionMark} in its folder"),
     ];
 
     /// <summary>What to do about the log's time where all clocks differ from it alike; otherwise null.</summary>

@@ -9,6 +9,8 @@ internal sealed class RetireCommand(ToolContext context)
 {
     private readonly Argument<string> _bucket = new("BUCKET") { Description = "s3://BUCKET/PREFIX" };
     private readonly Argument<string> _cluster = new("ID") { Description = "the cluster, as verify shows it" };
+    private readonly FlagOption<string?> _under =
+        Flag.Text("under", "ID", "the cluster that lives on, whose retention applies").WithoutVariable();
     private readonly FlagOption<bool> _undo = Flag.Switch("undo", "keep what is left of the folder").WithoutVariable();
     private readonly EndpointFlags _endpoint = new();
 
@@ -16,17 +18,19 @@ internal sealed class RetireCommand(ToolContext context)
     public Command Create()
     {
         var command = new Command(
-            "retire", "Says that a cluster is lost, or was only a drill. The other Loggers of the prefix then apply "
-                + "their -bucket-keep and -bucket-history to its folder, and keep no messages for it. What another "
+            "retire", "Says that a cluster is lost, or was only a drill. The Loggers of the cluster -under then apply "
+                + "their -bucket-keep and -bucket-history to its folder, and no messages are kept for it. What another "
                 + "cluster inherits stays. A Logger of the cluster itself undoes this.")
         {
-            _bucket, _cluster, _undo,
+            _bucket, _cluster, _under, _undo,
         };
         foreach (Option option in _endpoint.Options)
             command.Options.Add(option);
         command.SetAction(Run);
-        return command.WithExamples(
-            new CommandExample("Logger retire s3://acme/chorus 5d1c0e52-8f0b-4c7e-9a34-27b6e1f0c9d8", "a lost one"));
+        return command.WithExamples(new CommandExample(
+            "Logger retire s3://acme/chorus 5d1c0e52-8f0b-4c7e-9a34-27b6e1f0c9d8 "
+                + "-under 90b7a3c4-61de-4f25-8c0a-d3e95b7f1a26",
+            "a lost one"));
     }
 
     private int Run(ParseResult parsed, CancellationToken stop)
@@ -39,23 +43,45 @@ internal sealed class RetireCommand(ToolContext context)
         var root = new PatientBucket(server, stop);
         if (parsed.GetValue(_undo))
         {
-            Retirement.List(root).FindAll(one => one.ClusterId == id).ForEach(one => one.Revoke(root));
+            Revoke(root, id);
             context.Tell($"cluster {id} is not retired");
             return ExitCodes.Ok;
         }
-        Guid[] clusters = [.. ClusterEntry.List(root).Select(entry => entry.Id)];
-        bool HasHeir(Guid one) => Inheritance.HeirsOf(BucketFolder.Of(root, one)).Exists(heir => heir.ClusterId == id);
-        if (!clusters.Contains(id) && !clusters.Any(HasHeir))
-            throw ChorusException.Failed("which_cluster", $"{address} has no cluster {id}", "See Logger verify");
-        if (!clusters.Except([id, .. Retirement.Clusters(root)]).Any(one => PlannerOf(root, one).Ranges().Count > 0))
+        // A drill or an empty cluster looks like the true successor, so only the operator can choose.
+        if (!Guid.TryParse(parsed.GetValue(_under), out Guid successor))
+            throw ChorusException.Usage("-under must name the cluster that lives on", "Logger verify shows the ids");
+        CheckSuccessor(root, id, successor);
+        Revoke(root, id);
+        new Retirement(id, PlannerOf(root, id).End, successor).Write(root);
+        context.Tell($"cluster {id} is retired; its folder expires under the -bucket-keep of cluster {successor}");
+        return ExitCodes.Ok;
+    }
+
+    private static void Revoke(IBucket root, Guid id) =>
+        Retirement.List(root).FindAll(one => one.ClusterId == id).ForEach(one => one.Revoke(root));
+
+    private static void CheckSuccessor(IBucket root, Guid id, Guid successorId)
+    {
+        List<ClusterEntry> clusters = ClusterEntry.List(root);
+        bool IsHeir(Guid heir, Guid parent) =>
+            Inheritance.HeirsOf(BucketFolder.Of(root, parent)).Exists(one => one.ClusterId == heir);
+        // A drill without a Logger has no entry, and belongs to the group of its parent.
+        ClusterEntry entry = clusters.Find(one => one.Id == id) ?? clusters.Find(one => IsHeir(id, one.Id))
+            ?? throw ChorusException.Failed(
+                "which_cluster", $"{root.Location} has no cluster {id}", "See Logger verify");
+        if (successorId == id || clusters.Find(one => one.Id == successorId) is not { } successor
+            || Retirement.Clusters(root).Contains(successorId) || PlannerOf(root, successorId).Ranges().Count == 0)
         {
             throw ChorusException.Failed(
-                "refused", $"no other cluster can be restored from {address}",
+                "refused", $"-under names no other cluster that is in use and can be restored from {root.Location}",
                 "Restore this one first, and wait until the new cluster's Logger has uploaded a base");
         }
-        new Retirement(id, PlannerOf(root, id).End).Write(root);
-        context.Tell($"cluster {id} is retired; its folder expires under the -bucket-keep of the other Loggers");
-        return ExitCodes.Ok;
+        // An heir may have become a group of a sharded store since.
+        if (successor.Group != entry.Group && !IsHeir(successorId, id))
+        {
+            throw ChorusException.Failed(
+                "refused", $"{successor} is of another group than {entry}", "Name a cluster of the same group");
+        }
     }
 
     private static RestorePlanner PlannerOf(IBucket root, Guid clusterId)

@@ -35,14 +35,16 @@ internal static class RecordArchive
     }
 
     /// <summary>Removes the oldest earlier record that is expendable.</summary>
-    public static void RemoveExpendable(string path)
+    /// <returns>Whether there was one.</returns>
+    public static bool RemoveExpendable(string path)
     {
         if (Earlier(path).LastOrDefault(record => File.Exists(Path.Combine(record, ExpendableMark))) is not { } oldest)
-            return;
+            return false;
         // The mark goes last, so that the removal continues after a crash.
         foreach (string file in Directory.GetFiles(oldest).Where(file => Path.GetFileName(file) != ExpendableMark))
             File.Delete(file);
         Directory.Delete(oldest, recursive: true);
+        return true;
     }
 
     /// <summary>The folder that has the state at an index: an earlier record, or else the folder itself.</summary>

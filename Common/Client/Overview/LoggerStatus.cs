@@ -30,6 +30,13 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
     /// <summary>The counter that is 1 while its uploads lag or fail, or readers wait for its bucket.</summary>
     internal const string BucketImpaired = "chorus_bucket_impaired";
 
+    /// <summary>Part of its notice while its folder has the file <see cref="DeletionMark"/>.</summary>
+    internal const string DeletionNotice =
+        "-unattended has deleted old log or messages for lack of disk space, so its folder may not restore a state";
+
+    /// <summary>The file that records such a deletion.</summary>
+    internal const string DeletionMark = "deleted-for-room";
+
     /// <summary>How it follows its cluster; null when it has not said.</summary>
     public Following? Following => Description is null ? WithoutLog : Description.Following;
 

@@ -21,6 +21,7 @@ internal sealed class RecordBaseFetch(
     private readonly HashSet<string> _failed = [];
     private long _retryAtMicros;
     private LogIndex _atLeast;
+    private int _roomFailures;
     private bool _hasPosted;
     private Stage _stage;
 
@@ -46,8 +47,9 @@ internal sealed class RecordBaseFetch(
     /// <summary>Why the last attempt failed; empty if none has.</summary>
     public string Failure { get; private set; } = "";
 
-    /// <summary>Whether the last attempt failed for lack of disk space.</summary>
-    public bool LacksRoom { get; private set; }
+    /// <summary>The attempts in a row that lacked disk space; 0 once the record has passed their gap.</summary>
+    /// <param name="position">Last index of the present record.</param>
+    public int RoomFailuresAt(LogIndex position) => position < _atLeast ? _roomFailures : 0;
 
     /// <summary>The source to ask; null if none offers a snapshot, or the last failure is too recent.</summary>
     /// <param name="sources">The sources that answer.</param>
@@ -69,6 +71,8 @@ internal sealed class RecordBaseFetch(
     {
         if (_failed.Contains(source.TransferAddress))
             _failed.Clear();
+        if (atLeast != _atLeast)
+            _roomFailures = 0;
         (_stage, Source, _atLeast) = (Stage.Receiving, source.Id, atLeast);
         logger.FetchesBase(options.Id, atLeast, Source);
         _intake.Begin(source.TransferAddress, options.Follow.ClusterId, atLeast, nowMicros);
@@ -148,7 +152,7 @@ internal sealed class RecordBaseFetch(
         if (failure != Failure)
             logger.BaseFetchFailed(options.Id, failure);
         (_stage, Failure, _hasPosted) = (Stage.Discarding, failure, false);
-        LacksRoom = _intake.Job.Error is DiskFullException;
+        _roomFailures = _intake.Job.Error is DiskFullException ? _roomFailures + 1 : 0;
         _failed.Add(_intake.Stream.Address);
         _intake.Discard();
     }

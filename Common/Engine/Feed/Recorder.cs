@@ -153,8 +153,8 @@ public sealed class Recorder : ILogSink
     /// <summary>The members that it may follow.</summary>
     internal IReadOnlyList<FollowSource> Sources => IsRemoved ? [] : _membership.Sources;
 
-    /// <summary>Whether the disk has no room for the snapshot with which a new record begins.</summary>
-    internal bool LacksRoomForBase => _baseFetch is { LacksRoom: true };
+    /// <summary>How often the disk had no room for the snapshot that the present gap needs.</summary>
+    internal int BaseRoomFailures => _baseFetch?.RoomFailuresAt(_log.LastIndex) ?? 0;
 
     /// <summary>Also follows the members that the cluster has just named at its join address.</summary>
     internal void Announce(IReadOnlyList<Member> members)
@@ -171,9 +171,10 @@ public sealed class Recorder : ILogSink
         ? Math.Max(_options.FlushPauseMicros, Math.Min(_flushTookMicros * FlushPauseFactor, FlushPauseMicrosMax))
         : _options.FlushPauseMicros;
 
-    // Nothing is lost with a record that is empty, or that a bucket has.
+    // Nothing is lost with a record that is empty, or that a bucket has. One that cannot be uploaded is kept.
     private bool MayBeginAnew => _baseFetch is not null && (_options.BeginsAnewAtGap || _isNew
-        || _log.LastIndex == _log.Base.Index || _ports.FirstNeeded?.Invoke() > _log.LastIndex);
+        || _log.LastIndex == _log.Base.Index || _ports.FirstNeeded?.Invoke() > _log.LastIndex
+        || _ports.IsCopyAhead?.Invoke() == true);
 
     private long GapPatienceMicros =>
         _ports.ShortageBytes is not null && !_isNew

@@ -34,6 +34,9 @@ public sealed record RecorderPorts
     /// <summary>First index that must be kept however long the log becomes; null: there is none.</summary>
     internal Func<LogIndex>? FirstNeeded { get; init; }
 
+    /// <summary>Whether a bucket's log ends after the record, so that waiting at a gap would upload nothing.</summary>
+    internal Func<bool>? IsCopyAhead { get; init; }
+
     /// <summary>How much of a log of some length to cut for disk space, before <see cref="FirstNeeded"/>.</summary>
     internal Func<long, long>? ShortageBytes { get; init; }
 

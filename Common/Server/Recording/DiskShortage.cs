@@ -1,5 +1,6 @@
 using Chorus.Common.Backup;
 using Chorus.Common.Log;
+using Chorus.Common.Overview;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Hosting;
@@ -13,23 +14,52 @@ internal sealed class DiskShortage(string name, IStorage storage, ILogger logger
     private const long KeptBytesMin = 1 << 30;
 
     private bool _hasWarned;
+    private volatile bool _isMarkOwed;
+    private volatile int _baseFailures;
+
+    /// <summary>Whether it has deleted anything since an operator removed the mark, also before a restart.</summary>
+    public bool HasDeleted => _isMarkOwed || storage.Exists(LoggerStatus.DeletionMark);
+
+    // The size of a snapshot that did not fit is not known, so each failed attempt frees some more.
+    private long LackingBytes => (ReserveBytes * (1 + _baseFailures)) - storage.FreeBytes;
+
+    /// <summary>Says how often the snapshot for the present gap has not fitted.</summary>
+    public void Observe(int baseFailures) => _baseFailures = baseFailures;
 
     /// <summary>The bytes to delete from the log, or from the messages.</summary>
     /// <param name="ownBytes">Their present length.</param>
     public long Of(long ownBytes)
     {
-        long bytes = Math.Min(ReserveBytes - storage.FreeBytes, ownBytes - KeptBytesMin);
+        long bytes = Math.Min(LackingBytes, ownBytes - KeptBytesMin);
         if (bytes <= 0)
             return 0;
-        if (!Interlocked.Exchange(ref _hasWarned, true))
-            logger.DeletesForRoom(name);
+        NoteDeletion();
         return bytes;
     }
 
-    /// <summary>Deletes the oldest log from before a gap, if space is short. Blocks.</summary>
-    public void RemoveEarlierRecord()
+    /// <summary>Deletes the oldest log from before a gap if space is short, and stores the mark. Blocks.</summary>
+    public void Maintain()
     {
-        if (storage.FreeBytes < ReserveBytes)
-            RecordArchive.RemoveExpendable(storage.Location);
+        if (LackingBytes > 0 && RecordArchive.RemoveExpendable(storage.Location))
+            NoteDeletion();
+        if (!_isMarkOwed)
+            return;
+        try
+        {
+            if (!storage.Exists(LoggerStatus.DeletionMark))
+                storage.CreateAnew(LoggerStatus.DeletionMark).Dispose();
+            _isMarkOwed = false;
+        }
+        catch (DiskFullException)
+        {
+            // The deletion makes room for the next attempt.
+        }
+    }
+
+    private void NoteDeletion()
+    {
+        _isMarkOwed = true;
+        if (!Interlocked.Exchange(ref _hasWarned, true))
+            logger.DeletesForRoom(name);
     }
 }

@@ -15,6 +15,12 @@ internal interface IRemoteCopy : IDisposable
     /// <summary>The first record that the Logger must keep, however long its log becomes.</summary>
     LogIndex FirstNeeded { get; }
 
+    /// <summary>See <see cref="RecorderPorts.IsCopyAhead"/>.</summary>
+    bool IsAhead { get; }
+
+    /// <summary>Whether the copy is known to cover the present record.</summary>
+    bool HasRecord { get; }
+
     /// <summary>How much space the Logger should free by removing what was copied.</summary>
     long ShortageBytes { get; }
 
@@ -28,8 +34,8 @@ internal interface IRemoteCopy : IDisposable
     /// <summary>Says who the other members are, and which of them the record comes from.</summary>
     void Use(IReadOnlyList<FollowSource> members, string followed);
 
-    /// <summary>Says how far the cluster has committed, and whether a new record is needed or lacks space.</summary>
-    void Observe(LogIndex commit, bool isAtGap, bool lacksRoom);
+    /// <summary>Says how far the cluster has committed, and whether a new record lacks space.</summary>
+    void Observe(LogIndex commit, bool lacksRoom);
 
     /// <summary>Adds how far the copy has erased some topics.</summary>
     void DescribeErasure(IReadOnlyCollection<ulong> files, ArchiveActionResult result);

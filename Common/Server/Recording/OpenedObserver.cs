@@ -103,7 +103,7 @@ internal sealed class OpenedObserver : IDisposable
         }
         return Open(
             directory, options, host, context, logger, following, wake,
-            welcome is null ? [] : [.. welcome.Members.Select(ToMember)], stop);
+            welcome is null ? [] : [.. welcome.Members.Select(ToMember)], isCopied: false, stop);
     }
 
     /// <summary>Ends the disk's thread, then closes the files.</summary>
@@ -133,11 +133,11 @@ internal sealed class OpenedObserver : IDisposable
     /// <summary>Opens the record of an observer that has joined. Null when stopped.</summary>
     public static OpenedObserver? Open(
         NodeDirectory directory, LoggerCluster options, LoggerHostOptions host, ZmqContext context, ILogger logger,
-        FollowingView following, Action wake, IReadOnlyList<Member> members, CancellationToken stop)
+        FollowingView following, Action wake, IReadOnlyList<Member> members, bool isCopied, CancellationToken stop)
     {
         following.Show(Starting);
-        // With a bucket, the recorder has waited for the upload.
-        bool isExpendable = (host.RemoteCopy is not null || host.IsUnattended) && !host.BeginsAnewAtGap;
+        // With a bucket, the previous record stays unless the bucket is known to have it.
+        bool isExpendable = (host.RemoteCopy is null ? host.IsUnattended : isCopied) && !host.BeginsAnewAtGap;
         SnapshotStore snapshots = RecordBase.Open(
             directory.Storage, directory.ClusterId,
             (next, files) => logger.RecordArchived(

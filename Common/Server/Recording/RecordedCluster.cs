@@ -304,10 +304,11 @@ internal sealed class RecordedCluster : IDisposable
         Member[] members =
             [.. _announced.Concat(_opened!.Members).Concat(_recorder!.Members.All).DistinctBy(member => member.Id)];
         _earlierCommands = _recorded!.Commands;
+        bool isCopied = _remote is { HasRecord: true };
         _snapshots.Show(null);
         CloseRecord();
         BeginOpening(() => OpenedObserver.Open(
-            _directory!, _options, _host, _context, _logger, _following, DiskHasNews, members, _stop));
+            _directory!, _options, _host, _context, _logger, _following, DiskHasNews, members, isCopied, _stop));
     }
 
     private void BeginOpening(Func<OpenedObserver?> open)
@@ -387,6 +388,7 @@ internal sealed class RecordedCluster : IDisposable
                 Following = _following,
                 LowestPinned = () => _server!.LowestPinned,
                 FirstNeeded = _remote is { } remote ? () => remote.FirstNeeded : null,
+                IsCopyAhead = () => _remote is { IsAhead: true },
                 ShortageBytes = _topics!.ShortageBytes,
                 ArchivedUntil = () => _topics!.ArchivedUntil,
                 Reports = _reports,
@@ -424,7 +426,8 @@ internal sealed class RecordedCluster : IDisposable
         if (_following.Newest is not { } report || ReferenceEquals(report, _sourcesOf))
             return;
         _sourcesOf = report;
-        _remote?.Observe(report.Commit, _recorder!.Follower.State == FollowerState.Gap, _recorder.LacksRoomForBase);
+        _remote?.Observe(report.Commit, lacksRoom: _recorder!.BaseRoomFailures > 0);
+        _shortage?.Observe(_recorder!.BaseRoomFailures);
         // The cluster may have been set back, and its messages must not continue those of the recorded history.
         // After a gap there is no record to compare.
         bool mayCopy = _recorder!.Follower is { IsLogConfirmed: true } or { State: FollowerState.Gap };

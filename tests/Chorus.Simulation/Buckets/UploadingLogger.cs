@@ -33,6 +33,9 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
     /// <summary>That of the running process; null while there is none.</summary>
     public FolderKeeper? Keeper => _life?.Keeper;
 
+    /// <summary>The same for the log.</summary>
+    public LogUploader? Uploader => _life?.Uploader;
+
     /// <summary>When that process has started.</summary>
     public long StartedMicros { get; private set; }
 

@@ -1,6 +1,7 @@
 using Chorus.Bucket;
 using Chorus.Simulation.Buckets;
 using Chorus.Simulation.Checks;
+using Chorus.Simulation.World;
 
 namespace Chorus.SimulationTests.Buckets;
 
@@ -79,6 +80,50 @@ public sealed class BucketRunTests
 
         run.Watch.CheckRestore(only.Index);
         Assert.Contains(new FolderCheck(run.Bucket, ModelCluster.Id).Finish(), range => range.Base == only);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_bucket_that_is_ahead_covers_a_log_only_without_a_hole(bool hasHole)
+    {
+        var run = new BucketRun(seed: 1) { Options = new() { EveryMicros = 100_000, CallsMax = 1 } };
+        run.RunCalmly(seconds: 10);
+        if (hasHole)
+            run.Bucket.Lose(run.Bucket.List($"{ModelCluster.Id}/log/").First().Key);
+        var late = new UploadingLogger(run, keepBytes: null, new SeededRandom(1));
+        late.Start();
+        late.Record();
+
+        late.UploadLog();
+
+        Assert.True(late.Uploader!.IsBucketAhead);
+        Assert.Equal(!hasHole, late.Uploader.IsCovered);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Only_its_successor_erases_in_a_retired_folder_and_needs_no_retention(bool isSuccessor)
+    {
+        var run = new BucketRun(seed: 1) { Options = new() { EveryMicros = 100_000, CallsMax = 1 } };
+        run.RunCalmly(seconds: 20);
+        SimulatedBucket root = run.Bucket.Copy();
+        var lost = BucketFolder.Of(root, ModelCluster.Id);
+        ulong files = new FolderListing(lost).Extents.First().Extent.Files;
+        var stored = new StoredMessages(root, Guid.NewGuid());
+        Guid successor = isSuccessor ? stored.ClusterId : Guid.NewGuid();
+        new Retirement(ModelCluster.Id, run.Cluster.Last.Index.Value, successor).Write(root);
+        stored.Raise([PartitionStarts.Erasure(files)]);
+        var pruner = new Pruner(stored, run.Options, run);
+
+        pruner.Plan(new FolderListing(stored.Folder), run.UnixMicros, noticeMicros: 0, isFull: true);
+        Assert.False(pruner.Work());
+
+        var after = new FolderListing(lost);
+        Assert.Equal(!isSuccessor, after.Extents.Any(one => one.Extent.Files == files));
+        Assert.All(after.Bases, one => Assert.Null(after.FindLack(one)));
+        Assert.NotEmpty(after.Log);
     }
 
     [Fact]

@@ -130,6 +130,13 @@ public sealed class BadServerTests
         string error = Assert.Throws<ChorusException>(Read).Message;
         Assert.Contains($"of {file} is neither", error);
         Assert.DoesNotContain("top secret", error);
+
+        var ofVariables = new BucketCredentials(
+            name => name == AwsSettings.CredentialsVariable ? file : SeaweedServer.Variables.GetValueOrDefault(name));
+        Assert.Equal(Key.GetCredentials().SecretKey, ofVariables.GetCredentials().SecretKey);
+
+        File.WriteAllText(file, text + "\n[unclosed\naws_access_key_id = other\n[unused]\nnonsense");
+        Assert.Equal("id", Read().GetCredentials().AccessKey);
     }
 
     [Theory]

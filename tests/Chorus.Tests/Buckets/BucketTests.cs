@@ -257,9 +257,7 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
             await PublishTrimmedAsync(replica, logger, 0, 120);
             lost = new Guid((await ClaimedAsync(replica, logger)).ClusterId.Span);
         }
-        ToolRun Retire() => ToolRun.Of(
-            Variable, false, ["retire", $"{_address}", $"{lost}", "-bucket-endpoint", seaweed.Server.Endpoint]);
-        Assert.Contains("no other cluster", Retire().Error);
+        Assert.Contains("no other cluster", Retire(lost, under: lost).Error);
         HostEndpoint[] ports = FreePorts.Endpoints(5);
         Restore(ExitCodes.Ok, ["-inherit", "-port", $"{ports[0]}", "-raft", $"{ports[1]}"]);
         using var restored = new RunningReplica("b", Folder("b"), endpoints: ports);
@@ -273,8 +271,14 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
             await ClaimedAsync(restored, heir);
         using var root = new S3Bucket(_address, Key, default);
         Assert.NotEmpty(root.List($"{lost}/log/"));
+        root.Delete(root.List($"{lost}/heirs/").Single().Key);
+        Waiting.Poll(() => root.List($"{lost}/heirs/").Any(), "the lost link is stored again");
+        var otherGroup = new ClusterEntry(Guid.NewGuid(), "g1");
+        otherGroup.Register(root, "");
+        Assert.Contains("another group", Retire(otherGroup.Id, under: lost).Error);
+        root.Delete($"clusters/{otherGroup.Id}.g1");
 
-        Assert.Equal(ExitCodes.Ok, Retire().Code);
+        Assert.Equal(ExitCodes.Ok, Retire(lost, new Guid((await restored.StatusAsync())!.ClusterId.Span)).Code);
 
         Waiting.Poll(() => !root.List($"{lost}/log/").Any(), "the old log is deleted");
         Assert.Equal(Enumerable.Range(0, 120), await ReadAsync(restored));
@@ -451,6 +455,10 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         _ = listing.Log;
         return listing;
     }
+
+    private ToolRun Retire(Guid id, Guid under) => ToolRun.Of(
+        Variable, isTerminal: false,
+        ["retire", $"{_address}", $"{id}", "-under", $"{under}", "-bucket-endpoint", seaweed.Server.Endpoint]);
 
     private ToolRun Verify(int exitCode, params string[] flags)
     {

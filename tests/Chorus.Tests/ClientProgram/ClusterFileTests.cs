@@ -63,11 +63,30 @@ public sealed class ClusterFileTests : IDisposable
         File.WriteAllText(folder.PathOf("plan"), ReleasedPlan);
         folder.Write(folder.Read()!);
         ClusterPlan plan = folder.Read()!;
+        Assert.False(ServerFlags.IsUnattended(plan));
         Assert.Equal(["-file", "it's #1 )", "-insecure"], plan.Flags);
         Assert.Equal(
             ("DiskStorage", 2, true, false), (plan.Program, plan.Groups[0].Founders, plan.HasFormed, plan.MakesKeys));
         Assert.Equal(0, _program.Run("cluster", "client-url", "-dir", "."));
         Assert.Equal("a:21700,[::2]:21701,a:21702\n", _program.Out);
+    }
+
+    [Fact]
+    public void Only_the_loggers_of_a_new_cluster_may_delete_for_room()
+    {
+        var folder = new ClusterFolder(_program.Folder);
+        folder.Write(new BootRequest(3) { On = "k8s", Loggers = 1 }.NewPlan());
+        ClusterPlan plan = folder.Read()!;
+        bool Deletes(ClusterPlan one)
+        {
+            new KubernetesManifests(one).Write(folder.PathOf("overlay"), 0);
+            return Directory.GetFiles(folder.PathOf("overlay"), "*", SearchOption.AllDirectories)
+                .SelectMany(File.ReadLines).Any(line => line.Split('#')[0].Contains("CHORUS_UNATTENDED"));
+        }
+        Assert.True(Deletes(plan));
+        Assert.False(Deletes(plan with { IsUnattended = false }));
+        Assert.False(Deletes(plan with { FoundData = true }));
+        Assert.False(Deletes(plan with { Flags = ["-logger-keep", "all"] }));
     }
 
     [Fact]

@@ -10,6 +10,16 @@ public sealed class LoggerCommandTests
     public void The_default_pause_between_flushes_can_be_named() =>
         Assert.Null(Accept("-id", "a", "-raft", ":1", "-join", ":2", "-flushpause", "auto").Host.FlushPauseMicros);
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false, "-keep", "all")]
+    public void An_explicit_keep_all_turns_unattended_off(bool isUnattended, params string[] flags)
+    {
+        LoggerHostOptions host = Accept(["-id", "a", "-raft", ":1", "-unattended", .. flags]).Host;
+        Assert.Equal(isUnattended, host.IsUnattended);
+        Assert.Null(host.KeepBytes);
+    }
+
     [Fact]
     public void One_process_takes_a_list_of_clusters()
     {

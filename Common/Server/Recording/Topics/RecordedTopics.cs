@@ -102,6 +102,8 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         following.Counters[LoggerStatus.DamagedFiles] = (ulong)(worker?.Repair.DamagedCount ?? 0);
         following.Counters[LoggerStatus.ArchiveStopped] = trouble.Length > 0 || _failure is not null ? 1ul : 0;
         string[] notices = [following.Notice, trouble.Length > 0 ? $"it {trouble}" : "", .. worker?.Notices() ?? []];
+        if (_shortage is { HasDeleted: true })
+            notices = [.. notices, LoggerStatus.DeletionNotice];
         following.Notice = string.Join("; ", notices.Where(notice => notice.Length > 0));
         _remote?.Describe(following);
     }
@@ -153,7 +155,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
 
     private long MakeRoom()
     {
-        _shortage?.RemoveEarlierRecord();
+        _shortage?.Maintain();
         return ShortageBytes?.Invoke(_archive.Bytes) ?? 0;
     }
 
