@@ -2,11 +2,12 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Client.Commands;
 
-/// <summary>Prints two warnings of the client library: a move to a restored cluster, and a lock out of reach.</summary>
+/// <summary>Prints those warnings of the client library that no command reports itself.</summary>
 /// <param name="error">Standard error.</param>
 internal sealed class ClusterWarnings(TextWriter error) : ILogger
 {
     private const int ClusterReplacedEvent = 842;
+    private const int KeepsDeadLettersEvent = 844;
     private const int LockUnavailableEvent = 4601;
 
     private string? _last;
@@ -20,7 +21,7 @@ internal sealed class ClusterWarnings(TextWriter error) : ILogger
         LogLevel logLevel, EventId eventId, TState state, Exception? exception,
         Func<TState, Exception?, string> formatter)
     {
-        if (eventId.Id is not (ClusterReplacedEvent or LockUnavailableEvent))
+        if (eventId.Id is not (ClusterReplacedEvent or KeepsDeadLettersEvent or LockUnavailableEvent))
             return;
         // A load has several connections, and each of them notices.
         string line = formatter(state, exception);

@@ -48,4 +48,9 @@ internal static partial class ClientLog
         "New consumer {Consumer} of topic {Topic} omits {Messages} that only a Logger has. To get them, set "
             + "IncludesHistory before a consumer's first start, or reset it to the start")]
     internal static partial void HistoryOmitted(this ILogger logger, string consumer, string topic, string messages);
+
+    [LoggerMessage(844, LogLevel.Warning,
+        "Dead-letter topic {Topic} had the default retention, and now keeps its letters until they are replayed. To "
+            + "let them expire, change it with Client topic set")]
+    internal static partial void KeepsDeadLetters(this ILogger logger, string topic);
 }

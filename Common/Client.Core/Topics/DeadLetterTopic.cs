@@ -127,14 +127,24 @@ internal sealed class DeadLetterTopic(TopicRequests requests, string name, strin
     private ValueTask<TopicInfo?> FindAsync(CancellationToken cancellation) =>
         requests.PollAsync(name, new TopicQuery { Consumers = true, Consumer = Replayer }, cancellation);
 
+    // Whoever has created the topic before its first letter has hardly chosen to lose any after a week. Once it has a
+    // replayer, the same settings are an operator's choice.
+    private async Task ReplaceDefaultsAsync(CancellationToken cancellation)
+    {
+        TopicInfo? found = await requests.FindAsync(name, true, cancellation).ConfigureAwait(false);
+        if (found is null || found.Consumers.Any(one => JobRules.IsReplayer(one.Name)))
+            return;
+        await Client.ConfigureAsync(Settings, cancellation).ConfigureAwait(false);
+        (requests.Client as RoutedClient)?.First.Logger?.KeepsDeadLetters(name);
+    }
+
     private async Task KeepLettersAsync(TopicInfo? found, CancellationToken cancellation)
     {
-        // Whoever has created the topic before its first letter has not chosen to lose any after a week.
-        if (found?.Settings
-            is { UntilConsumed: false, AgeMs: TopicLimits.DefaultAgeMs, Bytes: TopicLimits.DefaultBytes })
-            await Client.ConfigureAsync(Settings, cancellation).ConfigureAwait(false);
         if (ReplayerIn(found) is not null)
             return;
+        if (found?.Settings
+            is { UntilConsumed: false, AgeMs: TopicLimits.DefaultAgeMs, Bytes: TopicLimits.DefaultBytes })
+            await ReplaceDefaultsAsync(cancellation).ConfigureAwait(false);
         // Unlike a RESET, a JOIN that comes late cannot undo a replay.
         var join = new TopicStep
         {

@@ -27,6 +27,9 @@ internal static class JobRules
     /// <summary>Most messages of a partition that are committed out of order. Another SKIP is then refused.</summary>
     public const int SkippedMax = 1024;
 
+    /// <summary>From command version 6 on, the refusal of a full topic names a message after these words.</summary>
+    public const string UnfinishedText = "has not finished";
+
     private const string ReplayerPrefix = "replay/";
 
     /// <summary>Whether a step is one of those for consumers that came with command version 6.</summary>
@@ -91,6 +94,15 @@ internal static class JobRules
     /// <summary>Whether the owner of a partition must send a MARK before it handles a message.</summary>
     public static bool Suspects(this CrashWatch? watch, ulong offset) =>
         watch is { Lapses: >= 2 } && offset < watch.Until;
+
+    /// <summary>Whether the refusal of a full topic names another message than the one at a position.</summary>
+    public static bool BlamesOtherThan(ConsumerPosition position, string refusal) =>
+        refusal.Contains(UnfinishedText, StringComparison.Ordinal)
+        && !refusal.Contains($" {position.Offset} of partition {position.Partition}.", StringComparison.Ordinal);
+
+    /// <summary>What the processes of a paused consumer report.</summary>
+    public static string PausedText(string topic, string consumer) =>
+        $"the consumer is paused until Client consumer resume {topic} {consumer}";
 
     /// <summary>The age of the oldest unfinished job; zero if there is none.</summary>
     public static TimeSpan AgeOfOldest(this JobCounts jobs, DateTimeOffset now) => TimeSpan.FromMilliseconds(

@@ -68,9 +68,6 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
     public ValueTask<StoredMessage?> ReadAsync(TopicResult topic, TakenJob job) =>
         pages.ReadAsync(Topic, topic, job, CancellationToken.None);
 
-    /// <inheritdoc cref="JobPages.NoteUnreadable"/>
-    public TimeSpan NoteUnreadable(TopicResult topic, TakenJob job) => pages.NoteUnreadable(topic, job);
-
     /// <summary>Makes a job a dead letter, in one record with its acknowledgement.</summary>
     public async Task<JobOutcome> GiveUpAsync(PostedReceipt receipt, StoredMessage message, string cause)
     {

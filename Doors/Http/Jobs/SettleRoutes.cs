@@ -73,7 +73,9 @@ internal sealed class SettleRoutes(TopicRequests requests, JobPages pages, BodyB
             if (!refunds)
                 return JobTimes.DelayAfter(receipt, delay);
             var job = JobId.Of(request.Queue.Consumer, receipt.Job.Receipt);
-            return delay ?? RetrySchedule.Max(JobTimes.DelayAfter(receipt), _refunds.Next(job));
+            return delay is { } asked
+                ? _refunds.Next(job, asked)
+                : RetrySchedule.Max(JobTimes.DelayAfter(receipt), _refunds.Next(job));
         }
     }
 

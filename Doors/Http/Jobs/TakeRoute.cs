@@ -23,6 +23,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     private static readonly TimeSpan WaitMax = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan LaggingPause = TimeSpan.FromMilliseconds(200);
 
+    private readonly RefundDelays _refunds = new();
+
     public async Task AnswerAsync(HttpContext context)
     {
         var queue = new DoorQueue(context, requests, pages);
@@ -79,7 +81,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     }
 
     // Jobs that have had their tries become dead letters here. Those that cannot be delivered are given back.
-    private static async Task<List<Job>> PrepareAsync(DoorQueue queue, TopicResult taken, TakeSettings settings)
+    private async Task<List<Job>> PrepareAsync(DoorQueue queue, TopicResult taken, TakeSettings settings)
     {
         List<Job> jobs = [];
         List<JobReceipt> back = [];
@@ -100,7 +102,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             catch (ChorusClientException error)
             {
                 unreadable = error;
-                back.Add(receipt.For(JobAction.Refund, queue.NoteUnreadable(taken, receipt.Job)));
+                back.Add(receipt.For(JobAction.Refund, _refunds.Next(JobId.Of(queue.Consumer, receipt.Job.Receipt))));
                 continue;
             }
             if (message is null)

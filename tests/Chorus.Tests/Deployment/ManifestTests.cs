@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using Chorus.Client.Cluster;
 using Chorus.Tests.House;
 using k8s;
 using k8s.Models;
@@ -55,6 +56,18 @@ public sealed partial class ManifestTests
             Enumerable.Range(0, replicas.Spec.Replicas!.Value).Select(
                 pod => $"-peer=$(SET)-{pod}=$(SET)-{pod}.$(SET).$(POD_NAMESPACE).svc:12000"),
             replica.Command.Where(word => word.StartsWith("-peer=")));
+    }
+
+    [Fact]
+    public void The_launcher_does_not_choose_the_newest_command_version_by_itself()
+    {
+        string folder = Directory.CreateTempSubdirectory().FullName;
+        new KubernetesManifests(new ClusterPlan { Groups = [new(3, 3, [])] }).Write(folder, group: 0);
+        string written = File.ReadAllText(Path.Combine(folder, "manifests/base/statefulset.yaml"));
+        Directory.Delete(folder, recursive: true);
+
+        string removed = Assert.Single(Read("base/statefulset.yaml").Split('\n').Except(written.Split('\n')));
+        Assert.Contains("CHORUS_INIT_NEWEST", removed);
     }
 
     [Fact]

@@ -51,6 +51,73 @@ public sealed class FailingJobTests : ConsumerTestBase
     }
 
     [Fact]
+    public async Task An_ordered_handler_that_blocks_is_called_once_and_its_late_effects_are_dropped()
+    {
+        await PublishAsync(2);
+        IHost host = await StartAsync(
+            (message, effects, _) =>
+            {
+                effects.Publish("done", message.Value);
+                return Task.FromResult(message.Value == 0 && Gate.Task.Wait(Waiting.Patience, CancellationToken.None));
+            },
+            Quick with { Shared = false, Lease = TimeSpan.FromSeconds(2), Timeout = TimeSpan.FromMilliseconds(200) });
+
+        await UntilAsync(consumer => consumer.Lag == 0);
+        Assert.True(HasProblem(host, "hangs"));
+        Gate.SetResult();
+        Waiting.Until(() => !HasProblem(host, "hangs"), "the call has ended");
+
+        Assert.Single(Calls, call => call.Job == 0);
+        Assert.Contains("hangs", Assert.Single(await ListAsync(ListedJob.Dead)).Error);
+        Assert.Equal(1, Assert.Single(await ReadAsync("done")).Value);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task A_job_keeps_its_retries_while_an_older_one_fills_the_topic(int partitions)
+    {
+        await Cluster.Client.WriteAsync(CommandVersions.Enable(CommandVersions.Jobs));
+        await Jobs.CreateAsync(new TopicOptions { Bytes = 1 << 20, UntilConsumed = true, Partitions = partitions });
+        await Jobs.PublishAsync("0".PadLeft(600_000), new() { Partition = 0 });
+        await Jobs.PublishAsync("1".PadLeft(600_000), new() { Partition = partitions - 1 });
+
+        await StartAsync(
+            (message, _, token) => message.Value == 0 ? Gate.Task : Jobs.PublishAsync(2, null, token),
+            Patient with { Tries = 1, RetryFor = TimeSpan.FromDays(1) });
+
+        await UntilAsync(_ => Calls.Contains((1, 2)));
+        Assert.Empty(await ListAsync(ListedJob.Dead));
+    }
+
+    [Fact]
+    public async Task The_default_retention_of_a_dead_letter_topic_is_replaced_only_once()
+    {
+        async Task<bool> KeepsAfterLetterOfAsync(string consumer)
+        {
+            await new DeadLetterTopic(Jobs.Requests, Dead, "jobs", consumer).CreateAsync(default);
+            return (await Jobs.Requests.FindAsync(Dead, false, default))!.Settings.UntilConsumed;
+        }
+        await Store.Topic(Dead).CreateAsync(new TopicOptions());
+        Assert.True(await KeepsAfterLetterOfAsync("c"));
+
+        await Store.Topic(Dead).ConfigureAsync(new TopicOptions { Age = TimeSpan.FromDays(7), UntilConsumed = false });
+
+        Assert.False(await KeepsAfterLetterOfAsync("c"));
+        Assert.False(await KeepsAfterLetterOfAsync("other"));
+    }
+
+    [Fact]
+    public void Refunds_without_a_delay_back_off_after_the_third()
+    {
+        var refunds = new RefundDelays();
+
+        double[] seconds = [.. Enumerable.Range(0, 6).Select(_ => refunds.Next(default, TimeSpan.Zero).TotalSeconds)];
+
+        Assert.Equal([0d, 0, 0, 1, 2, 4], seconds);
+    }
+
+    [Fact]
     public async Task A_failure_that_uses_no_attempt_comes_ever_more_rarely()
     {
         await PublishAsync(1);
@@ -149,7 +216,7 @@ public sealed class FailingJobTests : ConsumerTestBase
         IHost host = await StartAsync(
             (message, _, _) => message.Offset == 0 ? throw new IOException("down") : Task.CompletedTask,
             Patient with { Shared = isShared, RetryDelay = TimeSpan.FromHours(1) });
-        await UntilAsync(consumer => isShared ? HasProblem(host, "paused") : consumer.Members == 1);
+        await UntilAsync(_ => HasProblem(host, "paused"));
         Assert.Empty(Calls);
 
         await Admin.PauseAsync(false);

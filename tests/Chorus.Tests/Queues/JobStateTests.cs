@@ -315,6 +315,48 @@ public sealed class JobStateTests
     }
 
     [Fact]
+    public void A_commit_without_a_member_does_not_pass_a_skipped_message()
+    {
+        Publish(9);
+        Write(Step(Kind.Reset));
+        Write(new TopicStep(Step(Kind.Skip)) { From = 5, Offset = 6 });
+
+        Assert.Equal(Failure.Fenced, Write(new TopicStep(Step(Kind.Commit)) { Offset = 6 }).Failure);
+        Assert.Equal(Failure.None, Write(new TopicStep(Step(Kind.Commit)) { Offset = 5 }).Failure);
+    }
+
+    [Fact]
+    public void Busy_queues_do_not_displace_stalled_and_paused_consumers_from_the_status()
+    {
+        var busy = new ConsumerLag { Lag = 1_000, Jobs = new() { OldestMicros = Second } };
+        var stalled = new ConsumerLag { Lag = 1, Progress = new() { StalledSeconds = 900 } };
+        var paused = new ConsumerLag { Progress = new() { Paused = true } };
+
+        IEnumerable<ConsumerLag> listed = TopicSummaries.Listed(
+            [.. Enumerable.Repeat(busy, 100), stalled, paused], DateTimeOffset.FromUnixTimeSeconds(2));
+
+        Assert.Equal([stalled, paused], listed.Skip(98));
+    }
+
+    [Fact]
+    public void A_consumer_reports_a_dead_letter_topic_that_the_letters_of_a_deleted_one_fill()
+    {
+        Publish(1);
+        Write(Step(Kind.Reset));
+        var settings = new TopicSettings { Bytes = 1 << 20, UntilConsumed = true };
+        Write(new TopicStep { Kind = Kind.Create, Topic = "dead", Settings = settings });
+        Write(new TopicStep { Kind = Kind.Reset, Topic = "dead", Consumer = "replay/t/gone" });
+        for (int i = 0; i < 2; i++)
+            Write(new TopicStep(PublishStep(1, 600_000)) { Topic = "dead" });
+        Write(new TopicStep { Kind = Kind.Reset, Topic = "dead", Consumer = "replay/t/c", Offset = 2 });
+
+        var monitor = new ConsumerMonitor(_store.Topics, new NodeId("a"), new ManualClock(), NullLogger.Instance);
+
+        ConsumerLag living = monitor.Describe().Single(one => one.Consumer == "c");
+        Assert.Contains("replay/t/gone", Assert.Single(living.Progress.Limits).Text);
+    }
+
+    [Fact]
     public void A_consumer_is_stalled_while_it_finishes_none_of_the_jobs_that_wait()
     {
         var clock = new ManualClock();

@@ -13,7 +13,6 @@ internal sealed class JobPages(TopicRequests requests)
     private const int PageBytesMax = 256 << 10;
     private const int MessageOverheadBytes = 64;
     private const int FetchesMax = 3;
-    private const int FailedJobsMax = 16_384;
 
     // For a replica that has not applied the publish yet.
     private const uint WaitMs = 250;
@@ -26,7 +25,6 @@ internal sealed class JobPages(TopicRequests requests)
 
     private readonly Lock _lock = new();
     private readonly List<Page> _pages = [];
-    private readonly Dictionary<JobPlace, int> _failedReads = [];
     private long _bytes;
 
     /// <summary>The message of a job; null if it is no longer kept.</summary>
@@ -66,20 +64,6 @@ internal sealed class JobPages(TopicRequests requests)
             TopicError.Unavailable, $"topic {name} cannot be read: {reader.Failure ?? "the server lags"}");
     }
 
-    /// <summary>Counts a failure of <see cref="ReadAsync"/>, and returns the delay of its job.</summary>
-    /// <remarks>It grows, because retries are taken first, and would otherwise leave no time for other jobs.</remarks>
-    public TimeSpan NoteUnreadable(TopicResult topic, TakenJob job)
-    {
-        var place = new JobPlace(topic.TopicId, job.Receipt.Partition, job.Receipt.Offset);
-        lock (_lock)
-        {
-            if (_failedReads.Count >= FailedJobsMax && !_failedReads.ContainsKey(place))
-                _failedReads.Clear();
-            int failures = _failedReads[place] = _failedReads.GetValueOrDefault(place) + 1;
-            return WorkerOptions.DelayAfter(failures, WorkerOptions.DefaultRetryDelay);
-        }
-    }
-
     private StoredMessage? Find(string name, ulong topicId, JobReceipt place)
     {
         lock (_lock)
@@ -111,8 +95,6 @@ internal sealed class JobPages(TopicRequests requests)
             }
         }
     }
-
-    private readonly record struct JobPlace(ulong TopicId, uint Partition, ulong Offset);
 
     private sealed record Page(string Topic, List<StoredMessage> Messages, int Bytes);
 }

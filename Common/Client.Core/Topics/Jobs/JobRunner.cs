@@ -217,7 +217,7 @@ internal sealed class JobRunner
         catch (ChorusClientException error) when (TopicResponses.IsOutage(error))
         {
             outage = error;
-            job.Release(_pages.NoteUnreadable(job.Topic, job.Taken), usesAttempt: false);
+            job.Release(_refunds.Next(IdOf(job)), usesAttempt: false);
         }
         if (outage != _readOutage)
             Note(() => _readOutage = outage);
@@ -252,22 +252,16 @@ internal sealed class JobRunner
     }
 
     // Null once no earlier call for the job runs in this process.
-    private async ValueTask<FailedAttempt?> AwaitTurnAsync(HeldJob job)
-    {
-        while (_calls.TryBegin(IdOf(job)) is { } earlier)
-        {
-            await earlier.WaitAsync(_options.Timeout, _stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (!earlier.IsCompleted)
-                return FailedAttempt.Of("the handler of an earlier attempt still hangs; let it obey its token");
-        }
-        return null;
-    }
+    private async ValueTask<FailedAttempt?> AwaitTurnAsync(HeldJob job) =>
+        await _calls.TryBeginAsync(IdOf(job), _options.Timeout, _stopping).ConfigureAwait(false)
+            ? null
+            : FailedAttempt.Of(RunningCalls.EarlierHangsText);
 
     private async Task AbandonAsync(StoredMessage message, HeldJob job)
     {
         if (!_calls.TryAbandon(IdOf(job)))
             return;
-        string cause = $"the handler hangs past its timeout of {_options.Timeout}; let it obey its token";
+        string cause = RunningCalls.HangsText(_options.Timeout);
         await SettleAsync(message, job, FailedAttempt.Of(cause)).ConfigureAwait(false);
         job.Lose();
     }

@@ -17,11 +17,24 @@ internal sealed class RefundDelays
     // At that it forgets all, most of which are finished.
     private const int JobsMax = 4 * JobRules.OpenJobsMax;
 
+    private const int RefundsAsAsked = 3;
+
     private readonly Lock _lock = new();
     private readonly Dictionary<JobId, int> _refunds = [];
 
     /// <summary>Counts a refund, and returns the least delay that goes with it.</summary>
-    public TimeSpan Next(JobId job)
+    public TimeSpan Next(JobId job) => DelayAfter(Count(job));
+
+    /// <summary>The same for a worker that asks for a delay, which alone counts for the first few refunds.</summary>
+    public TimeSpan Next(JobId job, TimeSpan asked)
+    {
+        int excess = Count(job) - RefundsAsAsked;
+        return excess > 0 ? RetrySchedule.Max(asked, DelayAfter(excess)) : asked;
+    }
+
+    private static TimeSpan DelayAfter(int count) => WorkerOptions.DelayAfter(count, WorkerOptions.DefaultRetryDelay);
+
+    private int Count(JobId job)
     {
         lock (_lock)
         {
@@ -29,7 +42,7 @@ internal sealed class RefundDelays
                 _refunds.Clear();
             int refunds = _refunds.GetValueOrDefault(job) + 1;
             _refunds[job] = refunds;
-            return WorkerOptions.DelayAfter(refunds, WorkerOptions.DefaultRetryDelay);
+            return refunds;
         }
     }
 }

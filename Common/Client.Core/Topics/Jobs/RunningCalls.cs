@@ -6,6 +6,8 @@ namespace Chorus.Common.Client;
 /// </summary>
 internal sealed class RunningCalls
 {
+    public const string EarlierHangsText = "the handler of an earlier attempt still hangs; let it obey its token";
+
     // Each may hold a thread for ever. Beyond this, a call that hangs keeps its place in the worker.
     private const int AbandonedMax = 128;
 
@@ -15,18 +17,19 @@ internal sealed class RunningCalls
     private readonly Dictionary<JobId, TaskCompletionSource?> _calls = [];
     private readonly HashSet<JobId> _abandoned = [];
 
-    /// <summary>Begins a call, unless the job has one.</summary>
-    /// <returns>Null if it has begun; otherwise the end of the earlier one.</returns>
-    public Task? TryBegin(JobId job)
+    public static string HangsText(TimeSpan timeout) =>
+        $"the handler hangs past its timeout of {timeout}; let it obey its token";
+
+    /// <summary>Begins a call; false if an earlier one for the job outlasts the wait.</summary>
+    public async ValueTask<bool> TryBeginAsync(JobId job, TimeSpan patience, CancellationToken cancellation)
     {
-        lock (_lock)
+        while (TryBegin(job) is { } earlier)
         {
-            if (_calls.TryAdd(job, null))
-                return null;
-            TaskCompletionSource ended = _calls[job] ?? new(TaskCreationOptions.RunContinuationsAsynchronously);
-            _calls[job] = ended;
-            return ended.Task;
+            await earlier.WaitAsync(patience, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!earlier.IsCompleted)
+                return false;
         }
+        return true;
     }
 
     /// <summary>Whether the worker may go on without waiting for a call. Its result then no longer counts.</summary>
@@ -44,6 +47,19 @@ internal sealed class RunningCalls
             _calls.Remove(job, out TaskCompletionSource? ended);
             ended?.SetResult();
             return !_abandoned.Remove(job);
+        }
+    }
+
+    // Null if it has begun; otherwise the end of the earlier call.
+    private Task? TryBegin(JobId job)
+    {
+        lock (_lock)
+        {
+            if (_calls.TryAdd(job, null))
+                return null;
+            TaskCompletionSource ended = _calls[job] ?? new(TaskCreationOptions.RunContinuationsAsynchronously);
+            _calls[job] = ended;
+            return ended.Task;
         }
     }
 }

@@ -113,7 +113,8 @@ internal sealed class CommitSender(
         }
         ConsumerInfo? consumer = member.Requests.ConsumerIn(topic);
         ConsumerPosition? current = consumer?.Positions.ElementAtOrDefault((int)position.Partition);
-        if (current is null || current.Generation == _generation
+        // The effects may be those of a message that a SKIP has committed since.
+        if (current is null || current.Generation == _generation || current.Skipped.Except(position.Skipped).Any()
             || (current.Owner.Length > 0 && !consumer!.Members.Any(other => other.Name == member.Name)))
         {
             End(attempt, new CommitResult(CommitOutcome.Fenced));

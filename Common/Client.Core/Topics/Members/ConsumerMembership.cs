@@ -34,6 +34,7 @@ internal sealed class ConsumerMembership
     private Action? _left;
     private bool _mayBeginAtEnd;
     private bool _awaitsTopic;
+    private bool _isPaused;
     private bool _mayBeMember;
     private bool _isAsking;
     private bool _signalsFinishing;
@@ -98,6 +99,7 @@ internal sealed class ConsumerMembership
                     Assigned = _assigned?.Select(position => position.Partition).ToArray(),
                     AwaitsTopic = _awaitsTopic,
                     AwaitsHandover = _handover is not null,
+                    IsPaused = _isPaused,
                     HasLostLease = _hasLostLease,
                     Outage = _outage,
                     CommitOutage = _partitions.Values.Select(one => one.Outage).FirstOrDefault(one => one is not null),
@@ -318,7 +320,8 @@ internal sealed class ConsumerMembership
         _hasLostLease = false;
         if (_signalsFinishing && IsFinishing)
             _renewAtMs = Requests.NowMs + Handover.FinishingIntervalMs;
-        Follow([.. reply!.Results[0].Assigned]);
+        _isPaused = reply!.Results[0].Paused;
+        Follow([.. reply.Results[0].Assigned]);
         CheckLease();
         if (_phase == Phase.Running && _handover is null && !_hasLostLease)
             BeginPartitions(renewal);

@@ -12,12 +12,14 @@ internal sealed class JobRenewals(JobWorker worker, IReadOnlyCollection<HeldJob>
     // A new leader spares leases only for some seconds, however long they are.
     private const long LookMsMax = 500;
 
-    // The time that a handler has to react to its timeout.
-    private const long GraceMsMax = 10_000;
+    private static readonly TimeSpan GraceMax = TimeSpan.FromSeconds(10);
 
     private bool _isRunning;
 
     private long LeaseMs => (long)worker.Options.Lease.TotalMilliseconds;
+
+    /// <summary>The time that a handler has to react to its timeout.</summary>
+    public static TimeSpan GraceOf(TimeSpan lease) => RetrySchedule.Min(lease, GraceMax);
 
     /// <summary>Goes on for as long as the worker has jobs.</summary>
     public void Start()
@@ -35,7 +37,7 @@ internal sealed class JobRenewals(JobWorker worker, IReadOnlyCollection<HeldJob>
     }
 
     private bool IsHung(HeldJob job, long nowMs) =>
-        nowMs - job.BeganMs >= worker.Options.Timeout.TotalMilliseconds + Math.Min(LeaseMs, GraceMsMax);
+        nowMs - job.BeganMs >= (worker.Options.Timeout + GraceOf(worker.Options.Lease)).TotalMilliseconds;
 
     // A worker that stops says so at once, because it may be killed before its handlers have ended.
     private bool IsDue(HeldJob job, long nowMs) => !job.Lost.IsCancellationRequested && !IsHung(job, nowMs)

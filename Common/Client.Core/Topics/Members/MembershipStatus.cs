@@ -20,6 +20,9 @@ internal sealed record MembershipStatus
     /// <summary>Whether it waits for other members to finish their messages of its partitions.</summary>
     public required bool AwaitsHandover { get; init; }
 
+    /// <summary>Whether an operator has paused the consumer.</summary>
+    public required bool IsPaused { get; init; }
+
     /// <summary>Whether its lease has ended without a renewal.</summary>
     public required bool HasLostLease { get; init; }
 

@@ -25,6 +25,9 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
     private const int ConflictsUntilWarning = 20;
     private const int ConflictPauseMsMax = 1_000;
 
+    // The calls of a shared consumer are watched by its JobRunner.
+    private readonly OrderedCalls? _orderedCalls = context.Options.Shared ? null : new(context);
+
     /// <inheritdoc/>
     public async Task CheckHandlerAsync()
     {
@@ -43,14 +46,19 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
         if ((malformed ?? await TryAsync(message, stored, claim, released).ConfigureAwait(false)) is not { } error)
             return null;
         TracedRequests.Fail(span, error.GetType().FullName);
-        // Only the end of its own messages makes room, so waiting would never end, and RetryFor would only delay that.
+        // Only the end of its own messages makes room, so waiting would never end.
         if (error is not RejectMessageException && TopicResponses.IsFull(error, context.Topic.Name)
-            && await context.PersistAsync(() => HoldsTopicAsync(released), released).ConfigureAwait(false))
+            && await context.PersistAsync(() => FindFloorsAsync(released), released).ConfigureAwait(false)
+                is { Length: > 0 } floors)
         {
-            return new FailedAttempt(error, IsFinal: attempt >= context.Options.Tries)
+            string cause = DeadLetters.CauseOf(error);
+            // RetryFor is cut short only for the message whose end makes room.
+            bool holdsTopic = floors.Any(floor => floor.Partition == stored.Partition
+                && floor.Offset == (ulong)stored.Offset && !JobRules.BlamesOtherThan(floor, cause));
+            return new FailedAttempt(error, IsFinal: holdsTopic && attempt >= context.Options.Tries)
             {
                 Counts = true,
-                Cause = $"{DeadLetters.CauseOf(error)}. Publish follow-ups with effects.Publish, which needs no room",
+                Cause = $"{cause}. Publish follow-ups with effects.Publish, which needs no room",
             };
         }
         return error is RetryAfterException retry
@@ -72,16 +80,16 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
             || step.Options?.ExpectedOffset is not null)
         .Select(step => (step.Key, step.Version, step.Options?.ExpectedOffset)));
 
-    // Whether it is the last of the consumers for which its topic keeps the messages of some partition.
-    private async ValueTask<bool> HoldsTopicAsync(CancellationToken cancellation)
+    // The positions at which it is the last of the consumers for which its topic keeps messages.
+    private async ValueTask<ConsumerPosition[]> FindFloorsAsync(CancellationToken cancellation)
     {
         TopicInfo? topic =
             await context.Requests.FindAsync(context.Topic.Name, true, cancellation).ConfigureAwait(false);
         if (topic is null)
-            return false;
+            return [];
         ConsumerInfo[] keepers =
             [.. topic.Consumers.Where(one => topic.Settings.UntilConsumed || one.Shared is not null)];
-        return keepers.Where(one => one.Name == context.Name).SelectMany(own => own.Positions).Any(IsLast);
+        return [.. keepers.Where(one => one.Name == context.Name).SelectMany(own => own.Positions).Where(IsLast)];
 
         bool IsLast(ConsumerPosition own) => TopicDescription.LagOf(topic, own) > 0
             && keepers.All(other => other.Positions[(int)own.Partition].Offset >= own.Offset);
@@ -115,7 +123,8 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
             string? failed = null;
             for (int conflicts = 1; ; conflicts++)
             {
-                if (await HandleAndCommitAsync(message, stored, claim).ConfigureAwait(false) is not { } conditions)
+                string? conditions = await HandleAndCommitAsync(message, stored, claim, released).ConfigureAwait(false);
+                if (conditions is null)
                     return null;
                 if (conditions == failed)
                     return new InvalidOperationException("a condition of the handler's effects does not hold");
@@ -141,11 +150,15 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
 
     // Returns the conditions of the effects if they do not hold.
     private async Task<string?> HandleAndCommitAsync(
-        ReceivedMessage<T> message, StoredMessage stored, IMessageClaim claim)
+        ReceivedMessage<T> message, StoredMessage stored, IMessageClaim claim, CancellationToken released)
     {
         var call = new HandlerCall(context.Topic.Serializer, context.Health.LateEffect);
         await using ConfiguredAsyncDisposable ending = call.ConfigureAwait(false);
-        await CallAsync(call, message, stored, claim).ConfigureAwait(false);
+        Task<Task> calling = _orderedCalls is null
+            ? CallAsync(call, message, stored, claim)
+            : _orderedCalls.RunAsync(stored, () => CallAsync(call, message, stored, claim), released);
+        Task publishes = await calling.ConfigureAwait(false);
+        await publishes.ConfigureAwait(false);
         CommitEffects effects = call.ToCommit();
         if (effects.IsEmpty)
         {
@@ -156,8 +169,8 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
         return outcome == CommitOutcome.ConditionFailed ? ConditionsOf(call.Effects) : null;
     }
 
-    // A handler that ignores its token is awaited all the same, because the next call would overtake it.
-    private async Task CallAsync(
+    // Returns the end of the publishes that the handler has begun, which its Timeout does not limit.
+    private async Task<Task> CallAsync(
         HandlerCall call, ReceivedMessage<T> message, StoredMessage stored, IMessageClaim claim)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(claim.Aborted);
@@ -190,6 +203,6 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
             await context.Requests.FindAsync(context.Topic.Name, false, claim.Aborted).ConfigureAwait(false);
             throw new TimeoutException($"the handler has taken longer than its Timeout of {context.Options.Timeout}");
         }
-        await publishes.ConfigureAwait(false);
+        return publishes;
     }
 }

@@ -1,4 +1,5 @@
 using System.Runtime.ExceptionServices;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
 
@@ -123,6 +124,8 @@ internal sealed class PartitionWorkers(ConsumerContext context, IDelivery delive
             health.Waits(this, outage.Message);
         else if (status.AwaitsTopic)
             health.Waits(this, "the topic does not exist yet", isStalled: false);
+        else if (status.IsPaused)
+            health.Waits(this, JobRules.PausedText(context.Topic.Name, context.Name), isStalled: false);
         else if (status.AwaitsHandover)
             health.Set(this, "it waits for other members to hand over its partitions", isStalled: false);
         else if (status.Assigned is not null)

@@ -49,6 +49,8 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             all.Where(one => JobRules.IsReplayer(one.Info.Name)).ToLookup(one => one.Info.Name);
         ILookup<Consumer, ConsumerTrouble> limits =
             state.Topics.SelectMany(LimitsOf).ToLookup(one => one.Consumer, one => one.Trouble);
+        ILookup<Topic, ConsumerTrouble> fullTopics = state.Topics.Select(ConsumerLimits.OfSize)
+            .OfType<(Consumer Holder, ConsumerTrouble Trouble)>().ToLookup(one => one.Holder.Topic, one => one.Trouble);
         return all.Select(consumer => new ConsumerLag
         {
             Topic = consumer.Topic.Name,
@@ -59,7 +61,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             Jobs = consumer.Queue?.Describe(),
             Progress = JobRules.IsReplayer(consumer.Info.Name)
                 ? null
-                : ProgressOf(consumer, replayers[consumer.ReplayerName], limits),
+                : ProgressOf(consumer, replayers[consumer.ReplayerName], limits, fullTopics),
         });
     }
 
@@ -100,7 +102,8 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
     }
 
     private ConsumerProgress ProgressOf(
-        Consumer consumer, IEnumerable<Consumer> replayers, ILookup<Consumer, ConsumerTrouble> limits)
+        Consumer consumer, IEnumerable<Consumer> replayers, ILookup<Consumer, ConsumerTrouble> limits,
+        ILookup<Topic, ConsumerTrouble> fullTopics)
     {
         long stalledMicros = clock.MonotonicMicros - _observed.GetValueOrDefault(consumer)?.StalledSinceMicros ?? 0;
         var progress = new ConsumerProgress
@@ -115,8 +118,9 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         {
             progress.Dead += replayer.LagOf(isArchived: false);
             progress.DeadMicros = Math.Max(progress.DeadMicros, NewestMicrosOf(replayer.Topic));
-            progress.Limits.Add(limits[replayer]);
         }
+        // A full dead-letter topic stops all that write to it, whichever consumer holds it.
+        progress.Limits.Add(replayers.SelectMany(replayer => fullTopics[replayer.Topic]));
         // The letters of a worker before 0.6.0 may have no replayer yet.
         if (state.Find(consumer.DeadLetters) is { } letters && !letters.Consumers.ContainsKey(consumer.ReplayerName))
         {

@@ -89,7 +89,7 @@ internal sealed class JobWaits(
     private static string HindranceOf(JobQueue? queue) => queue switch
     {
         null => "",
-        { IsPaused: true } => $"the consumer is paused until Client consumer resume {queue.Topic.Name} {queue.Name}",
+        { IsPaused: true } => JobRules.PausedText(queue.Topic.Name, queue.Name),
         _ => ConsumerLimits.OfOpenJobs(queue) is { } trouble ? $"{trouble.Text}. {trouble.Cure}" : "",
     };
 

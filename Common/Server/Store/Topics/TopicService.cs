@@ -321,7 +321,9 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     {
         long logBytes = _log.BytesBetween(_log.FirstIndex, _log.LastIndex.Next);
         long reservedBytes = _port.ReserveBytes + Math.Max(0, _options.Snapshots.KeepBytes - logBytes);
-        return TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes, _consumers.Describe());
+        var now = DateTimeOffset.FromUnixTimeMilliseconds(_clock.UnixMicros / 1_000);
+        IEnumerable<ConsumerLag> consumers = TopicSummaries.Listed(_consumers.Describe(), now);
+        return TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes, consumers);
     }
 
     private bool IsLagging() => _node.Leader.IsNone || _node.LeaderCommit.Value > _applied.Value + LagEntriesMax;

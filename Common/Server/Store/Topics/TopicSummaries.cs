@@ -1,4 +1,5 @@
 using Chorus.Common.KeyValue;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Store;
@@ -13,7 +14,7 @@ internal static class TopicSummaries
     /// <param name="store">Their files.</param>
     /// <param name="fetchedFiles">Files that were completed from other nodes.</param>
     /// <param name="claimedBytes">The free space that is not for messages.</param>
-    /// <param name="consumers">All consumers.</param>
+    /// <param name="consumers">Those from <see cref="Listed"/>.</param>
     public static TopicSummary Of(
         TopicState state, MessageStore store, long fetchedFiles, long claimedBytes, IEnumerable<ConsumerLag> consumers)
     {
@@ -29,9 +30,14 @@ internal static class TopicSummaries
             LimitBytes = (ulong)Math.Min(state.Topics.Sum(topic => (decimal)topic.Settings.Bytes), long.MaxValue),
             FreeBytes = (ulong)Math.Max(0, store.FreeBytes),
             Largest = { state.Topics.OrderByDescending(topic => topic.Bytes).Take(ListedMax).Select(UsageOf) },
-            Lags = { Listed(consumers) },
+            Lags = { consumers },
         };
     }
+
+    /// <summary>The consumers for a summary. A busy one must not displace one that an alert is about.</summary>
+    public static IEnumerable<ConsumerLag> Listed(IEnumerable<ConsumerLag> all, DateTimeOffset now) => all
+        .OrderByDescending(consumer => UrgencyOf(consumer, now)).ThenByDescending(BacklogOf)
+        .Take(ListedMax).OrderByDescending(BacklogOf);
 
     private static TopicUsage UsageOf(Topic topic) => new()
     {
@@ -41,16 +47,12 @@ internal static class TopicSummaries
         Published = (ulong)topic.Partitions.Sum(partition => (long)partition.End),
     };
 
-    // A busy consumer must not displace one that an alert is about.
-    private static IEnumerable<ConsumerLag> Listed(IEnumerable<ConsumerLag> consumers) => consumers
-        .OrderByDescending(UrgencyOf).ThenByDescending(BacklogOf).Take(ListedMax).OrderByDescending(BacklogOf);
-
-    private static int UrgencyOf(ConsumerLag consumer) => consumer switch
+    private static int UrgencyOf(ConsumerLag consumer, DateTimeOffset now)
     {
-        { Progress: { Limits.Count: > 0 } or { Dead: > 0 } } or { Jobs.OldestMicros: > 0 } => 2,
-        { Progress.StalledSeconds: > 0 } => 1,
-        _ => 0,
-    };
+        if (consumer.Progress is { Limits.Count: > 0 })
+            return 2;
+        return ConsumerTroubles.Of(consumer, now).Any() ? 1 : 0;
+    }
 
     private static ulong BacklogOf(ConsumerLag consumer) => consumer.Lag + (consumer.Jobs?.Dead ?? 0);
 }

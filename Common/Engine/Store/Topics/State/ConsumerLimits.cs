@@ -22,7 +22,7 @@ internal static class ConsumerLimits
             return null;
         var trouble = new ConsumerTrouble
         {
-            Text = $"{TopicRules.FullText(topic.Name)}: consumer {holder.Info.Name} has not finished "
+            Text = $"{TopicRules.FullText(topic.Name)}: consumer {holder.Info.Name} {JobRules.UnfinishedText} "
                 + $"{(holder.Queue is null ? "message" : "job")} {position.Offset} of partition {position.Partition}",
             Cure = $"{CureOf(holder, position)}; or raise the topic's size",
         };

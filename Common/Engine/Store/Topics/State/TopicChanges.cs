@@ -202,7 +202,8 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         {
             if (Renew(consumer, step) | RemoveMembers(consumer, leaving: ""))
                 consumer.Rebalance(index.Value);
-            if (!consumer.Info.Paused)
+            result.Paused = consumer.Info.Paused;
+            if (!result.Paused)
                 result.Assigned.Add(consumer.Info.Positions.Where(one => one.Owner == step.Member));
         }
         else if (step.Kind == Kind.Leave && RemoveMembers(consumer, step.Member))

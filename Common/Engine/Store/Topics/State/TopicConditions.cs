@@ -272,6 +272,12 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
                 Failure.Fenced,
                 $"partition {step.Partition} of consumer {step.Consumer} has been given to another member");
         }
+        // Only a member is told what was skipped, and nothing is skipped while there is one.
+        if (step.Generation == 0 && position.Skipped.Any(offset => offset < step.Offset))
+        {
+            return Fail(
+                Failure.Fenced, $"consumer {step.Consumer} has committed some of these messages singly; join it again");
+        }
         return position.Offset == step.From ? null : WrongOffset(
             position.Offset, $"consumer {step.Consumer} stands at offset {position.Offset}, not at {step.From}");
     }
