@@ -45,6 +45,8 @@ class Host:
            f"link set port{number} master switch up")
         ip("link set lo up", f"addr add {self.front}/24 dev eth0", "link set eth0 up",
            f"addr add {self.back}/24 dev peers", "link set peers mtu 9000 up", inside=self.inside)
+        # Linux's default, on every machine. BBR keeps the window of the calm link for ten seconds after a delay begins.
+        ip(f"route replace 10.78.0.0/24 dev peers src {self.back} congctl cubic", inside=self.inside)
 
 
 class Network:
