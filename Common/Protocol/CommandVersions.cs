@@ -87,8 +87,9 @@ internal static class CommandVersions
         if (enabled >= Newest)
             return null;
         string compression = enabled < Settings ? "new topics drop the compression of Kafka's producers, " : "";
-        return $"{compression}retries can take all workers of a queue for a while, and a message that crashes an "
-            + $"ordered consumer never becomes a dead letter. Client command-version {Newest} changes that";
+        return $"{compression}retries can take all workers of a queue for a while, a worker that is killed while it "
+            + "stops costs its jobs an attempt, and a message that crashes an ordered consumer never becomes a dead "
+            + $"letter. Client command-version {Newest} changes that";
     }
 
     /// <summary>Encodes the command that switches a version on.</summary>
