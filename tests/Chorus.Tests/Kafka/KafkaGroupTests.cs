@@ -126,7 +126,7 @@ public sealed class KafkaGroupTests(KafkaServer server)
         await Waiting.UntilAsync(
             async () => (await server.Http.GetStringAsync("metrics")).Contains(gauge, StringComparison.Ordinal), gauge);
         using var page = new StreamReader(await server.Http.GetStreamAsync("events"));
-        string shown = $$"""{"topic":"{{_name}}","consumer":"{{_name}}","lag":3,"members":1}""";
+        string shown = $$"""{"topic":"{{_name}}","consumer":"{{_name}}","lag":3,"members":1,""";
         await Waiting.UntilAsync(
             async () => (await page.ReadLineAsync())!.Contains(shown, StringComparison.Ordinal), shown);
         using var client = new ProgramRun { Connect = ClusterAccess.Connect };
