@@ -14,9 +14,9 @@ from replicas import ROOT, Replicas
 from runner import Options, Result
 
 PROGRAM = os.path.join(harness.B, "stream")
-# Bytes of a message, codec and partitions.
-LOADS = {"128": (128, "none", 1), "1024": (1024, "none", 1), "lz4": (1024, "lz4", 1), "zstd": (1024, "zstd", 1),
-         "64-partitions": (1024, "none", 64)}
+# Bytes of a message, codec, partitions, and bytes of a batch; 0 is librdkafka's default of 1 MB.
+LOADS = {"128": (128, "none", 1, 0), "1024": (1024, "none", 1, 0), "lz4": (1024, "lz4", 1, 0), "zstd": (1024, "zstd", 1, 0),
+         "64-partitions": (1024, "none", 64, 0), "small-batches": (1024, "none", 16, 16 << 10)}
 KEY_SECONDS = 2
 FLUSH_BYTES = 4 << 20
 
@@ -86,8 +86,8 @@ def key_delay(cluster: Replicas, replay: list[str]) -> float:
 
 
 def measure(programs: str, load: str, total_bytes: int) -> Result:
-    size, codec, partitions = LOADS[load]
-    arguments = ["events", f"{total_bytes // size}", f"{size}", codec, f"{partitions}"]
+    size, codec, partitions, batch_bytes = LOADS[load]
+    arguments = ["events", f"{total_bytes // size}", f"{size}", codec, f"{partitions}", f"{batch_bytes}"]
     gigabytes = total_bytes / 1e9
     with subprocess.Popen([PROGRAM, "mock", *arguments], stdout=subprocess.PIPE, text=True) as client:
         client_rate, _ = read_phase(client)
@@ -106,6 +106,7 @@ def measure(programs: str, load: str, total_bytes: int) -> Result:
             cpu_between = servers_cpu()
             replay_rate, client_cpu = read_phase(client)
             replay_cpu = servers_cpu() - cpu_between
+        leader_mib = harness.peak_rss_mb(cluster.leader)
         stored = sum(path.stat().st_size for path in Path(cluster.dir, "node0", "topics").rglob("*"))
         keys = {"p99 of key writes during a replay, against none": key_delay(cluster, [PROGRAM, broker, *arguments])} \
             if load == "1024" else {}
@@ -117,6 +118,7 @@ def measure(programs: str, load: str, total_bytes: int) -> Result:
         f"{load}: bytes stored per byte": stored / total_bytes,
         f"{load}: replay, MB/s": replay_rate,
         f"{load}: replay, servers' CPU against the client's": replay_cpu / max(client_cpu, 0.01),
+        f"{load}: the leader's largest resident size, MiB": leader_mib,
         **keys,
     }
 
@@ -127,7 +129,12 @@ def measure_all(options: Options) -> None:
         return
     versions = runner.versions(options.old)
 
-    def compare(load: str) -> dict[str, runner.Results]:
-        return runner.repeat(options, versions, lambda name: measure(versions[name], load, options.mib << 20))
+    def measure_loads(name: str) -> Result:
+        result: Result = {}
+        for load in options.loads:
+            result |= measure(versions[name], load, options.mib << 20)
+        if {"small-batches", "1024"} <= set(options.loads):
+            result["publish: small-batches against 1024"] = result["small-batches: publish, MB/s"] / result["1024: publish, MB/s"]
+        return result
 
-    runner.print_versions(*map(compare, options.loads))
+    runner.print_versions(runner.repeat(options, versions, measure_loads))
